@@ -25,7 +25,10 @@ export interface SelfOptions {
 /** The configuration and the statistics in `/v1/agent/self`. */
 export function selfFacts(options: SelfOptions): SelfPort {
   const { config, gateway, cluster, fleet, counts, grapevine } = options;
+  const { connect } = config().given;
+  const testClusterId: unknown = connect?.enabled === true ? connect.ca_config?.['cluster_id'] : undefined;
   return {
+    ...(typeof testClusterId === 'string' ? { testClusterId } : {}),
     debugConfig: () => debugConfig(config(), gateway),
     stats: () => {
       const { services, checks, ttls, monitors } = counts();
