@@ -25,7 +25,7 @@ const replyForm = z.object({
 });
 
 /** Request headers that are forwarded. */
-const passedOn = ['x-consul-token', 'authorization', 'cache-control', 'content-type', 'accept'] as const;
+const passedOn = ['cache-control', 'content-type', 'accept'] as const;
 
 /** The secret of the token that requests without one have: the other gateway must not give them its own default one. */
 const anonymousSecret = 'anonymous';
@@ -50,11 +50,7 @@ export function packRequest(request: ApiRequest): Uint8Array {
     if (value !== undefined) headers[name] = value;
   }
   // The token that the request has here counts there, too: none, this gateway's default one, or that of the client.
-  const isGiven =
-    request.query.has('token') ||
-    headers['x-consul-token'] !== undefined ||
-    headers['authorization'] !== undefined;
-  if (!isGiven) headers['x-consul-token'] = request.token || anonymousSecret;
+  headers['x-consul-token'] = request.token || anonymousSecret;
   const { raw } = request.query;
   const url = encodeURI(request.path).replace(/[?#]/g, encodeURIComponent) + (raw === '' ? '' : `?${raw}`);
   const body = Buffer.from(request.body).toString('base64');

@@ -81,10 +81,15 @@ test('the rights in another datacenter are for that datacenter to look at', asyn
   expect(forwarded).toEqual(['GET /v1/kv/a of-elsewhere']);
 });
 
-test('a request without a token has none in another datacenter either', () => {
+test.each([
+  ['without a token', '', undefined],
+  ['with an empty token', 'token=', undefined],
+  ['with a password for a proxy', '', 'Basic YTpi'],
+])('a request %s has none in another datacenter either', (_, raw, authorization) => {
   const request = {
     ...{ method: 'GET', path: '/v1/kv/a', rest: 'a', body: new Uint8Array(), remoteAddress: '' },
-    ...{ query: { raw: '', has: () => false }, header: () => undefined, caller: undefined },
+    ...{ query: { raw, has: () => raw !== '' }, caller: undefined },
+    header: (name: string) => (name === 'authorization' ? authorization : undefined),
   } as unknown as Parameters<typeof packRequest>[0];
   const headersWith = (token: string): unknown =>
     (JSON.parse(Buffer.from(packRequest({ ...request, token })).toString()) as { headers: unknown }).headers;
