@@ -43,8 +43,9 @@ module.exports = {
     {
       name: 'state-on-crdt',
       severity: 'error',
+      comment: 'Tokens are found by a digest of their secret, which is a pure function.',
       from: { path: '^src/state/' },
-      to: { pathNot: '^src/(kernel|crdt|state)/' },
+      to: { pathNot: '^src/(kernel|crdt|state)/|^(node:)?crypto$' },
     },
     {
       name: 'wire-on-crdt',

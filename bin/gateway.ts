@@ -1,6 +1,5 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
-import { AgentTokens } from '../compat/acl/agent-tokens.ts';
 import { standingBy } from '../compat/acl/registration-rights.ts';
 import { buildAgent, type BuiltAgent } from '../compat/agent/build-agent.ts';
 import type { AgentOutcome } from '../compat/agent/agent-port.ts';
@@ -34,7 +33,7 @@ import { SessionTimers } from '../src/state/session-timers.ts';
 import { startMetrics } from './gateway-metrics.ts';
 import { ownApi } from './own-api.ts';
 import { joinFleet } from './join-fleet.ts';
-import { openAcl } from './open-acl.ts';
+import { agentTokens, openAcl } from './open-acl.ts';
 import { listen, openHttp, tlsOnReload } from './open-http.ts';
 import { listDirectory, openState, ownershipWarning, snapshotDirectory } from './open-state.ts';
 import { openCollectors } from './metric-collectors.ts';
@@ -227,7 +226,13 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   });
   const acl = openAcl({
     ...{ config, gateway, store, loop, fleet: fleet.port, tokens, log },
-    ...{ propose: agent.propose, source: migration.access, newId: randomUUID },
+    ...{
+      propose: agent.propose,
+      source: migration.access,
+      newId: randomUUID,
+      randomBytes,
+      random: Math.random,
+    },
   });
   const preparedQueries = openPreparedQueries({
     ...{ view: store, gateway, loop, access: acl.access },
@@ -329,6 +334,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     renewSession: (id) => sessionRenewals.renewOwn(id),
     http: async (body) =>
       (await import('../compat/http/datacenter-forwarding.ts')).serveForwarded(body, http.serveForwarded),
+    sealingKey: acl.sealingKey,
     migration: (body, from) => migration.serve(body, from),
   });
   const stopJoining = joinFleet({ config, gateway, fleet, store, log, onExhausted: options.onFatal });
@@ -411,17 +417,6 @@ function reloaded(running: AgentConfig, read: AgentConfig): AgentConfig {
       blockedPrefixes: read.telemetry.blockedPrefixes,
     },
   };
-}
-
-function agentTokens({ acl, fleetAcl, dataDir, stateInMemory }: AgentConfig): AgentTokens {
-  const configured = {
-    ...{ default: acl.defaultToken, agent_recovery: acl.recoveryToken },
-    // Without one of its own DNS has the default token, also once that is set over HTTP.
-    dns: acl.dnsToken === acl.defaultToken ? '' : acl.dnsToken,
-    ...{ agent: fleetAcl.agentToken, replication: fleetAcl.replicationToken },
-    config_file_service_registration: fleetAcl.configFileToken,
-  };
-  return new AgentTokens(configured, fleetAcl.persistsTokens && !stateInMemory ? dataDir : undefined);
 }
 
 function agentLog(log: Log): Parameters<typeof buildAgent>[0]['log'] {

@@ -1,41 +1,54 @@
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import type { AccessControl } from '../compat/acl/access-control.ts';
-import type { AgentTokens } from '../compat/acl/agent-tokens.ts';
+import { AgentTokens } from '../compat/acl/agent-tokens.ts';
 import { CatchUp } from '../compat/acl/catch-up.ts';
 import { FleetAccess } from '../compat/acl/fleet-access.ts';
+import { Sealing } from '../compat/acl/sealing.ts';
+import { allReadSealed, otherMembers, otherServers } from '../compat/acl/servers.ts';
+import { StaleLimit } from '../compat/acl/stale-limit.ts';
 import type { AgentConfig } from '../compat/config/agent-config.ts';
 import type { FleetPort } from '../compat/fleet/fleet-port.ts';
+import type { GossipFleet } from '../compat/fleet/gossip-fleet.ts';
+import { isLive } from '../compat/fleet/member-status.ts';
 import type { AclPort } from '../compat/routes/acl-port.ts';
 import type { GatewayFacts } from '../compat/routes/context.ts';
 import { goTimeMs } from '../compat/wire/go-time.ts';
 import type { Log } from '../src/io/logging.ts';
 import { StartupError } from '../src/kernel/startup-error.ts';
 import type { DriveLoop } from '../src/runtime/drive-loop.ts';
+import { unseal } from '../src/state/acl/secrets.ts';
 import { findAcl, getAcl, isOver, listAcl } from '../src/state/acl/values.ts';
 import type { Command, CommandOutcome, Propose } from '../src/state/command.ts';
 import { migrationSource, phaseRules } from '../src/state/migration-rules.ts';
 import type { Store } from '../src/state/store.ts';
 import { topic } from '../src/state/topics.ts';
+import { handOn } from './other-datacenter.ts';
 
 export interface AclParts {
-  readonly config: AgentConfig;
+  readonly config: Pick<AgentConfig, 'acl' | 'fleetAcl' | 'server' | 'dataDir' | 'stateInMemory'> & {
+    readonly migration: Pick<AgentConfig['migration'], 'sources'>;
+    readonly gossip: Pick<AgentConfig['gossip'], 'encryptVerifyOutgoing'>;
+  };
   readonly gateway: GatewayFacts;
   readonly store: Store;
   readonly loop: Pick<DriveLoop, 'onCommit'>;
-  readonly fleet: FleetPort;
+  readonly fleet: GossipFleet;
   readonly propose: Propose;
   readonly tokens: AgentTokens;
   /** What the source of a migration allows: it counts until the fleet has ACLs of its own. */
   readonly source: AccessControl;
   readonly newId: () => string;
-  readonly log: Log;
+  readonly randomBytes: (count: number) => Uint8Array;
+  readonly random: () => number;
+  readonly log: Pick<Log, 'warn' | 'error'>;
 }
 
 export interface Acl {
   readonly access: AccessControl;
   readonly port: AclPort;
+  /** Answers another server that asks for a key. @throws where it gets none */
+  readonly sealingKey: (body: Uint8Array, from: string) => Uint8Array;
   start(): void;
   stop(): void;
 }
@@ -45,12 +58,17 @@ const completeName = 'acl-complete';
 /** A gateway that had them and reaches no other one goes on with what it has after this. */
 const aloneMsMax = 5000;
 const retryMs = 200;
-const housekeepingMs = 30_000;
+const expiryMs = 30_000;
+const repairMs = 2000;
+
+const monoMs = (): number => performance.now();
+/** By the global timers, which the simulator replaces. */
+const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** The fleet's own access control lists: who may do what at this gateway, and the endpoints that change them. */
 export function openAcl(parts: AclParts): Acl {
   const { config, gateway, store, loop, fleet, tokens, source, log } = parts;
-  const { defaultPolicy, enabled } = config.fleetAcl;
+  const { defaultPolicy, enabled, staleMsMax } = config.fleetAcl;
   let isOn = countsHere(parts);
   if (isOn && !enabled) {
     throw new StartupError(
@@ -58,37 +76,39 @@ export function openAcl(parts: AclParts): Acl {
         'Set acl { enabled = true }; to let everybody in, set default_policy = "allow" as well',
     );
   }
-  const hasOthers = fleet
-    .members('lan')
-    .some(({ facts, state }) => facts.id !== gateway.nodeId && state !== 'left');
-  if (getAcl(store, 'bootstrap', '') !== undefined && fleet.keyring === undefined && hasOthers) {
+  const isEncrypted = fleet.keyring !== undefined && config.gossip.encryptVerifyOutgoing;
+  const hasOthers = otherMembers(fleet).length > 0;
+  if (getAcl(store, 'bootstrap', '') !== undefined && !isEncrypted && hasOthers) {
     throw new StartupError(plaintextProblem);
   }
+  const confirmRoot = (): ReturnType<FleetPort['confirm']> => fleet.confirm({ kind: 'key', key: '' });
   const catchUp = new CatchUp({
     // Any gateway may have made a token at a login. The owner of the root zone made all others, and may be away.
     confirm: async () => {
-      const answers = await Promise.all([
-        fleet.confirm({ kind: 'sessions' }),
-        fleet.confirm({ kind: 'key', key: '' }),
-      ]);
+      const answers = await Promise.all([fleet.confirm({ kind: 'sessions' }), confirmRoot()]);
       return answers.find(({ kind }) => kind === 'unconfirmed') ?? { kind: 'confirmed' };
     },
     isAlone: () => fleet.members('lan').length <= 1,
-    monoMs: () => performance.now(),
-    sleep: (ms) => delay(ms),
+    monoMs,
+    sleep,
   });
+  const staleLimit =
+    staleMsMax > 0 ? new StaleLimit({ staleMsMax, confirm: confirmRoot, monoMs }) : undefined;
   const own = new FleetAccess({
     ...{ view: store, datacenter: gateway.datacenter, nodeName: gateway.nodeName, tokens, catchUp },
     ...{ defaultPolicy, downPolicy: config.acl.downPolicy, keyListPolicy: config.acl.keyListPolicy },
     nowMs: Date.now,
+    staleLimit,
   });
   const stopHearing = loop.onCommit((touched) => {
     if (touched.has(topic.acl) || touched.has(topic.migration)) isOn = countsHere(parts);
     own.touch(touched);
+    sealing?.touch(touched);
   });
   const stopped = new AbortController();
   const propose = (command: Command): Promise<CommandOutcome> =>
     new Promise((resolve) => parts.propose(command, resolve));
+  const sealing = config.server ? new Sealing({ ...parts, view: store, propose }) : undefined;
   let loginMethods: ReturnType<AclPort['loginMethods']> | undefined;
   const port: AclPort = {
     get isOn() {
@@ -97,22 +117,58 @@ export function openAcl(parts: AclParts): Acl {
     get isAlone() {
       return catchUp.isAlone;
     },
-    ...{ defaultPolicy, downPolicy: config.acl.downPolicy, agentTokens: tokens, propose },
-    catchUp: () => catchUp.round(),
-    writeProblem: () => (enabled ? writeProblem(fleet) : disabledProblem),
-    loginMethods: () => (loginMethods ??= openLoginMethods()),
+    ...{ defaultPolicy, downPolicy: config.acl.downPolicy, agentTokens: tokens },
+    get isComplete() {
+      return own.isComplete;
+    },
+    get needsServer() {
+      return enabled && sealing === undefined && allReadSealed(fleet);
+    },
+    get fetchingKeys() {
+      return sealing?.fetching;
+    },
+    askServer: (request) => {
+      const [server] = otherServers(fleet);
+      // Nothing is sent in plain text: the request may hold a secret.
+      if (!isEncrypted && server !== undefined) return Promise.reject(new Error(plaintextProblem));
+      return server === undefined
+        ? Promise.reject(new Error(noServerProblem))
+        : handOn(fleet, 'lan', server, request);
+    },
+    propose: async (command) => {
+      const outcome = await propose((await sealing?.sealed(command)) ?? command);
+      await sealing?.fetching;
+      return outcome;
+    },
+    catchUp: async () => {
+      const problem = await catchUp.round();
+      await sealing?.fetching;
+      return problem;
+    },
+    bootstrapProblem: () => bootstrapProblem(store, fleet),
+    writeProblem: () => (enabled ? writeProblem(fleet, isEncrypted) : disabledProblem),
+    loginMethods: () => (loginMethods ??= openLoginMethods(store)),
     ...resetFile(config),
   };
   const run = async (): Promise<void> => {
     await untilComplete(store, catchUp, stopped.signal);
+    await staleLimit?.renew();
     own.becameComplete();
-    await makeInitialToken(parts, port, () => isOn, stopped.signal);
+    // As in Consul, only servers take this setting.
+    if (config.server) await makeInitialToken(parts, port, () => isOn, stopped.signal);
   };
-  const housekeeping = setInterval(() => {
+  const expire = async (): Promise<void> => {
     const ownsRoot = fleet.zones().find(({ prefix }) => prefix === '')?.ownerId === gateway.nodeId;
     const isDue = ownsRoot && listAcl(store, 'token').some(({ value }) => isOver(store, value, Date.now()));
-    if (isDue) void propose({ kind: 'acl-expire' });
-  }, housekeepingMs);
+    if (isDue) await propose({ kind: 'acl-expire' });
+  };
+  const defect = (error: unknown): void => {
+    if (!stopped.signal.aborted) log.error({ err: error }, 'defect in access control');
+  };
+  const every = (ms: number, work: () => Promise<void>): void => {
+    const timer = setInterval(() => void work().catch(defect), ms);
+    stopped.signal.addEventListener('abort', () => clearInterval(timer));
+  };
   return {
     access: {
       get defaultPolicy() {
@@ -124,27 +180,32 @@ export function openAcl(parts: AclParts): Acl {
       resolve: (secret) => (isOn ? own.resolve(secret) : source.resolve(secret)),
     },
     port,
+    sealingKey: (body, from) => {
+      if (sealing === undefined) throw new Error('this gateway is no server');
+      if (!isEncrypted) throw new Error(plaintextProblem);
+      return sealing.keyFor(body, from);
+    },
     start: () => {
-      if (enabled)
-        void run().catch((error: unknown) => {
-          if (!stopped.signal.aborted) log.error({ err: error }, 'defect in access control');
-        });
+      if (!enabled) return;
+      run().catch(defect);
+      every(expiryMs, expire);
+      if (sealing !== undefined) every(repairMs, () => sealing.repair());
+      if (staleLimit !== undefined) every(staleLimit.renewMs, () => staleLimit.renew());
     },
     stop: () => {
       stopped.abort();
-      clearInterval(housekeeping);
       stopHearing();
     },
   };
 }
 
 /** Their code is loaded with the first login: few gateways ever see one. */
-async function openLoginMethods(): ReturnType<AclPort['loginMethods']> {
+async function openLoginMethods(store: Store): ReturnType<AclPort['loginMethods']> {
   const [{ LoginMethods }, { askJson }] = await Promise.all([
     import('../compat/acl/login/login-methods.ts'),
     import('../compat/acl/login/ask-json.ts'),
   ]);
-  return new LoginMethods(askJson, Date.now);
+  return new LoginMethods(askJson, Date.now, (stored) => unseal(store, stored));
 }
 
 /** Whether the fleet's own ACLs are in force, rather than those of a source that it is moved away from. */
@@ -155,9 +216,8 @@ function countsHere({ store, config }: AclParts): boolean {
 }
 
 /** Why no token may be written now. */
-function writeProblem(fleet: FleetPort): string | undefined {
-  const self = fleet.self('lan').facts.id;
-  const others = fleet.members('lan').filter(({ facts, state }) => facts.id !== self && state !== 'left');
+function writeProblem(fleet: FleetPort, isEncrypted: boolean): string | undefined {
+  const others = otherMembers(fleet);
   const open = others.filter(({ facts }) => !enforcesAcls(facts.tags)).map(({ facts }) => facts.name);
   if (open.length > 0) {
     return (
@@ -165,7 +225,21 @@ function writeProblem(fleet: FleetPort): string | undefined {
       'acl { enabled = true } there, with a version that has it'
     );
   }
-  return others.length > 0 && fleet.keyring === undefined ? plaintextProblem : undefined;
+  return others.length > 0 && !isEncrypted ? plaintextProblem : undefined;
+}
+
+/** After a takeover two gateways may own the root zone, and each would hand out a first token. */
+function bootstrapProblem(store: Store, fleet: FleetPort): string | undefined {
+  if (getAcl(store, 'bootstrap', '') !== undefined) return undefined;
+  if (fleet.zones().find(({ prefix }) => prefix === '')?.cause !== 'taken-over') return undefined;
+  const away = otherMembers(fleet)
+    .filter((member) => !isLive(member))
+    .map(({ facts }) => facts.name);
+  if (away.length === 0) return undefined;
+  return (
+    `the root zone was taken over, and ${away.join(', ')} may have bootstrapped the ACLs. ` +
+    'Wait until they are back, or remove them with `grapevine force-leave`'
+  );
 }
 
 /** Resolves once this replica has all ACLs that there were. */
@@ -174,7 +248,8 @@ async function untilComplete(store: Store, catchUp: CatchUp, stopped: AbortSigna
   const startedMs = performance.now();
   while ((await catchUp.round()) !== undefined) {
     if (hadAll && performance.now() - startedMs > aloneMsMax) return;
-    await delay(retryMs, undefined, { signal: stopped });
+    await sleep(retryMs);
+    stopped.throwIfAborted();
   }
   if (!hadAll && !stopped.aborted) store.transact(() => store.setMeta(completeName, '1'));
 }
@@ -201,12 +276,16 @@ async function makeInitialToken(
       told = problem;
       log.warn(`the token of acl.tokens.initial_management is not made yet: ${problem}`);
     }
-    if (isMissing()) await delay(retryMs, undefined, { signal: stopped });
+    if (isMissing()) await sleep(retryMs);
+    stopped.throwIfAborted();
   }
 }
 
 /** Consul's file that allows to bootstrap once more: who can write into the data directory may take the fleet over. */
-function resetFile({ dataDir, stateInMemory }: AgentConfig): Pick<AclPort, 'resetIndex' | 'resetDone'> {
+function resetFile({
+  dataDir,
+  stateInMemory,
+}: AclParts['config']): Pick<AclPort, 'resetIndex' | 'resetDone'> {
   const file = stateInMemory || dataDir === undefined ? undefined : join(dataDir, 'acl-bootstrap-reset');
   return {
     resetIndex: () => {
@@ -223,9 +302,11 @@ function resetFile({ dataDir, stateInMemory }: AgentConfig): Pick<AclPort, 'rese
 const disabledProblem =
   'ACLs cannot be written through a gateway that would not enforce them: set acl { enabled = true } here, and restart it';
 
+const noServerProblem = 'only gateways with server = true handle secrets, and none of them can be reached';
+
 const plaintextProblem =
   'ACLs hold secrets, which do not travel over gossip that is not encrypted: give all gateways one key with -encrypt ' +
-  '(`grapevine keygen` prints one)';
+  '(`grapevine keygen` prints one), and leave encrypt_verify_outgoing on';
 
 function enforcesAcls(tags: Readonly<Record<string, string>>): boolean {
   return tags['acls'] === '1';
@@ -243,4 +324,15 @@ export function aclJoinProblem(
     ? undefined
     : 'this fleet has access control lists, which it would not enforce: set acl { enabled = true } there, with a version ' +
         'that has it';
+}
+
+export function agentTokens({ acl, fleetAcl, dataDir, stateInMemory }: AgentConfig): AgentTokens {
+  const configured = {
+    ...{ default: acl.defaultToken, agent_recovery: acl.recoveryToken },
+    // Without one of its own DNS has the default token, also once that is set over HTTP.
+    dns: acl.dnsToken === acl.defaultToken ? '' : acl.dnsToken,
+    ...{ agent: fleetAcl.agentToken, replication: fleetAcl.replicationToken },
+    config_file_service_registration: fleetAcl.configFileToken,
+  };
+  return new AgentTokens(configured, fleetAcl.persistsTokens && !stateInMemory ? dataDir : undefined);
 }

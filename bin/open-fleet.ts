@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { BlockList, isIPv6 } from 'node:net';
 import type { AgentConfig } from '../compat/config/agent-config.ts';
 import { aclJoinProblem } from './open-acl.ts';
+import { serverTag } from '../compat/acl/servers.ts';
 import { serverTags } from '../compat/agent/server-tags.ts';
 import { PeerServices } from '../compat/fleet/peer-services.ts';
 import { GossipFleet } from '../compat/fleet/gossip-fleet.ts';
@@ -45,7 +46,7 @@ export interface FleetParts {
 /** What other gateways ask of this one's process; to be had once its other parts are there. */
 export type Services = Pick<
   ConstructorParameters<typeof PeerServices>[0],
-  'onEvent' | 'renewSession' | 'http' | 'migration'
+  'onEvent' | 'renewSession' | 'http' | 'migration' | 'sealingKey'
 >;
 
 export interface Fleet {
@@ -72,6 +73,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     keyring,
     onEvent: (event) => late?.onEvent(event),
     renewSession: (id) => late?.renewSession(id) ?? false,
+    sealingKey: (body, from) => late?.sealingKey?.(body, from),
     http: (body) => {
       const http = late?.http;
       return http === undefined ? Promise.reject(new Error('not ready yet')) : http(body);
@@ -135,7 +137,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     persist: memberKeeper(store, kept),
     refuses: ({ datacenter, tags }) =>
       datacenter === gateway.datacenter
-        ? aclJoinProblem(store, tags, keyring !== undefined)
+        ? aclJoinProblem(store, tags, keyring?.verifyOutgoing === true)
         : `it is of datacenter ${JSON.stringify(datacenter)}, this is ${JSON.stringify(gateway.datacenter)}: datacenters meet with "join -wan"`,
   });
   const running = machine;
@@ -310,7 +312,10 @@ function selfFacts(
     endpoint: advertise ?? { address: config.advertiseAddr, port: 0 },
     datacenter: gateway.datacenter,
     region: config.region,
-    tags: serverTags({ gateway, bootstrap, acls: config.fleetAcl.enabled, ...wanPort }),
+    tags: {
+      ...serverTags({ gateway, bootstrap, acls: config.fleetAcl.enabled, ...wanPort }),
+      ...(config.fleetAcl.enabled ? { [serverTag]: config.server ? '1' : '0' } : {}),
+    },
     protocolMin,
     protocolMax,
   };

@@ -1,4 +1,5 @@
 import { unrestricted } from '../compat/acl/access-control.ts';
+import type { MemberView, Pool } from '../compat/fleet/fleet-port.ts';
 import type { GossipFleet } from '../compat/fleet/gossip-fleet.ts';
 import { isLive } from '../compat/fleet/member-status.ts';
 import { parseGoDuration } from '../compat/wire/go-duration.ts';
@@ -20,13 +21,27 @@ export function otherDatacenter(
   const there = fleet.members('wan').filter((view) => view.facts.datacenter === datacenter && isLive(view));
   const nearest = there.toSorted((a, b) => (a.rttMs ?? Infinity) - (b.rttMs ?? Infinity))[0];
   if (nearest === undefined) return undefined;
-  return async (request) => {
-    const { packRequest, unpackReply } = await import('../compat/http/datacenter-forwarding.ts');
-    const waitMs = answerMsMax + waitOf(request);
-    const result = await fleet.call(nearest.facts.id, 'http', packRequest(request), waitMs, 'wan');
-    if (!result.ok) throw new Error(`${nearest.facts.name}: ${result.error}`);
-    return unpackReply(result.body);
-  };
+  return (request) => handOn(fleet, 'wan', nearest, request, answerMsMax);
+}
+
+/** Has another gateway answer a request. */
+export async function handOn(
+  fleet: GossipFleet,
+  pool: Pool,
+  { facts }: MemberView,
+  request: ApiRequest,
+  answerMsMax = answerMsDefault,
+): Promise<Reply> {
+  const { packRequest, unpackReply } = await import('../compat/http/datacenter-forwarding.ts');
+  const result = await fleet.call(
+    facts.id,
+    'http',
+    packRequest(request),
+    answerMsMax + waitOf(request),
+    pool,
+  );
+  if (!result.ok) throw new Error(`${facts.name}: ${result.error}`);
+  return unpackReply(result.body);
 }
 
 /** How long a blocking query may wait; none where it does not block. */
@@ -42,11 +57,11 @@ export function askDatacenter(
   datacenter: string,
   { token = '', answerMsMax }: { readonly token?: string; readonly answerMsMax?: number } = {},
 ): ((path: string) => Promise<Reply>) | undefined {
-  const handOn = otherDatacenter(fleet, datacenter, answerMsMax);
-  if (handOn === undefined) return undefined;
+  const ask = otherDatacenter(fleet, datacenter, answerMsMax);
+  if (ask === undefined) return undefined;
   return (path) => {
     const [name = '', query = ''] = path.split('?');
-    return handOn({
+    return ask({
       ...{ method: 'GET', path: decodeURIComponent(name), rest: '', remoteAddress: '', token },
       body: new Uint8Array(),
       caller: unrestricted,

@@ -61,7 +61,8 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   data_dir: ['Directory of the database. Only one gateway may use it.', 'required, except in dev mode'],
   disable_host_node_id: ['Without effect: the node id is never made from the host.', '`true`'],
   server: [
-    'Needed for `bootstrap`. Every gateway holds all data and shows itself as a server. Without it a signal to stop ' +
+    'Needed for `bootstrap`. Every gateway holds all data and shows itself as a server, but only those with this key can ' +
+      'read the secrets of tokens (docs/acl.md). Without it a signal to stop ' +
       'also makes the gateway leave the cluster.',
     '`false`; `true` in dev mode',
   ],
@@ -350,6 +351,10 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     'Tokens that were set with `consul acl set-agent-token` survive a restart, in `acl-tokens.json` of the data directory.',
     '`false`',
   ],
+  'acl.max_stale': [
+    "Grapevine's own. How long tokens work at a gateway that cannot reach the owner of the root zone, and so how long a revoked one does (docs/acl.md).",
+    'no limit',
+  ],
   'acl.token_ttl': ['How long what is known of a token counts before the source is asked again.', '`30s`'],
   'acl.policy_ttl': ['The same for policies.', '`30s`'],
   'acl.role_ttl': ['The same for roles.', '`30s`'],
@@ -367,7 +372,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   ],
   'acl.tokens.agent_master': ['Older spelling of `acl.tokens.agent_recovery`.', ''],
   'acl.tokens.initial_management': [
-    'Secret of a token with all rights. It is made at the start, and the fleet then counts as bootstrapped.',
+    'Secret of a token with all rights. A server makes it at its start, and the fleet then counts as bootstrapped.',
     '',
   ],
   'acl.tokens.master': ['Older spelling of `acl.tokens.initial_management`.', ''],

@@ -46,7 +46,7 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
       flag(
         boolFlag(
           'server',
-          'Accepted as in Consul; every gateway holds all data. Decides how it leaves when stopped.',
+          'This gateway can read the secrets of tokens, and stays a member when stopped. Every gateway holds all other data.',
         ),
         'server',
       ),

@@ -31,6 +31,8 @@ export interface FleetAclSettings {
   readonly agentToken: string;
   readonly replicationToken: string;
   readonly configFileToken: string;
+  /** How long tokens count at a gateway that cannot confirm its lists; 0: without a limit. */
+  readonly staleMsMax: number;
   /** Tokens that were set over HTTP survive a restart. */
   readonly persistsTokens: boolean;
 }

@@ -9,6 +9,7 @@ import type { AgentTokens } from './agent-tokens.ts';
 import { allowsAll, authorizerOf, type DefaultPolicy } from './authorizer.ts';
 import type { CatchUp } from './catch-up.ts';
 import { recoveryRules } from './identities.ts';
+import type { StaleLimit } from './stale-limit.ts';
 import { globalManagementId, rightsOf, type PolicyRecord, type Scene } from './token-record.ts';
 
 export interface FleetAccessOptions extends Scene {
@@ -17,6 +18,8 @@ export interface FleetAccessOptions extends Scene {
   readonly downPolicy: DownPolicy;
   readonly tokens: AgentTokens;
   readonly catchUp: CatchUp;
+  /** Undefined: the lists count however long this gateway is cut off. */
+  readonly staleLimit?: StaleLimit | undefined;
   /** Wall clock, for the expiry of tokens. */
   readonly nowMs: () => number;
 }
@@ -38,10 +41,7 @@ const notBootstrapped: Resolution = {
   message:
     'ACL system must be bootstrapped before making any requests that require authorization: ACL not found',
 };
-const incomplete: Resolution = {
-  kind: 'unavailable',
-  message: 'this gateway has not received the access control lists of its fleet yet',
-};
+export const incompleteText = 'this gateway has not received the access control lists of its fleet yet';
 
 /**
  * What the fleet's own ACLs allow a token, by this gateway's replica of them: so a gateway that is cut off goes on. What is
@@ -64,6 +64,10 @@ export class FleetAccess implements AccessControl {
 
   get defaultToken(): string {
     return this.#options.tokens.get('default');
+  }
+
+  get isComplete(): boolean {
+    return this.#isComplete;
   }
 
   /** To be called once this replica has received all ACLs that there were when it started; until then nobody is answered. */
@@ -89,24 +93,25 @@ export class FleetAccess implements AccessControl {
   }
 
   resolve(given: string): Resolution | Promise<Resolution> {
-    const { tokens, catchUp, nowMs, nodeName } = this.#options;
+    const { tokens, catchUp, nowMs, nodeName, staleLimit } = this.#options;
     const secret = given === '' ? anonymousSecret : given;
     const held = this.#resolved.get(secret);
-    if (held !== undefined) {
-      return held.expiresMs !== 0 && held.expiresMs <= nowMs() ? notFound : held.resolution;
-    }
-    if (secret === tokens.get('agent_recovery')) {
+    if (held === undefined && secret === tokens.get('agent_recovery')) {
       const rights = authorizerOf([recoveryRules(nodeName)], 'deny');
       return { kind: 'caller', caller: { ...callerWith(rights, 'agent-recovery'), mayRecover: true } };
     }
-    if (!this.#isComplete) return incomplete;
+    if (!this.#isComplete) return { kind: 'unavailable', message: incompleteText };
+    // Nobody can revoke the anonymous token.
+    const stale = secret === anonymousSecret ? undefined : staleLimit?.problem();
+    if (stale !== undefined) return { kind: 'unavailable', message: stale };
+    if (held !== undefined)
+      return held.expiresMs !== 0 && held.expiresMs <= nowMs() ? notFound : held.resolution;
     return (
       this.#look(secret, catchUp.isAlone) ??
+      // Where not all answer, what was missing may still have come from those that do.
       catchUp
         .round()
-        .then((problem) =>
-          problem === undefined ? (this.#look(secret, true) ?? notFound) : this.#whileDown(problem),
-        )
+        .then((problem) => this.#look(secret, problem === undefined) ?? this.#whileDown(problem ?? ''))
     );
   }
 
@@ -116,9 +121,10 @@ export class FleetAccess implements AccessControl {
     const token =
       secret === anonymousSecret ? getAcl(view, 'token', anonymousTokenId) : findAcl(view, 'token', secret);
     if (token === undefined) {
-      if (secret === anonymousSecret) return this.#keep(secret, noGrants);
+      const isBootstrapped = getAcl(view, 'bootstrap', '') !== undefined;
+      if (secret === anonymousSecret && (isWhole || !isBootstrapped)) return this.#keep(secret, noGrants);
       if (!isWhole) return undefined;
-      return getAcl(view, 'bootstrap', '') === undefined ? notBootstrapped : notFound;
+      return isBootstrapped ? notFound : notBootstrapped;
     }
     if (isOver(view, token.value, nowMs())) return notFound;
     return this.#keep(secret, token.value, isWhole);

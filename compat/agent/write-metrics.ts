@@ -36,6 +36,7 @@ const nameOf: Readonly<Record<Command['kind'], string>> = {
   'acl-delete': 'grapevine.acl.delete',
   'acl-bootstrap': 'grapevine.acl.bootstrap',
   'acl-take-over': 'grapevine.acl.take_over',
+  'acl-seal': 'grapevine.acl.seal',
   'acl-expire': 'grapevine.acl.expire',
 };
 

@@ -40,7 +40,16 @@ export function resolveFleetAcl(settings: Settings): FleetAclSettings {
     settings.reject('acl.default_policy', `acl.default_policy: ${showValue(given)}`, 'allow, deny');
   }
   const initialManagementToken = tokens.initial_management ?? tokens.master ?? set.acl_master_token ?? '';
+  const staleMsMax = settings.durationMs('acl.max_stale', acl.max_stale, 0);
+  if (staleMsMax > 0 && staleMsMax < 1000) {
+    settings.reject(
+      'acl.max_stale',
+      `acl.max_stale: ${showValue(acl.max_stale)}`,
+      '"1s" or more; "0s" for no limit',
+    );
+  }
   return {
+    staleMsMax,
     enabled: acl.enabled ?? (set.acl_datacenter ?? '') !== '',
     defaultPolicy: given === 'deny' ? 'deny' : 'allow',
     initialManagementToken,

@@ -144,6 +144,7 @@ export const aclSchema = block({
   role_ttl: duration(),
   token_ttl: duration(),
   down_policy: text(),
+  max_stale: duration(),
   default_policy: text(),
   enable_key_list_policy: flag(),
   enable_token_persistence: flag(),

@@ -208,6 +208,7 @@ const kindNames: Readonly<Partial<Record<number, string>>> = {
   [Kind.copiedBack]: 'reverse',
   [Kind.rehearsal]: 'rehearsal',
   [Kind.registrationToken]: 'registration token',
+  [Kind.sealingKey]: 'sealing key',
 };
 
 /** The name of a kind, or its number if only a newer version knows it. */

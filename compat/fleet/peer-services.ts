@@ -28,6 +28,8 @@ export interface PeerServicesOptions {
   readonly http?: (body: Uint8Array) => Promise<Uint8Array>;
   /** Answers the migration part of another gateway, whose node id is `from`. */
   readonly migration?: (body: Uint8Array, from: string) => Promise<Uint8Array>;
+  /** Answers a server that asks for a key to the secrets of access control lists. */
+  readonly sealingKey?: (body: Uint8Array, from: string) => Uint8Array | undefined;
 }
 
 const text = (lengthMax: number) => z.string().check(z.maxLength(lengthMax));
@@ -106,6 +108,11 @@ export class PeerServices {
         const { http } = this.#options;
         if (http === undefined) throw new Error('requests of other datacenters are not served here');
         return http(body);
+      }
+      case 'sealing-key': {
+        const key = pool === 'lan' ? this.#options.sealingKey?.(body, from) : undefined;
+        if (key === undefined) throw new Error('it hands out no keys');
+        return key;
       }
       case 'migration': {
         const { migration } = this.#options;

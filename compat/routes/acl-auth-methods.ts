@@ -3,6 +3,7 @@ import { authMethodJson } from '../wire/acl-json.ts';
 import { formatGoDuration } from '../wire/go-duration.ts';
 import { isJsonObject, renderJson, type JsonValue } from '../wire/go-json.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../wire/http.ts';
+import { atServer } from './acl-at-server.ts';
 import { changing, listing, needsAcl, refusedWrite, removing, showing } from './acl-common.ts';
 import { bodyFields, decodeAclBody, lifeNsMax, lifeNsMin } from './acl-decode.ts';
 import type { AclPort } from './acl-port.ts';
@@ -13,7 +14,7 @@ const missingName = failure(400, 'Missing auth method name');
 
 function listRoute(request: ApiRequest): RouteResult {
   return listing(request, 'auth-methods', (view) =>
-    listAcl(view, 'auth-method').map((entry) => authMethodJson(entry, true)),
+    listAcl(view, 'auth-method').map((entry) => authMethodJson(view, entry, true)),
   );
 }
 
@@ -23,7 +24,7 @@ function readRoute(request: ApiRequest, context: RouteContext): RouteResult {
   return showing(request, context, {
     key: `auth-method:${name.toLowerCase()}`,
     find: (view) => getAcl(view, 'auth-method', name),
-    render: (_, entry) => authMethodJson(entry, false),
+    render: (view, entry) => authMethodJson(view, entry, false),
     missing: 'Requested auth method does not exist: ACL not found',
   });
 }
@@ -56,7 +57,7 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
   const made = getAcl(context.view, 'auth-method', method.name);
   return made === undefined
     ? failure(500, 'the auth method was deleted at the same time')
-    : json(authMethodJson(made, false), query.has('pretty'));
+    : json(authMethodJson(context.view, made, false), query.has('pretty'));
 }
 
 /** With its names in order, as Go writes a map. */
@@ -93,7 +94,7 @@ async function deleteRoute(request: ApiRequest, context: RouteContext, acl: AclP
   return removing(request, context, acl, { table: 'auth-method', id });
 }
 
-export const aclAuthMethodRoutes: readonly Route[] = [
+const routes: readonly Route[] = [
   {
     path: '/v1/acl/auth-methods',
     methods: { GET: listRoute },
@@ -113,3 +114,5 @@ export const aclAuthMethodRoutes: readonly Route[] = [
     note: 'The types `jwt` and `kubernetes`. `aws-iam` is not built yet; `oidc` is Consul Enterprise.',
   },
 ];
+
+export const aclAuthMethodRoutes = routes.map(atServer);

@@ -2,6 +2,7 @@ import { getAcl, listAcl, type AclBindingRule } from '../../src/state/acl/values
 import { canonicalSessionId, uuidProblem } from '../../src/state/session-id.ts';
 import { bindingRuleJson } from '../wire/acl-json.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../wire/http.ts';
+import { atServer } from './acl-at-server.ts';
 import { changing, listing, needsAcl, refusedWrite, removing, showing } from './acl-common.ts';
 import { bodyFields, decodeAclBody, sameId } from './acl-decode.ts';
 import type { AclPort } from './acl-port.ts';
@@ -94,7 +95,7 @@ function lookupProblem(id: string): string | undefined {
   return problem === undefined ? undefined : `failed acl binding rule lookup: index error: ${problem}`;
 }
 
-export const aclBindingRuleRoutes: readonly Route[] = [
+const routes: readonly Route[] = [
   {
     path: '/v1/acl/binding-rules',
     methods: { GET: listRoute },
@@ -111,3 +112,5 @@ export const aclBindingRuleRoutes: readonly Route[] = [
     ...{ guard: needsAcl, common: 'read', state: 'same' },
   },
 ];
+
+export const aclBindingRuleRoutes = routes.map(atServer);

@@ -1,4 +1,3 @@
-import { createHash } from 'node:crypto';
 import type { AclCommand, AclDelete } from '../../src/state/acl/commands.ts';
 import { getAcl, type AclEntry, type AclTable } from '../../src/state/acl/values.ts';
 import { Kind } from '../../src/state/kinds.ts';
@@ -31,15 +30,24 @@ export const aclDisabled = failure(401, 'ACL support disabled');
 export const needsAclOn: Guard = (_, { acl }) => (acl?.isOn === true ? undefined : aclDisabled);
 
 /** `acl`: read for GET, write for all else. */
-export const needsAcl: Guard = (request, context) => {
+export const needsAcl: Guard = (request, context) =>
+  refusalWithout(request.method === 'GET' ? 'read' : 'write', request, context);
+
+/** For a POST that writes nothing. */
+export const needsAclRead: Guard = (request, context) => refusalWithout('read', request, context);
+
+function refusalWithout(
+  access: 'read' | 'write',
+  request: ApiRequest,
+  context: RouteContext,
+): Reply | undefined {
   const { caller, method } = request;
-  const access = method === 'GET' ? 'read' : 'write';
   const off = needsAclOn(request, context);
   if (off !== undefined) return off;
   if (caller.rights.allowsPlain('acl', access)) return undefined;
   const refusal = denied(caller, 'acl', access);
   return method === 'GET' ? { ...refusal, headers: unansweredHeaders } : refusal;
-};
+}
 
 /** A handler that takes effect before it answers, so the datacenter is looked at first. */
 export function changing(
@@ -106,11 +114,6 @@ export function listing(
   };
 }
 
-/** For the key of a read: keys are kept, and secrets must not be. */
-export function nameOfSecret(secret: string): string {
-  return createHash('sha256').update(secret).digest('base64');
-}
-
 /** The zone whose owner decides access control lists. */
 const rootZone = { kind: 'key', key: '' } as const;
 
@@ -140,8 +143,7 @@ export function showing<T extends AclTable>(
   if (acl !== undefined && !acl.isAlone && find(view) === undefined) {
     const later = acl.catchUp().then((problem): Reply => {
       if (problem !== undefined) return failure(500, `No cluster leader: ${problem}`);
-      const { index, ...reply } = answer(view);
-      return { ...reply, kind: 'reply', headers: freshHeaders(Number(index)) };
+      return freshReply(answer(view));
     });
     return { kind: 'deferred', reply: later };
   }
@@ -152,6 +154,11 @@ export function showing<T extends AclTable>(
       return answer(now);
     },
   };
+}
+
+/** What a read gave, as a reply that does not wait. */
+export function freshReply({ index, ...reply }: Answer): Reply {
+  return { ...reply, kind: 'reply', headers: freshHeaders(Number(index)) };
 }
 
 /** Of an answer that is up to date. */

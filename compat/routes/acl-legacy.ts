@@ -1,4 +1,5 @@
 import type { AclTokenPut } from '../../src/state/acl/commands.ts';
+import { digestOf } from '../../src/state/acl/secrets.ts';
 import {
   anonymousSecret,
   findAcl,
@@ -9,18 +10,21 @@ import {
 } from '../../src/state/acl/values.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { uuidProblem } from '../../src/state/session-id.ts';
+import type { ReadView } from '../../src/state/store.ts';
 import { parseRules } from '../acl/rules.ts';
 import { translateRules } from '../acl/translate-rules.ts';
+import { shownSecret } from '../wire/acl-json.ts';
 import type { JsonObject } from '../wire/go-json.ts';
 import { goTimeMs } from '../wire/go-time.ts';
 import { failure, json, textType, type ApiRequest, type Reply, type RouteResult } from '../wire/http.ts';
+import { atServer } from './acl-at-server.ts';
 import {
   changing,
   freshHeaders,
   listing,
-  nameOfSecret,
   needsAcl,
   needsAclOn,
+  needsAclRead,
   refusedWrite,
   removing,
 } from './acl-common.ts';
@@ -43,9 +47,14 @@ function isNewer({ legacyType, expiresMs, authMethod, ...token }: AclToken): boo
   return legacyType === '' || expiresMs !== 0 || authMethod !== '' || links.some(({ length }) => length > 0);
 }
 
-function entryJson({ row, value }: AclEntry<'token'>): JsonObject {
+function entryJson(view: ReadView, { row, value }: AclEntry<'token'>): JsonObject {
   return {
-    ...{ ID: value.secretId, Name: value.description, Type: value.legacyType, Rules: value.legacyRules },
+    ...{
+      ID: shownSecret(view, value.secretId),
+      Name: value.description,
+      Type: value.legacyType,
+      Rules: value.legacyRules,
+    },
     ...{ CreateIndex: row.createIndex, ModifyIndex: row.modifyIndex },
   };
 }
@@ -54,15 +63,15 @@ function listRoute(request: ApiRequest): RouteResult {
   return listing(request, 'legacy', (view) =>
     listAcl(view, 'token')
       .filter(({ value }) => value.legacyType !== '')
-      .map(entryJson),
+      .map((entry) => entryJson(view, entry)),
   );
 }
 
 function infoRoute(request: ApiRequest): RouteResult {
   const { rest: secret } = request;
-  return listing(request, `legacy:${nameOfSecret(secret)}`, (view) => {
+  return listing(request, `legacy:${digestOf(secret)}`, (view) => {
     const entry = findAcl(view, 'token', secret);
-    return entry === undefined || entry.value.legacyType === '' ? [] : [entryJson(entry)];
+    return entry === undefined || entry.value.legacyType === '' ? [] : [entryJson(view, entry)];
   });
 }
 
@@ -163,7 +172,7 @@ const write = {
   ...{ common: 'dc', state: 'same' },
 } as const satisfies Partial<Route>;
 
-export const aclLegacyRoutes: readonly Route[] = [
+const routes: readonly Route[] = [
   { path: '/v1/acl/create', methods: { PUT: changing(putRoute) }, ...write },
   { path: '/v1/acl/update', methods: { PUT: changing(putRoute) }, ...write },
   { path: '/v1/acl/clone/', methods: { PUT: changing(cloneRoute) }, ...write },
@@ -174,7 +183,7 @@ export const aclLegacyRoutes: readonly Route[] = [
   {
     path: '/v1/acl/rules/translate',
     methods: { POST: translateRoute },
-    guard: needsAcl,
+    guard: needsAclRead,
     common: 'none',
     state: 'same',
   },
@@ -184,3 +193,5 @@ export const aclLegacyRoutes: readonly Route[] = [
     ...{ guard: needsAcl, common: 'read', state: 'same' },
   },
 ];
+
+export const aclLegacyRoutes = routes.map(atServer);

@@ -1,12 +1,14 @@
 import type { AclLink, AclGrantsOrder } from '../../src/state/acl/links.ts';
-import { findAcl, getAcl, listAcl, type AclAuthMethod } from '../../src/state/acl/values.ts';
+import { anonymousSecret, findAcl, getAcl, listAcl, type AclAuthMethod } from '../../src/state/acl/values.ts';
 import type { ReadView } from '../../src/state/store.ts';
+import { incompleteText } from '../acl/fleet-access.ts';
 import type { Bound } from '../acl/login/binding.ts';
 import { tokenJson } from '../wire/acl-json.ts';
 import { nsPerMs } from '../wire/go-duration.ts';
 import { renderJson } from '../wire/go-json.ts';
 import { goTimeMs } from '../wire/go-time.ts';
 import { failure, json, type ApiRequest, type Reply } from '../wire/http.ts';
+import { atServer } from './acl-at-server.ts';
 import { changing, needsAclOn, refusedWrite, removing } from './acl-common.ts';
 import { bodyFields, decodeAclBody } from './acl-decode.ts';
 import type { AclPort } from './acl-port.ts';
@@ -17,15 +19,18 @@ import type { Route } from './route.ts';
 async function loginRoute(request: ApiRequest, context: RouteContext, acl: AclPort): Promise<Reply> {
   const { body, query } = request;
   const { view } = context;
+  // A binding rule or role that has not arrived may be the one that denies.
+  if (!acl.isComplete) return failure(500, `No cluster leader: ${incompleteText}`);
   const decoded = decodeAclBody(body, 'Failed to decode request body', bodyFields.login);
   if (!decoded.ok) return decoded.error;
   const fields = decoded.value;
   const [name, bearer] = [fields.string('AuthMethod'), fields.string('BearerToken')];
   const meta = fields.stringMap('Meta');
   if (fields.problem !== undefined) return failure(400, `Failed to decode request body: ${fields.problem}`);
-  if (getAcl(view, 'auth-method', name) === undefined && name !== '') await acl.catchUp();
+  const problem =
+    getAcl(view, 'auth-method', name) === undefined && name !== '' ? await acl.catchUp() : undefined;
   const method = getAcl(view, 'auth-method', name)?.value;
-  if (method === undefined) return failure(403, 'ACL not found');
+  if (method === undefined) return missing(problem, failure(403, 'ACL not found'));
   const methods = await acl.loginMethods();
   const opened = methods.open(method);
   if (!opened.ok) return failure(500, opened.error);
@@ -55,6 +60,11 @@ async function loginRoute(request: ApiRequest, context: RouteContext, acl: AclPo
   const made = getAcl(view, 'token', accessorId);
   if (made === undefined) return failure(500, 'the token was deleted at the same time');
   return json(tokenJson(view, made, true), query.has('pretty'));
+}
+
+/** What is missing here may exist, unless this gateway has caught up with the others. */
+function missing(problem: string | undefined, reply: Reply): Reply {
+  return problem === undefined ? reply : failure(500, `No cluster leader: ${problem}`);
 }
 
 function describe(meta: Readonly<Record<string, string>>): string {
@@ -98,18 +108,21 @@ function grantsOf(
 
 /** POST /v1/acl/logout — ends the caller's own token, if a login made it. */
 async function logoutRoute(request: ApiRequest, context: RouteContext, acl: AclPort): Promise<Reply> {
-  const { token: secret } = request;
+  const secret = request.token === anonymousSecret ? '' : request.token;
   const { view } = context;
-  if (secret !== '' && findAcl(view, 'token', secret) === undefined) await acl.catchUp();
+  const problem =
+    secret !== '' && findAcl(view, 'token', secret) === undefined ? await acl.catchUp() : undefined;
   const held = secret === '' ? undefined : findAcl(view, 'token', secret)?.value;
-  if (held === undefined) return failure(401, 'Supplied token does not exist');
+  if (held === undefined) return missing(problem, failure(401, 'Supplied token does not exist'));
   if (held.authMethod === '') return failure(403, 'Permission denied: the token was not made by a login');
   return removing(request, context, acl, { table: 'token', id: held.accessorId });
 }
 
 const open = { guard: needsAclOn, ignoresToken: true, common: 'dc', state: 'same' } as const;
 
-export const aclLoginRoutes: readonly Route[] = [
+const routes: readonly Route[] = [
   { path: '/v1/acl/login', methods: { POST: changing(loginRoute) }, ...open },
   { path: '/v1/acl/logout', methods: { POST: changing(logoutRoute) }, ...open },
 ];
+
+export const aclLoginRoutes = routes.map(atServer);

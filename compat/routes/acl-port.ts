@@ -1,8 +1,10 @@
-import type { Command, CommandOutcome } from '../../src/state/command.ts';
+import type { AclCommand } from '../../src/state/acl/commands.ts';
+import type { CommandOutcome } from '../../src/state/command.ts';
 import type { AgentTokens } from '../acl/agent-tokens.ts';
 import type { DownPolicy } from '../acl/acl-settings.ts';
 import type { LoginMethods } from '../acl/login/login-methods.ts';
 import type { DefaultPolicy } from '../acl/authorizer.ts';
+import type { ApiRequest, Reply } from '../wire/http.ts';
 
 /** The fleet's own access control lists, for the endpoints that show and change them. */
 export interface AclPort {
@@ -17,9 +19,20 @@ export interface AclPort {
   catchUp(): Promise<string | undefined>;
   /** Why nothing may be written now, for the operator: a secret would reach somebody who must not have it. */
   writeProblem(): string | undefined;
+  /** Why it is not known whether the fleet was bootstrapped. */
+  bootstrapProblem(): string | undefined;
+  /** This gateway has received the lists of its fleet. */
+  readonly isComplete: boolean;
+  /** This gateway can neither seal nor open secrets. */
+  readonly needsServer: boolean;
+  /** The answer of the nearest server. Rejects where there is none. */
+  askServer(request: ApiRequest): Promise<Reply>;
+  /** Set while this server asks others for keys that open secrets. */
+  readonly fetchingKeys: Promise<void> | undefined;
   /** What clients log in with; loaded when somebody asks. */
   loginMethods(): Promise<LoginMethods>;
-  propose(command: Command): Promise<CommandOutcome>;
+  /** Seals the secrets of a command, and has it decided. */
+  propose(command: AclCommand): Promise<CommandOutcome>;
   /** The number in the file that allows to bootstrap once more; 0: there is none. */
   resetIndex(): number;
   /** Removes that file. */

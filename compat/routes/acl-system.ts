@@ -8,7 +8,8 @@ import { GoFields, goKind, type JsonObject, type JsonValue } from '../wire/go-js
 import { goTimeMs } from '../wire/go-time.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../wire/http.ts';
 import { decodeJsonBody } from '../wire/json-body.ts';
-import { changing, needsAcl, needsAclOn, refusedWrite } from './acl-common.ts';
+import { atServer } from './acl-at-server.ts';
+import { changing, needsAcl, needsAclOn, needsAclRead, refusedWrite } from './acl-common.ts';
 import { decodeAclBody } from './acl-decode.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from './context.ts';
@@ -23,6 +24,8 @@ async function bootstrapRoute(request: ApiRequest, context: RouteContext, acl: A
   if (decoded?.ok === false) return decoded.error;
   const secretId = decoded?.value.string('BootstrapSecret') || context.newId();
   if (uuidProblem(secretId) !== undefined) return failure(400, 'BootstrapSecret is not a valid UUID');
+  const problem = acl.bootstrapProblem();
+  if (problem !== undefined) return failure(500, `No cluster leader: ${problem}`);
   const accessorId = context.newId();
   const resetIndex = acl.resetIndex();
   const refusal = await refusedWrite(acl, {
@@ -145,11 +148,11 @@ function unknownTemplate(name: string): Reply {
 const read = { guard: needsAcl, common: 'read', state: 'same' } as const satisfies Partial<Route>;
 
 export const aclSystemRoutes: readonly Route[] = [
-  {
+  atServer({
     path: '/v1/acl/bootstrap',
     methods: { PUT: changing(bootstrapRoute) },
     ...{ guard: needsAclOn, ignoresToken: true, common: 'dc', state: 'same' },
-  },
+  }),
   {
     path: '/v1/acl/replication',
     methods: { GET: replicationRoute },
@@ -166,6 +169,6 @@ export const aclSystemRoutes: readonly Route[] = [
   {
     path: '/v1/acl/templated-policy/preview/',
     methods: { POST: previewRoute },
-    ...{ guard: needsAcl, common: 'dc', state: 'same' },
+    ...{ guard: needsAclRead, common: 'dc', state: 'same' },
   },
 ];

@@ -7,6 +7,7 @@ import { GoFields, renderJson } from '../wire/go-json.ts';
 import { parseGoTime } from '../wire/go-time.ts';
 import { failure, json, type ApiRequest, type Reply } from '../wire/http.ts';
 import { decodeJsonBody } from '../wire/json-body.ts';
+import { atServer } from './acl-at-server.ts';
 import { changing, refusedWrite } from './acl-common.ts';
 import { itemsOf } from './acl-decode.ts';
 import type { AclPort } from './acl-port.ts';
@@ -106,7 +107,7 @@ function grantsOf(item: GoFields): AclGrants {
   };
 }
 
-export const aclTakeOverRoutes: readonly Route[] = [
+const routes: readonly Route[] = [
   {
     path: '/v1/grapevine/acl/take-over',
     methods: { PUT: changing(takeOverRoute) },
@@ -115,3 +116,5 @@ export const aclTakeOverRoutes: readonly Route[] = [
     note: "Grapevine's own: for `grapevine migrate acl`.",
   },
 ];
+
+export const aclTakeOverRoutes = routes.map(atServer);

@@ -1,10 +1,11 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import type { AclTokenPut } from '../../src/state/acl/commands.ts';
+import { digestOf } from '../../src/state/acl/secrets.ts';
 import {
   anonymousTokenId,
   findAcl,
   getAcl,
-  isExpired,
+  isOver,
   listAcl,
   type AclEntry,
   type AclToken,
@@ -16,16 +17,8 @@ import { formatGoDuration, nsPerMs } from '../wire/go-duration.ts';
 import type { GoFields, JsonObject } from '../wire/go-json.ts';
 import { goTimeMs, parseGoTime } from '../wire/go-time.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../wire/http.ts';
-import {
-  changing,
-  listing,
-  nameOfSecret,
-  needsAcl,
-  needsAclOn,
-  refusedWrite,
-  removing,
-  showing,
-} from './acl-common.ts';
+import { atServer } from './acl-at-server.ts';
+import { changing, listing, needsAcl, needsAclOn, refusedWrite, removing, showing } from './acl-common.ts';
 import {
   bodyFields,
   decodeAclBody,
@@ -58,7 +51,8 @@ function listRoute(request: ApiRequest, context: RouteContext): RouteResult {
   return listing(request, key, (view) =>
     listAcl(view, 'token')
       .filter(
-        ({ value }) => !isExpired(value, context.nowMs()) && (by === '' || grants(view, value, by, wanted)),
+        ({ value }) =>
+          !isOver(view, value, context.nowMs()) && (by === '' || grants(view, value, by, wanted)),
       )
       .map((entry) => listedTokenJson(view, entry, mayChange)),
   );
@@ -93,8 +87,12 @@ function selfRoute(request: ApiRequest, context: RouteContext): RouteResult {
   if (caller.refusal?.status === 500) return refusalOf(caller) ?? failure(500, '');
   if (secret === '') return failure(404, missing);
   return showToken(request, context, {
-    key: `self:${nameOfSecret(secret)}`,
-    find: (view) => findAcl(view, 'token', secret),
+    key: `self:${digestOf(secret)}`,
+    // The request has the secret, so this needs no server.
+    find: (view) => {
+      const entry = findAcl(view, 'token', secret);
+      return entry && { ...entry, value: { ...entry.value, secretId: secret } };
+    },
     showsSecret: true,
     missing,
   });
@@ -121,7 +119,7 @@ function showToken(
     missing,
     find: (view) => {
       const entry = find(view);
-      return entry === undefined || isExpired(entry.value, context.nowMs()) ? undefined : entry;
+      return entry === undefined || isOver(view, entry.value, context.nowMs()) ? undefined : entry;
     },
     render: (view, entry) => ({
       ...(expanded ? expansion(view, entry.value, context) : {}),
@@ -162,7 +160,11 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
 }
 
 /** What a body asks for. `id`: of the token to change; '': a new one is made. */
-function orderOf(fields: GoFields, id: string, { nowMs, newId }: RouteContext): Result<AclTokenPut, string> {
+function orderOf(
+  fields: GoFields,
+  id: string,
+  { nowMs, newId, view }: RouteContext,
+): Result<AclTokenPut, string> {
   const isNew = id === '';
   const accessorId = id || fields.string('AccessorID') || newId();
   const secretId = fields.string('SecretID') || (isNew ? newId() : '');
@@ -173,6 +175,9 @@ function orderOf(fields: GoFields, id: string, { nowMs, newId }: RouteContext): 
   const grantsOrder = decodeGrants(fields, 'token', local);
   const problem = idProblem(accessorId, secretId, isNew);
   if (problem !== undefined) return err(problem);
+  // The gateway that decides gets the secret sealed, and cannot compare it with accessors.
+  if (isNew && getAcl(view, 'token', secretId) !== undefined)
+    return err('Invalid Token: SecretID is already in use');
   if (isNew && authMethod !== '') return err('AuthMethod field is disallowed outside of Login');
   if (fields.string('Rules') !== '') return err('Rules cannot be specified for this token');
   if (!life.ok) return life;
@@ -236,7 +241,7 @@ async function clone(
   const problem = getAcl(context.view, 'token', id) === undefined ? await acl.catchUp() : undefined;
   if (problem !== undefined) return failure(500, `No cluster leader: ${problem}`);
   const held = getAcl(context.view, 'token', id)?.value;
-  if (held === undefined || isExpired(held, context.nowMs())) {
+  if (held === undefined || isOver(context.view, held, context.nowMs())) {
     return failure(404, 'Requested token does not exist: ACL not found');
   }
   if (held.authMethod !== '') return failure(500, 'Cannot clone a token created from an auth method');
@@ -280,14 +285,20 @@ async function deleteRoute(request: ApiRequest, context: RouteContext, acl: AclP
 }
 
 export const aclTokenRoutes: readonly Route[] = [
-  { path: '/v1/acl/tokens', methods: { GET: listRoute }, guard: needsAcl, common: 'read', state: 'same' },
-  {
+  atServer({
+    path: '/v1/acl/tokens',
+    methods: { GET: listRoute },
+    guard: needsAcl,
+    common: 'read',
+    state: 'same',
+  }),
+  atServer({
     path: '/v1/acl/token',
     methods: { PUT: changing(putRoute) },
     guard: needsAcl,
     common: 'dc',
     state: 'same',
-  },
+  }),
   {
     path: '/v1/acl/token/self',
     methods: { GET: selfRoute },
@@ -296,11 +307,11 @@ export const aclTokenRoutes: readonly Route[] = [
     common: 'read',
     state: 'same',
   },
-  {
+  atServer({
     path: '/v1/acl/token/',
     methods: { GET: readRoute, PUT: changing(putRoute), DELETE: changing(deleteRoute) },
     guard: needsAcl,
     common: 'read',
     state: 'same',
-  },
+  }),
 ];

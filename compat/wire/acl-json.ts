@@ -1,13 +1,19 @@
 import { createHash } from 'node:crypto';
 import { canonicalSessionId } from '../../src/state/session-id.ts';
 import type { ReadView, Row } from '../../src/state/store.ts';
+import { unseal } from '../../src/state/acl/secrets.ts';
 import { getAcl, type AclEntry, type AclGrants, type AclToken } from '../../src/state/acl/values.ts';
 import { formatGoDuration } from './go-duration.ts';
 import { renderJson, type JsonObject, type JsonValue } from './go-json.ts';
 
 // What the endpoints of access control lists show, with Consul's fields in Consul's order.
 
-export const hiddenSecret = '<hidden>';
+const hiddenSecret = '<hidden>';
+
+/** A stored secret for somebody who may see it. */
+export function shownSecret(view: ReadView, stored: string): string {
+  return unseal(view, stored) ?? hiddenSecret;
+}
 
 /** A token; the links to what does not exist are left out. `showsSecret`: to its holder, and with the right to change ACLs. */
 export function tokenJson(
@@ -18,7 +24,7 @@ export function tokenJson(
   const { accessorId, secretId, description, local, authMethod, createTime, expirationTime } = value;
   return {
     AccessorID: accessorId,
-    SecretID: showsSecret ? secretId : hiddenSecret,
+    SecretID: showsSecret ? shownSecret(view, secretId) : hiddenSecret,
     Description: description,
     ...grantsJson(view, value, value.roles),
     Local: local,
@@ -64,7 +70,11 @@ export function roleJson(view: ReadView, { row, value }: AclEntry<'role'>): Json
   };
 }
 
-export function authMethodJson({ row, value }: AclEntry<'auth-method'>, isListed: boolean): JsonObject {
+export function authMethodJson(
+  view: ReadView,
+  { row, value }: AclEntry<'auth-method'>,
+  isListed: boolean,
+): JsonObject {
   const { name, type, displayName, description, maxTokenTtlNs, tokenLocality, config } = value;
   return {
     ...(maxTokenTtlNs === 0 ? {} : { MaxTokenTTL: formatGoDuration(maxTokenTtlNs) }),
@@ -72,7 +82,7 @@ export function authMethodJson({ row, value }: AclEntry<'auth-method'>, isListed
     ...given('DisplayName', displayName),
     ...given('Description', description),
     ...given('TokenLocality', tokenLocality),
-    ...(isListed ? {} : { Config: JSON.parse(config) as JsonValue }),
+    ...(isListed ? {} : { Config: JSON.parse(unseal(view, config) ?? 'null') as JsonValue }),
     ...indexes(row),
   };
 }

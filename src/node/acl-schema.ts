@@ -1,4 +1,4 @@
-import type { AclCommand } from '../state/acl/commands.ts';
+import type { AclCommand, AclSeal } from '../state/acl/commands.ts';
 import type { AclLink } from '../state/acl/links.ts';
 import type {
   AclAuthMethod,
@@ -33,7 +33,7 @@ const grants = {
 /** The same with ids in place of links. */
 const held = { ...grants, policies: names };
 const tokenFields = {
-  ...{ accessorId: id, secretId: name, description: longText, local: flag, authMethod: name },
+  ...{ accessorId: id, secretId: longText, description: longText, local: flag, authMethod: name },
   ...{ createTime: id, expirationTime: id, expiresMs: uint() },
   ...{ legacyType: oneOf('', 'client', 'management'), legacyRules: longText },
 };
@@ -46,6 +46,11 @@ const method = struct<AclAuthMethod>({
 const rule = struct<AclBindingRule>({
   ...{ id, description: longText, authMethod: name, selector: longText },
   ...{ bindType: name, bindName: name, bindVarsName: name },
+});
+const secret = struct<AclSeal['secrets'][number]>({
+  table: oneOf('token', 'auth-method'),
+  id: name,
+  text: longText,
 });
 
 type Of<K extends AclCommand['kind']> = Omit<Extract<AclCommand, { readonly kind: K }>, 'kind'>;
@@ -79,7 +84,7 @@ export const aclVariants: Variants = {
   'acl-bootstrap': [
     26,
     struct<Of<'acl-bootstrap'>>({
-      ...{ accessorId: id, secretId: name, createTime: id },
+      ...{ accessorId: id, secretId: longText, createTime: id },
       ...{ by: oneOf('request', 'reset', 'configured'), resetIndex: uint() },
     }),
   ],
@@ -89,8 +94,9 @@ export const aclVariants: Variants = {
     struct<Of<'acl-take-over'>>({
       ...{ isFirst: flag, isLast: flag, policies: list(policy, many) },
       roles: list(struct<AclRole>({ ...roleFields, ...held }), many),
-      tokens: list(struct<AclToken>({ ...tokenFields, ...held, roles: names }), many),
+      tokens: list(struct<Omit<AclToken, 'authMethodTerm'>>({ ...tokenFields, ...held, roles: names }), many),
       ...{ methods: list(method, many), rules: list(rule, many) },
     }),
   ],
+  'acl-seal': [29, struct<Of<'acl-seal'>>({ secrets: list(secret, many) })],
 };

@@ -75,6 +75,7 @@ export function decide(core: ReplicaCore, scope: WriteScope, command: Command): 
     case 'acl-bootstrap':
     case 'acl-take-over':
     case 'acl-expire':
+    case 'acl-seal':
       return applyAclCommand(scope, command);
     case 'conflict-replay':
     case 'conflict-mark':

@@ -112,6 +112,7 @@ function claimsOf(core: ReplicaCore, command: Exclude<Command, Txn>): readonly C
     case 'acl-bootstrap':
     case 'acl-take-over':
     case 'acl-expire':
+    case 'acl-seal':
       return [aclClaim(core)];
     case 'migration-source':
       return [owned(claimOf(core, zones.get(''), 'the source of the migration'))];

@@ -80,7 +80,7 @@ export interface CallReply {
   readonly body: Uint8Array;
 }
 
-export type CallService = 'keyring' | 'event' | 'session' | 'http' | 'migration';
+export type CallService = 'keyring' | 'event' | 'session' | 'http' | 'migration' | 'sealing-key';
 
 export type RpcMessage = Forward | ForwardReply | Confirm | ConfirmReply | Call | CallReply;
 
@@ -123,7 +123,7 @@ export const rpcVariants = {
     struct<Omit<Call, 'kind'>>({
       id,
       from,
-      service: oneOf('keyring', 'event', 'session', 'http', 'migration'),
+      service: oneOf('keyring', 'event', 'session', 'http', 'migration', 'sealing-key'),
       body,
     }),
   ],

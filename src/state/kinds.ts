@@ -43,6 +43,8 @@ export const Kind = {
   rehearsal: 72,
   /** Tokens with which the services and checks of this gateway's own agent were registered. */
   registrationToken: 73,
+  /** Keys that open the secrets in access control lists. Servers alone have them: see `acl/secrets.ts`. */
+  sealingKey: 74,
 } as const;
 
 export type Kind = (typeof Kind)[keyof typeof Kind];

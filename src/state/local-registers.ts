@@ -18,6 +18,7 @@ export type LocalKind =
   | typeof Kind.agentService
   | typeof Kind.agentCheck
   | typeof Kind.registrationToken
+  | typeof Kind.sealingKey
   | typeof Kind.openDualWrite
   | typeof Kind.copiedBack
   | typeof Kind.rehearsal;

@@ -3,6 +3,7 @@ import { compareVersions } from '../crdt/version.ts';
 import { bytesEqual } from '../kernel/codec.ts';
 import { applyCatalogSideEffects } from './catalog-side-effects.ts';
 import { getNode } from './catalog.ts';
+import { sealingKeys } from './acl/secrets.ts';
 import { getAcl } from './acl/values.ts';
 import { Kind } from './kinds.ts';
 import { defaultSourceTerm } from './mirror.ts';
@@ -74,6 +75,7 @@ export function applyRestore(scope: WriteScope, command: Restore): RestoreOutcom
       applyCatalogSideEffects(scope, row, { ...row, value: null });
     }
   }
+  restoreSealingKeys(scope, command.archive);
   restoreMirrorProgress(scope, command.archive);
   return { kind: 'restored', ...counts };
 }
@@ -148,6 +150,12 @@ function writeRow(scope: WriteScope, row: Row, counts: Counts): void {
  */
 function replacesAcls(view: ReadView, archive: ReadView): boolean {
   return [view, archive].every((each) => getAcl(each, 'bootstrap', '') !== undefined);
+}
+
+/** Adds the keys to the archive's secrets, at a gateway that keeps such keys: a server of a fleet with access control lists. */
+function restoreSealingKeys(scope: WriteScope, archive: ReadView): void {
+  if (sealingKeys(scope.view).length === 0) return;
+  for (const { id, bytes } of sealingKeys(archive)) scope.put(Kind.sealingKey, id, bytes);
 }
 
 /** Restores the progress of copying from a source, which must match the restored registers. */

@@ -87,6 +87,9 @@ export function touchedTopics(before: Row | undefined, after: Row, into: Set<str
       into.add(topic.acl).add(table === 'token' ? topic.aclToken(id) : topic.aclShared);
       return;
     }
+    case Kind.sealingKey:
+      into.add(topic.acl);
+      return;
     case Kind.zone:
       into.add(topic.zones);
       return;

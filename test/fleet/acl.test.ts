@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { FleetProcess } from '../support/fleet-process.ts';
+import { FleetProcess, memberStatus, newKey } from '../support/fleet-process.ts';
 import { hasCommit, releasedProgram } from '../support/released.ts';
 
 const { privateKey, publicKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
@@ -124,6 +124,23 @@ describe('a fleet with access control lists of its own', () => {
   });
 });
 
+test('with acl.max_stale a gateway takes no token while the owner of the lists is away, and goes on after it', async () => {
+  const fleet = await FleetProcess.start({ regions: ['eu'], config: { acl } });
+  try {
+    const g2 = await fleet.add({ name: 'g2', region: 'us', config: { acl: { ...acl, max_stale: '2s' } } });
+    await fleet.gateway('g1').kill();
+    await fleet.until('g2 stops', async () => {
+      const { status, text } = await g2.get('/v1/kv/none');
+      return status === 500 && /^No cluster leader.*within 2s \(acl.max_stale\)/.test(text);
+    });
+    expect((await g2.get('/v1/kv/none?token=anonymous')).status).toBe(403);
+    await fleet.gateway('g1').restart();
+    await fleet.until('g2 goes on', async () => (await g2.get('/v1/kv/none')).status === 404);
+  } finally {
+    await fleet.close();
+  }
+}, 180_000);
+
 describe('access control lists are not written', () => {
   test('through a gateway that would not enforce them', async () => {
     const fleet = await FleetProcess.start({ regions: ['eu'], config: { acl: { enabled: false } } });
@@ -138,14 +155,44 @@ describe('access control lists are not written', () => {
     }
   }, 120_000);
 
-  test('where gossip is not encrypted', async () => {
-    const fleet = await FleetProcess.start({
-      ...{ regions: ['eu', 'us'], encrypt: null },
-      config: { acl: { enabled: true } },
-    });
+  test.each([
+    ['where gossip is not encrypted', null, {}],
+    [
+      'where gossip has a key, and is sent in plain text',
+      newKey(),
+      { encrypt_verify_incoming: false, encrypt_verify_outgoing: false },
+    ],
+  ])(
+    '%s',
+    async (_, encrypt, more) => {
+      const fleet = await FleetProcess.start({
+        ...{ regions: ['eu', 'us'], encrypt },
+        config: { acl: { enabled: true }, ...more },
+      });
+      try {
+        const answer = await fleet.gateway('g2').put('/v1/acl/bootstrap');
+        expect([answer.status, answer.text]).toEqual([500, expect.stringMatching(/not encrypted/)]);
+      } finally {
+        await fleet.close();
+      }
+    },
+    120_000,
+  );
+
+  test('by a bootstrap after a takeover, while the former owner may have done one', async () => {
+    const fleet = await FleetProcess.start({ regions: ['eu', 'us'], config: { acl: { enabled: true } } });
     try {
-      const answer = await fleet.gateway('g2').put('/v1/acl/bootstrap');
-      expect([answer.status, answer.text]).toEqual([500, expect.stringMatching(/not encrypted/)]);
+      const g2 = fleet.gateway('g2');
+      await fleet.gateway('g1').kill();
+      await fleet.until('g1 has failed', async () => (await g2.members()).get('g1') === memberStatus.failed);
+      await g2.json('/v1/grapevine/zones/takeover', { Prefix: '', Reason: 'it is gone', Force: true });
+      const refused = await g2.put('/v1/acl/bootstrap');
+      expect([refused.status, refused.text]).toEqual([
+        500,
+        expect.stringMatching(/g1 may have bootstrapped/),
+      ]);
+      await g2.put('/v1/agent/force-leave/g1');
+      expect((await g2.put('/v1/acl/bootstrap')).status).toBe(200);
     } finally {
       await fleet.close();
     }

@@ -13,9 +13,11 @@ const methodsMax = 100;
 export class LoginMethods {
   readonly #ask: AskJson;
   readonly #nowMs: () => number;
+  readonly #unseal: (stored: string) => string | undefined;
   readonly #open = new Map<string, Result<LoginMethod, string>>();
 
-  constructor(ask: AskJson, nowMs: () => number) {
+  constructor(ask: AskJson, nowMs: () => number, unseal: (stored: string) => string | undefined) {
+    this.#unseal = unseal;
     this.#ask = ask;
     this.#nowMs = nowMs;
   }
@@ -28,7 +30,10 @@ export class LoginMethods {
     const key = `${type} ${config}`;
     const held = this.#open.get(key);
     if (held !== undefined) return held;
-    const opened = this.#opened(type, JSON.parse(config) as JsonObject);
+    const plain = this.#unseal(config);
+    if (plain === undefined)
+      return err('no server that answers has the key to the Config of this auth method: update the method');
+    const opened = this.#opened(type, JSON.parse(plain) as JsonObject);
     if (this.#open.size >= methodsMax) this.#open.clear();
     this.#open.set(key, opened);
     return opened;

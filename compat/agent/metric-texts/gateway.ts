@@ -35,6 +35,9 @@ export const gatewayTexts: MetricTexts = {
   'grapevine.acl.delete': sample('Deleted tokens, policies, roles, auth methods and binding rules.'),
   'grapevine.acl.bootstrap': sample('The first token.'),
   'grapevine.acl.expire': sample('Removals of tokens whose time was over.'),
+  'grapevine.acl.seal': sample(
+    'Writes that sealed secrets which an earlier version had stored as plain text.',
+  ),
   'grapevine.acl.take_over': sample(
     'Access control lists that were taken over from the source at the end of a move.',
   ),

@@ -5,6 +5,7 @@ import { encodeValue } from '../values.ts';
 import type { WriteScope } from '../write-scope.ts';
 import { builtInPolicies } from './built-in.ts';
 import { resolveGrants, resolveRoles, type AclGrantsOrder, type AclLink } from './links.ts';
+import { digestOfStored, sealedBy } from './secrets.ts';
 import {
   aclIndex,
   aclKey,
@@ -12,6 +13,7 @@ import {
   anonymousTokenId,
   findAcl,
   getAcl,
+  hasToken,
   isExpired,
   isOver,
   listAcl,
@@ -33,7 +35,7 @@ import {
 export interface AclTokenPut {
   readonly kind: 'acl-token-put';
   readonly isNew: boolean;
-  readonly token: Omit<AclToken, keyof AclGrants | 'roles'> &
+  readonly token: Omit<AclToken, keyof AclGrants | 'roles' | 'authMethodTerm'> &
     AclGrantsOrder & { readonly roles: readonly AclLink[] };
 }
 
@@ -93,7 +95,7 @@ export interface AclTakeOver {
   readonly isLast: boolean;
   readonly policies: readonly AclPolicy[];
   readonly roles: readonly AclRole[];
-  readonly tokens: readonly AclToken[];
+  readonly tokens: readonly Omit<AclToken, 'authMethodTerm'>[];
   readonly methods: readonly AclAuthMethod[];
   readonly rules: readonly AclBindingRule[];
 }
@@ -101,6 +103,16 @@ export interface AclTakeOver {
 /** Removes tokens that are over: see `isOver`. */
 export interface AclExpire {
   readonly kind: 'acl-expire';
+}
+
+/** Replaces secrets that are stored as plain text by their sealed form. */
+export interface AclSeal {
+  readonly kind: 'acl-seal';
+  readonly secrets: readonly {
+    readonly table: 'token' | 'auth-method';
+    readonly id: string;
+    readonly text: string;
+  }[];
 }
 
 export type AclCommand =
@@ -112,7 +124,8 @@ export type AclCommand =
   | AclDelete
   | AclBootstrapOrder
   | AclTakeOver
-  | AclExpire;
+  | AclExpire
+  | AclSeal;
 
 export type AclOutcome = { readonly kind: 'catalog' } | Refusal;
 
@@ -138,6 +151,8 @@ export function applyAclCommand(scope: WriteScope, command: AclCommand): AclOutc
       return takeOver(scope, command);
     case 'acl-expire':
       return expire(scope);
+    case 'acl-seal':
+      return sealPlain(scope, command);
   }
 }
 
@@ -176,14 +191,16 @@ function putToken(scope: WriteScope, { token, isNew }: AclTokenPut): AclOutcome 
   if (!roles.ok) return refused(roles.error);
   const { secretId, authMethod, createTime, expirationTime, expiresMs } = held ?? token;
   const kept = { secretId, authMethod, createTime, expirationTime, expiresMs };
-  write(scope, 'token', accessorId, { ...token, ...kept, ...grants.value, roles: roles.value });
+  const authMethodTerm = isNew ? getAcl(view, 'auth-method', authMethod)?.row.term : held?.authMethodTerm;
+  const login = authMethodTerm === undefined ? {} : { authMethodTerm };
+  write(scope, 'token', accessorId, { ...token, ...kept, ...login, ...grants.value, roles: roles.value });
   return done;
 }
 
 /** What of a token can never change. What the client left out stays as it is. */
 function changeProblem(held: AclToken, given: AclTokenPut['token']): string | undefined {
   const { accessorId } = held;
-  if (given.secretId !== '' && given.secretId !== held.secretId)
+  if (given.secretId !== '' && digestOfStored(given.secretId) !== digestOfStored(held.secretId))
     return 'Changing a tokens SecretID is not permitted';
   if (given.local !== held.local) return `cannot toggle local mode of ${accessorId}`;
   if (given.authMethod !== '' && given.authMethod !== held.authMethod)
@@ -195,7 +212,7 @@ function changeProblem(held: AclToken, given: AclTokenPut['token']): string | un
 
 /** An id may stand for one token only, as its accessor or as its secret. */
 function isUsed(view: ReadView, id: string): boolean {
-  return getAcl(view, 'token', id) !== undefined || findAcl(view, 'token', id) !== undefined;
+  return getAcl(view, 'token', id) !== undefined || hasToken(view, id);
 }
 
 function putPolicy(scope: WriteScope, { policy, isNew }: AclPolicyPut): AclOutcome {
@@ -292,7 +309,7 @@ function bootstrap(scope: WriteScope, order: AclBootstrapOrder): AclOutcome {
   const { view } = scope;
   const { by, secretId, accessorId, createTime, resetIndex } = order;
   const before = getAcl(view, 'bootstrap', '');
-  const isMade = findAcl(view, 'token', secretId) !== undefined;
+  const isMade = hasToken(view, secretId);
   if (by === 'configured' && isMade) return done;
   if (before !== undefined && by !== 'configured') {
     const index = before.row.stamp;
@@ -366,6 +383,18 @@ function takeOver(scope: WriteScope, part: AclTakeOver): AclOutcome {
 function expire(scope: WriteScope): AclOutcome {
   for (const { row, value } of listAcl(scope.view, 'token')) {
     if (isOver(scope.view, value, scope.nowMs)) scope.delete(Kind.acl, row.key);
+  }
+  return done;
+}
+
+function sealPlain(scope: WriteScope, { secrets }: AclSeal): AclOutcome {
+  for (const { table, id, text } of secrets) {
+    const held = getAcl(scope.view, table, id)?.value;
+    if (held === undefined) continue;
+    const [field, stored] = 'secretId' in held ? ['secretId', held.secretId] : ['config', held.config];
+    // Another server may have sealed it meanwhile, or a client changed it.
+    if (sealedBy(stored) !== undefined || digestOfStored(stored) !== digestOfStored(text)) continue;
+    write(scope, table, id, { ...held, [field]: text });
   }
   return done;
 }

@@ -3,6 +3,7 @@ import { Kind } from '../kinds.ts';
 import { canonicalSessionId } from '../session-id.ts';
 import type { ReadView, Row } from '../store.ts';
 import { decodeValue } from '../values.ts';
+import { digestOf, digestOfStored, sealedBy, unseal } from './secrets.ts';
 
 // The fleet's own access control lists. All of it is in registers of one kind, with a table's name before each key.
 
@@ -21,6 +22,7 @@ export interface AclGrants {
 
 export interface AclToken extends AclGrants {
   readonly accessorId: string;
+  /** Sealed: see `secrets.ts`. */
   readonly secretId: string;
   readonly description: string;
   /** Ids of roles. */
@@ -29,6 +31,8 @@ export interface AclToken extends AclGrants {
   readonly local: boolean;
   /** Name of the auth method that a login went through; '': no login made this token. */
   readonly authMethod: string;
+  /** The term of that method at the login. It is higher once the method was deleted, also if it was made again. */
+  readonly authMethodTerm?: number;
   /** RFC 3339, as answers show it. */
   readonly createTime: string;
   /** The same time twice: as answers show it, and in milliseconds since the epoch. '' and 0: it does not expire. */
@@ -61,7 +65,7 @@ export interface AclAuthMethod {
   /** Nanoseconds; 0: tokens of this method do not expire. */
   readonly maxTokenTtlNs: number;
   readonly tokenLocality: string;
-  /** As JSON text. */
+  /** As JSON text; sealed where it holds a secret. */
   readonly config: string;
 }
 
@@ -107,22 +111,36 @@ export function tableOfKey(key: string): string {
   return key.slice(0, key.indexOf('/'));
 }
 
-/** What stands in the secondary key: a token is found by its secret, policies and roles by their name without case. */
+/** What stands in the secondary key: a token is found by its stored secret, policies and roles by their name without case. */
 export function aclIndex(table: 'token' | 'policy' | 'role', name: string): string {
-  return `${table}:${table === 'token' ? name : name.toLowerCase()}`;
+  if (table !== 'token') return `${table}:${name.toLowerCase()}`;
+  return sealedBy(name) === undefined ? `token:${name}` : `digest:${digestOfStored(name)}`;
 }
 
 export function getAcl<T extends AclTable>(view: ReadView, table: T, id: string): AclEntry<T> | undefined {
   return entryOf<T>(view.get(Kind.acl, aclKey(table, id)));
 }
 
-/** By secret or name: see `aclIndex`. */
+/** By name, or by a secret as its client has it. Neither a digest nor a sealed secret finds a token. */
 export function findAcl<T extends 'token' | 'policy' | 'role'>(
   view: ReadView,
   table: T,
   name: string,
 ): AclEntry<T> | undefined {
-  for (const row of view.byIndex(Kind.acl, aclIndex(table, name))) {
+  if (table !== 'token') return findByIndex(view, aclIndex(table, name));
+  return findByIndex<T>(view, `digest:${digestOf(name)}`) ?? findByIndex(view, `token:${name}`);
+}
+
+/** Whether a token has this secret, which is given as it is stored. */
+export function hasToken(view: ReadView, stored: string): boolean {
+  const plain = unseal(view, stored);
+  const held =
+    plain === undefined ? findByIndex(view, aclIndex('token', stored)) : findAcl(view, 'token', plain);
+  return held !== undefined;
+}
+
+function findByIndex<T extends AclTable>(view: ReadView, ix: string): AclEntry<T> | undefined {
+  for (const row of view.byIndex(Kind.acl, ix)) {
     const entry = entryOf<T>(row);
     if (entry !== undefined) return entry;
   }
@@ -145,13 +163,15 @@ function entryOf<T extends AclTable>(row: Row | undefined): AclEntry<T> | undefi
  */
 export function isOver(
   view: ReadView,
-  token: Pick<AclToken, 'expiresMs' | 'authMethod'>,
+  token: Pick<AclToken, 'expiresMs' | 'authMethod' | 'authMethodTerm'>,
   nowMs: number,
 ): boolean {
   if (isExpired(token, nowMs)) return true;
   if (token.authMethod === '') return false;
+  const method = view.get(Kind.acl, aclKey('auth-method', token.authMethod));
   // One that never was here is not deleted: a fleet may have taken over its tokens alone.
-  return view.get(Kind.acl, aclKey('auth-method', token.authMethod))?.value === null;
+  if (method === undefined) return false;
+  return token.authMethodTerm === undefined ? method.value === null : method.term > token.authMethodTerm;
 }
 
 export function isExpired({ expiresMs }: Pick<AclToken, 'expiresMs'>, nowMs: number): boolean {

@@ -141,6 +141,34 @@ describe("the fleet's own tokens", () => {
     expect(access.resolve(secret)).toEqual({ kind: 'refused', message: 'ACL not found' });
   });
 
+  test('stay ended where their auth method is made again', () => {
+    receivePolicy(policyId, 'key "a" { policy = "read" }');
+    const method = { name: 'idp', type: 'jwt', displayName: '', description: '', maxTokenTtlNs: 0 };
+    const put = {
+      kind: 'acl-auth-method-put',
+      method: { ...method, tokenLocality: '', config: '{}' },
+    } as const;
+    state.step(put);
+    const authMethodTerm = getAcl(state.store, 'auth-method', 'idp')?.row.term;
+    state.step({ kind: 'acl-delete', table: 'auth-method', id: 'idp' });
+    state.step(put);
+    receiveToken({ authMethod: 'idp', authMethodTerm });
+    expect(access.resolve(secret)).toEqual({ kind: 'refused', message: 'ACL not found' });
+  });
+
+  test('count when they come from a neighbour while other gateways do not answer', async () => {
+    answer = { kind: 'unconfirmed', zone: '', owner: 'g2', reason: 'it did not answer in time' };
+    receivePolicy(policyId, 'key "a" { policy = "read" }');
+    arrives = receiveToken;
+    expect(mayRead(await access.resolve(secret), 'a')).toBe(true);
+  });
+
+  test('include the anonymous one, which is waited for where the end of a take-over came before it', async () => {
+    receive('bootstrap', '', { accessorId: '' });
+    answer = { kind: 'unconfirmed', zone: '', owner: 'g2', reason: 'it did not answer in time' };
+    expect(await access.resolve('')).toMatchObject({ kind: 'unavailable' });
+  });
+
   test('change with their policies', () => {
     receivePolicy(policyId, 'key "a" { policy = "read" }');
     receiveToken();

@@ -33,7 +33,11 @@ function rule(more: Partial<AclBindingRule>): AclBindingRule {
 }
 
 describe('a login', () => {
-  const methods = new LoginMethods(askJson, () => nowMs);
+  const methods = new LoginMethods(
+    askJson,
+    () => nowMs,
+    (plain) => plain,
+  );
   /** Answers by path; what was asked is in `asked`. */
   const answers = new Map<string, (body: string) => object | undefined>();
   const asked: string[] = [];
@@ -125,7 +129,11 @@ describe('a login', () => {
     const second = { ...ec.publicKey.export({ format: 'jwk' }), kid: 'two' };
     let keys: object[] = [first];
     let clockMs = nowMs;
-    const own = new LoginMethods(askJson, () => clockMs);
+    const own = new LoginMethods(
+      askJson,
+      () => clockMs,
+      (plain) => plain,
+    );
     answers.set('/keys', () => ({ keys }));
     answers.set('/.well-known/openid-configuration', () => ({ issuer: url, jwks_uri: `${url}/keys` }));
     const config = JSON.stringify({ OIDCDiscoveryURL: url, JWTSupportedAlgs: ['RS256', 'ES256'] });

@@ -1,0 +1,177 @@
+import { shuffled } from '../../src/kernel/shuffle.ts';
+import type { AclCommand, AclSeal } from '../../src/state/acl/commands.ts';
+import { seal, sealedBy, sealingKeys, type SealingKey } from '../../src/state/acl/secrets.ts';
+import { anonymousSecret, getAcl, listAcl, type AclAuthMethod } from '../../src/state/acl/values.ts';
+import type { Command, CommandOutcome } from '../../src/state/command.ts';
+import { Kind } from '../../src/state/kinds.ts';
+import type { ReadView } from '../../src/state/store.ts';
+import { topic } from '../../src/state/topics.ts';
+import type { GossipFleet } from '../fleet/gossip-fleet.ts';
+import { allReadSealed, otherServers } from './servers.ts';
+
+export interface SealingOptions {
+  readonly view: ReadView;
+  readonly fleet: Pick<GossipFleet, 'members' | 'self' | 'call'>;
+  readonly propose: (command: Command) => Promise<CommandOutcome>;
+  readonly randomBytes: (count: number) => Uint8Array;
+  readonly random: () => number;
+}
+
+type Secret = AclSeal['secrets'][number];
+
+const keyBytes = 32;
+/** How many servers are asked for a key at one attempt, and how long each may take. Guesses. */
+const serversMax = 4;
+const answerMsMax = 2000;
+/** Plain secrets that one command seals. */
+const secretsMax = 1000;
+
+const tokenTopic = topic.aclToken('');
+
+/**
+ * A server's work on secrets: it seals those that it writes, and fetches the keys of those that others wrote. Servers need not
+ * agree on one key: a server that has none makes one, and each sealed secret names its key.
+ */
+export class Sealing {
+  readonly #options: SealingOptions;
+  /** Ids of keys that registers name and this server lacks. */
+  readonly #missing = new Set<string>();
+  #hasPlain = false;
+  #fetching: Promise<void> | undefined;
+  #firstKey: Promise<SealingKey> | undefined;
+
+  constructor(options: SealingOptions) {
+    this.#options = options;
+    this.#note(this.#secrets());
+  }
+
+  /** Resolves after the attempt to fetch keys that is under way; undefined: there is none. */
+  get fetching(): Promise<void> | undefined {
+    return this.#fetching;
+  }
+
+  /** The command with its secrets sealed. */
+  async sealed(command: AclCommand): Promise<AclCommand> {
+    if (!allReadSealed(this.#options.fleet)) return command;
+    const key = await this.#key();
+    const token = <T extends { readonly secretId: string }>(each: T): T =>
+      isSecret(each.secretId) ? { ...each, secretId: seal(key, each.secretId) } : each;
+    const method = (each: AclAuthMethod): AclAuthMethod =>
+      hasSecret(each) ? { ...each, config: seal(key, each.config) } : each;
+    switch (command.kind) {
+      case 'acl-bootstrap':
+        return token(command);
+      case 'acl-token-put':
+        return { ...command, token: token(command.token) };
+      case 'acl-auth-method-put':
+        return { ...command, method: method(command.method) };
+      case 'acl-take-over':
+        return { ...command, tokens: command.tokens.map(token), methods: command.methods.map(method) };
+      default:
+        return command;
+    }
+  }
+
+  /** To be called with the topics of every commit. */
+  touch(touched: ReadonlySet<string>): void {
+    if (!touched.has(topic.acl)) return;
+    const before = this.#missing.size;
+    const tokens = [...touched].filter((name) => name.startsWith(tokenTopic));
+    this.#note(this.#secrets(tokens.map((name) => name.slice(tokenTopic.length))));
+    if (this.#missing.size > before) this.#fetch();
+  }
+
+  /** To be called regularly: asks again for missing keys, and seals what an earlier version or an archive left as plain text. */
+  async repair(): Promise<void> {
+    const { fleet, propose } = this.#options;
+    if (this.#missing.size > 0) this.#fetch();
+    if (!this.#hasPlain || !allReadSealed(fleet)) return;
+    const plain = this.#secrets().filter(({ text }) => sealedBy(text) === undefined);
+    this.#hasPlain = plain.length > 0;
+    if (!this.#hasPlain) return;
+    const key = await this.#key();
+    const secrets = plain.slice(0, secretsMax).map((each) => ({ ...each, text: seal(key, each.text) }));
+    await propose({ kind: 'acl-seal', secrets });
+  }
+
+  /** Answers the call of another server for a key. @throws where the caller is no server, or the key is not here */
+  keyFor(body: Uint8Array, from: string): Uint8Array {
+    const { view, fleet } = this.#options;
+    if (!otherServers(fleet).some(({ facts }) => facts.id === from)) throw new Error('only servers get keys');
+    const key = view.get(Kind.sealingKey, Buffer.from(body).toString('utf8'))?.value;
+    if (!key) throw new Error('this server lacks the key');
+    return key;
+  }
+
+  /** The stored secrets of all auth methods, and of these tokens (all). */
+  #secrets(accessorIds?: readonly string[]): readonly Secret[] {
+    const { view } = this.#options;
+    const tokens = accessorIds?.flatMap((id) => getAcl(view, 'token', id) ?? []) ?? listAcl(view, 'token');
+    return [
+      ...tokens
+        .filter(({ value }) => isSecret(value.secretId))
+        .map(({ value }): Secret => ({ table: 'token', id: value.accessorId, text: value.secretId })),
+      ...listAcl(view, 'auth-method')
+        .filter(({ value }) => hasSecret(value))
+        .map(({ value }): Secret => ({ table: 'auth-method', id: value.name, text: value.config })),
+    ];
+  }
+
+  #note(secrets: readonly Secret[]): void {
+    for (const id of new Set(secrets.map(({ text }) => sealedBy(text)))) {
+      if (id === undefined) this.#hasPlain = true;
+      else if (!this.#has(id)) this.#missing.add(id);
+    }
+  }
+
+  #has(id: string): boolean {
+    return this.#options.view.get(Kind.sealingKey, id) !== undefined;
+  }
+
+  #fetch(): void {
+    this.#fetching ??= this.#fetchMissing().finally(() => (this.#fetching = undefined));
+  }
+
+  async #fetchMissing(): Promise<void> {
+    const { fleet, random } = this.#options;
+    for (const id of this.#missing) {
+      const servers = shuffled(otherServers(fleet), random).map(({ facts }) => facts.id);
+      const makerFirst = servers.toSorted((a, b) => Number(id.startsWith(b)) - Number(id.startsWith(a)));
+      for (const server of makerFirst.slice(0, serversMax)) {
+        const answer = await fleet.call(server, 'sealing-key', Buffer.from(id), answerMsMax);
+        if (!answer.ok || answer.body.length !== keyBytes) continue;
+        await this.#keep({ id, bytes: answer.body });
+        this.#missing.delete(id);
+        break;
+      }
+    }
+  }
+
+  /** Any key will do. The id of a new one begins with this server's, which tells others whom to ask first. */
+  #key(): SealingKey | Promise<SealingKey> {
+    const { view, fleet, randomBytes } = this.#options;
+    return (
+      sealingKeys(view)[0] ??
+      (this.#firstKey ??= this.#keep({
+        id: `${fleet.self('lan').facts.id}.${Buffer.from(randomBytes(6)).toString('hex')}`,
+        bytes: randomBytes(keyBytes),
+      }))
+    );
+  }
+
+  async #keep(key: SealingKey): Promise<SealingKey> {
+    const puts = [{ kind: Kind.sealingKey, key: key.id, value: key.bytes }];
+    await this.#options.propose({ kind: 'local', puts, deletes: [], catalog: [] });
+    return key;
+  }
+}
+
+/** An update leaves the secret out, and that of the anonymous token is known to all. */
+function isSecret(secretId: string): boolean {
+  return secretId !== '' && secretId !== anonymousSecret;
+}
+
+/** The configuration for Kubernetes has a service account's token. That for JWTs has public keys only. */
+function hasSecret({ type }: AclAuthMethod): boolean {
+  return type !== 'jwt';
+}
