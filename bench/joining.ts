@@ -1,21 +1,29 @@
 import type { AgentProcess } from '../test/support/agent-process.ts';
 import { startGateway } from '../test/support/gateway-process.ts';
-import { fillTree } from './large-tree.ts';
 
-const takenMsMax = 120_000;
+const takenMsMax = 300_000;
+
+/** Starts a gateway without data, which joins the first one. */
+export function startJoining(first: AgentProcess): Promise<AgentProcess> {
+  return startGateway({
+    args: ['-bootstrap=false', `-retry-join=127.0.0.1:${first.ports.serfLan}`, '-log-level=warn'],
+  });
+}
+
+export async function untilHasAll(joined: AgentProcess, first: AgentProcess): Promise<void> {
+  const endMs = performance.now() + takenMsMax;
+  while (!(await hasAll(joined, first.nodeName))) {
+    if (performance.now() > endMs) throw new Error('a new gateway does not get all state');
+    await new Promise((resolve) => setTimeout(resolve, 50));
+  }
+}
 
 /** Milliseconds from the start of a new gateway until it has all that the first one holds. */
 export async function joiningMs(first: AgentProcess): Promise<number> {
-  await fillTree(first);
   const beganMs = performance.now();
-  const joined = await startGateway({
-    args: ['-bootstrap=false', `-retry-join=127.0.0.1:${first.ports.serfLan}`, '-log-level=warn'],
-  });
+  const joined = await startJoining(first);
   try {
-    while (!(await hasAll(joined, first.nodeName))) {
-      if (performance.now() - beganMs > takenMsMax) throw new Error('a new gateway does not get all state');
-      await new Promise((resolve) => setTimeout(resolve, 50));
-    }
+    await untilHasAll(joined, first);
     return performance.now() - beganMs;
   } finally {
     await joined.stop();

@@ -1,9 +1,8 @@
-import { fork, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
-import { request, type IncomingMessage } from 'node:http';
 import type { AgentProcess } from '../test/support/agent-process.ts';
+import { ask, type Got } from './ask.ts';
 import { forgetPeak, residentMib } from './memory.ts';
 import type { Beside } from './other-clients.ts';
+import { Others } from './others.ts';
 import type { Goal, Row } from './table.ts';
 
 // What one client does with a tree of 100,000 keys of 200 bytes, and what others notice of it.
@@ -13,7 +12,7 @@ const opsPerTxn = 64;
 const prefix = '/v1/kv/tree-of-many/';
 
 /** Clients beside the one that is measured, by the agent that they ask. */
-const others = new Map<AgentProcess, ChildProcess>();
+const others = new Map<AgentProcess, Others>();
 
 const filled = new Set<AgentProcess>();
 
@@ -31,59 +30,22 @@ export async function fillTree(agent: AgentProcess): Promise<void> {
   }
 }
 
-/** Has other clients begin their work, once for each agent. */
-async function othersOf(agent: AgentProcess): Promise<ChildProcess> {
-  const held = others.get(agent);
-  if (held !== undefined) return held;
-  await fillTree(agent);
-  const child = fork(`${import.meta.dirname}/other-clients.ts`, [String(agent.httpPort)], {
-    execArgv: ['--import', 'tsx'],
-  });
-  others.set(agent, child);
-  await beside(child);
-  return child;
-}
-
-export function stopOthers(): void {
-  for (const child of others.values()) child.kill();
-  others.clear();
-}
-
-/** What others saw since the last call. */
-async function beside(child: ChildProcess): Promise<Beside> {
-  const told = once(child, 'message');
-  child.send('tell');
-  const [message] = (await told) as unknown as readonly [Beside];
-  return message;
-}
-
-interface Got {
-  readonly ms: number;
-  readonly index: string;
-  readonly body: Buffer;
-}
-
-async function ask(agent: AgentProcess, method: string, path: string, body?: string | Buffer): Promise<Got> {
-  const began = performance.now();
-  const asked = request({ host: '127.0.0.1', port: agent.httpPort, path, method });
-  asked.end(body);
-  const [response] = (await once(asked, 'response')) as unknown as readonly [IncomingMessage];
-  const chunks: Buffer[] = [];
-  for await (const chunk of response as AsyncIterable<Buffer>) chunks.push(chunk);
-  if (response.statusCode !== 200) throw new Error(`${method} ${path}: ${response.statusCode}`);
-  const index = String(response.headers['x-consul-index']);
-  return { ms: performance.now() - began, index, body: Buffer.concat(chunks) };
-}
-
 /** The time of `work`, and what others noticed of it. */
 async function measured(
   agent: AgentProcess,
   work: () => Promise<number>,
 ): Promise<Beside & { readonly ms: number }> {
-  const child = await othersOf(agent);
-  await beside(child);
+  await fillTree(agent);
+  const clients = others.get(agent) ?? new Others(agent, `${prefix}0`);
+  others.set(agent, clients);
+  await clients.noticed();
   const ms = await work();
-  return { ms, ...(await beside(child)) };
+  return { ms, ...(await clients.noticed()) };
+}
+
+export function stopOthers(): void {
+  for (const clients of others.values()) clients.stop();
+  others.clear();
 }
 
 const changed = (agent: AgentProcess): Promise<Got> =>

@@ -10,7 +10,7 @@ export interface Beside {
   readonly medianPutMs: number;
 }
 
-const port = Number(process.argv[2]);
+const [, , port, putPath = ''] = process.argv;
 const pauseMs = 5;
 const gets: number[] = [];
 const puts: number[] = [];
@@ -21,7 +21,7 @@ process.on('message', () => awaited.add('GET').add('PUT'));
 process.on('disconnect', () => process.exit());
 
 void repeat('GET', '/v1/kv/beside/read', gets);
-void repeat('PUT', '/v1/kv/tree-of-many/0', puts);
+void repeat('PUT', putPath, puts);
 
 function tell(): void {
   const beside: Beside = { slowestGetMs: Math.max(...gets), medianPutMs: median(puts) };

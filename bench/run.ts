@@ -6,7 +6,7 @@ import { blockedClients } from './blocked-clients.ts';
 import { fillForBench } from './fill.ts';
 import { longestHoldMs, untilNothingHeld } from './held.ts';
 import { joiningMs } from './joining.ts';
-import { stopOthers, treeScenarios } from './large-tree.ts';
+import { fillTree, stopOthers, treeScenarios } from './large-tree.ts';
 import { residentMib } from './memory.ts';
 import { median } from './percentiles.ts';
 import { type Goal, printHead, printRow, type Row } from './table.ts';
@@ -22,12 +22,16 @@ import { putScript, wrk } from './wrk.ts';
 
 /** What runs after the rows, each in a process of its own. */
 const parts: Readonly<Record<string, readonly string[]>> = {
+  holds: ['bench/holds.ts', '100000'],
   writes: ['bench/migration/run.ts'],
   rights: ['bench/rights.ts'],
   start: ['bench/start.ts'],
 };
-/** It takes minutes and 11 GiB, so it runs only when it is named. */
-const simulated = ['--max-old-space-size=16384', '--max-semi-space-size=64', 'bench/sim-scale.ts'];
+/** These take minutes and gigabytes, so they run only when they are named. */
+const largeParts: typeof parts = {
+  million: ['bench/holds.ts', '100000', '1000000'],
+  simulated: ['--max-old-space-size=16384', '--max-semi-space-size=64', 'bench/sim-scale.ts'],
+};
 
 interface Target {
   readonly name: 'gateway' | 'consul';
@@ -128,6 +132,7 @@ async function againstConsul(): Promise<boolean> {
     }
     stopOthers();
     if (joining.name.includes(only)) {
+      await fillTree(gateway.agent);
       reached = printRow({ ...joining, gateway: await joiningMs(gateway.agent) }) && reached;
     }
     return compareMemory('resident memory after all that', gateway, consul) && reached;
@@ -143,7 +148,7 @@ function run(name: string, args: readonly string[]): boolean {
   return spawnSync(process.execPath, ['--import', 'tsx', ...args], { stdio: 'inherit', env }).status === 0;
 }
 
-const chosen = { ...parts, simulated }[only];
+const chosen = { ...parts, ...largeParts }[only];
 const results = chosen === undefined ? [await againstConsul()] : [run(only, chosen)];
 if (only === '') results.push(...Object.entries(parts).map(([name, args]) => run(name, args)));
 if (results.includes(false)) process.exitCode = 1;

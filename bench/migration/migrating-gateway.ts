@@ -68,7 +68,7 @@ function startGateway(migration: object): Promise<GatewayProcess> {
 async function step(client: FleetClient, prefix: string, phase: Phase): Promise<void> {
   let last = '';
   await until(`${phase} of ${prefix}`, 120, async () => {
-    const order = { prefix, phase, reason: 'a bench has no time', override: false };
+    const order = { prefix, phase, reason: 'a bench has no time', override: phase === 'cutover' };
     const answer = await client.put(`${base}/step`, JSON.stringify(order));
     last = answer.text;
     return answer.status === 200 && (JSON.parse(answer.text) as { result: string }).result === 'done';

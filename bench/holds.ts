@@ -1,0 +1,110 @@
+import type { AgentProcess } from '../test/support/agent-process.ts';
+import { startGateway } from '../test/support/gateway-process.ts';
+import { startRealConsul } from '../test/support/real-consul.ts';
+import { ask } from './ask.ts';
+import { startJoining, untilHasAll } from './joining.ts';
+import { forgetPeak, residentMib } from './memory.ts';
+import { measureBackfill } from './migration/backfill.ts';
+import { fill, prefix } from './migration/keys.ts';
+import { startMigratingGateway } from './migration/migrating-gateway.ts';
+import { Others } from './others.ts';
+
+// Everything that a gateway does with a whole tree, once for each number of keys among the arguments: how long it takes, and
+// for how long it holds the event loop at most. The slowest GET of another client shows that, whatever the cause.
+//
+//   GRAPEVINE_BENCH_HOLDS  `serving` or `moving` alone
+
+const only = process.env['GRAPEVINE_BENCH_HOLDS'];
+const tree = `/v1/kv/${prefix}`;
+const migration = '/v1/grapevine/migration';
+
+/** The time of each work with the first number of keys. */
+const firstMs = new Map<string, number>();
+
+type Work = () => Promise<unknown>;
+
+for (const keys of process.argv.slice(2).map(Number)) {
+  console.log();
+  printLine([`${keys.toLocaleString('en')} keys`, 'takes', 'times as long', 'slowest GET', 'peak memory']);
+  printLine(Array.from({ length: 5 }, () => '---'));
+  if (only !== 'moving') await serving(keys);
+  if (only !== 'serving') await moving(keys);
+}
+
+async function serving(keys: number): Promise<void> {
+  const gateway = await startGateway({ args: ['-log-level=warn'] });
+  let archive: Buffer | undefined;
+  await measure(gateway, {
+    'writing them, 8 transactions at once': () => fill(gateway.url, keys),
+    '?recurse': () => ask(gateway, 'GET', `${tree}?recurse`),
+    '?keys': () => ask(gateway, 'GET', `${tree}?keys`),
+    'one level': () => ask(gateway, 'GET', `${tree}?keys&separator=/`),
+    'a part of 1,000': () => ask(gateway, 'GET', `${tree}?recurse&limit=1000`),
+    'saving a snapshot': async () => (archive = (await ask(gateway, 'GET', '/v1/snapshot')).body),
+    'restoring it, few keys differ': () => ask(gateway, 'PUT', '/v1/snapshot', archive),
+  });
+  const beganMs = performance.now();
+  const joined = await startJoining(gateway);
+  await measure(joined, { 'a new gateway takes them': () => untilHasAll(joined, gateway) }, beganMs);
+  await measure(gateway, {
+    'deleting the tree': () => ask(gateway, 'DELETE', `${tree}?recurse`),
+    'until the other gateway has that': () => untilHasAll(joined, gateway),
+    'restoring it, all keys differ': () => ask(gateway, 'PUT', '/v1/snapshot', archive),
+  });
+  await Promise.all([gateway.stop(), joined.stop()]);
+}
+
+async function moving(keys: number): Promise<void> {
+  const source = await startRealConsul({ args: ['-log-level=warn'] });
+  await fill(source.url, keys);
+  const migrating = await startMigratingGateway(source.url);
+  const { gateway, walk } = migrating;
+  // The other client is to wait for the gateway alone, never for the source.
+  await walk('beside/', ['mirror', 'dual', 'shadow', 'local-reads']);
+  await measure(gateway, {
+    'a move: the plan': () => ask(gateway, 'GET', `${migration}/plan`),
+    'a move: copying': () => measureBackfill(migrating, keys),
+    'a move: comparing': () => ask(gateway, 'PUT', `${migration}/verify`, JSON.stringify({ prefix })),
+    'a move: three steps': () => walk(prefix, ['dual', 'shadow', 'local-reads']),
+    'a move: the report': () => ask(gateway, 'GET', `${migration}/report`),
+    'a move: the cutover': () => walk(prefix, ['cutover']),
+    'a move: the way back': () => walk(prefix, ['local-reads']),
+  });
+  await Promise.all([migrating.stop(), source.stop()]);
+}
+
+/** Prints a line for each work. `sinceMs`: when it began, if that was earlier. */
+async function measure(
+  gateway: AgentProcess,
+  works: Readonly<Record<string, Work>>,
+  sinceMs?: number,
+): Promise<void> {
+  const others = new Others(gateway);
+  for (const [name, work] of Object.entries(works)) {
+    await others.noticed();
+    forgetPeak(gateway.pid);
+    const beganMs = sinceMs ?? performance.now();
+    await work();
+    const ms = performance.now() - beganMs;
+    const { slowestGetMs } = await others.noticed();
+    const first = firstMs.get(name);
+    firstMs.set(name, first ?? ms);
+    const growth = first === undefined ? '' : (ms / first).toFixed(1);
+    printLine([
+      name,
+      figure(ms, 'ms'),
+      growth,
+      figure(slowestGetMs, 'ms'),
+      figure(residentMib(gateway.pid, 'peak'), 'MiB'),
+    ]);
+  }
+  others.stop();
+}
+
+function figure(value: number, unit: string): string {
+  return `${Math.round(value).toLocaleString('en')} ${unit}`;
+}
+
+function printLine([name = '', ...cells]: readonly string[]): void {
+  console.log(`| ${[name.padEnd(40), ...cells.map((cell) => cell.padStart(13))].join(' | ')} |`);
+}
