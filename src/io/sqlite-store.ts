@@ -1,5 +1,3 @@
-import { constants } from 'node:fs';
-import { copyFile } from 'node:fs/promises';
 import Database from 'better-sqlite3';
 import { assert } from '../kernel/assert.ts';
 import { Kind } from '../state/kinds.ts';
@@ -18,6 +16,7 @@ import type {
 } from '../state/store.ts';
 import { keyRowOf, Scans } from './range-scan.ts';
 import { cacheKey, RowCache } from './row-cache.ts';
+import { SqliteFile } from './sqlite-file.ts';
 import { SqlitePages } from './sqlite-pages.ts';
 import { SqliteSideTables } from './sqlite-side-tables.ts';
 import { openDatabase, type SqliteOptions } from './sqlite-open.ts';
@@ -26,15 +25,6 @@ const columns =
   'kind, key, term, timeline, stamp, born, origin, seq, beside, ix, create_index AS createIndex, modify_index AS modifyIndex, value';
 
 type Statement = Database.Statement;
-
-/** What SQLite tells of its log, in pages; -1 where there is none. */
-interface Checkpoint {
-  readonly log: number;
-  readonly checkpointed: number;
-}
-
-/** The length of SQLite's log from which it moves what is there into the file of the database. */
-const checkpointPages = 1000;
 
 /** More than one log entry has, whose rows may be put twice. */
 const unwrittenMax = 256;
@@ -57,7 +47,7 @@ export class SqliteStore implements Store {
   readonly #sideTables = new SqliteSideTables((sql) => this.#statement(sql));
   readonly #pages: SqlitePages;
   readonly #scans = new Scans();
-  #copied = Promise.resolve();
+  readonly #file: SqliteFile;
   readonly #get: Statement;
   readonly #put: Statement;
   readonly #begin: Statement;
@@ -66,6 +56,7 @@ export class SqliteStore implements Store {
 
   constructor(options: SqliteOptions) {
     this.#db = openDatabase(options);
+    this.#file = new SqliteFile(this.#db);
     this.#pages = new SqlitePages((sql) => this.#statement(sql), options.rowsPerPage);
     this.#get = this.#db.prepare(`SELECT ${columns} FROM registers WHERE kind = ? AND key = ?`);
     this.#put = this.#db.prepare(
@@ -284,30 +275,11 @@ export class SqliteStore implements Store {
 
   /** Copies the database as it is now to a file, while it is in use. Resolves when the copy is complete. */
   backup(file: string): Promise<void> {
-    // One at a time: see `#copy`.
-    this.#copied = this.#copied.then(
-      () => this.#copy(file),
-      () => this.#copy(file),
-    );
-    return this.#copied;
-  }
-
-  /** Without checkpoints, all later writes go to SQLite's log, and the file of the database stays as it is. */
-  async #copy(file: string): Promise<void> {
-    this.#db.pragma('wal_autocheckpoint = 0');
-    try {
-      const [log] = this.#db.pragma('wal_checkpoint(PASSIVE)') as readonly Checkpoint[];
-      const isWhole = log !== undefined && log.log >= 0 && log.log === log.checkpointed;
-      if (isWhole) await copyFile(this.#db.name, file, constants.COPYFILE_FICLONE);
-      // State in memory has no file.
-      else await this.#db.backup(file);
-    } finally {
-      if (this.#db.open) this.#db.pragma(`wal_autocheckpoint = ${checkpointPages}`);
-    }
+    return this.#file.copy(file);
   }
 
   close(): void {
-    this.#db.close();
+    this.#file.close();
   }
 
   /** Prepares a question about more than one key. */

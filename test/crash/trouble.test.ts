@@ -104,6 +104,10 @@ describe('a gateway that cannot use its data directory says why and ends with co
       await untilServing(first);
       const otherPorts = await takePortBlock();
       expect(await refusal({ ports: otherPorts })).toContain('is in use by another process: stop it');
+      // Saving and restoring read the file beside SQLite, which can cost a process its lock.
+      const body = await (await fetch(`${first.url}/v1/snapshot`)).arrayBuffer();
+      expect((await fetch(`${first.url}/v1/snapshot`, { method: 'PUT', body })).status).toBe(200);
+      expect(await refusal({ ports: otherPorts })).toContain('is in use by another process: stop it');
       await otherPorts.release();
       const client = new Client(first.url);
       expect((await client.send('PUT', '/v1/kv/still', 'here'))?.text).toBe('true');
