@@ -24,6 +24,9 @@ import { openDatabase, type SqliteOptions } from './sqlite-open.ts';
 const columns =
   'kind, key, term, timeline, stamp, born, origin, seq, beside, ix, create_index AS createIndex, modify_index AS modifyIndex, value';
 
+/** Left to itself, SQLite prefers the primary key, and reads all rows of the kind. */
+const byIx = 'registers INDEXED BY registers_by_ix';
+
 type Statement = Database.Statement;
 
 /** More than one log entry has, whose rows may be put twice. */
@@ -119,7 +122,7 @@ export class SqliteStore implements Store {
   }
 
   byIndex(kind: Kind, ix: string): Iterable<Row> {
-    const sql = `SELECT ${columns} FROM registers WHERE kind = ? AND ix = ? ORDER BY key`;
+    const sql = `SELECT ${columns} FROM ${byIx} WHERE kind = ? AND ix = ? ORDER BY key`;
     return this.#question(sql).all(kind, ix) as Row[];
   }
 
@@ -130,7 +133,7 @@ export class SqliteStore implements Store {
   }
 
   indexed(kind: Kind): Iterable<Row> {
-    return this.#question(`SELECT ${columns} FROM registers WHERE kind = ? AND ix IS NOT NULL`).all(
+    return this.#question(`SELECT ${columns} FROM ${byIx} WHERE kind = ? AND ix IS NOT NULL`).all(
       kind,
     ) as Row[];
   }

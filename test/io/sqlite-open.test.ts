@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -292,5 +292,22 @@ test('a database of version 2 keeps its rows, and its entries count as complete'
   db.close();
   const store = new SqliteStore({ file });
   expect(store.get(Kind.kv, 'a')).toEqual(rowOf({ key: 'a', seq: 3, beside: 0 }));
+  store.close();
+});
+
+test.each<readonly [string, (store: SqliteStore) => unknown]>([
+  ['registers_by_ix', (store) => store.byIndex(Kind.kv, 'a session')],
+  ['registers_by_ix', (store) => store.indexed(Kind.kv)],
+  ['registers_tombstones', (store) => store.tombstones(1, 1)],
+  ['registers_by_dot', (store) => store.headSeq(1)],
+  ['registers_by_dot', (store) => [...store.byDots(1, 1, 2)]],
+])('a question that names no key is answered by the index %s, not by reading all keys (%#)', (index, ask) => {
+  const store = new SqliteStore({ file });
+  const prepare = jest.spyOn(Database.prototype, 'prepare');
+  ask(store);
+  const sql = String(prepare.mock.calls[0]?.[0]).replaceAll('?', '1');
+  const db = prepare.mock.contexts[0] as Database.Database;
+  prepare.mockRestore();
+  expect(JSON.stringify(db.prepare(`EXPLAIN QUERY PLAN ${sql}`).all())).toContain(`INDEX ${index}`);
   store.close();
 });
