@@ -8,7 +8,7 @@ import type { LiveQueries } from '../compat/watch/live-queries.ts';
 import { databaseFile } from '../src/io/data-dir.ts';
 import type { Replica } from '../src/node/replica.ts';
 import type { DriveLoop } from '../src/runtime/drive-loop.ts';
-import type { LoopHolds } from '../src/runtime/loop-holds.ts';
+import { startBeats, type LoopHolds } from '../src/runtime/loop-holds.ts';
 import type { SessionTimers } from '../src/state/session-timers.ts';
 
 export interface GatewayParts {
@@ -47,10 +47,12 @@ export function startMetrics(metrics: Metrics, parts: GatewayParts): () => void 
     metrics.gauge('grapevine.store_bytes', () => fileBytes(file) + fileBytes(`${file}-wal`));
   }
   const stopPushing = metrics.isPushed ? startPushing(metrics) : undefined;
+  const stopBeats = startBeats(holds);
   const timer = setInterval(() => metrics.tick(), intervalMs);
   timer.unref();
   return () => {
     clearInterval(timer);
+    stopBeats();
     stopPushing?.();
   };
 }

@@ -15,12 +15,19 @@ export interface LoopHoldsOptions {
 /** The longest hold is told of the present period and the one before, so that no reader misses it. */
 const periodMs = 10_000;
 
+const unnamed = 'doing work in the background, freeing memory, or waiting for a processor';
+
+/** Holds without a name are noticed from about this length on. A shorter time would keep an idle gateway awake. */
+const beatMs = 50;
+
 const none: Hold = { what: 'nothing', ms: 0 };
 
 /** Knows what holds the event loop: while one piece of work runs, nobody else is served. */
 export class LoopHolds {
   readonly #options: LoopHoldsOptions;
   #depth = 0;
+  /** How long named work has run since the last `beat`. */
+  #namedMs = 0;
   /** The longest part of the work that is running. */
   #part = none;
   #periodBeganMs = 0;
@@ -51,14 +58,22 @@ export class LoopHolds {
       if (this.#depth > 0) {
         if (ms > this.#part.ms) this.#part = { what: what(), ms };
       } else {
-        if (ms > this.#longest.ms) this.#end(what, ms, now);
+        this.#turn(now);
+        this.#namedMs += ms;
+        if (ms > this.#longest.ms || ms >= this.#options.longMs) this.#end(what, ms);
         this.#part = none;
       }
     }
   }
 
-  #end(what: () => string, ms: number, now: number): void {
-    this.#turn(now);
+  /** A timer has come so much too late. What named work does not explain of that, other work has caused. */
+  beat(lateMs: number): void {
+    this.#turn(this.#options.nowMs());
+    if (lateMs > this.#namedMs) this.#end(() => unnamed, lateMs - this.#namedMs);
+    this.#namedMs = 0;
+  }
+
+  #end(what: () => string, ms: number): void {
     // A part that took most of the time says more than the whole.
     const hold = { what: this.#part.ms > ms / 2 ? this.#part.what : what(), ms };
     if (ms > this.#longest.ms) this.#longest = hold;
@@ -72,4 +87,15 @@ export class LoopHolds {
     this.#longest = none;
     this.#periodBeganMs += periods * periodMs;
   }
+}
+
+/** Has `holds` learn of work that does not name itself. Answers how to stop. */
+export function startBeats(holds: LoopHolds): () => void {
+  let lastMs: number | undefined;
+  const timer = setInterval(() => {
+    const nowMs = performance.now();
+    holds.beat(nowMs - (lastMs ?? nowMs) - beatMs);
+    lastMs = nowMs;
+  }, beatMs).unref();
+  return () => clearInterval(timer);
 }

@@ -36,6 +36,31 @@ test('the longest hold is named by the part that took most of it, and forgotten 
   expect(holds.longest).toEqual({ what: 'nothing', ms: 0 });
 });
 
+test('every long hold is told, also after a longer one', () => {
+  const { now, long, holds } = clocked();
+  for (const ms of [500, 200])
+    holds.during(
+      () => 'work',
+      () => (now.ms += ms),
+    );
+  expect(long.map(({ ms }) => ms)).toEqual([500, 200]);
+});
+
+test('a late timer shows work without a name, and does not count named work twice', () => {
+  const { now, long, holds } = clocked();
+  holds.during(
+    () => 'named',
+    () => (now.ms += 150),
+  );
+  holds.beat(160);
+  holds.beat(300);
+  expect(long).toEqual([
+    { what: 'named', ms: 150 },
+    { what: expect.stringContaining('background'), ms: 300 },
+  ]);
+  expect(holds.longest.ms).toBe(300);
+});
+
 test('a piece of work that throws counts, too', () => {
   const { now, holds } = clocked();
   const failing = (): void =>
