@@ -48,6 +48,9 @@ export interface DriveLoopOptions {
 export type Question = Extract<Input, { readonly token: number }>;
 type WithoutToken<T> = T extends unknown ? Omit<T, 'token'> : never;
 
+/** A batch takes no more inputs once it has run for so long: clients that only read are served before the next one. */
+const batchMsMax = 4;
+
 /** Longest delay of a timer. A later time is reached in several steps. */
 const tickMsMax = 60_000;
 
@@ -137,10 +140,7 @@ export class DriveLoop {
   #round(): void {
     this.#scheduled = false;
     if (this.#stopped || this.#queue.length === 0) return;
-    const batchMax = this.#options.batchMax ?? 1024;
-    const batch = this.#queue.length <= batchMax ? this.#queue : this.#queue.slice(0, batchMax);
-    this.#queue = this.#queue.length <= batchMax ? [] : this.#queue.slice(batchMax);
-    if (!this.#timedCommit(batch)) return;
+    if (!this.#timedCommit()) return;
     const { machine, onEffect, onBatch } = this.#options;
     for (const effect of machine.takeEffects()) {
       if (isAnswer(effect)) this.#answer(effect);
@@ -192,8 +192,9 @@ export class DriveLoop {
     }
   }
 
-  #timedCommit(batch: readonly Input[]): boolean {
+  #timedCommit(): boolean {
     const { holds } = this.#options;
+    const batch: Input[] = [];
     if (holds === undefined) return this.#commit(batch);
     return holds.during(
       () => `committing ${batch.length} inputs, among them ${textOf(batch)}`,
@@ -201,13 +202,21 @@ export class DriveLoop {
     );
   }
 
-  #commit(batch: readonly Input[]): boolean {
-    const { machine, store, now } = this.#options;
+  /** Moves inputs from the queue into `batch`, and commits them. */
+  #commit(batch: Input[]): boolean {
+    const { machine, store, now, batchMax = 1024 } = this.#options;
     try {
       store.transact(() => {
-        for (const input of batch) machine.step(input, now());
-        machine.endBatch(now());
+        let at = now();
+        const endMs = at.monoMs + batchMsMax;
+        for (const input of this.#queue) {
+          machine.step(input, at);
+          at = now();
+          if (batch.push(input) === batchMax || at.monoMs >= endMs) break;
+        }
+        machine.endBatch(at);
       });
+      this.#queue = this.#queue.slice(batch.length);
       const commands = batch.reduce((sum, input) => sum + Number(input.kind === 'command'), 0);
       this.#commands += commands;
       // Only commits with commands count: the statistic shows how many commands share a commit.

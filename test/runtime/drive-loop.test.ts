@@ -55,6 +55,15 @@ async function turns(count = 3): Promise<void> {
 }
 
 describe('the drive loop', () => {
+  test('inputs that take long are committed a few at a time, in their order', async () => {
+    let monoMs = 0;
+    const { loop, store } = setUp({ now: () => ({ wallUs: 1, monoMs: (monoMs += 2) }) });
+    const answered: string[] = [];
+    for (const key of 'abcde') loop.propose(put(key, '1'), () => answered.push(`${key}${store.commits}`));
+    await turns();
+    expect(answered).toEqual(['a1', 'b1', 'c2', 'd2', 'e3']);
+  });
+
   test('proposals of one turn share one commit and are answered in their order', async () => {
     const { loop, store, machine } = setUp();
     const answered: string[] = [];
