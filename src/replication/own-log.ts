@@ -7,10 +7,12 @@ import type { Outbox } from './outbox.ts';
 import { secondUs } from './stability.ts';
 
 /**
- * How many entries written in one step are broadcast, the newest ones. Other gateways find the gap and fetch the rest.
+ * How much of what one step has written is broadcast: the newest entries. Other gateways find the gap and fetch the rest, at their
+ * own pace.
  */
 const broadcastMax = 4096;
-const readBytesMax = 16 << 20;
+const broadcastRecordsMax = 1024;
+const readBytesMax = 64 << 10;
 
 /**
  * Watches the log that this gateway writes. When peers know more of it than the database does, the database is a
@@ -74,11 +76,13 @@ export class OwnLog {
   read(range: SeqRange): readonly LogEntry[] {
     const entries: LogEntry[] = [];
     let { to } = range;
-    while (to >= range.from && entries.length < broadcastMax) {
+    let records = 0;
+    while (to >= range.from && entries.length < broadcastMax && records < broadcastRecordsMax) {
       const read = this.#log.read(this.#log.origin, { from: range.from, to }, broadcastMax, readBytesMax);
       const last = read.at(-1);
       if (last === undefined) break;
       entries.push(...read);
+      for (const entry of read) records += entry.records.length;
       to = last.seq - 1;
     }
     return entries.toReversed();

@@ -12,6 +12,9 @@ export const packetBytes = 1100;
 export const streamBytesMin = 24 * 1024;
 export const streamChunkBytes = 48 * 1024;
 
+/** So many records are merged in a few milliseconds. */
+export const recordsPerStep = 256;
+
 export const dotsHeaderBytes = 48;
 export const headBytes = 36;
 export const claimBytes = 24;

@@ -2,6 +2,7 @@ import type { OriginId } from '../crdt/log-entry.ts';
 import type { SeqRanges } from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
 import { startCursor, type Cursor, type DottedRecord, type Page, type ReplicatedLog } from './log.ts';
+import { recordsPerStep } from './sizes.ts';
 import type { StatePageMessage, StateRow } from './sync-messages.ts';
 
 /** The page as the log takes it; undefined when a row points past the message's table of origins. */
@@ -40,7 +41,12 @@ export class StateTransfer {
   next: Cursor = startCursor;
   /** How often the next page was asked for. */
   tries = 0;
-  isFinished = false;
+  /** The last page has come. */
+  hasAll = false;
+  /** When the next slice is joined, if one waits: in another step. */
+  nextSliceMs = 0;
+  /** What has come and is not joined yet, in order. */
+  readonly #slices: Page[] = [];
   #collectedBelow = 0;
 
   constructor(log: ReplicatedLog, context: ReadonlyMap<OriginId, SeqRanges>, seenStampS: number) {
@@ -49,17 +55,28 @@ export class StateTransfer {
     this.seenStampS = seenStampS;
   }
 
-  /** Joins the next page; answers false for any other one. */
-  take(message: StatePageMessage, now: Instant): boolean {
+  /** How many slices wait for `joinSlice`. */
+  get backlog(): number {
+    return this.#slices.length;
+  }
+
+  /** Takes the next page; answers false for any other one. */
+  take(message: StatePageMessage): boolean {
     const page = unpackPage(message);
-    if (this.isFinished || page === undefined || !isSame(page.from, this.next)) return false;
+    if (this.hasAll || page === undefined || !isSame(page.from, this.next)) return false;
     for (const { origin, nodeId } of message.origins) this.#log.introduce(origin, nodeId);
-    this.#log.join(page, this.#context, now);
+    this.#slices.push(...slicesOf(page));
     this.#collectedBelow = Math.max(this.#collectedBelow, message.collectedBelow);
     this.tries = 0;
-    if (page.to === undefined) this.isFinished = true;
+    if (page.to === undefined) this.hasAll = true;
     else this.next = page.to;
     return true;
+  }
+
+  joinSlice(now: Instant): void {
+    this.nextSliceMs = now.monoMs + 1;
+    const slice = this.#slices.shift();
+    if (slice !== undefined) this.#log.join(slice, this.#context, now);
   }
 
   /** Counts as seen all that the peer had seen; answers the origins concerned. */
@@ -71,6 +88,16 @@ export class StateTransfer {
     this.#log.adoptCollectedBelow(this.#collectedBelow);
     return foreign.keys();
   }
+}
+
+/** Cuts a page, which is large so that it fills a long link, into pages that are joined in a moment each. */
+function* slicesOf(page: Page): Iterable<Page> {
+  let { from, rows } = page;
+  for (let to = rows[recordsPerStep]; to !== undefined; to = rows[recordsPerStep]) {
+    yield { ...page, from, to, rows: rows.slice(0, recordsPerStep), conflicts: [] };
+    [from, rows] = [to, rows.slice(recordsPerStep)];
+  }
+  yield { ...page, from, rows };
 }
 
 function isSame(a: Cursor, b: Cursor): boolean {

@@ -1,5 +1,6 @@
 import type { OriginId } from '../crdt/log-entry.ts';
 import type { OriginRanges } from './message-parts.ts';
+import { PullPace } from './pull-pace.ts';
 import type { StateTransfer } from './state-transfer.ts';
 
 /** A request for missing entries that was not answered yet. */
@@ -29,6 +30,7 @@ export interface Session {
   /** Missing entries that were not asked for yet. */
   queue: OriginRanges[];
   readonly pulls: Map<number, Pull>;
+  readonly pace: PullPace;
   transfer: StateTransfer | undefined;
   /** New entries so far. */
   fetched: number;
@@ -38,7 +40,7 @@ export interface Session {
 
 export function newSession(id: number, peerId: string, root: string | undefined, nowMs: number): Session {
   return {
-    ...{ id, peerId, root, stage: 'opening', dueMs: nowMs, tries: 0 },
+    ...{ id, peerId, root, stage: 'opening', dueMs: nowMs, tries: 0, pace: new PullPace() },
     ...{ origins: new Set(), queue: [], pulls: new Map(), transfer: undefined, fetched: 0, peerLacks: false },
   };
 }

@@ -52,7 +52,8 @@ export interface SyncOptions {
   readonly onOwnHead: (head: number) => void;
 }
 
-const pullsMax = 3;
+/** The next page of whole state is asked for while no more than so many slices wait: about one page. */
+const backlogMax = 8;
 const triesMax = 3;
 /**
  * Where nearly nothing is here and more entries than this are missing, whole state is cheaper than its history. Guess.
@@ -126,7 +127,8 @@ export class Sync {
     const nowMs = now.monoMs;
     if (nowMs < this.#nextMs) return;
     const session = this.#session;
-    if (session !== undefined) this.#repeatRequests(session, now);
+    if (session?.transfer?.backlog) this.#joinSlice(session, session.transfer, now);
+    else if (session !== undefined) this.#repeatRequests(session, now);
     if (nowMs >= this.#periodicMs) {
       this.#periodicMs = nowMs + this.#options.everyMs * (0.5 + this.#options.random());
       if (this.#schedule.size === 0) this.plan(undefined, nowMs);
@@ -204,6 +206,7 @@ export class Sync {
     const pull = session?.pulls.get(message.id);
     if (session === undefined || pull === undefined) return;
     session.pulls.delete(message.id);
+    session.pace.learn(message);
     const { log, applier, origins, stats } = this.#options;
     const isFew = message.whole && session.fetched === 0 && countItems(pull.items) <= fewEntries;
     let fresh = 0;
@@ -238,10 +241,18 @@ export class Sync {
     const session = this.#session;
     const transfer = session?.transfer;
     if (session === undefined || transfer === undefined || message.id !== session.id) return false;
-    if (!transfer.take(message, now)) return true;
+    if (!transfer.take(message)) return true;
     this.#options.stats.transferRows += message.rows.length;
-    if (!transfer.isFinished) this.#requestStatePage(session, now.monoMs);
-    else {
+    this.#joinSlice(session, transfer, now);
+    this.#updateNextMs();
+    return true;
+  }
+
+  #joinSlice(session: Session, transfer: StateTransfer, now: Instant): void {
+    transfer.joinSlice(now);
+    if (!transfer.hasAll) {
+      if (transfer.tries === 0 && transfer.backlog <= backlogMax) this.#requestStatePage(session, now.monoMs);
+    } else if (transfer.backlog === 0) {
       for (const origin of transfer.finish(now)) {
         const row = this.#options.origins.row(origin);
         const seenUpTo = this.#options.origins.refresh(row);
@@ -251,14 +262,12 @@ export class Sync {
       this.#options.stability.adoptSafeS(transfer.seenStampS);
       this.#finish(session, now.monoMs);
     }
-    this.#updateNextMs();
-    return true;
   }
 
   /** Asks for more of the queue, or finishes the session when everything has come. */
   #pullMore(session: Session, nowMs: number): void {
-    while (session.pulls.size < pullsMax && session.queue.length > 0) {
-      const { items, left } = this.#vectorDiff.nextPull(session.queue);
+    while (session.pulls.size < session.pace.pulls && session.queue.length > 0) {
+      const { items, left } = this.#vectorDiff.nextPull(session.queue, session.pace.seqs);
       session.queue = [...left];
       const id = this.#newId();
       const pull = { items, dueMs: nowMs, tries: 0 };
@@ -389,6 +398,7 @@ export class Sync {
     let next = this.#periodicMs;
     const session = this.#session;
     if (session === undefined) next = Math.min(next, this.#schedule.nextMs);
+    else if (session.transfer?.backlog) next = session.transfer.nextSliceMs;
     else {
       if (session.stage !== 'pulling') next = Math.min(next, session.dueMs);
       for (const { dueMs } of session.pulls.values()) next = Math.min(next, dueMs);

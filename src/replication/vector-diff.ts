@@ -6,7 +6,6 @@ import { rangesMax } from './messages.ts';
 import type { OriginTable } from './origin-table.ts';
 import type { SyncVectorMessage } from './sync-messages.ts';
 
-const seqsPerPull = 2048;
 const itemsPerPull = 128;
 
 /** Compares the seqs seen here, per origin, with those that a peer has seen (version vectors with gaps). */
@@ -33,21 +32,25 @@ export class VectorDiff {
 
   /**
    * Cuts the next request off a queue of missing ranges: `items` has the newest ones of each origin, `left` the rest of
-   * the queue.
+   * the queue. While entries are deferred the oldest come first: the grant that they wait for is older than they are.
    */
-  nextPull(queue: readonly OriginRanges[]): {
+  nextPull(
+    queue: readonly OriginRanges[],
+    seqs: number,
+  ): {
     readonly items: readonly OriginRanges[];
     readonly left: readonly OriginRanges[];
   } {
     // Entries may have come another way meanwhile.
     const taken = this.stillMissing(queue.slice(0, itemsPerPull));
-    const share = Math.max(16, Math.floor(seqsPerPull / Math.max(1, taken.length)));
+    const share = Math.max(Math.min(16, seqs), Math.floor(seqs / Math.max(1, taken.length)));
     const items: OriginRanges[] = [];
     const left: OriginRanges[] = [];
     for (const { origin, ranges } of taken) {
-      const [newest, older] = splitNewest(ranges, share);
-      items.push({ origin, ranges: newest });
-      if (older.length > 0) left.push({ origin, ranges: older });
+      const asked = this.#applier.deferredEntries > 0 ? oldest(ranges, share) : newest(ranges, share);
+      items.push({ origin, ranges: asked });
+      const rest = missingRanges(ranges, asked);
+      if (rest.length > 0) left.push({ origin, ranges: rest });
     }
     return { items, left: [...left, ...queue.slice(itemsPerPull)] };
   }
@@ -79,19 +82,22 @@ export class VectorDiff {
   }
 }
 
-/** Splits ranges into the newest `count` seqs and the older ones. */
-function splitNewest(ranges: SeqRanges, count: number): readonly [SeqRange[], SeqRange[]] {
-  const newest: SeqRange[] = [];
-  const older: SeqRange[] = [];
+/** The lowest `count` seqs, as far as one message has room for their ranges. */
+function oldest(ranges: SeqRanges, count: number): SeqRanges {
+  const taken: SeqRange[] = [];
   let room = count;
-  for (let i = ranges.length - 1; i >= 0; i--) {
-    const { from, to } = ranges[i] as SeqRange;
-    const cut = newest.length >= rangesMax ? to + 1 : Math.max(from, to - room + 1);
-    if (cut <= to && room > 0) {
-      newest.push({ from: cut, to });
-      room -= to - cut + 1;
-      if (cut > from) older.push({ from, to: cut - 1 });
-    } else older.push({ from, to });
+  for (const { from, to } of ranges) {
+    if (room <= 0 || taken.length === rangesMax) break;
+    taken.push({ from, to: Math.min(to, from + room - 1) });
+    room -= to - from + 1;
   }
-  return [newest.toReversed(), older.toReversed()];
+  return taken;
+}
+
+function newest(ranges: SeqRanges, count: number): SeqRanges {
+  return mirrored(oldest(mirrored(ranges), count));
+}
+
+function mirrored(ranges: SeqRanges): SeqRanges {
+  return ranges.map(({ from, to }) => ({ from: -to, to: -from })).toReversed();
 }

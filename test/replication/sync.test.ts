@@ -1,4 +1,4 @@
-import { describe, expect, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import { zoneKind } from './fake-log.ts';
 import { World, type Machine } from './world.ts';
 
@@ -61,12 +61,41 @@ describe('a newcomer', () => {
     for (let i = 0; i < 6000; i++) world.write(world.at(i % 4), `key-${i}`, value(i));
     world.run(3000);
     const newcomer = world.join(1);
+    const join = jest.spyOn(newcomer.log, 'join');
     for (let i = 0; i < 50; i++) {
       world.write(world.at(i % 4), `late-${i}`, value(i));
       world.run(20);
     }
     expect(world.runUntil(() => world.alike(), 10_000)).toBeDefined();
     expect(newcomer.replication.status(world.now(newcomer)).stats.transfers).toBe(1);
+    expect(Math.max(...join.mock.calls.map(([{ rows }]) => rows.length))).toBe(256);
+  });
+
+  test('fetches transactions in small pages, and the grant that they wait for first', () => {
+    const world = new World({ seed: 2, regions: [1] });
+    const writer = world.at(0);
+    world.step(writer, (now) => {
+      writer.log.write([{ kind: zoneKind, key: 'zone', value: Uint8Array.of(2) }], now, 2);
+      writer.log.knownTerm = 2;
+      for (let txn = 0; txn < 300; txn++) {
+        writer.log.write(
+          Array.from({ length: 64 }, (_, i) => ({ key: `${txn}/${i}`, value: value(i) })),
+          now,
+        );
+      }
+      writer.replication.committed({ from: 1, to: 301 }, now);
+    });
+    const newcomer = world.join(0);
+    const pages: number[] = [];
+    world.onReceived = (_, message) => {
+      if (message.kind === 'sync-page') pages.push(message.groups.flatMap(({ dots }) => dots).length);
+      if (newcomer.log.knownTerm === 2) newcomer.replication.zonesChanged(world.now(newcomer));
+    };
+    world.run(5000);
+    expect(world.alike()).toBe(true);
+    const [first = 0, ...later] = pages;
+    expect(Math.max(...later)).toBeLessThanOrEqual(6);
+    expect(newcomer.replication.status(world.now(newcomer)).stats.deferred).toBeLessThan(first + 6);
   });
 
   test('fetches log entries when there are few', () => {

@@ -1,0 +1,29 @@
+import { countSeqs } from '../crdt/seq-ranges.ts';
+import { recordsPerStep } from './sizes.ts';
+import type { SyncPageMessage } from './sync-messages.ts';
+
+const seqsMax = 2048;
+const [fewPulls, manyPulls] = [3, 16];
+
+/**
+ * How a sync asks for entries. Reading a page holds up the peer, and merging it this gateway. So where pages have many
+ * records the sync asks for smaller ones, and for more of them at once, which keeps a long link as full.
+ */
+export class PullPace {
+  /** Seqs in one request. */
+  seqs = seqsMax;
+
+  /** Requests under way. */
+  get pulls(): number {
+    return this.seqs === seqsMax ? fewPulls : manyPulls;
+  }
+
+  learn({ groups }: SyncPageMessage): void {
+    let [seqs, records] = [0, 0];
+    for (const { superseded, dots } of groups) {
+      seqs += countSeqs(superseded) + dots.length;
+      for (const entry of dots) records += entry.records.length;
+    }
+    if (seqs > 0) this.seqs = Math.min(Math.ceil((recordsPerStep * seqs) / records), seqsMax);
+  }
+}
