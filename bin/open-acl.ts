@@ -118,6 +118,7 @@ export function openAcl(parts: AclParts): Acl {
       return catchUp.isAlone;
     },
     ...{ defaultPolicy, downPolicy: config.acl.downPolicy, agentTokens: tokens },
+    keyListPolicy: config.acl.keyListPolicy,
     get isComplete() {
       return own.isComplete;
     },

@@ -12,6 +12,7 @@ export interface AclPort {
   readonly isOn: boolean;
   readonly defaultPolicy: DefaultPolicy;
   readonly downPolicy: DownPolicy;
+  readonly keyListPolicy: boolean;
   readonly agentTokens: Pick<AgentTokens, 'get' | 'set'>;
   /** There is no other gateway: nothing can be missing here. */
   readonly isAlone: boolean;

@@ -48,7 +48,8 @@ async function takeOverRoute(request: ApiRequest, context: RouteContext, acl: Ac
   if (fields.problem !== undefined) return failure(400, `Request decode failed: ${fields.problem}`);
   const problem = notYet(context, acl) ?? acl.writeProblem();
   if (problem !== undefined) return failure(409, problem);
-  if (fields.bool('DryRun')) return json({});
+  if (fields.bool('DryRun'))
+    return json({ Datacenter: context.gateway.datacenter, KeyListPolicy: acl.keyListPolicy });
   return (await refusedWrite(acl, part)) ?? json({});
 }
 
@@ -60,8 +61,10 @@ function notYet({ view }: RouteContext, acl: AclPort): string | undefined {
     const what = undecided.of === 'catalog' ? 'the catalog' : JSON.stringify(undecided.prefix);
     return `ACLs move last: the source still decides ${what}, which is in ${undecided.phase}`;
   }
-  return migrationSource(view)?.acl === 'deny' && acl.defaultPolicy === 'allow'
-    ? 'the source denies what no rule allows, and these gateways would allow it: set acl { default_policy = "deny" } at all of them'
+  const policy = migrationSource(view)?.acl;
+  return (policy === 'allow' || policy === 'deny') && policy !== acl.defaultPolicy
+    ? `where no rule decides, the source says ${policy} and these gateways would say ${acl.defaultPolicy}: ` +
+        `set acl { default_policy = "${policy}" } at all of them`
     : undefined;
 }
 

@@ -39,9 +39,14 @@ describeRealConsul('the last step of a move, which takes over the access control
     await source?.stop();
   }, 60_000);
 
-  const takeOver = (): Promise<CommandResult> => {
+  const takeOver = (token = master): Promise<CommandResult> => {
     const [command, ...before] = gatewayCommand();
-    const sides = [`-from=${source.url}`, `-to=${fleet.gateway('g1').agent.url}`, `-token=${master}`];
+    const sides = [
+      `-from=${source.url}`,
+      `-to=${fleet.gateway('g1').agent.url}`,
+      `-token=${token}`,
+      `-to-token=${master}`,
+    ];
     return runCommand(command, [...before, 'migrate', 'acl', ...sides]);
   };
   const step = (kind: string, phase: string): Promise<void> =>
@@ -78,7 +83,22 @@ describeRealConsul('the last step of a move, which takes over the access control
       await g2.json('/v1/acl/policy', { Name: 'late', Rules: '' });
       expect((await there.get('/v1/acl/policy/name/late')).status).toBe(200);
 
+      // Consul answers an unknown token with the words that it has for a missing entry.
+      const mistyped = await takeOver(master.replace('1', '3'));
+      expect([mistyped.code, mistyped.stderr]).toEqual([
+        2,
+        expect.stringMatching(/ACL not found\n.*Nothing was taken/),
+      ]);
+
+      const meanwhile = new Set<string>();
+      const command = { isOver: false };
+      const clients = (async () => {
+        while (!command.isOver) for (const answer of await answersAt('g2')) meanwhile.add(answer);
+      })();
       const done = await takeOver();
+      command.isOver = true;
+      await clients;
+      expect([...meanwhile]).toEqual(['200 403']);
       expect([done.code, done.stdout]).toEqual([
         0,
         expect.stringMatching(/Took over 20\d policies, .* 20\d tokens/),

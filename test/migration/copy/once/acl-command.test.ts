@@ -43,3 +43,64 @@ test('the end of the command says that nothing was taken over only where that is
   expect(unsure).not.toMatch(/Nothing was taken over/);
   expect(unsure).toMatch(/did not say whether it counts\. Run the command again/);
 }, 20_000);
+
+/** Runs the command against a source with these answers, by path, and a gateway in datacenter `eu`. */
+async function takeOver(
+  answers: Readonly<Record<string, unknown>>,
+  dryRun = false,
+): Promise<{ code: number; said: string; sent: string }> {
+  const from = await serve((path) => JSON.stringify(answers[path] ?? []));
+  let sent = '';
+  const to = await serve((_, body) => {
+    sent += body;
+    return '{"Datacenter":"eu","KeyListPolicy":false}';
+  });
+  const host = testHost(jumpingClock());
+  const code = await aclCommand({ from, to, dryRun }, host);
+  return { code, said: [...host.printed, ...host.complained].join('\n'), sent };
+}
+
+const federated = {
+  '/v1/catalog/datacenters': ['us', 'eu'],
+  '/v1/acl/tokens': [{ AccessorID: 'a' }, { AccessorID: 'b' }],
+  '/v1/acl/token/a': { AccessorID: 'a', SecretID: 'local-secret', Local: true },
+  '/v1/acl/token/b': { AccessorID: 'b', SecretID: 'global-secret', AuthMethod: 'cloud' },
+  '/v1/acl/auth-methods': [{ Name: 'cloud' }, { Name: 'sso' }],
+  '/v1/acl/auth-method/cloud': { Name: 'cloud', Type: 'aws-iam' },
+  '/v1/acl/auth-method/sso': { Name: 'sso', Type: 'oidc' },
+};
+
+test('a dry run names what cannot be taken over and what could not return, and sends nothing', async () => {
+  const { code, said, sent } = await takeOver(federated, true);
+  expect([code, sent]).toEqual([1, '{"DryRun":true}']);
+  expect(said.split('\n').slice(1)).toEqual([
+    'Not taken over:',
+    '  token a: it is local to datacenter us',
+    '  tokens that are local to eu: the source does not have them',
+    '  auth method cloud: gateways have no aws-iam',
+    '  auth method sso: gateways have no oidc',
+    'There is no way back: Consul takes neither policies with a given id (here 0) nor tokens of auth methods (here 1).',
+  ]);
+});
+
+test('a local token is taken over into its own datacenter only', async () => {
+  expect((await takeOver(federated)).sent.match(/\w+-secret/g)).toEqual(['global-secret']);
+  const { sent } = await takeOver({ ...federated, '/v1/catalog/datacenters': ['eu', 'us'] });
+  expect(sent.match(/\w+-secret/g)).toEqual(['local-secret', 'global-secret']);
+});
+
+test.each([
+  ['is a secondary', { '/v1/acl/replication': { Enabled: true, SourceDatacenter: 'us' } }, /datacenter us/],
+  ['hides secrets', { ...federated, '/v1/acl/token/a': { SecretID: '<hidden>' } }, /acl:write/],
+  [
+    'guards lists of keys, unlike the gateways',
+    { '/v1/agent/self': { DebugConfig: { ACLEnableKeyListPolicy: true } } },
+    /enable_key_list_policy/,
+  ],
+])('nothing is taken over from a source that %s', async (_, answers, why) => {
+  expect(await takeOver(answers)).toEqual({
+    code: 2,
+    said: expect.stringMatching(why),
+    sent: '{"DryRun":true}',
+  });
+});
