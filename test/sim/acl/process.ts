@@ -1,0 +1,153 @@
+import { openAcl, type Acl } from '../../../bin/open-acl.ts';
+import { noAccessControl, type Caller } from '../../../compat/acl/access-control.ts';
+import { defaultAclSettings, type FleetAclSettings } from '../../../compat/acl/acl-settings.ts';
+import { AgentTokens } from '../../../compat/acl/agent-tokens.ts';
+import { GossipFleet } from '../../../compat/fleet/gossip-fleet.ts';
+import { PeerServices } from '../../../compat/fleet/peer-services.ts';
+import { Router } from '../../../compat/http/router.ts';
+import { answerHere } from '../../../compat/routes/answer-here.ts';
+import type { RouteContext } from '../../../compat/routes/context.ts';
+import { callerOf } from '../../../compat/routes/rights.ts';
+import { routeTable } from '../../../compat/routes/table.ts';
+import type { Method, Reply } from '../../../compat/wire/http.ts';
+import { must } from '../../../src/kernel/assert.ts';
+import type { Effect } from '../../../src/node/machine-port.ts';
+import type { DriveLoop } from '../../../src/runtime/drive-loop.ts';
+import type { Store } from '../../../src/state/store.ts';
+import { apiRequest } from '../../support/state.ts';
+import type { Clients } from '../lib/clients.ts';
+import type { Life, VirtualTime } from '../lib/virtual-time.ts';
+
+export interface AclProcessOptions extends Pick<FleetAclSettings, 'defaultPolicy' | 'staleMsMax'> {
+  readonly life: Life;
+  readonly time: VirtualTime;
+  readonly clients: Clients;
+  readonly store: Store;
+  readonly server: boolean;
+  readonly onDefect: (error: unknown) => void;
+}
+
+const router = new Router(routeTable);
+
+/** All of the real access control and its routes, on the machine of one run of a gateway. To be made inside that run. */
+export class AclProcess {
+  readonly options: AclProcessOptions;
+  readonly acl: Acl;
+  readonly context: RouteContext;
+  readonly #fleet: GossipFleet;
+  readonly #services: PeerServices;
+  readonly #onCommit = new Set<(touched: ReadonlySet<string>) => void>();
+
+  constructor(options: AclProcessOptions) {
+    this.options = options;
+    const { life, clients, store, server, defaultPolicy, staleMsMax, onDefect } = options;
+    const { gateway, rng } = life;
+    const loop: Pick<DriveLoop, 'ask' | 'propose' | 'onCommit'> = {
+      ask: (input, done) =>
+        this.run(() =>
+          clients.ask(
+            gateway,
+            (token) => ({ ...input, token }),
+            (answer) => this.run(() => done(answer as never)),
+          ),
+        ),
+      propose: (command, done) =>
+        this.run(() => clients.command(gateway, command, (outcome) => this.run(() => done(outcome)))),
+      onCommit: (listener) => {
+        this.#onCommit.add(listener);
+        return () => this.#onCommit.delete(listener);
+      },
+    };
+    this.#services = new PeerServices({
+      ...{ nodeName: gateway.name, keyring: undefined, onEvent: () => {}, renewSession: () => false },
+      sealingKey: (body, from) => this.acl.sealingKey(body, from),
+    });
+    this.#fleet = new GossipFleet({
+      ...{ machine: must(gateway.machine), loop: loop as DriveLoop, services: this.#services },
+      ...{ encrypted: true, coordinates: false, transport: () => ({}), now: () => gateway.now },
+    });
+    const shared = {
+      gateway: {
+        ...{ nodeName: gateway.name, nodeId: gateway.nodeId, datacenter: 'dc1', version: '0.0.0' },
+        ...{ address: gateway.endpoint.address, nodeMeta: {}, taggedAddresses: {}, serverPort: 8300 },
+      },
+      newId: () => [8, 4, 4, 4, 12].map((digits) => rng.hex(digits)).join('-'),
+    };
+    const noTokens = {
+      initialManagementToken: '',
+      agentToken: '',
+      replicationToken: '',
+      configFileToken: '',
+    };
+    this.acl = openAcl({
+      ...{ ...shared, store, loop, fleet: this.#fleet, propose: loop.propose, source: noAccessControl },
+      config: {
+        ...{ server, acl: defaultAclSettings, dataDir: undefined, stateInMemory: true },
+        ...{ migration: { sources: [] }, gossip: { encryptVerifyOutgoing: true } },
+        fleetAcl: { enabled: true, defaultPolicy, staleMsMax, persistsTokens: false, ...noTokens },
+      },
+      tokens: new AgentTokens({}, undefined),
+      randomBytes: (count) => Buffer.from(rng.hex(count * 2), 'hex'),
+      random: () => rng.float(),
+      log: { warn: onDefect, error: onDefect },
+    });
+    const context: Partial<RouteContext> = {
+      ...{ ...shared, view: store, acl: this.acl.port, nowMs: () => Date.now() },
+      limits: { kvValueBytesMax: 524_288, txnBytesMax: 524_288, txnOpsMax: 64, sessionTtlMsMin: 10_000 },
+    };
+    this.context = context as RouteContext;
+    this.acl.start();
+  }
+
+  /** Runs code in this process, unless it has ended. */
+  run(work: () => unknown): void {
+    const { time, life, onDefect } = this.options;
+    time.run(life, () => Promise.resolve(work()).catch(onDefect));
+  }
+
+  committed(touched: ReadonlySet<string>): void {
+    for (const listener of this.#onCommit) this.run(() => listener(touched));
+  }
+
+  effect(effect: Effect): void {
+    if (effect.kind === 'member') this.#fleet.membersChanged(effect.change.member.facts.id);
+    if (effect.kind !== 'called') return;
+    const { pool, to, id } = effect;
+    this.run(async () => {
+      const result = await this.#services.answer(effect);
+      this.options.life.gateway.propose({ kind: 'call-answer', pool, to, id, result });
+    });
+  }
+
+  async callerOf(secret: string): Promise<Caller> {
+    return callerOf(await this.acl.access.resolve(secret));
+  }
+
+  /** A write of a key that is allowed is answered 200, and not carried out. */
+  async answer(
+    caller: Caller,
+    method: Method,
+    url: string,
+    body?: object,
+  ): Promise<{ readonly status: number; readonly text: string }> {
+    const request = apiRequest(method, url, body && JSON.stringify(body));
+    const { route, rest } = must(router.match(request.path));
+    const result = answerHere({ request: { ...request, rest, caller }, route, context: this.context });
+    const shown = (reply: Pick<Reply, 'status' | 'body'>) => ({
+      status: reply.status,
+      text: Buffer.from(reply.body).toString(),
+    });
+    switch (result.kind) {
+      case 'reply':
+        return shown(result);
+      case 'deferred':
+        return shown(await result.reply);
+      case 'read':
+        return shown(result.evaluate(this.context.view, new Set()));
+      case 'write':
+        return { status: 200, text: '' };
+      default:
+        throw new Error(`a ${result.kind} cannot be simulated`);
+    }
+  }
+}
