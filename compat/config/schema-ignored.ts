@@ -113,6 +113,7 @@ export const ignoredKeys = {
   xds: ignoredBlock({ update_max_per_second: decimal() }),
   // Found in old configurations. Consul itself has removed or moved them.
   acl_disabled_ttl: ignored(duration()),
+  acl_enforce_version_8: ignored(flag()),
   enable_acl_replication: ignored(flag()),
 };
 

@@ -26,7 +26,7 @@ export function registerRoute(request: ApiRequest, context: RouteContext): Route
   if (refusal !== undefined) return refusal;
   const body = decodeBody(request, 'structs.RegisterRequest');
   if (!body.ok) return body.error;
-  const command = decodeRegister(body.value, context.gateway.datacenter);
+  const command = decodeRegister(body.value, context.gateway.datacenter, request.caller.shares !== '');
   if (!command.ok) return command.error;
   const denied = registerRefusal(request.caller, context.view, command.value);
   return denied ?? { kind: 'write', command: command.value, reply: answerTo(request) };
@@ -45,7 +45,11 @@ export function undecodable(problem: string): Reply {
 }
 
 /** Decodes and validates a registration, in Consul's order. */
-function decodeRegister(fields: GoFields, datacenter: string): Result<CatalogRegister, Reply> {
+function decodeRegister(
+  fields: GoFields,
+  datacenter: string,
+  hasAcls: boolean,
+): Result<CatalogRegister, Reply> {
   const node = decodeNode(fields, 'NodeMeta');
   const skipNodeUpdate = fields.bool('SkipNodeUpdate');
   const wantedDatacenter = fields.string('Datacenter');
@@ -82,7 +86,9 @@ function decodeRegister(fields: GoFields, datacenter: string): Result<CatalogReg
   const stray = checks.find((check) => check.node !== node.node);
   if (stray !== undefined) {
     const [found, expected] = [stray.node, node.node].map((name) => JSON.stringify(name));
-    return err(failure(500, `check node ${found} does not match node ${expected}`));
+    // With ACLs Consul notices it earlier, in other words.
+    const early = `Node '${stray.node}' for check '${stray.checkId}' doesn't match register request node '${node.node}'`;
+    return err(failure(500, hasAcls ? early : `check node ${found} does not match node ${expected}`));
   }
   const command = { kind: 'catalog-register', node, skipNodeUpdate, checks } as const;
   return ok(service === undefined ? command : { ...command, service });

@@ -10,7 +10,7 @@ import type { RouteContext } from './context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from './datacenter.ts';
 import { deferredReply } from './deferred-reply.ts';
 import { isListed, shownTo } from './prepared-query-rights.ts';
-import { denied, Visible } from './rights.ts';
+import { deniedText, Visible } from './rights.ts';
 
 const notFound = failure(404, 'Query not found');
 const catalogScope: ReadScope = { kind: 'catalog' };
@@ -62,7 +62,9 @@ export function explainRoute(request: ApiRequest, context: RouteContext, idOrNam
     if (found.kind === 'unknown') return notFound;
     if (found.kind === 'failed') return refusedRead(500, found.message);
     const { query, row } = found;
-    if (!isListed(new Visible(caller), caller, query)) return denied(caller, 'query', 'read', query.name);
+    if (!isListed(new Visible(caller), caller, query)) {
+      return refusedRead(403, deniedText(caller, 'query', 'read', query.name));
+    }
     return withFreshness(`{"Query":${renderDefinition(shownTo(caller, query), row)}`, request, context);
   };
   return { kind: 'deferred', reply: answer() };

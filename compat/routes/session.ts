@@ -51,7 +51,8 @@ function created(outcome: CommandOutcome, id: string, pretty: boolean): Reply {
 
 /** PUT /v1/session/destroy/:id — `true`, also for an unknown session. */
 function destroyRoute({ rest: id, query, caller }: ApiRequest, { view }: RouteContext): RouteResult {
-  const problem = idProblem(id);
+  // With ACLs Consul fails earlier, where it looks for the session's node.
+  const problem = idProblem(id, caller.shares === '' ? '' : 'Session lookup failed: ');
   if (problem !== undefined) return problem;
   const held = getSession(view, canonicalSessionId(id));
   const refusal = held && lacks(caller, 'session', 'write', nodeOfRights(held));
@@ -170,10 +171,10 @@ function renderSession(row: Row): string {
 }
 
 /** Consul's refusal of a session id. It is deferred, because Consul's agent checks the datacenter first. */
-function idProblem(id: string): Reply | DeferredReply | undefined {
+function idProblem(id: string, before = ''): Reply | DeferredReply | undefined {
   if (id === '') return missingSession;
   const problem = sessionIdProblem(id);
-  return problem === undefined ? undefined : deferredReply(failure(500, problem));
+  return problem === undefined ? undefined : deferredReply(failure(500, before + problem));
 }
 
 export const sessionRoutes: readonly Route[] = [

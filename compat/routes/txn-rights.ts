@@ -35,7 +35,7 @@ function denialOf(caller: Caller, op: TxnOp): string | undefined {
     case 'service':
       return lacking(caller, 'service', op.service.service);
     case 'check':
-      return op.check.serviceName === ''
+      return op.check.serviceId === ''
         ? lacking(caller, 'node', op.check.node)
         : lacking(caller, 'service', op.check.serviceName);
     default:

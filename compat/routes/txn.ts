@@ -21,8 +21,6 @@ function txnRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const decoded = decodeTxn(request.body, context.limits);
   if (!decoded.ok) return decoded.error;
   const txn: Txn = { kind: 'txn', ops: decoded.value };
-  const denials = txnDenials(request.caller, txn.ops);
-  if (denials.length > 0) return failed(denials);
   const readOnly = isReadOnly(txn);
   const scopes = scopesOf(txn.ops);
   const answer = (outcome: CommandOutcome): Reply => {
@@ -37,6 +35,8 @@ function txnRoute(request: ApiRequest, context: RouteContext): RouteResult {
       request.query.has('pretty'),
     );
   };
+  const denials = txnDenials(request.caller, txn.ops);
+  if (denials.length > 0) return answer({ kind: 'txn', results: [], errors: denials });
   return { kind: 'write', command: txn, ...(readOnly ? { scopes } : {}), reply: answer };
 }
 

@@ -1,4 +1,8 @@
-import { aclAreas } from './areas.ts';
+import { agentAreas, catalogAreas, configuredAreas, kvAreas, withAcls } from './areas.ts';
 import { compareWithConsul } from './harness.ts';
+import { accessControl } from './scenarios/access-control.ts';
+import { accessLimits } from './scenarios/access-limits.ts';
 
-compareWithConsul(...aclAreas);
+compareWithConsul(
+  ...withAcls(accessControl, accessLimits, ...kvAreas, ...catalogAreas, ...agentAreas, ...configuredAreas),
+);

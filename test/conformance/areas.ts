@@ -1,5 +1,6 @@
 import type { Area } from './harness.ts';
 import { accessControl } from './scenarios/access-control.ts';
+import { accessLimits } from './scenarios/access-limits.ts';
 import { agentChecks } from './scenarios/agent-checks.ts';
 import { agentMisc } from './scenarios/agent-misc.ts';
 import { agentServices } from './scenarios/agent-services.ts';
@@ -52,18 +53,18 @@ const withoutAcls = new Set([
   'the health of mesh services is empty',
   'an unknown service is refused',
   'an unknown check is refused',
+  'tokens cannot be set without ACLs',
+  'ACLs are disabled',
+  'a token has no effect without ACLs',
 ]);
 
-/** Access control, and what clients with all rights see where it is on: the same as without it. */
-export const aclAreas: readonly Area[] = [
-  accessControl,
-  ...[kv, kvErrors, kvBlocking, locks, transactions, catalog, health, agentServices, agentChecks, events].map(
-    ({ name, scenarios }) => ({
-      ...{ name, config: aclConfig },
-      scenarios: scenarios.filter(({ title }) => !withoutAcls.has(title)),
-    }),
-  ),
-];
+/** The areas with access control on. Clients with all rights see the same as without it. */
+export function withAcls(...plain: readonly Area[]): readonly Area[] {
+  return plain.map(({ name, scenarios, config }) => ({
+    ...{ name, config: { ...config, ...aclConfig } },
+    scenarios: scenarios.filter(({ title }) => !withoutAcls.has(title)),
+  }));
+}
 
 /** All areas. */
 export const areas: readonly Area[] = [
@@ -72,4 +73,5 @@ export const areas: readonly Area[] = [
   ...agentAreas,
   ...configuredAreas,
   accessControl,
+  accessLimits,
 ];

@@ -16,6 +16,8 @@ const headersNotCompared = new Set(['date', 'connection', 'keep-alive', 'transfe
 /** Fields of checks, of nodes and of an agent's services that Consul 1.8.7 does not show (known-differences.ts). */
 const newerFields =
   /(?:"(?:Interval|Timeout)": ?"[^"]*",\s*)+(?="Definition")|,\s*"consul-version": ?"[^"]*"/g;
+/** Of members with ACLs (known-differences.ts). */
+const serverTag = /"acl_server": ?"1",\s*|,\s*"acl_server": ?"1"(?=\s*\})/g;
 /** Of an agent's services. */
 const lastDatacenter = /,\s*"Datacenter": ?"[^"]*"(?=\s*\})/g;
 const indexFields = new Set(['CreateIndex', 'ModifyIndex', 'Index']);
@@ -98,7 +100,14 @@ function compareQueryIndex(
   // For a missing entry Consul answers the index 1 or none (known-differences.ts).
   if (a === '1' && /^(null|\{"Node":null.*\})\n?$/.test(answerA.body.toString())) return undefined;
   const query = path.replaceAll(/[?&](index|wait|stale|consistent|leader|max_stale)\b[^&]*/g, '');
-  const byQuery = known.compareQueryIndexes(a, b, query, `${answerB.status} ${answerB.body.toString()}`);
+  // Random tokens each have their own order of indexes (`index-of-no-service` in known-differences.ts).
+  const asker = options.mayBeDenied ? JSON.stringify(options.headers) : '';
+  const byQuery = known.compareQueryIndexes(
+    a,
+    b,
+    asker + query,
+    `${answerB.status} ${answerB.body.toString()}`,
+  );
   // The index of existing keys is also in their entries, so it must be ordered consistently with all other indexes.
   const isOfEntries = path.startsWith('/v1/kv/') && answerA.status === 200;
   return isOfEntries ? known.compareIndexes(a, b, `${where}, header X-Consul-Index`) : byQuery;
@@ -123,7 +132,11 @@ function compareBodies(
 ): Difference[] {
   if (matchesAny('$', options.ignore)) return [];
   const textA = a.body.toString('utf8').replaceAll(lastDatacenter, '');
-  const textB = b.body.toString('utf8').replaceAll(newerFields, '').replaceAll(lastDatacenter, '');
+  const textB = b.body
+    .toString('utf8')
+    .replaceAll(newerFields, '')
+    .replaceAll(serverTag, '')
+    .replaceAll(lastDatacenter, '');
   const [jsonA, jsonB] = [readJson(a, textA), readJson(b, textB)];
   if (jsonA === undefined || jsonB === undefined) {
     const detail = compareTexts(textA, textB, known, `${where}, body`);

@@ -149,10 +149,23 @@ export async function problemsOf(
 }
 
 function stepDifferences(a: StepResult, b: StepResult, known: Correspondence): Difference[] {
-  const found = compareAnswers(a.answer, b.answer, known, a.step, a.where);
+  const found = compareAnswers(
+    a.answer,
+    a.step.mayBeDenied ? withShortDenials(b.answer) : b.answer,
+    known,
+    a.step,
+    a.where,
+  );
   return a.outcome === b.outcome
     ? found
     : [{ at: 'outcome', detail: `${a.outcome} against ${b.outcome}` }, ...found];
+}
+
+const denialDetails =
+  /(?<=Permission denied): token with AccessorID '[^']+' lacks permission '[^']+' on \\?"[^"]*"/g;
+
+function withShortDenials(answer: StepResult['answer']): StepResult['answer'] {
+  return { ...answer, body: Buffer.from(answer.body.toString('utf8').replaceAll(denialDetails, '')) };
 }
 
 function checkDeclared(
@@ -188,7 +201,7 @@ function describeDifference({ at, detail }: Difference, where: string): string {
 }
 
 /** Removes the entries that scenarios left behind. */
-async function clean({ url }: Side): Promise<void> {
+export async function clean({ url }: Side): Promise<void> {
   const send = (method: string, path: string, body?: object): Promise<Response> =>
     fetch(url + path, { method, ...(body === undefined ? {} : { body: JSON.stringify(body) }) });
   const list = async (path: string): Promise<unknown> => (await send('GET', path)).json();

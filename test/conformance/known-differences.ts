@@ -81,6 +81,15 @@ export const knownDifferences = {
     gateway: 'There are those of newer versions of Consul.',
     why: 'Clients of today use them.',
   },
+  'acl-server-tag': {
+    area: 'Access control',
+    subject: 'The tags of a member with ACLs',
+    consul: 'The tag `role` tells servers from clients.',
+    gateway:
+      'Every gateway has the role of a server. The tag `acl_server` says whether it has `server = true`.',
+    why: 'Only those can read the secrets of tokens.',
+    everywhere: true,
+  },
   'console-nodes': {
     area: 'Catalog',
     subject: "Nodes as Consul's console reads them, under `/v1/internal/ui`",
@@ -285,6 +294,14 @@ export const knownDifferences = {
     gateway: 'It is that of the newest change to the result of the read.',
     why: 'A change elsewhere then answers no query whose result stays the same.',
     everywhere: true,
+  },
+  'index-of-no-service': {
+    area: 'Blocking queries',
+    subject: 'The index of a service without instances',
+    consul: 'It is that of the last time when any service lost its last instance.',
+    gateway:
+      'It is that of the newest change to any service when the answer was made, so it may differ between tokens.',
+    why: 'A read that finds nothing has the index of its table.',
   },
   'index-of-nothing': {
     area: 'Blocking queries',

@@ -3,10 +3,14 @@ import { type Step, del, get, put, request, blocksUntilChange } from './scenario
 
 /**
  * The steps of a random sequence of requests. They use few names, so that the requests affect each other. `ns` is a
- * prefix of all names that separates each run from the others.
+ * prefix of all names that separates each run from the others. `adapt` changes the steps of each action.
  */
-export function stepsOf(ns: string, actions: readonly Action[]): readonly Step[] {
-  return [...prologue, ...actions.flatMap((action) => expand(ns, action)), ...epilogue(ns)];
+export function stepsOf(
+  ns: string,
+  actions: readonly Action[],
+  adapt: (steps: readonly Step[], place: number) => readonly Step[] = (steps) => steps,
+): readonly Step[] {
+  return [...prologue, ...actions.flatMap((action, i) => adapt(expand(ns, action), i)), ...epilogue(ns)];
 }
 
 const keys = ['a', 'a/', 'a/b', 'a/c', 'ab', 'b'] as const;

@@ -82,6 +82,7 @@ async function runSteps(
         );
         // This marks the promise as handled, in case a step in `during` fails first.
         waiting.catch(() => {});
+        if (step.expect?.outcome === 'timed out' && step.during.length > 0) await untilWaiting(side);
         await runSteps(side, step.during, captured, results);
         const { answer, tookMs } = await waiting;
         const outcome = tookMs < step.waitMs ? 'answered' : 'timed out';
@@ -90,6 +91,17 @@ async function runSteps(
         break;
       }
     }
+  }
+}
+
+/**
+ * Lets a blocking query begin to wait. Consul answers one at once where a write to the same table overtakes it, and does not tell
+ * when it waits.
+ */
+async function untilWaiting({ url }: Side): Promise<void> {
+  for (let i = 0; i < 3; i++) {
+    await exchange(url, { method: 'GET', path: '/v1/status/leader' });
+    await new Promise((resolve) => setTimeout(resolve, 30));
   }
 }
 

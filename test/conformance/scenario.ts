@@ -61,6 +61,8 @@ export interface StepOptions {
   readonly stream?: true;
   /** Sends the body in chunks, without a Content-Length. */
   readonly chunked?: true;
+  /** The request may be refused. Of that refusal only the words are compared that Consul 1.8.7 has too (`acl-denied`). */
+  readonly mayBeDenied?: true;
   readonly differs?: DeclaredDifference | readonly DeclaredDifference[];
 }
 

@@ -58,18 +58,18 @@ const gone = (what: string): StepOptions => ({
   },
 });
 
-const since117: StepOptions = {
+export const since117: StepOptions = {
   expect: { status: 404 },
   differs: { id: 'acl-templates', at: ['status', 'body', 'header'], gateway: { status: 200 } },
 };
 
 /** The step as the holder of a captured token takes it. */
-function by(token: string, step: RequestStep): RequestStep {
+export function by(token: string, step: RequestStep): RequestStep {
   return { ...step, headers: { 'X-Consul-Token': token } };
 }
 
 /** Makes a token with a policy of these rules, captured as `name`. */
-function tokenWith(name: string, rules: string): readonly RequestStep[] {
+export function tokenWith(name: string, rules: string): readonly RequestStep[] {
   return [
     put('/v1/acl/policy', { Name: `${name}-rules`, Rules: rules }, { mask, expect: { status: 200 } }),
     put(
@@ -428,7 +428,7 @@ export const accessControl: Area = {
       ],
       get('/v1/acl/replication', { expect: { status: 200 } }),
       put('/v1/agent/token/x', { Token: '' }, { expect: { status: 404, body: 'Token "x" is unknown' } }),
-      put('/v1/agent/token/agent', { Token: 'x' }, { expect: { status: 200 } }),
+      put('/v1/agent/token/agent', { Token: master }, { expect: { status: 200 } }),
     ),
   ],
 };

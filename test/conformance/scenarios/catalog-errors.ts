@@ -54,7 +54,8 @@ export const catalogErrors: Area = {
           Check: { Node: 'ext', CheckID: 'c', Name: 'c', ServiceID: 'none' },
         },
         {
-          expect: { status: 500, body: 'Missing service registration' },
+          // The second text is that with ACLs.
+          expect: { status: 500, body: /Missing service registration|Unknown service 'none'/ },
         },
       ),
       register(
