@@ -9,7 +9,7 @@ import { loadAgentConfig } from '../compat/config/load-config.ts';
 import { renderProblems } from '../compat/config/problems.ts';
 import { keysForRestart } from '../compat/config/reload.ts';
 import { EventLog, eventsTopic } from '../compat/events/event-log.ts';
-import type { GatewayFacts, RouteContext } from '../compat/routes/context.ts';
+import type { RouteContext } from '../compat/routes/context.ts';
 import { Snapshots } from '../compat/snapshot/snapshots.ts';
 import { BodyStore } from '../compat/http/body-store.ts';
 import { KeyChanges } from '../compat/watch/key-changes.ts';
@@ -30,6 +30,7 @@ import { LoopHolds } from '../src/runtime/loop-holds.ts';
 import { Turns } from '../src/runtime/turns.ts';
 import { SessionExpiry } from '../src/runtime/session-expiry.ts';
 import { SessionTimers } from '../src/state/session-timers.ts';
+import { gatewayFacts } from './gateway-facts.ts';
 import { startMetrics } from './gateway-metrics.ts';
 import { ownApi } from './own-api.ts';
 import { joinFleet } from './join-fleet.ts';
@@ -424,22 +425,5 @@ function agentLog(log: Log): Parameters<typeof buildAgent>[0]['log'] {
     info: (message, fields = {}) => log.info(fields, message),
     warn: (message, fields = {}) => log.warn(fields, message),
     error: (message, fields = {}) => log.error(fields, message),
-  };
-}
-
-function gatewayFacts(current: () => AgentConfig, nodeId: string, version: string): GatewayFacts {
-  const config = current();
-  return {
-    nodeName: config.nodeName,
-    nodeId,
-    datacenter: config.datacenter,
-    address: config.advertiseAddr,
-    // A reload may change it.
-    get nodeMeta() {
-      return current().nodeMeta;
-    },
-    taggedAddresses: config.taggedAddresses,
-    version,
-    serverPort: config.ports.server,
   };
 }

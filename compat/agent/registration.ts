@@ -4,7 +4,7 @@ import { metaProblem } from '../../src/state/catalog-meta.ts';
 import type { ServiceAddress, ServiceValue } from '../../src/state/values.ts';
 import { decodeCheckDefinition, type CheckDefinition } from '../checks/definition.ts';
 import { validateCheck, validateServiceChecks, type CheckPolicy } from '../checks/validate.ts';
-import { isAnyAddress, serviceProblems, multiError } from '../wire/catalog-decode.ts';
+import { isAnyAddress, refuseForeign, serviceProblems, multiError } from '../wire/catalog-decode.ts';
 import { decodeServiceExtra } from '../wire/catalog-extra.ts';
 import { GoFields, goKind, isJsonObject, type JsonObject, type JsonValue } from '../wire/go-json.ts';
 import { decodePorts, defaultOf } from '../wire/service-ports.ts';
@@ -100,13 +100,7 @@ function decodeService(value: JsonValue, form: RegistrationForm): Result<Decoded
   }
   const source = form === 'config' ? withoutUnderscores(value) : value;
   const fields = new GoFields(source, '');
-  for (const [name, feature] of [
-    ['Namespace', 'Namespaces'],
-    ['Partition', 'Partitions'],
-  ] as const) {
-    const given = fields.string(name);
-    if (given !== '' && given !== 'default') return err(`${feature} are a Consul Enterprise feature`);
-  }
+  refuseForeign(fields);
   const name = fields.string('Name');
   const address = fields.string('Address');
   const port = fields.int('Port');

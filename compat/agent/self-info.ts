@@ -37,7 +37,7 @@ export function selfFacts(options: SelfOptions): SelfPort {
         agent: texts({ check_monitors: monitors, check_ttls: ttls, checks, services }),
         build: { prerelease: '', revision: `grapevine-${gateway.version}`, version: consulVersion },
         consul: {
-          acl: 'disabled',
+          acl: config().fleetAcl.enabled ? 'enabled' : 'disabled',
           bootstrap: String(config().bootstrap),
           known_datacenters: String(knownDatacenters(gateway.datacenter, fleet).length),
           leader: String(fleet.ownsCatalog()),

@@ -6,15 +6,13 @@ import { jsonType, type Reply } from '../wire/http.ts';
 
 // Services and checks as the agent's endpoints render them. Fields and their order differ from the catalog's.
 
-const proxyKinds: ReadonlySet<string> = new Set(['connect-proxy', 'mesh-gateway']);
-
 /** A service as in `/v1/agent/services`. `contentHash` is set when a single service is read. */
 export function agentServiceJson(service: ServiceValue, datacenter: string, contentHash = ''): string {
   const extra = parseServiceExtra(service.extra);
   const { passing, warning } = service.weights;
   const text = (name: string, value: string): string =>
     value === '' ? '' : `${renderJsonString(name)}:${renderJsonString(value)},`;
-  const proxy = proxyKinds.has(extra.kind) ? `,"Proxy":${extra.proxy}` : '';
+  const proxy = extra.kind === '' ? '' : `,"Proxy":${extra.proxy}`;
   const connect = extra.connect === '{}' ? '' : `,"Connect":${extra.connect}`;
   return (
     `{${text('Kind', extra.kind)}"ID":${renderJsonString(service.id)},` +
@@ -98,16 +96,4 @@ export function mapJson(entries: Iterable<readonly [string, string]>): string {
 /** A reply whose body is JSON text already. */
 export function jsonReply(body: string, pretty: boolean, status = 200): Reply {
   return { kind: 'reply', status, body: pretty ? indentJson(body) : body, contentType: jsonType };
-}
-
-const fnvOffset = 0xcbf29ce484222325n;
-const fnvPrime = 0x100000001b3n;
-
-/** A hash of a service's content (FNV-1a, 64 bits, 16 hex digits), for blocking queries by hash. */
-export function contentHashOf(service: ServiceValue): string {
-  let hash = fnvOffset;
-  for (const byte of new TextEncoder().encode(agentServiceJson(service, ''))) {
-    hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * fnvPrime);
-  }
-  return hash.toString(16).padStart(16, '0');
 }

@@ -26,7 +26,7 @@ export const agentRefusedRoutes: readonly Route[] = [
     methods: { GET: roots },
     note:
       'No service mesh: 500. With `connect.enabled` and `connect.ca_config.cluster_id`, which the test server of ' +
-      "Consul's Go SDK sets, it lists one root without a certificate: tests wait for a root before they begin.",
+      "Consul's Go SDK sets, it lists one root without a certificate: tests wait for one.",
   },
   connectRoute('/v1/agent/connect/ca/leaf/', 'GET'),
 ];

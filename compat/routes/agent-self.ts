@@ -15,6 +15,7 @@ function self({ query }: ApiRequest, { agent, gateway, view }: RouteContext): Ro
     {
       Config: {
         Datacenter: gateway.datacenter,
+        PrimaryDatacenter: gateway.primaryDatacenter ?? gateway.datacenter,
         NodeName: gateway.nodeName,
         NodeID: gateway.nodeId,
         Revision: `grapevine-${gateway.version}`,

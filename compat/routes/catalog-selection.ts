@@ -42,7 +42,7 @@ const noAnswerHeaders = {
   'X-Consul-Lastcontact': '0',
 } as const;
 
-const selecting = ['near', 'node-meta', 'tag', 'filter', 'pretty'] as const;
+const selecting = ['near', 'node-meta', 'tag', 'filter', 'pretty', 'peer', 'sameness-group'] as const;
 
 /** Parses these parameters. `shape`: the fields that the endpoint's filter can use. */
 export function parseSelection(
@@ -53,6 +53,10 @@ export function parseSelection(
   const { query } = request;
   // Only these parameters change the result. Reads that differ in others (index, wait, stale) share one.
   if (!selecting.some((name) => query.has(name))) return ok(everything);
+  // The entries of this datacenter must not be taken for those of another cluster.
+  if (query.get('peer') !== '' || query.get('sameness-group') !== '') {
+    return err(failure(501, 'Cluster peering is not supported: name the datacenter with ?dc='));
+  }
   const near = query.get('near');
   const nodeMeta = new Map(query.all('node-meta').map(metaPair));
   const tags = query.all('tag').map((tag) => tag.toLowerCase());

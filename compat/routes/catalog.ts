@@ -2,7 +2,6 @@ import {
   allServiceTags,
   findNode,
   IndexMax,
-  instancesOf,
   servicesOn,
   tableIndex,
   type FoundNode,
@@ -32,6 +31,7 @@ import {
   type Rendered,
   type Selection,
 } from './catalog-selection.ts';
+import { lookups, type Lookup } from './catalog-instances.ts';
 import type { RouteContext } from './context.ts';
 import { Visible } from './rights.ts';
 import type { Route } from './route.ts';
@@ -137,7 +137,7 @@ function renderTags(tagsOf: ReadonlyMap<string, ReadonlySet<string>>): string {
 }
 
 /** GET /v1/catalog/service/:service */
-function serviceRoute(request: ApiRequest, context: RouteContext): RouteResult {
+function serviceRoute(request: ApiRequest, context: RouteContext, lookup: Lookup = 'service'): RouteResult {
   const name = request.rest;
   if (name === '') return missingService;
   const parsed = parseSelection(request, context, serviceNodeShape);
@@ -145,12 +145,13 @@ function serviceRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const selection = parsed.value;
   const { datacenter } = context.gateway;
   const { caller } = request;
-  return read(`service:${caller.shares}:${selection.key}:${name.toLowerCase()}`, (view, dependencies) => {
+  return read(`${lookup}:${caller.shares}:${selection.key}:${name}`, (view, dependencies) => {
     const index = new IndexMax();
     const visible = new Visible(caller);
     const rows: Rendered[] = [];
-    for (const instance of instancesOf(view, dependencies, index, name)) {
+    for (const instance of lookups[lookup](view, dependencies, index, name)) {
       const { node, value, row } = instance;
+      if (lookup === 'connect' && !visible.sees('service', name)) continue;
       if (!visible.seesInstance(value.service, node.value.node) || !wanted(selection, instance)) continue;
       rows.push({ node: node.value.node, json: renderServiceNode(value, node.value, datacenter, row) });
     }
@@ -228,18 +229,16 @@ function nodeServices(
 }
 
 /**
- * The answer of an endpoint of Consul's service mesh, which is always empty here. As in Consul, its index is that of
- * an unknown service, or 1 for gateways. Blocking queries wait until their time is over.
+ * The answer of an endpoint of Consul's service mesh, which is always empty here. As in Consul, its index is 1.
+ * Blocking queries wait until their time is over.
  */
-export function meshRoute(missing: string, of: 'services' | 'gateways', body = '[]'): Route['methods'] {
+export function meshRoute(missing: string, body = '[]'): Route['methods'] {
   const missingName = failure(400, missing);
   return {
     GET: (request) => {
       if (request.rest === '') return missingName;
       const pretty = request.query.has('pretty');
-      return read(`mesh:${of}:${body}:${pretty}`, (view) =>
-        jsonAnswer(body, pretty, of === 'services' ? view.tableIndex(Kind.service) : 1),
-      );
+      return read(`mesh:${body}:${pretty}`, () => jsonAnswer(body, pretty, 1));
     },
   };
 }
@@ -293,15 +292,15 @@ export const catalogRoutes: readonly Route[] = [
   },
   {
     path: '/v1/catalog/connect/',
-    methods: meshRoute('Missing service name', 'services'),
+    methods: { GET: (request, context) => serviceRoute(request, context, 'connect') },
     common: 'read',
     cached: true,
     state: 'differs',
-    note: noMesh,
+    note: 'Finds the proxies and native instances that were registered. There is no service mesh behind them.',
   },
   {
     path: '/v1/catalog/gateway-services/',
-    methods: meshRoute('Missing gateway name', 'gateways', 'null'),
+    methods: meshRoute('Missing gateway name', 'null'),
     common: 'read',
     state: 'differs',
     note: noMesh,

@@ -16,6 +16,8 @@ export interface GatewayFacts {
   readonly nodeName: string;
   readonly nodeId: string;
   readonly datacenter: string;
+  /** Left out: the datacenter. */
+  readonly primaryDatacenter?: string;
   /** Advertised IP address. */
   readonly address: string;
   readonly nodeMeta: Readonly<Record<string, string>>;

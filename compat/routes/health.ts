@@ -3,7 +3,6 @@ import {
   allChecksOfNode,
   checksForService,
   IndexMax,
-  instancesOf,
   liveChecks,
   tableIndex,
   type FoundCheck,
@@ -30,6 +29,7 @@ import {
   type Rendered,
   type Selection,
 } from './catalog-selection.ts';
+import { lookups, type Lookup } from './catalog-instances.ts';
 import type { RouteContext } from './context.ts';
 import { Visible } from './rights.ts';
 import type { Route } from './route.ts';
@@ -119,7 +119,7 @@ function checksRead(
 }
 
 /** GET /v1/health/service/:service — instances with their node, its checks and their own. */
-function serviceRoute(request: ApiRequest, context: RouteContext): RouteResult {
+function serviceRoute(request: ApiRequest, context: RouteContext, lookup: Lookup = 'service'): RouteResult {
   const { rest: service, query } = request;
   if (service === '') return failure(400, 'Missing service name');
   const parsed = parseSelection(request, context, checkServiceNodeShape);
@@ -134,14 +134,16 @@ function serviceRoute(request: ApiRequest, context: RouteContext): RouteResult {
   }
   const { datacenter } = context.gateway;
   const { caller } = request;
-  const key = `health-service:${caller.shares}:${passingOnly ? 'p' : ''}:${selection.key}:${service.toLowerCase()}`;
+  const key = `health-${lookup}:${caller.shares}:${passingOnly ? 'p' : ''}:${selection.key}:${service}`;
   return read(key, (view, dependencies) => {
     const index = new IndexMax();
     const visible = new Visible(caller);
-    const instances = instancesOf(view, dependencies, index, service).filter(({ value, node }) =>
-      visible.seesInstance(value.service, node.value.node),
+    const instances = lookups[lookup](view, dependencies, index, service).filter(
+      ({ value, node }) =>
+        (lookup === 'service' || visible.sees('service', service)) &&
+        visible.seesInstance(value.service, node.value.node),
     );
-    const rows = renderInstances(view, index, instances, { service, datacenter, selection });
+    const rows = renderInstances(view, index, instances, { datacenter, selection });
     const kept = selected(view, dependencies, selection, rows);
     const shown = passingOnly ? passingOf(kept) : kept;
     const answer = listAnswer(
@@ -161,22 +163,25 @@ function renderInstances(
   view: ReadView,
   index: IndexMax,
   instances: readonly Instance[],
-  options: { readonly service: string; readonly datacenter: string; readonly selection: Selection },
+  options: { readonly datacenter: string; readonly selection: Selection },
 ): readonly RenderedInstance[] {
-  const { service, datacenter, selection } = options;
-  // The checks of a node are read and rendered once for all instances on it.
-  const nodes = new Map<string, { readonly json: string; readonly checks: NodeChecks; own: string[] }>();
+  const { datacenter, selection } = options;
+  // The checks of a node are read and rendered once for all instances of one service on it.
+  const nodes = new Map<
+    Instance['node'],
+    { readonly json: string; readonly checks: NodeChecks; own: string[] }
+  >();
   const rows: RenderedInstance[] = [];
   for (const { row, value, node } of instances) {
-    let held = nodes.get(node.row.key);
+    let held = nodes.get(node);
     if (held === undefined) {
-      const checks = checksForService(view, index, node.value.node, service);
+      const checks = checksForService(view, index, node.value.node, value.service);
       held = {
         json: renderNode(node.value, datacenter, node.row),
         checks,
         own: checks.ownChecks.map((check) => renderCheck(check.value, check.row)),
       };
-      nodes.set(node.row.key, held);
+      nodes.set(node, held);
     }
     if (!matchesTags(selection, value.tags) || !matchesMeta(selection, node.value.meta)) continue;
     const serviceChecks = held.checks.byService.get(value.id.toLowerCase()) ?? [];
@@ -224,15 +229,15 @@ export const healthRoutes: readonly Route[] = [
   },
   {
     path: '/v1/health/connect/',
-    methods: meshRoute('Missing service name', 'services'),
+    methods: { GET: (request, context) => serviceRoute(request, context, 'connect') },
     common: 'read',
     cached: true,
     state: 'differs',
-    note: noMesh,
+    note: 'Finds the proxies and native instances that were registered. There is no service mesh behind them.',
   },
   {
     path: '/v1/health/ingress/',
-    methods: meshRoute('Missing service name', 'gateways'),
+    methods: meshRoute('Missing service name'),
     common: 'read',
     cached: true,
     state: 'differs',

@@ -9,6 +9,7 @@ import {
 import { canonicalSessionId, uuidProblem } from '../../src/state/session-id.ts';
 import { topic } from '../../src/state/topics.ts';
 import { decodeDefinition, definitionProblem, renderDefinition } from '../prepared-query/definition.ts';
+import { refuseForeign } from '../wire/catalog-decode.ts';
 import { GoFields } from '../wire/go-json.ts';
 import { empty, failure, json, type ApiRequest, type Reply, type RouteResult } from '../wire/http.ts';
 import { refusalReply } from '../wire/refusal-reply.ts';
@@ -67,11 +68,18 @@ function getRoute({ rest: id, query, caller }: ApiRequest, { view: now }: RouteC
   };
 }
 
+function refuseForeignService(body: GoFields): void {
+  const service = body.object('ServiceQuery', 'Service');
+  if (service !== undefined) refuseForeign(service);
+  if (service?.problem !== undefined) body.fail(service.problem);
+}
+
 function createRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const body = decodeBody(request, 'structs.PreparedQuery');
   if (!body.ok) return body.error;
   const id = context.newId();
   const query = decodeDefinition(body.value, id);
+  refuseForeignService(body.value);
   const given = body.value.string('ID');
   if (body.value.problem !== undefined) return undecodable(body.value.problem);
   if (given !== '') return deferredReply(failure(500, 'ID must be empty when creating a new prepared query'));
@@ -93,6 +101,7 @@ function updateRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const body = request.body.length === 0 ? ok(new GoFields(null, type)) : decodeBody(request, type);
   if (!body.ok) return body.error;
   const query = decodeDefinition(body.value, canonicalSessionId(rest));
+  refuseForeignService(body.value);
   if (body.value.problem !== undefined) return undecodable(body.value.problem);
   const refusal = queryRefusal(caller, query, 'write') ?? heldRefusal(request, context);
   if (refusal !== undefined) return deferredReply(refusal);

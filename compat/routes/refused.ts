@@ -50,7 +50,7 @@ function route(
 
 const noMesh = 'Grapevine has no service mesh';
 
-/** Kinds of config entries up to Consul 1.22. Others are refused. */
+/** Kinds of config entries that Consul's Go client 1.35 knows. Others are refused. */
 const configKinds: ReadonlySet<string> = new Set([
   'service-defaults',
   'proxy-defaults',
@@ -71,6 +71,8 @@ const configKinds: ReadonlySet<string> = new Set([
   'http-route',
   'tcp-route',
   'jwt-provider',
+  'rate-limit',
+  'inference-gateway',
 ]);
 
 /** GET /v1/config/:kind[/:name] */

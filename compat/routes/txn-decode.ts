@@ -5,6 +5,7 @@ import { decodeGoBase64 } from '../wire/go-base64.ts';
 import { GoFields, goKind, isJsonObject, type JsonValue } from '../wire/go-json.ts';
 import { failure, type Reply } from '../wire/http.ts';
 import { decodeJsonBody } from '../wire/json-body.ts';
+import { portProblems } from '../wire/service-ports.ts';
 import type { RouteLimits } from './context.ts';
 
 // The body of /v1/txn: an array of objects with a field KV, Node, Service or Check. If an object has several of
@@ -140,6 +141,7 @@ function serviceOp(fields: GoFields): TxnOp {
   else if (service.id === '' && catalogVerbs.has(verb)) {
     invalid = 'failed inserting service: object missing primary index';
   }
+  invalid ??= portProblems(service)[0];
   return catalogOp('service', verb, invalid, (op) => ({ ...op, kind: 'service', service, index }));
 }
 

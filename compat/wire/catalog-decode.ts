@@ -6,7 +6,7 @@ import {
   healthDefinitionType,
   renderHealthDefinition,
 } from '../checks/health-definition.ts';
-import { decodeServiceExtra } from './catalog-extra.ts';
+import { decodeLocality, decodeServiceExtra } from './catalog-extra.ts';
 import { GoFields, goKind, isJsonObject, renderJson } from './go-json.ts';
 import { portProblems } from './service-ports.ts';
 
@@ -14,19 +14,32 @@ import { portProblems } from './service-ports.ts';
 
 /** A node's own fields; `metaName` is `NodeMeta` in a registration and `Meta` in a transaction. */
 export function decodeNode(fields: GoFields, metaName: 'NodeMeta' | 'Meta'): NodeValue {
-  const locality = fields.raw('Locality');
+  refuseForeign(fields);
+  const locality = decodeLocality(fields);
   return {
     id: fields.string('ID'),
     node: nameOf(fields, 'Node'),
     address: fields.string('Address'),
     taggedAddresses: fields.has('TaggedAddresses') ? fields.stringMap('TaggedAddresses') : null,
     meta: fields.has(metaName) ? fields.stringMap(metaName) : null,
-    ...(isJsonObject(locality) ? { locality: renderJson(locality) } : {}),
+    ...(locality === undefined ? {} : { locality: renderJson(locality) }),
   };
+}
+
+/** Refuses what names a peer, a namespace or a partition: it would be taken for an entry of this datacenter. */
+export function refuseForeign(fields: GoFields): void {
+  for (const name of ['Namespace', 'Partition']) {
+    if (!['', 'default'].includes(fields.string(name)))
+      fields.fail(`${name}s are a Consul Enterprise feature`);
+  }
+  for (const name of ['PeerName', 'SamenessGroup']) {
+    if (fields.string(name) !== '') fields.fail(`${name} needs cluster peering, which gateways do not have`);
+  }
 }
 
 /** A service of a node. Its id defaults to its name. */
 export function decodeService(fields: GoFields, node: string): ServiceValue {
+  refuseForeign(fields);
   const service = fields.string('Service');
   return {
     node,
@@ -76,7 +89,9 @@ function decodeWeights(fields: GoFields): ServiceValue['weights'] {
  * whether a missing type is derived from the definition, as in a registration and, in newer versions, in a transaction.
  */
 export function decodeCheck(fields: GoFields, node: string, typed: boolean): CheckValue {
+  refuseForeign(fields);
   const name = fields.string('Name');
+  const exposedPort = fields.int('ExposedPort');
   const { definition, definitionType } = decodeDefinition(fields);
   return {
     node: nameOf(fields, 'Node') || node,
@@ -91,6 +106,7 @@ export function decodeCheck(fields: GoFields, node: string, typed: boolean): Che
     type: fields.string('Type') || (typed ? definitionType : ''),
     definition,
     ...timesOf(fields.string('Interval'), fields.string('Timeout')),
+    ...(exposedPort === 0 ? {} : { exposedPort }),
   };
 }
 

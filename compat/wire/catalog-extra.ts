@@ -23,10 +23,22 @@ const plain: ServiceExtra = { kind: '', socketPath: '', proxy: plainProxy, conne
 
 /** The newer fields of a registration, or of stored ones. */
 function* newerOf(fields: GoFields): Iterable<readonly [string, JsonValue]> {
-  const locality = fields.raw('Locality');
-  if (locality !== undefined && locality !== null) yield ['Locality', locality];
+  const locality = decodeLocality(fields);
+  if (locality !== undefined) yield ['Locality', locality];
   const ports = decodePorts(fields);
   if (ports.length > 0) yield ['Ports', portsForm(ports)];
+  const ai = fields.raw('AI');
+  if (isJsonObject(ai)) yield ['AI', ai];
+}
+
+/** `Locality` of a node or a service, as answers show it. */
+export function decodeLocality(fields: GoFields): JsonObject | undefined {
+  const locality = fields.object('structs.Locality', 'Locality');
+  if (locality === undefined) return undefined;
+  const form: Form = {};
+  for (const name of ['Region', 'Zone']) putText(form, locality, name);
+  if (locality.problem !== undefined) fields.fail(locality.problem);
+  return form;
 }
 
 /** The newer fields with a comma before each. `prefix`: what stands before their names. */
@@ -96,12 +108,25 @@ function proxyForm(proxy: GoFields | undefined): JsonObject {
   if (proxy !== undefined) {
     putText(form, proxy, 'Mode');
     putText(form, proxy, 'LocalServiceSocketPath', 'local_service_socket_path');
-    for (const name of ['TransparentProxy', 'AccessLogs', 'EnvoyExtensions']) {
-      const value = proxy.raw(name);
-      if (value !== undefined && !emptyForms.has(renderJson(value))) form[name] = value;
+    for (const key of ['transparent_proxy', 'access_logs', 'envoy_extensions', 'local_service_ports']) {
+      const name = goName(key);
+      const value = proxy.raw(name, key);
+      if (value !== undefined && !emptyForms.has(renderJson(value))) form[name] = withGoNames(value);
     }
   }
   return form;
+}
+
+/** The name in answers of a key in configuration files. */
+function goName(key: string): string {
+  return key.replace(/^json_/, 'JSON_').replaceAll(/(?:^|_)(.)/g, (_, first: string) => first.toUpperCase());
+}
+
+/** Renames the fields of an object, or of each in a list. Names further in are the user's own. */
+function withGoNames(value: JsonValue): JsonValue {
+  if (Array.isArray(value)) return value.map(withGoNames);
+  if (!isJsonObject(value)) return value;
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [goName(key), item]));
 }
 
 function upstreamForm(value: JsonValue): JsonObject {
@@ -120,6 +145,7 @@ function upstreamForm(value: JsonValue): JsonObject {
   const config = upstream.raw('Config');
   form['Config'] = config === undefined ? null : sorted(config);
   form['MeshGateway'] = gatewayForm(upstream);
+  if (upstream.bool('CentrallyConfigured')) form['CentrallyConfigured'] = true;
   return form;
 }
 

@@ -118,6 +118,7 @@ export function renderCheck(check: CheckValue, row: Indexes): string {
     `"ServiceTags":${renderStrings(check.serviceTags)},"Type":${renderJsonString(check.type)},` +
     timeField('Interval', check.interval) +
     timeField('Timeout', check.timeout) +
+    (check.exposedPort === undefined ? '' : `"ExposedPort":${check.exposedPort},`) +
     `"Definition":${check.definition === '' ? '{}' : check.definition},${indexes(row)}`
   );
 }

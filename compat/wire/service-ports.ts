@@ -65,12 +65,14 @@ export function portProblems(service: Pick<ServiceValue, 'port' | 'extra'>): rea
     problems.push('Ports must not have more than one default');
   const names = new Set<string>();
   for (const { name, port } of ports) {
-    if (name === '') problems.push('Each of Ports must have a Name');
+    if (name.trim() === '') problems.push('Each of Ports must have a Name');
     else if (names.has(name.toLowerCase()))
       problems.push(`Ports has the name ${JSON.stringify(name)} more than once`);
     names.add(name.toLowerCase());
     if (port < 1 || port > 65_535)
       problems.push(`Port ${port} of ${JSON.stringify(name)} is not between 1 and 65535`);
   }
+  if (problems.length === 0 && !ports.some(({ isDefault }) => isDefault))
+    problems.push('One of Ports must be the default');
   return problems;
 }

@@ -125,6 +125,7 @@ const check: Schema<CheckValue> = dense<CheckValue>(
     sourceDigest: absent(text(128)),
     interval: absent(text(128)),
     timeout: absent(text(128)),
+    exposedPort: absent(finite),
   }),
 );
 

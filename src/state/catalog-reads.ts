@@ -187,11 +187,8 @@ export function servicesOn(view: ReadView, index: IndexMax, node: string): reado
   return services;
 }
 
-/** A service's name and tags, for the list of services. */
-export interface ServiceTags {
-  readonly service: string;
-  readonly tags: readonly string[];
-}
+/** What the list of services and the search for proxies need of an instance. */
+export type ServiceTags = Pick<ServiceValue, 'service' | 'tags' | 'extra'>;
 
 interface KnownTags extends ServiceTags {
   readonly modifyIndex: number;
@@ -215,8 +212,8 @@ export function allServiceTags(view: ReadView): Iterable<ServiceTags> {
     }
     const row = view.get(Kind.service, key);
     if (!row?.value) continue;
-    const { service, tags } = serviceValue(row);
-    now.set(key, { service, tags, modifyIndex });
+    const { service, tags, extra } = serviceValue(row);
+    now.set(key, { service, tags, extra, modifyIndex });
   }
   knownTags.set(view, now);
   return now.values();

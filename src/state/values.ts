@@ -128,6 +128,8 @@ export interface CheckValue {
   /** How often an agent runs the check, and how long it may take, as Go writes durations. Left out: not known. */
   readonly interval?: string;
   readonly timeout?: string;
+  /** The port at which a proxy exposes the check, as a client registered it. */
+  readonly exposedPort?: number;
   /** See `SourceDigest`. */
   readonly sourceDigest?: SourceDigest;
 }

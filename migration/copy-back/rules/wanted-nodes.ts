@@ -37,7 +37,7 @@ export function gatewayNodes(
   return gateways.flatMap(({ nodeName }) => {
     const row = getNode(view, nodeName);
     if (row === undefined) return [];
-    const { address } = nodeValue(row);
+    const value = nodeValue(row);
     const name = `${gatewayNodePrefix}${nodeName}`;
     // As for external services: no agent reports the health of this node, so it is registered as a check.
     const Meta = { 'external-node': 'true', [gatewayNodeMeta]: nodeName };
@@ -51,7 +51,14 @@ export function gatewayNodes(
     const services = entries(servicesOfNode(view, nodeName), name, (each) => serviceValue(each).id);
     for (const [id, service] of services) if (service['Service'] === 'consul') services.delete(id);
     if (services.size === 0) return [];
-    return [{ name, node: { Node: name, Address: address, NodeMeta: Meta }, services, checks }];
+    return [
+      {
+        name,
+        node: { Node: name, Address: value.address, NodeMeta: Meta, ...localityOf(value) },
+        services,
+        checks,
+      },
+    ];
   });
 }
 
@@ -92,10 +99,21 @@ function wantedNode(view: ReadView, value: NodeValue): WantedNode {
   const { node: name, id, address, taggedAddresses, meta } = value;
   return {
     name,
-    node: { Node: name, ID: id, Address: address, TaggedAddresses: taggedAddresses, NodeMeta: meta },
+    node: {
+      Node: name,
+      ID: id,
+      Address: address,
+      TaggedAddresses: taggedAddresses,
+      NodeMeta: meta,
+      ...localityOf(value),
+    },
     services: entries(servicesOfNode(view, name), name, (each) => serviceValue(each).id),
     checks: entries(checksOfNode(view, name), name, (each) => checkValue(each).checkId),
   };
+}
+
+function localityOf({ locality }: NodeValue): JsonObject {
+  return locality === undefined ? {} : { Locality: JSON.parse(locality) as JsonObject };
 }
 
 /** Fields that a registration must not have. */

@@ -2,6 +2,7 @@ import { isJsonObject, type JsonObject, type JsonValue } from '../../../compat/w
 import {
   canonicalCatalogValue,
   canonicalText,
+  comparedPart,
   differingFields,
   type CatalogKind,
   type MirrorKind,
@@ -45,7 +46,7 @@ export function kvSide(entry: KvEntry, reveal: boolean): SideEntry {
 }
 
 export function catalogSide(kind: CatalogKind, key: string, entry: CatalogEntry, reveal: boolean): SideEntry {
-  const { Output: _, Ports: ports, ...others } = canonicalCatalogValue(kind, entry.raw);
+  const { Output: _, Ports: ports, ...others } = comparedPart(kind, canonicalCatalogValue(kind, entry.raw));
   const fields: JsonObject = Array.isArray(ports) ? { ...others, Ports: ports.map(withoutFalse) } : others;
   // Node names are compared without regard to case, as Consul does.
   const name = fields['Node'];

@@ -49,13 +49,28 @@ const fields: Readonly<Record<CatalogKind, readonly string[]>> = {
   ],
 };
 
+/**
+ * Fields that are copied, but are in no digest and no comparison. Copies by older gateways lack them, and another digest under
+ * the same index would look like a source that contradicts itself.
+ */
+const uncompared: Readonly<Record<CatalogKind, readonly string[]>> = {
+  node: ['Locality'],
+  service: ['AI'],
+  check: ['Interval', 'Timeout', 'ExposedPort'],
+};
+
+/** The part of a canonical value by which two sides are compared. */
+export function comparedPart(kind: CatalogKind, value: JsonObject): JsonObject {
+  return Object.fromEntries(Object.entries(value).filter(([name]) => !uncompared[kind].includes(name)));
+}
+
 /** Maps whose values are the user's own: an empty string in them is not the same as no entry. */
 const userMaps: ReadonlySet<string> = new Set(['Meta', 'TaggedAddresses']);
 
 export function canonicalCatalogValue(kind: CatalogKind, entry: JsonObject): JsonObject {
   const source = new GoFields(entry, kind);
   const chosen: Record<string, JsonValue> = {};
-  for (const name of fields[kind]) {
+  for (const name of [...fields[kind], ...uncompared[kind]]) {
     const value = source.raw(name);
     if (value === undefined) continue;
     const kept = userMaps.has(name) ? sortedMap(value) : withoutZeros(value);

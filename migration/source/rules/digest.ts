@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { MirrorDigest } from '../../../compat/routes/mirror-digest.ts';
 import type { JsonObject } from '../../../compat/wire/go-json.ts';
-import { canonicalCatalogValue, canonicalText, type CatalogKind } from './canonical.ts';
+import { canonicalCatalogValue, canonicalText, comparedPart, type CatalogKind } from './canonical.ts';
 
 /**
  * Source and target are compared by digests, so that values need not be sent. Both sides must compute them exactly so: other
@@ -17,7 +17,7 @@ export function digestKv(value: Uint8Array, flags: bigint): string {
 /** `value` must be canonical, as `canonicalCatalogValue` makes it. */
 export function digestCatalog(kind: CatalogKind, value: JsonObject): string {
   return createHash('sha256')
-    .update(`${kind}\n${canonicalText(value)}`)
+    .update(`${kind}\n${canonicalText(comparedPart(kind, value))}`)
     .digest('hex');
 }
 

@@ -126,7 +126,7 @@ describe('a registration is shown as in Consul', () => {
       '"MeshGateway":{"Mode":"local"},"Expose":{}}';
     expect(get('/v1/catalog/service/px').body).toContain(`"ServiceProxy":${proxy},"ServiceConnect":{}`);
     expect(get('/v1/catalog/node/n').body).toContain('{"Kind":"connect-proxy","ID":"px","Service":"px"');
-    expect(get('/v1/catalog/connect/web').body).toBe('[]');
+    expect(get('/v1/catalog/connect/web').body).toBe(get('/v1/catalog/service/px').body);
   });
 
   test('what newer clients say of a node, a service and its upstreams is shown as they said it', () => {

@@ -12,6 +12,8 @@ export const agentMisc: Area = {
         // random.
         mask: ['$.Config.Version', '$.Config.Revision', '$.Member.Tags.*', '$.Meta.*'],
         ignore: [
+          // Newer than 1.8.7.
+          '$.Config.PrimaryDatacenter',
           '$.DebugConfig',
           '$.Stats',
           '$.Coord',
