@@ -15,6 +15,7 @@ export function gatewayFacts(current: () => AgentConfig, nodeId: string, version
       return current().nodeMeta;
     },
     taggedAddresses: config.taggedAddresses,
+    locality: config.locality,
     version,
     serverPort: config.ports.server,
   };

@@ -46,6 +46,8 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     'made at the first start, and kept in the data directory; new at each start in dev mode',
   ],
   node_meta: ['Metadata of the node: at most 64 pairs.', ''],
+  'locality.region': ["Shown in the node's `Locality`. Gossip and zones go by `grapevine.region`.", ''],
+  'locality.zone': ["The availability zone, shown in the node's `Locality`.", ''],
   datacenter: ['The datacenter that this gateway serves.', '`dc1`'],
   primary_datacenter: ['Shown in `agent/self`; nothing depends on it.', 'the datacenter'],
   acl_agent_master_token: ['Older spelling of `acl.tokens.agent_recovery`.', ''],

@@ -66,6 +66,7 @@ function identity(config: AgentConfig, gateway: GatewayFacts): JsonObject {
     DisableHostNodeID: config.disableHostNodeId,
     LeaveDrainTime: duration(config.leave.drainMs),
     LeaveOnTerm: config.leave.onTerminate,
+    Locality: { Region: config.locality.region, Zone: config.locality.zone },
     NodeID: gateway.nodeId,
     NodeMeta: config.nodeMeta,
     NodeName: config.nodeName,

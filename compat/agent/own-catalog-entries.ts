@@ -1,5 +1,6 @@
 import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values.ts';
 import type { GatewayFacts } from '../routes/context.ts';
+import { renderJson } from '../wire/go-json.ts';
 
 /**
  * The version of Consul that clients see: in the members' `build` tag, `Config.Version` of agent/self and the
@@ -13,12 +14,15 @@ export const serverServiceId = 'consul';
 
 /** This gateway's node, as a Consul agent registers itself. */
 export function ownNode(gateway: GatewayFacts): NodeValue {
+  const { region, zone } = gateway.locality ?? {};
+  const locality = renderJson({ Region: region || undefined, Zone: zone || undefined });
   return {
     id: gateway.nodeId,
     node: gateway.nodeName,
     address: gateway.address,
     taggedAddresses: gateway.taggedAddresses,
     meta: nodeMeta(gateway),
+    ...(locality === '{}' ? {} : { locality }),
   };
 }
 

@@ -224,6 +224,8 @@ export interface AgentConfig {
   readonly nodeId: string | undefined;
   readonly disableHostNodeId: boolean;
   readonly nodeMeta: Readonly<Record<string, string>>;
+  /** What the catalog shows as the node's `Locality`; '' where it is not set. */
+  readonly locality: { readonly region: string; readonly zone: string };
   readonly datacenter: string;
   readonly primaryDatacenter: string;
   /** Where the gateway runs; gossip uses it. Default: the datacenter. */

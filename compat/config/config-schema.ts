@@ -48,6 +48,7 @@ export const fragmentSchema = block({
   node_name: text(),
   node_id: text('a UUID'),
   node_meta: textMap(),
+  locality: block({ region: text(), zone: text() }),
   datacenter: text(),
   primary_datacenter: text(),
   acl_agent_master_token: text(),

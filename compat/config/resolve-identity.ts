@@ -9,6 +9,7 @@ type Identity = Pick<
   | 'nodeId'
   | 'disableHostNodeId'
   | 'nodeMeta'
+  | 'locality'
   | 'datacenter'
   | 'primaryDatacenter'
   | 'region'
@@ -62,6 +63,7 @@ export function resolveIdentity(settings: Settings): Identity {
     nodeId: resolveNodeId(settings),
     disableHostNodeId: set.disable_host_node_id ?? true,
     nodeMeta: resolveNodeMeta(settings),
+    locality: { region: set.locality?.region ?? '', zone: set.locality?.zone ?? '' },
     datacenter,
     primaryDatacenter: primary === '' ? datacenter : primary,
     region: region ?? datacenter,

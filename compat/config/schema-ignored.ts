@@ -71,7 +71,6 @@ export const ignoredKeys = {
   license_poll_max_time: ignored(duration()),
   license_update_base_time: ignored(duration()),
   license_update_max_time: ignored(duration()),
-  locality: ignoredBlock({ region: text(), zone: text() }),
   log_sublevels: ignored(textMap()),
   non_voting_server: ignored(flag()),
   read_replica: ignored(flag()),

@@ -22,6 +22,7 @@ export interface GatewayFacts {
   readonly address: string;
   readonly nodeMeta: Readonly<Record<string, string>>;
   readonly taggedAddresses: Readonly<Record<string, string>>;
+  readonly locality?: { readonly region: string; readonly zone: string };
   /** Grapevine's own version. */
   readonly version: string;
   /** Port that `status/leader` and `status/peers` show. */

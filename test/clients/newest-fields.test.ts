@@ -16,6 +16,7 @@ describe('the newest fields', () => {
   const http = httpClient(
     serverUnderTest('gateway', {
       primary_datacenter: 'first',
+      locality: { region: 'eu', zone: 'a' },
       connect: { enabled: true },
       acl: { enabled: true, default_policy: 'allow' },
       service: {
@@ -47,6 +48,10 @@ describe('the newest fields', () => {
       Config: { PrimaryDatacenter: 'first' },
       Stats: { consul: { acl: 'enabled' } },
     });
+  });
+
+  test("of the agent's node have its configured locality", async () => {
+    expect(await read('health/service/configured')).toMatchObject([{ Node: { Locality } }]);
   });
 
   test('list no root to a proxy, also where the configuration turns the mesh on', async () => {

@@ -24,12 +24,12 @@ export class TestAuthority {
     return this.#ca.certFile;
   }
 
-  /** A certificate for 127.0.0.1 and localhost, good for servers and clients. */
-  issue(name: string): CertificatePair {
+  /** A certificate for 127.0.0.1 and a host, good for servers and clients. */
+  issue(name: string, host = 'localhost'): CertificatePair {
     const pair = this.#pair(name);
     const request = join(this.directory, `${name}.csr`);
     const extensions = join(this.directory, `${name}.ext`);
-    writeFileSync(extensions, 'subjectAltName=IP:127.0.0.1,DNS:localhost\n');
+    writeFileSync(extensions, `subjectAltName=IP:127.0.0.1,DNS:${host}\n`);
     openssl('req', ...newKey({ ...pair, certFile: request }), '-subj', `/CN=${name}`);
     openssl(
       ...['x509', '-req', '-in', request, '-out', pair.certFile, '-days', '2', '-extfile', extensions],

@@ -27,7 +27,7 @@ export interface HttpClient {
 }
 
 /** A client of the server without any manners of its own. Bodies that are not strings are sent as JSON. */
-export function httpClient(server: ServerUnderTest): HttpClient {
+export function httpClient(server: Pick<ServerUnderTest, 'agent'>): HttpClient {
   const send = async (method: string, path: string, body?: unknown): Promise<Answer> => {
     const response = await fetch(server.agent.url + path, {
       method,

@@ -1,19 +1,24 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { EventEmitter, once } from 'node:events';
 
-const waitMsMax = 30_000;
-
 /** A command that runs beside the test, whose output the test waits for and whose input it writes. */
 export class RunningCommand {
   readonly #child: ChildProcess;
   readonly #said: string;
   readonly #changed = new EventEmitter();
   readonly #exit: Promise<number>;
+  readonly #waitMsMax: number;
   #ended = false;
   #stdout = '';
   #stderr = '';
 
-  constructor(command: string, args: readonly string[], env: Readonly<Record<string, string>>) {
+  constructor(
+    command: string,
+    args: readonly string[],
+    env: Readonly<Record<string, string>>,
+    waitMsMax = 30_000,
+  ) {
+    this.#waitMsMax = waitMsMax;
     this.#said = [command, ...args].join(' ');
     // A group of its own: what it starts (a locked child, a watch's handler) is ended with it.
     this.#child = spawn(command, args, {
@@ -86,13 +91,13 @@ export class RunningCommand {
   }
 
   async #until(what: string, met: () => boolean): Promise<void> {
-    const late = AbortSignal.timeout(waitMsMax);
+    const late = AbortSignal.timeout(this.#waitMsMax);
     while (!met()) {
       if (this.#ended) throw new Error(this.#report(`ended before ${what}`));
       try {
         await once(this.#changed, 'change', { signal: late });
       } catch {
-        throw new Error(this.#report(`${waitMsMax} ms without ${what}`));
+        throw new Error(this.#report(`${this.#waitMsMax} ms without ${what}`));
       }
     }
   }

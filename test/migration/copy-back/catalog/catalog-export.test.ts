@@ -83,8 +83,8 @@ describeRealConsul('the export of the catalog to a real Consul', () => {
       { Name: 'metrics', Port: 9090 },
       { Name: 'http', Port: 8080, Default: true },
     ];
-    const Service = { Service: 'ports-own', Ports, Locality: { Region: 'eu' } };
-    await register({ Node: 'gateway', Address: '127.0.0.1', Service });
+    const Service = { Service: 'ports-own', Ports, Locality: { Region: 'eu' }, AI: { Role: 'agent' } };
+    await register({ Node: 'gateway', Address: '127.0.0.1', Locality: { Zone: 'a' }, Service });
     const { text } = await untilAtSource('/v1/catalog/service/ports-own', (shown) => shown !== '[]');
     expect(JSON.parse(text)).toMatchObject([{ ServicePort: 8080 }]);
     await putCatalog(gateway, '/v1/catalog/deregister', { Node: 'gateway', ServiceID: 'ports-own' });
