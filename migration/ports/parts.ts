@@ -89,11 +89,15 @@ export interface TailControl {
   readonly paused: string | undefined;
   /** Allows or forbids the deletions that the breaker holds back below a prefix. False: there are none. */
   answerBreaker(prefix: string, allow: boolean): boolean;
-  /** Reads everything below a prefix consistently, and stores here what differs. Answers how much that was. */
+  /**
+   * Reads everything below a prefix consistently, and stores here what differs. Answers how much that was. `isHeld`: writes are
+   * held, so keys are left out that are proved unchanged on both sides since the last call.
+   */
   compareNow(
     of: MigrationKind,
     prefix: string,
     waitMs: number,
+    isHeld?: boolean,
   ): Promise<{ readonly entries: number; readonly changed: number }>;
 }
 

@@ -16,6 +16,7 @@ import { missingRights } from '../../copy-back/rights.ts';
 import { mayReadPolicies, readSourceAcl } from '../source-acl/read-acl.ts';
 import type { ConsulReader, KvEntry } from '../../source/read/consul-reader.ts';
 import type { PartContext } from '../../ports/parts.ts';
+import { inSlices } from '../../ports/slices.ts';
 
 /** What there is to move at the source, as far as the gateway's token may see it. */
 export interface Plan {
@@ -101,13 +102,18 @@ export async function planMigration(
     const oddities = new Set<string>(keyOddities(entry.key));
     for (const remark of screenKv(entry).remarks) if (!oddities.has(remark)) note(remark, entry.key);
   };
+  const countName = (name: string): void => {
+    const first = name.slice(0, name.indexOf('/') + 1);
+    byPrefix.set(first, (byPrefix.get(first) ?? 0) + 1);
+    for (const oddity of keyOddities(name)) note(oddity, name);
+  };
   const readRegion = async ({ prefix, tree, names }: PlannedLeaf): Promise<void> => {
     const answer = tree ? await reader.list(prefix) : undefined;
     if (answer?.kind === 'list') {
       sizer.learn(answer.entries.length, answer.bytes);
       if (answer.meta.filtered)
         blind.push(`the token sees only some of the keys below ${JSON.stringify(prefix)}`);
-      for (const entry of answer.entries) look(entry);
+      for await (const entries of inSlices(answer.entries)) entries.forEach(look);
       return;
     }
     for (const name of names) {
@@ -124,12 +130,7 @@ export async function planMigration(
         keys += region.names.length;
         await tried(`keys below ${JSON.stringify(region.prefix)}`, () => readRegion(region), undefined);
         onProgress({ done: keys, total: Math.max(keys, total) });
-        for (const name of region.names) {
-          const cut = name.indexOf('/');
-          const first = cut < 0 ? '' : name.slice(0, cut + 1);
-          byPrefix.set(first, (byPrefix.get(first) ?? 0) + 1);
-          for (const oddity of keyOddities(name)) note(oddity, name);
-        }
+        for await (const names of inSlices(region.names)) names.forEach(countName);
       }
     },
     undefined,

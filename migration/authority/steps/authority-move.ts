@@ -26,9 +26,13 @@ export interface MoveActions {
   release(name: string, id: string): Promise<void>;
   /** Resolves once a gateway has these logs up to these places. */
   untilSeen(name: string, heads: readonly LogPosition[], waitMs: number): Promise<void>;
-  /** Lets the copier read everything below the prefix at the source, and store what differs from what it has. */
+  /**
+   * Lets the copier store what differs from the source below the prefix. Before the hold it reads everything, and under it what
+   * changed since.
+   */
   compare(
     waitMs: number,
+    isHeld: boolean,
   ): Promise<{ readonly entries: number; readonly changed: number; readonly head: LogPosition }>;
   /**
    * Copies to the source what was written here. Before the hold both sides are compared, too; under it the source takes over
@@ -135,7 +139,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     enter('prepare');
     if (!isBack && (copier === undefined || !participants.includes(copier)))
       throw new CalledOff('no gateway compares with the source');
-    await (isBack ? copyBack(prepareMs, false) : actions.compare(prepareMs));
+    await (isBack ? copyBack(prepareMs, false) : actions.compare(prepareMs, false));
 
     enter('hold');
     heldFromMs = actions.monoMs();
@@ -164,7 +168,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     let entries = 0;
     if (isBack) await copyBack(leftMs(), true);
     else {
-      const compared = await actions.compare(leftMs());
+      const compared = await actions.compare(leftMs(), true);
       entries = compared.entries;
       heads.set(compared.head.origin, compared.head);
       if (lowestIndex <= actions.sourceIndex()) {

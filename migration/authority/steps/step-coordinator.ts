@@ -251,9 +251,9 @@ export class StepCoordinator {
       untilSeen: async (name, heads, waitMs) => {
         await ask(name, 'heads', { heads, waitMs }, waitMs);
       },
-      compare: async (waitMs) =>
+      compare: async (waitMs, isHeld) =>
         compareAnswer.parse(
-          await callLong(gateway, copierName(), 'compare', { of, prefix, waitMs }, waitMs + marginMs),
+          await callLong(gateway, copierName(), 'compare', { of, prefix, waitMs, isHeld }, waitMs + marginMs),
         ),
       // Keys are copied back by the owner of their zone, which is this gateway, and the catalog by the copier.
       copyBack: async (waitMs, isHeld) => {
@@ -301,7 +301,7 @@ export class StepCoordinator {
     const acceptsContested = overridden.includes(writesPastGateways);
     const outcome = await moveAuthority({ of, prefix, from, to, holdMsMax, acceptsContested }, actions);
     // Of keys that were written at the source past the gateways the source's word stands from now on.
-    if (outcome.kind === 'moved' && acceptsContested) await actions.compare(actMs).catch(() => {});
+    if (outcome.kind === 'moved' && acceptsContested) await actions.compare(actMs, false).catch(() => {});
     return outcome;
   }
 

@@ -64,7 +64,7 @@ export type HoldAnswer = z.infer<typeof holdAnswer>;
 export const learnMs = 1000;
 export const releaseCall = z.object({ id: holdId });
 export const headsCall = z.object({ heads, waitMs });
-export const compareCall = ruleCall.extend({ waitMs });
+export const compareCall = ruleCall.extend({ waitMs, isHeld: z.boolean().default(false) });
 export const compareAnswer = z.object({
   entries: z.int().nonnegative(),
   changed: z.int().nonnegative(),

@@ -99,9 +99,9 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
   });
 
   serveLong(gateway, 'compare', async (body) => {
-    const { of, prefix, waitMs } = compareCall.parse(body);
+    const { of, prefix, waitMs, isHeld } = compareCall.parse(body);
     if (tail === undefined) throw new Error('it has no source');
-    const found = await tail.compareNow(of, prefix, waitMs);
+    const found = await tail.compareNow(of, prefix, waitMs, isHeld);
     return { ...found, head: gateway.ownHead() };
   });
 

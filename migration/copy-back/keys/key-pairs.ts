@@ -1,10 +1,10 @@
-import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
-import { Kind } from '../../../src/state/kinds.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import { isUnnameable } from '../../source/http/connection.ts';
 import type { ConsulReader, KvEntry, ReadMeta } from '../../source/read/consul-reader.ts';
 import { LeafSizer, namesOfReader, planLeaves, type NameSource } from '../../source/read/plan-leaves.ts';
 import type { PlannedLeaf } from '../../source/rules/leaves.ts';
+import { namesHere } from '../../ports/names-here.ts';
+import { inSlices } from '../../ports/slices.ts';
 
 /** A key that the source or this replica has. */
 export interface KeyPair {
@@ -20,7 +20,7 @@ const bytesAim = 1024 * 1024;
 const namesCeiling = 4096;
 
 /**
- * All keys below a prefix that either side has, as the source has them, leaf by leaf.
+ * All keys below a prefix that either side has, as the source has them, some in each turn of the event loop.
  * @throws Error when an answer does not show everything, or was given without a leader
  */
 export async function* keyPairs(
@@ -29,10 +29,14 @@ export async function* keyPairs(
   prefix: string,
 ): AsyncGenerator<readonly KeyPair[]> {
   const sizer = new LeafSizer(bytesAim, namesCeiling);
-  const sides = [namesOfReader(reader), namesHere(view)];
+  const here: NameSource = {
+    names: (below) => namesHere(view, below),
+    children: (below) => namesHere(view, below, '/'),
+  };
+  const sides = [namesOfReader(reader), here];
   for await (const leaf of planLeaves(prefix, sides, sizer.namesMax, () => {})) {
     try {
-      yield await pairsOf(reader, view, leaf, sizer);
+      yield* inSlices(await pairsOf(reader, view, leaf, sizer));
     } catch (error) {
       // Nobody can write such keys there, this gateway neither.
       if (!isUnnameable(error)) throw error;
@@ -52,7 +56,7 @@ async function pairsOf(
       const index = reliableIndex(answer.meta);
       sizer.learn(answer.entries.length, answer.bytes);
       const there = new Map(answer.entries.map((entry) => [entry.key, entry]));
-      const keys = new Set([...there.keys(), ...liveKeys(view, leaf.prefix)]);
+      const keys = new Set([...there.keys(), ...(await namesHere(view, leaf.prefix))]);
       return [...keys].map((key) => ({ key, there: there.get(key), index }));
     }
   }
@@ -70,22 +74,4 @@ function reliableIndex(meta: ReadMeta): number {
   if (meta.filtered) throw new Error('the token may not see all keys below the prefix');
   if (!meta.knownLeader || meta.index === null) throw new Error('the source has no leader');
   return meta.index;
-}
-
-function namesHere(view: ReadView): NameSource {
-  return {
-    names: (prefix) => Promise.resolve([...liveKeys(view, prefix)]),
-    children: (prefix) => {
-      const children = new Set<string>();
-      for (const key of liveKeys(view, prefix)) {
-        const cut = key.indexOf('/', prefix.length);
-        children.add(cut < 0 ? key : key.slice(0, cut + 1));
-      }
-      return Promise.resolve([...children]);
-    },
-  };
-}
-
-function* liveKeys(view: ReadView, prefix: string): Iterable<string> {
-  for (const row of view.rangeKeys(Kind.kv, prefix, prefixEnd(prefix))) if (row.live) yield row.key;
 }

@@ -37,8 +37,8 @@ interface Waiting {
 }
 
 /**
- * Commits what comparisons found, several in one batch. A batch has the cursor that goes with its records, so that place and
- * counts are exact after any crash.
+ * Commits what comparisons found, several in one batch. A cursor is committed with the records that it covers, so that it
+ * is never ahead of them after a crash.
  */
 export class Committer {
   readonly #options: CommitterOptions;

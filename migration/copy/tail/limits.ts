@@ -49,7 +49,7 @@ export const defaultTailLimits: TailLimits = {
   coldPollMs: 1000,
   bytesPerSecondMax: 45_000_000,
   listsAtOnce: 6,
-  batchRecordsMax: 512,
+  batchRecordsMax: 128,
   batchBytesMax: 4 * 1024 * 1024,
   canaryMs: 5000,
   identityMs: 15_000,

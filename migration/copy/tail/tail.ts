@@ -118,18 +118,20 @@ class LiveTail implements Tail {
     of: MigrationKind,
     prefix: string,
     waitMs: number,
+    isHeld = false,
   ): Promise<{ readonly entries: number; readonly changed: number }> {
     const run = this.#run;
     if (run === undefined) throw new Error('this gateway does not copy from the source');
+    const around = this.#context.phases.ofKey(prefix)?.prefix;
     const tails = run.tails.filter(({ rule }) => {
       if (rule.of !== of) return false;
-      return of === 'catalog' || rule.prefix.startsWith(prefix) || prefix.startsWith(rule.prefix);
+      return of === 'catalog' || rule.prefix.startsWith(prefix) || rule.prefix === around;
     });
     if (tails.length === 0)
       throw new Error(`nothing under ${JSON.stringify(prefix)} is copied from the source`);
     const ends = await Promise.all(
       tails.map((tail) =>
-        tail instanceof CatalogTail ? tail.compareNow(waitMs) : tail.compareNow(prefix, waitMs),
+        tail instanceof CatalogTail ? tail.compareNow(waitMs) : tail.compareNow(prefix, waitMs, isHeld),
       ),
     );
     return {

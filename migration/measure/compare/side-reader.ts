@@ -2,6 +2,7 @@ import type { ConsulReader } from '../../source/read/consul-reader.ts';
 import type { LeafSizer } from '../../source/read/plan-leaves.ts';
 import type { PlannedLeaf } from '../../source/rules/leaves.ts';
 import { catalogSide, kvSide, type SideEntry } from './entries.ts';
+import { mapInSlices } from '../../ports/slices.ts';
 
 /** Entries of one side, by an id that both sides share. */
 export type Entries = ReadonlyMap<string, SideEntry>;
@@ -58,7 +59,9 @@ export class SideReader {
     }
     sizer?.learn(list.entries.length, list.bytes);
     this.#filtered ||= list.meta.filtered;
-    return new Map(list.entries.map((entry) => [`kv ${entry.key}`, kvSide(entry, reveal)]));
+    return new Map(
+      await mapInSlices(list.entries, (entry) => [`kv ${entry.key}`, kvSide(entry, reveal)] as const),
+    );
   }
 
   /** Key by key where the leaf is too large for one answer. */

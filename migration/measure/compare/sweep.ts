@@ -12,6 +12,7 @@ import { startRecheck } from '../rules/recheck.ts';
 import { differenceOf, judgeLook, lookAgain, type Difference, type Look } from './look.ts';
 import { SideReader, type Entries } from './side-reader.ts';
 import { Tally } from './tally.ts';
+import { entriesAtOnce, nextTurn } from '../../ports/slices.ts';
 
 export type SweepOptions = {
   readonly source: ConsulReader;
@@ -234,7 +235,10 @@ export class Sweep {
     this.#count('source', source);
     this.#count('target', target);
     let after: Entries | null = null;
+    let judged = 0;
     for (const id of new Set([...source.keys(), ...target.keys()])) {
+      judged += 1;
+      if (judged % entriesAtOnce === 0) await nextTurn();
       const [before, there] = [source.get(id), target.get(id)];
       const { kind, key } = before ?? there ?? { kind: 'kv', key: id };
       if (judgeLook({ before, target: there, after: before }).kind === 'equal') {

@@ -14,6 +14,7 @@ import type { GatewayReader } from './answers/gateway-reader.ts';
 import { sourceConnection } from './answers/source-reader.ts';
 import { shadowLimits } from './limits.ts';
 import type { BackgroundQueue } from './load/background-queue.ts';
+import { filterNames } from '../../ports/slices.ts';
 
 export interface VerifyOptions {
   readonly gateway: GatewayPort;
@@ -98,7 +99,7 @@ function withoutGatewaysOwn(reader: ConsulReader, own: GatewaysOwn): ConsulReade
     keys: async (prefix, separator) => {
       const answer = await reader.keys(prefix, separator);
       if (answer.kind !== 'keys') return answer;
-      return { ...answer, names: answer.names.filter((name) => !isGatewayKey(name)) };
+      return { ...answer, names: await filterNames(answer.names, (name) => !isGatewayKey(name)) };
     },
     list: async (prefix) => {
       const answer = await reader.list(prefix);

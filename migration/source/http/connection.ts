@@ -35,6 +35,8 @@ export type ConnectionOptions = {
   readonly timeoutMs: number;
   readonly concurrencyMax: number;
   readonly requestsPerSecondMax: number;
+  /** Another connection, whose requests per second this one may use while they are spare. */
+  readonly borrowsFrom?: Connection;
   readonly attemptsMax: number;
   readonly clock: Clock;
   /** In [0, 1), for jitter. */
@@ -197,11 +199,26 @@ export class Connection implements Requester {
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
     }
     this.#inFlight += 1;
-    const taken = takeToken(this.#bucket, this.#limits, this.#options.clock.now());
-    this.#bucket = taken.bucket;
-    if (taken.waitMs === 0) return;
-    this.#options.onThrottle?.(taken.waitMs);
-    await this.#options.clock.sleep(taken.waitMs, signal);
+    const waitMs = this.#takeToken();
+    if (waitMs === 0) return;
+    this.#options.onThrottle?.(waitMs);
+    await this.#options.clock.sleep(waitMs, signal);
+  }
+
+  /** Answers how long the request has to wait for it. */
+  #takeToken(): number {
+    const { clock, borrowsFrom: lender } = this.#options;
+    const own = takeToken(this.#bucket, this.#limits, clock.now());
+    if (lender !== undefined) {
+      const lent = takeToken(lender.#bucket, lender.#limits, clock.now());
+      // The lender's own requests wait behind a few borrowed ones at most.
+      if (lent.waitMs < own.waitMs && lent.bucket.tokens >= -burst) {
+        lender.#bucket = lent.bucket;
+        return lent.waitMs;
+      }
+    }
+    this.#bucket = own.bucket;
+    return own.waitMs;
   }
 
   #leave(): void {

@@ -39,15 +39,20 @@ export function decodeKvEntries(body: string, of: KvBody): Result<KvEntry[], str
   const encoded = decodeEncodedEntries(body, of);
   if (!encoded.ok) return encoded;
   const entries: KvEntry[] = [];
-  for (const { text, ...rest } of encoded.value) {
-    const value = Buffer.from(text, 'base64');
+  for (const each of encoded.value) {
+    const entry = decodeEntry(each);
     // Node skips what is not base64, which makes the value too short.
-    if (text.length % 4 !== 0 || value.length !== valueBytes(text)) {
-      return err(`${JSON.stringify(rest.key)}: Value is not base64`);
+    if (each.text.length % 4 !== 0 || entry.value.length !== valueBytes(each.text)) {
+      return err(`${JSON.stringify(each.key)}: Value is not base64`);
     }
-    entries.push({ ...rest, value });
+    entries.push(entry);
   }
   return ok(entries);
+}
+
+export function decodeEntry(entry: EncodedEntry): KvEntry {
+  const { key, text, flags, session, lockIndex, createIndex, modifyIndex } = entry;
+  return { key, value: Buffer.from(text, 'base64'), flags, session, lockIndex, createIndex, modifyIndex };
 }
 
 export function encodeEntry({ value, ...rest }: KvEntry): EncodedEntry {
@@ -79,7 +84,11 @@ function encodedEntry(item: unknown, of: KvBody): Result<EncodedEntry, string> {
   if (!isIndex(lockIndex)) return err(`${name}: LockIndex is no index`);
   if (!isIndex(flags) && !isWideFlags(flags)) return err(`${name}: Flags is no uint64`);
   return ok({
-    ...{ key, text, lockIndex, createIndex, modifyIndex },
+    key,
+    text,
+    lockIndex,
+    createIndex,
+    modifyIndex,
     flags: BigInt(flags),
     session: typeof session === 'string' ? session : '',
   });

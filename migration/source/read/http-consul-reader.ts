@@ -18,6 +18,7 @@ import type {
 import { decodeKvEntries } from './decode-kv.ts';
 import { isNameRefusal, UrlNames } from './url-names.ts';
 import { decodeCatalogEntry, decodeNames, decodeObject, decodeObjects, stringOf } from './decode.ts';
+import { betweenEntries, betweenNames, decodeInSlices } from './decode-in-slices.ts';
 
 /** Bounds of one answer, in bytes. */
 export type AnswerBounds = {
@@ -31,7 +32,7 @@ const mebibyte = 1024 * 1024;
 
 export const defaultBounds: AnswerBounds = {
   list: 16 * mebibyte,
-  keys: 16 * mebibyte,
+  keys: 4 * mebibyte,
   children: 256 * mebibyte,
   other: 64 * mebibyte,
 };
@@ -66,7 +67,7 @@ export class HttpConsulReader implements ConsulReader {
     if (isConsul404(answer)) return { kind: 'keys', meta: metaOf(answer), names: [] };
     if (this.#isRefused(prefix, answer)) return this.keys(prefix, separator, options);
     this.#requests.expect200(answer, path);
-    const names = this.#requests.decode(decodeNames(bodyText(answer)), path);
+    const names = this.#requests.decode(await decodeInSlices(answer.body, betweenNames, decodeNames), path);
     return { kind: 'keys', meta: metaOf(answer), names };
   };
 
@@ -84,8 +85,10 @@ export class HttpConsulReader implements ConsulReader {
     if (isConsul404(answer)) return { ...shared, entries: [] };
     if (this.#isRefused(prefix, answer)) return this.#txnTree(prefix);
     this.#requests.expect200(answer, path);
-    const entries = this.#requests.decode(decodeKvEntries(bodyText(answer), 'list'), path);
-    return { ...shared, entries };
+    const entries = await decodeInSlices(answer.body, betweenEntries, (text) =>
+      decodeKvEntries(text, 'list'),
+    );
+    return { ...shared, entries: this.#requests.decode(entries, path) };
   };
 
   readonly get = async (key: string, options?: ReadOptions): Promise<PointRead> => {

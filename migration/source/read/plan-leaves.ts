@@ -1,8 +1,9 @@
-import { commonPrefix, sortedUnique } from '../../../src/kernel/utf8-order.ts';
+import { commonPrefix, compareUtf8, sortedUnique } from '../../../src/kernel/utf8-order.ts';
 import { hasTrueName } from '../rules/key-rules.ts';
-import { splitLeaves, type PlannedLeaf } from '../rules/leaves.ts';
+import { branchesOf, splitLeaves, type PlannedLeaf } from '../rules/leaves.ts';
 import { ConnectionError } from '../http/connection.ts';
 import type { ConsulReader } from './consul-reader.ts';
+import { namesAtOnce, nextTurn } from '../../ports/slices.ts';
 
 /** The key names of the source, or of a target. Null: they are too many for one answer. */
 export type NameSource = {
@@ -22,28 +23,24 @@ export async function* planLeaves(
   namesMax: () => number,
   onNames: (count: number) => void,
 ): AsyncGenerator<PlannedLeaf, void, undefined> {
-  const whole = await Promise.all(sides.map((side) => side.names(prefix)));
-  if (whole.every((names) => names !== null)) {
-    const names = sortedUnique(whole.flatMap((list) => list ?? []));
+  const names = await namesOfAll(sides, (side) => side.names(prefix));
+  if (names !== null) {
     onNames(names.length);
-    yield* splitLeaves(prefix, names, namesMax);
+    for (const leaf of splitLeaves(prefix, names, namesMax)) {
+      yield leaf;
+      if (names.length > namesAtOnce) await nextTurn();
+    }
     return;
   }
-  const parts = await Promise.all(sides.map((side) => side.children(prefix)));
-  if (parts.some((names) => names === null)) {
+  const children = await namesOfAll(sides, (side) => side.children(prefix));
+  if (children === null) {
     throw new ConnectionError('bad-answer', `too many keys directly under "${prefix}" to list them`);
   }
-  const children = sortedUnique(parts.flatMap((list) => list ?? []));
   if (children[0] === prefix) {
     onNames(1);
     yield { prefix, tree: false, names: [prefix] };
-    children.shift();
   }
-  for (let from = 0; from < children.length;) {
-    const next = children[from]?.codePointAt(prefix.length);
-    let to = from + 1;
-    while (to < children.length && children[to]?.codePointAt(prefix.length) === next) to += 1;
-    const group = children.slice(from, to);
+  for (const group of branchesOf(prefix, children)) {
     const below = commonPrefix(group);
     if (hasTrueName(below)) yield* planLeaves(below, sides, namesMax, onNames);
     else {
@@ -51,7 +48,40 @@ export async function* planLeaves(
       onNames(group.length);
       yield { prefix: below, tree: true, names: group };
     }
-    from = to;
+  }
+}
+
+/** Null: one side has too many, and those after it are not asked. */
+async function namesOfAll(
+  sides: readonly NameSource[],
+  ask: (side: NameSource) => Promise<readonly string[] | null>,
+): Promise<readonly string[] | null> {
+  const lists: (readonly string[])[] = [];
+  for (const side of sides) {
+    const names = await ask(side);
+    if (names === null) return null;
+    lists.push(names);
+  }
+  return mergeNames(lists);
+}
+
+/** The names of all lists in bytewise order, each once. */
+export async function mergeNames(lists: readonly (readonly string[])[]): Promise<readonly string[]> {
+  const cursors = lists.map((names) => ({ names, at: 0 }));
+  const merged: string[] = [];
+  for (;;) {
+    let least: string | undefined;
+    for (const { names, at } of cursors) {
+      const name = names[at];
+      if (name === undefined || name === least) continue;
+      if (least === undefined || compareUtf8(name, least) < 0) least = name;
+    }
+    if (least === undefined) return merged;
+    const last = merged.at(-1);
+    // Consul's lists are in order, except where it shows U+FFFD for bytes that are not UTF-8.
+    if (last !== undefined && compareUtf8(last, least) >= 0) return sortedUnique(lists.flat());
+    for (const cursor of cursors) if (cursor.names[cursor.at] === least) cursor.at += 1;
+    if (merged.push(least) % namesAtOnce === 0) await nextTurn();
   }
 }
 

@@ -26,17 +26,21 @@ export function* splitLeaves(
     yield { prefix, tree: true, names };
     return;
   }
-  let from = 0;
-  if (names[0] === prefix) {
-    yield { prefix, tree: false, names: [prefix] };
-    from = 1;
-  }
-  while (from < names.length) {
+  if (names[0] === prefix) yield { prefix, tree: false, names: [prefix] };
+  for (const branch of branchesOf(prefix, names)) yield* splitLeaves(commonPrefix(branch), branch, namesMax);
+}
+
+/** Groups sorted names by the character that follows their prefix. The prefix itself is in no group. */
+export function* branchesOf(prefix: string, names: readonly string[]): Generator<readonly string[]> {
+  for (let from = names[0] === prefix ? 1 : 0; from < names.length;) {
     const next = characterAt(names[from] ?? '', prefix.length);
     let to = from + 1;
-    while (to < names.length && characterAt(names[to] ?? '', prefix.length) === next) to += 1;
-    const group = names.slice(from, to);
-    yield* splitLeaves(commonPrefix(group), group, namesMax);
+    for (let high = names.length; to < high;) {
+      const middle = (to + high) >>> 1;
+      if (characterAt(names[middle] ?? '', prefix.length) === next) to = middle + 1;
+      else high = middle;
+    }
+    yield names.slice(from, to);
     from = to;
   }
 }

@@ -12,8 +12,9 @@ import {
 import type { Held, Listed, SourceTermOf } from '../../rules/held.ts';
 import { valueBytesMax } from '../../rules/screening.ts';
 import type { PointRead, ReadMeta } from '../../../source/read/consul-reader.ts';
-import { encodeEntry, valueBytes, type EncodedEntry } from '../../../source/read/decode-kv.ts';
+import { decodeEntry, encodeEntry, valueBytes, type EncodedEntry } from '../../../source/read/decode-kv.ts';
 import { kvAbsence, kvRecord } from '../../../source/rules/kv-record.ts';
+import { entriesAtOnce, mapInSlices, nextTurn } from '../../../ports/slices.ts';
 
 /** What one answer about a leaf means. Nothing is written yet. */
 export type LeafComparison =
@@ -75,6 +76,8 @@ export interface LeafComparisonInput {
 export async function compareLeaf(input: LeafComparisonInput): Promise<LeafComparison> {
   const { timeline, held, meta, settled } = input;
   const { items, open } = undecided(input);
+  // Digests take most of the time of a decision.
+  await mapInSlices(open, ({ key }) => items.get(key)?.digest);
   const answer: LeafAnswer = {
     ...meta,
     timeline,
@@ -97,6 +100,7 @@ export async function compareLeaf(input: LeafComparisonInput): Promise<LeafCompa
     if (isSame) settled.set(key, item.entry);
   }
 
+  if (items.size > entriesAtOnce) await nextTurn();
   const deletes = [...decision.tombstones];
   const changed = decision.upserts.map((key) => items.get(key) as ListedEntry);
   let unproved = 0;
@@ -205,13 +209,10 @@ class ListedEntry implements Listed {
 }
 
 /** The records that bring this replica up to the answer. Keys come in the order of the list, so that no reader sees a key before those ahead of it. */
-export function recordsOf(
+export async function recordsOf(
   upserts: readonly Upsert[],
   deletes: readonly { readonly key: string; readonly stamp: number }[],
-): readonly MirrorRecord[] {
-  const written = upserts.map(({ entry }) => {
-    const { text, ...rest } = entry;
-    return kvRecord({ ...rest, value: Buffer.from(text, 'base64') });
-  });
+): Promise<readonly MirrorRecord[]> {
+  const written = await mapInSlices(upserts, ({ entry }) => kvRecord(decodeEntry(entry)));
   return [...written, ...deletes.map(({ key, stamp }) => kvAbsence(key, stamp))];
 }

@@ -6,6 +6,7 @@ import type { LeafState } from './leaf-state.ts';
 import type { LeafPlanner } from './leaf-planner.ts';
 import type { LeafTable } from './leaf-table.ts';
 import { describe, orAborted, pauseAfterFailure } from '../errors.ts';
+import { filterNames } from '../../../ports/slices.ts';
 
 /** The tail of the rule that is searched. */
 export interface DiscoveryHost {
@@ -81,7 +82,7 @@ export class Discovery {
       try {
         const startMs = gateway.monoMs();
         const looked = await this.#look(index, either);
-        index = looked.index;
+        index = wake.signal.aborted ? 0 : looked.index;
         this.askedAtMs = startMs;
         this.problem = undefined;
         tries = 0;
@@ -107,9 +108,11 @@ export class Discovery {
     const answer = await reader.keys(rule.prefix, undefined, { waiting, signal });
     const arrivedMs = gateway.monoMs();
     if (answer.kind === 'keys') {
-      const names = answer.names.filter((name) => this.#host.owns(name));
+      const names = await filterNames(answer.names, (name) => this.#host.owns(name));
       this.#host.counted(names.length);
-      this.#cover(names);
+      await this.cover(names);
+      // Leaves from a cursor may lack keys that came here since, and that the source has deleted again.
+      if (this.askedAtMs < 0) await this.cover(await planner.ownNamesHere(rule.prefix));
       const index = answer.meta.index === null || answer.meta.index < after ? 0 : answer.meta.index;
       return { index, costMs: gateway.monoMs() - (after === 0 ? askedMs : arrivedMs) };
     }
@@ -117,16 +120,17 @@ export class Discovery {
     let total = 0;
     for await (const { names } of planner.pieces(rule.prefix)) {
       total += names.length;
-      this.#cover(names);
+      await this.cover(names);
     }
     this.#host.counted(total);
     return { index: 0, costMs: gateway.monoMs() - askedMs };
   }
 
-  #cover(names: readonly string[]): void {
-    const { table } = this.#host;
-    const found = names.filter((name) => table.find(name) === undefined);
-    for (const key of this.#strays) if (table.find(key) === undefined) found.push(key);
+  /** Makes leaves for those of the names that have none, and for keys that were written here outside of all leaves. */
+  async cover(names: readonly string[]): Promise<void> {
+    const isUncovered = (name: string): boolean => this.#host.table.find(name) === undefined;
+    // Leaves may be made while the names are searched.
+    const found = [...(await filterNames(names, isUncovered)), ...this.#strays].filter(isUncovered);
     this.#strays.clear();
     if (found.length === 0) return;
     const uncovered = sortedUnique(found);
@@ -159,6 +163,15 @@ export class Discovery {
     }
   }
 
+  /** Drops the leaves whose keys a newer rule below decides. */
+  dropForeign(): void {
+    const { table, rule, deps } = this.#host;
+    const foreign = table.all.filter(
+      ({ prefix }) => (deps.phases.ofKey(prefix)?.prefix.length ?? 0) > rule.prefix.length,
+    );
+    if (foreign.length > 0) this.#host.insert([], foreign);
+  }
+
   /** Joins one group of neighbours that have become small. */
   join(): void {
     const { table, rule, deps } = this.#host;
@@ -168,7 +181,7 @@ export class Discovery {
       const [first, second] = [leaves[at] as LeafState, leaves[at + 1] as LeafState];
       if (first.items + second.items > leafNamesMax * joinBelow) continue;
       const prefix = commonPrefix([first.prefix, second.prefix]);
-      if (!prefix.startsWith(rule.prefix)) continue;
+      if (!prefix.startsWith(rule.prefix) || table.hasRuleBelow(prefix)) continue;
       const group = leaves.filter((leaf) => leaf.prefix.startsWith(prefix));
       const isQuiet = group.every((leaf) => leaf.compared && leaf.index > 0 && leaf.question === undefined);
       const items = group.reduce((sum, leaf) => sum + leaf.items, 0);

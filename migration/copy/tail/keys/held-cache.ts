@@ -5,6 +5,7 @@ import type { ReadView, Row } from '../../../../src/state/store.ts';
 import { mirrorDigest } from '../../../source/rules/digest.ts';
 import type { Held } from '../../rules/held.ts';
 import type { EncodedEntry } from '../../../source/read/decode-kv.ts';
+import { nextTurn } from '../../../ports/slices.ts';
 
 /** Rows that are read at once: their values are in memory while they are digested. */
 const rowsAtOnce = 64;
@@ -68,7 +69,7 @@ export class HeldCache {
       const last = rows.at(-1);
       if (last === undefined || rows.length < rowsAtOnce) break;
       from = `${last.key}\0`;
-      await new Promise<void>((resolve) => setImmediate(resolve));
+      await nextTurn();
     }
     this.#loaded = true;
   }

@@ -10,7 +10,7 @@ import type { TailDeps } from '../deps.ts';
 import { describe, orAborted, pauseAfterFailure } from '../errors.ts';
 import { untilOthersCaughtUp } from '../replication-backlog.ts';
 import { recordsOf, type LeafDifference } from './compare-leaf.ts';
-import { compareNow } from './compare-now.ts';
+import { Comparer } from './compare-now.ts';
 import { DeleteBreaker } from './delete-breaker.ts';
 import { Discovery, type DiscoveryHost } from './discovery.ts';
 import { decodeKvCursor, encodeKvCursor, noCounts, type TailCounts } from './kv-cursor.ts';
@@ -23,6 +23,9 @@ import { uncertaintyOf } from './uncertainty.ts';
 /** A leaf that changed this recently is compared more often. Guess. */
 const busyMs = 5000;
 
+/** With up to so many leaves, a step keeps the lists of those that clients write in. Each takes a few megabytes. */
+const keptListsMax = 128;
+
 /** The part of the event loop's time that comparing leaves may take. Guess. */
 const comparingShare = 0.4;
 
@@ -32,6 +35,12 @@ const listingShare = 0.1;
 
 /** A cursor without records is committed this often. Without it the next copier lists one leaf more. */
 const cursorEveryMs = 10_000;
+
+/**
+ * A cursor of more leaves goes only with every few batches, or it would outweigh their records. After a crash the leaves of the
+ * last batches are then listed again, and their records are not counted.
+ */
+const leavesPerBatch = 128;
 
 /**
  * Copies the keys of one rule, and then each change. The keys are split into leaves that one answer of the source covers.
@@ -49,6 +58,8 @@ export class KeyTail implements LeafHost, DiscoveryHost {
   readonly #running = new Set<Promise<void>>();
   readonly #loops = new Map<LeafState, Promise<void>>();
   readonly #discovery: Discovery;
+  readonly #comparer: Comparer;
+  splits = 0;
   #verifyProblem: string | undefined;
   /** The number of names when they were last listed. Undefined: they were not yet. */
   namesTotal: number | undefined;
@@ -60,6 +71,8 @@ export class KeyTail implements LeafHost, DiscoveryHost {
   /** An index of the source, and when it was asked for. It is verified once every leaf was compared after that. */
   #toVerify: { readonly index: number; readonly atMs: number } | undefined;
   #cursorAtMs = 0;
+  /** Batches since the last one that had the cursor. */
+  #batches = 0;
   #latencyMs = 0;
   #toldUncertainty: string | undefined;
   #assignedAtMs = Number.NEGATIVE_INFINITY;
@@ -70,10 +83,11 @@ export class KeyTail implements LeafHost, DiscoveryHost {
     setMaxListeners(0, this.#stop.signal);
     this.paceMs = deps.limits.hotMinMs;
     this.coldMs = deps.limits.coldPollMs;
-    this.table = new LeafTable(rule.prefix);
+    this.table = new LeafTable(rule.prefix, (prefix) => deps.phases.under(prefix).length > 1);
     this.planner = new LeafPlanner(deps, (key) => this.owns(key), this.signal);
     this.breaker = new DeleteBreaker(() => this.table.all, deps.gateway.monoMs);
     this.#discovery = new Discovery(this);
+    this.#comparer = new Comparer(this, this.#discovery);
     const cursor = this.#storedCursor();
     this.counts = cursor?.counts ?? noCounts();
     if (cursor !== undefined) this.table.restore(cursor.leaves);
@@ -114,8 +128,10 @@ export class KeyTail implements LeafHost, DiscoveryHost {
   touched(key: string): void {
     if (!key.startsWith(this.rule.prefix)) return;
     const leaf = this.table.find(key);
-    if (leaf !== undefined) leaf.cache?.touched(key, this.deps.requests.last);
-    else if (this.table.all.length > 0 && this.owns(key)) this.#discovery.stray(key);
+    if (leaf !== undefined) {
+      leaf.touchedAtMs = this.deps.gateway.monoMs();
+      leaf.cache?.touched(key, this.deps.requests.last);
+    } else if (this.table.all.length > 0 && this.owns(key)) this.#discovery.stray(key);
   }
 
   /** Whether this rule decides a key: no rule below it does, and the key is not the gateways' own. */
@@ -137,9 +153,9 @@ export class KeyTail implements LeafHost, DiscoveryHost {
     this.#discovery.now();
   }
 
-  /** As `compareNow` of compare-now.ts. */
-  compareNow(prefix: string, waitMs: number): Promise<{ entries: number; changed: number }> {
-    return compareNow(this, this.#discovery, prefix, waitMs);
+  /** As `TailControl.compareNow`. */
+  compareNow(prefix: string, waitMs: number, isHeld: boolean): Promise<{ entries: number; changed: number }> {
+    return this.#comparer.compareNow(prefix, waitMs, isHeld);
   }
 
   async commit(leaf: LeafState, timeline: number, found: LeafDifference, index: number): Promise<void> {
@@ -147,7 +163,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
     const copied = new Map(
       upserts.filter(({ same }) => !same).map(({ entry, bytes: size }) => [entry.key, size]),
     );
-    const records = recordsOf(upserts, deletes);
+    const records = await recordsOf(upserts, deletes);
     const isMoved = leaf.index !== index || leaf.names !== names || !leaf.compared;
     const sinceMs = this.deps.gateway.monoMs() - this.#cursorAtMs;
     const next = { index, items, bytes, names, compared: true, encoded: undefined };
@@ -175,12 +191,20 @@ export class KeyTail implements LeafHost, DiscoveryHost {
   /** Replaces a leaf by smaller ones. `names`: its keys, where they are known. */
   async split(leaf: LeafState, names: readonly string[] | undefined): Promise<void> {
     if (leaf.isReplaced) return;
-    const leaves = names === undefined ? await this.#planned(leaf.prefix) : this.#pieces(leaf.prefix, names);
+    const leaves =
+      names === undefined ? await this.#replanned(leaf.prefix) : this.#pieces(leaf.prefix, names);
     const [only] = leaves;
     if (leaves.length === 1 && only?.prefix === leaf.prefix && only.tree === leaf.tree) {
       throw new Error(`an answer about ${JSON.stringify(leaf.prefix)} is too large, and cannot be split`);
     }
+    this.splits += 1;
     this.insert(leaves, [leaf]);
+  }
+
+  /** Plans a leaf anew whose answer was too large. The keys of a rule below may be the reason. */
+  async #replanned(prefix: string): Promise<readonly Leaf[]> {
+    const { hasRuleBelow } = this.table;
+    return hasRuleBelow(prefix) ? this.planner.planAround(prefix, hasRuleBelow) : this.#planned(prefix);
   }
 
   #pieces(prefix: string, names: readonly string[]): readonly Leaf[] {
@@ -198,6 +222,9 @@ export class KeyTail implements LeafHost, DiscoveryHost {
       items = 0;
       this.#follow(leaf, insteadOf);
     }
+    // A rule without keys of its own still asks for one, so that it can tell whether the source answers.
+    if (this.table.all.length === 0 && insteadOf.length > 0)
+      this.insert([{ prefix: this.#absentKey, tree: false }]);
     this.assignHot();
     if (wasWhole) this.#discovery.now();
   }
@@ -252,6 +279,15 @@ export class KeyTail implements LeafHost, DiscoveryHost {
     return this.deps.gateway.monoMs() - leaf.changedAtMs < busyMs;
   }
 
+  isComparing(leaf: LeafState): boolean {
+    return this.#comparer.isComparing(leaf);
+  }
+
+  keepsList(leaf: LeafState): boolean {
+    const isWritten = this.deps.gateway.monoMs() - leaf.touchedAtMs < busyMs;
+    return this.isBusy(leaf) || (isWritten && this.isComparing(leaf) && this.leaves.length <= keptListsMax);
+  }
+
   /** Why the copy may differ from the source although the source answers. Undefined: it does not. */
   get uncertainty(): string | undefined {
     return uncertaintyOf(this.table.all);
@@ -261,6 +297,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
   async tick(): Promise<void> {
     this.#tellUncertainty();
     this.assignHot();
+    this.#discovery.dropForeign();
     this.#discovery.join();
     this.#setPace();
     try {
@@ -295,7 +332,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
     const { gateway, reader } = this.deps;
     if (this.#toVerify === undefined) {
       const atMs = gateway.monoMs();
-      const read = await reader.get(`${this.rule.prefix}${gatewayKeys}absent`, { signal: this.signal });
+      const read = await reader.get(this.#absentKey, { signal: this.signal });
       if (read.kind === 'read' && read.meta.index !== null) this.#toVerify = { index: read.meta.index, atMs };
       return;
     }
@@ -355,8 +392,15 @@ export class KeyTail implements LeafHost, DiscoveryHost {
 
   #cursors(): Readonly<Record<string, string>> {
     const { counts, rule, deps, table } = this;
+    this.#batches += 1;
+    if (this.#batches * leavesPerBatch < table.all.length) return {};
+    this.#batches = 0;
     const cursor = { timeline: deps.timeline(), term: rule.term, counts, leaves: table.all };
     return { [this.#cursorName]: encodeKvCursor(cursor) };
+  }
+
+  get #absentKey(): string {
+    return `${this.rule.prefix}${gatewayKeys}absent`;
   }
 
   get #cursorName(): string {

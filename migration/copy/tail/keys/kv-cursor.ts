@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { LeafState } from './leaf-state.ts';
 
-/** What was done under a rule since its copying began. It is exact across restarts. */
+/** What was done under a rule since its copying began. It is stored with the cursor. */
 export interface TailCounts {
   /** Keys that were new here, or had other bytes. */
   copied: number;

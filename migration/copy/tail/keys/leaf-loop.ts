@@ -26,6 +26,10 @@ export interface LeafHost {
   split(leaf: LeafState, names: readonly string[] | undefined): Promise<void>;
   /** Whether the leaf changed recently. */
   isBusy(leaf: LeafState): boolean;
+  /** Whether a step compares the leaf at the moment. It needs all the requests that the source may be sent. */
+  isComparing(leaf: LeafState): boolean;
+  /** Whether the leaf will soon be compared again, so that its last list is worth its memory. */
+  keepsList(leaf: LeafState): boolean;
   /** Time between two lists of a leaf that changes all the time. */
   readonly paceMs: number;
   /** Time between two looks at a leaf that has no blocking query, and did not change recently. */
@@ -48,6 +52,9 @@ const comparedPerMs = 400_000;
  * while nobody listened. And gates of steps wait to hear that trouble is over.
  */
 const firstWaitMs = 1000;
+
+/** A leaf that does not change is compared after so many looks at its names. In a large tree that takes minutes. */
+const looksPerComparison = 20;
 
 /** Copies one leaf's changes until the leaf is replaced or the rule's tail stops. */
 export async function runLeaf(host: LeafHost, leaf: LeafState): Promise<void> {
@@ -112,6 +119,7 @@ async function leaveBehind({ deps, coldMs }: LeafHost, leaf: LeafState, signal: 
 /** Compares the leaf once: at once, after a change, or after a while. */
 async function round(host: LeafHost, leaf: LeafState, signal: AbortSignal): Promise<void> {
   const { gateway, limits, takeListSlot } = host.deps;
+  if (leaf.isDue) Object.assign(leaf, { isDue: false, index: 0 });
   if (leaf.index === 0) {
     const giveBack = await takeListSlot();
     try {
@@ -131,13 +139,13 @@ async function round(host: LeafHost, leaf: LeafState, signal: AbortSignal): Prom
     return;
   }
   const isBusy = host.isBusy(leaf);
-  if (!isBusy) {
+  if (!host.keepsList(leaf)) {
     leaf.cache = undefined;
     leaf.lastList = undefined;
   }
   const everyMs = isBusy ? untilNextMs(host, leaf) : host.coldMs * (0.75 + gateway.random() / 2);
   await gateway.clock.sleep(everyMs, signal);
-  if (signal.aborted || leaf.isReplaced) return;
+  if (signal.aborted || leaf.isReplaced || host.isComparing(leaf)) return;
   if (isBusy || (await mayHaveChanged(host, leaf, signal))) await compare(host, leaf, undefined, signal);
 }
 
@@ -151,7 +159,8 @@ function untilNextMs({ paceMs, deps }: LeafHost, leaf: LeafState): number {
 async function mayHaveChanged(host: LeafHost, leaf: LeafState, signal: AbortSignal): Promise<boolean> {
   const { gateway, reader, limits } = host.deps;
   const sinceMs = gateway.monoMs() - leaf.comparedAtMs;
-  if (!leaf.tree || !reader.canWait(leaf.prefix) || sinceMs > 2 * limits.waitMs) return true;
+  const isOld = sinceMs > Math.max(2 * limits.waitMs, looksPerComparison * host.coldMs);
+  if (!leaf.tree || !reader.canWait(leaf.prefix) || isOld) return true;
   const answer = await reader.keys(leaf.prefix, undefined, { signal });
   if (answer.kind === 'too-large' || answer.meta.index !== leaf.index || answer.meta.filtered) return true;
   if (digestNames(answer.names.filter((name) => host.owns(name))) !== leaf.names) return true;
@@ -224,18 +233,20 @@ async function compare(
 
   // The index fell: Consul forgot tombstones, or a snapshot was restored. The next list is not waited for.
   const fellBack = waiting !== undefined && meta.index !== null && meta.index < waiting.index;
+  // The first copy of a leaf says nothing about how often it changes.
+  const isNews = isChange && leaf.compared;
   await host.commit(leaf, timeline, allowed, fellBack ? 0 : (meta.index ?? 0));
   const doneMs = gateway.monoMs();
   if (isChange && leaf.pendingSinceMs !== undefined && waiting !== undefined)
     deps.noteLag(doneMs - leaf.pendingSinceMs);
   leaf.pendingSinceMs = undefined;
-  leaf.lastList = leaf.hot || host.isBusy(leaf) ? decoded : undefined;
+  leaf.lastList = leaf.hot || host.keepsList(leaf) ? decoded : undefined;
   if (meta.index !== null && meta.knownLeader && !meta.filtered) leaf.comparedAtMs = askedMs;
-  leaf.score += allowed.upserts.length + allowed.deletes.length;
+  if (isNews) leaf.score += allowed.upserts.length + allowed.deletes.length;
   const costMs = comparedMs - arrivedMs + answer.bytes / (isDecoded ? comparedPerMs : decodedPerMs);
   leaf.answerBytes = answer.bytes;
   leaf.costMs = leaf.costMs === 0 ? costMs : leaf.costMs * 0.8 + costMs * 0.2;
-  if (isChange) leaf.changedAtMs = doneMs;
+  if (isNews) leaf.changedAtMs = doneMs;
   host.planner.learn(allowed.items, answer.bytes);
   await splitIfLarge(host, leaf, entries, answer.bytes);
 }

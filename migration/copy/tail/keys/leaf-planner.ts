@@ -1,17 +1,15 @@
-import { gatewayKeys, isGatewayKey } from '../../../source/rules/gateway-keys.ts';
-import { prefixEnd } from '../../../../src/kernel/utf8-order.ts';
-import { Kind } from '../../../../src/state/kinds.ts';
+import { gatewayKeys } from '../../../source/rules/gateway-keys.ts';
 import { LeafSizer, planLeaves, type NameSource } from '../../../source/read/plan-leaves.ts';
 import { hasTrueName } from '../../../source/rules/key-rules.ts';
-import { splitLeaves, type PlannedLeaf, type Leaf } from '../../../source/rules/leaves.ts';
+import { branchesOf, splitLeaves, type PlannedLeaf, type Leaf } from '../../../source/rules/leaves.ts';
 import type { TailDeps } from '../deps.ts';
+import { namesHere } from '../../../ports/names-here.ts';
+import { filterNames } from '../../../ports/slices.ts';
+import { commonPrefix } from '../../../../src/kernel/utf8-order.ts';
 
 /** How many entries are read to learn how large they are. With more names than the second number they are not. */
 const sampleSize = 32;
 const namesResizedMax = 400_000;
-
-/** Names that are read from this replica without a pause for others. */
-const heldNamesAtOnce = 5000;
 
 /** Plans the leaves of a rule from the names of both sides, so that keys that only one side has are compared, too. */
 export class LeafPlanner {
@@ -41,7 +39,10 @@ export class LeafPlanner {
     const leaves: PlannedLeaf[] = [];
     let total = 0;
     const count = (many: number): number => (total += many);
-    for await (const leaf of this.pieces(prefix, count)) leaves.push(leaf);
+    for await (const leaf of this.pieces(prefix, count)) {
+      // The names of a large tree are not needed again.
+      leaves.push(total > namesResizedMax ? { ...leaf, names: [] } : leaf);
+    }
     return { leaves: await this.#resized(prefix, leaves, total), total };
   }
 
@@ -53,12 +54,29 @@ export class LeafPlanner {
     return planLeaves(prefix, [this.#namesThere(), this.#namesHere()], this.#sizer.namesMax, count);
   }
 
+  /** Leaves below a prefix that cover no keys of other rules. */
+  async planAround(prefix: string, hasRuleBelow: (prefix: string) => boolean): Promise<readonly Leaf[]> {
+    const around = ({ prefix: below, tree, names }: PlannedLeaf): readonly Leaf[] => {
+      if (!tree || !hasRuleBelow(below)) return [{ prefix: below, tree }];
+      const branches = [...branchesOf(below, names)].flatMap((branch) =>
+        around({ prefix: commonPrefix(branch), tree, names: branch }),
+      );
+      return names[0] === below ? [{ prefix: below, tree: false }, ...branches] : branches;
+    };
+    const leaves: Leaf[] = [];
+    for await (const piece of this.pieces(prefix)) leaves.push(...around(piece));
+    return leaves;
+  }
+
   /** The first plan assumes a usual size of entries. This reads a few of them, and plans again by their size. */
   async #resized(prefix: string, planned: readonly PlannedLeaf[], total: number): Promise<readonly Leaf[]> {
     if (this.#isSized || planned.length < 2 || total > namesResizedMax) return planned;
-    const names = planned.flatMap((leaf) => leaf.names);
+    const names: string[] = [];
+    for (const leaf of planned) for (const name of leaf.names) names.push(name);
     const step = Math.max(1, Math.floor(names.length / sampleSize));
-    const sample = names.filter((name, at) => at % step === 0 && hasTrueName(name)).slice(0, sampleSize);
+    const sample = Array.from({ length: sampleSize }, (_, at) => names[at * step] ?? [])
+      .flat()
+      .filter(hasTrueName);
     for (const read of await this.#deps.reader.getAll(sample, { signal: this.#signal })) {
       const entry = read.kind === 'read' ? read.entry : null;
       if (entry !== null) this.learn(1, entry.key.length + (entry.value.length * 4) / 3 + entryOverhead);
@@ -70,44 +88,26 @@ export class LeafPlanner {
   #namesThere(): NameSource {
     const ask = async (below: string, separator: string | undefined): Promise<readonly string[] | null> => {
       const answer = await this.#deps.reader.keys(below, separator, { signal: this.#signal });
-      return answer.kind === 'too-large' ? null : answer.names.filter((name) => this.#mayOwn(name));
+      return answer.kind === 'too-large' ? null : filterNames(answer.names, (name) => this.#mayOwn(name));
     };
     return { names: (below) => ask(below, undefined), children: (below) => ask(below, '/') };
   }
 
-  /** `owns` for a name that ends in a slash, and may stand for keys below it. */
+  /** `owns` for a name that may stand for keys below it: those of a rehearsal are below the gateways' own. */
   #mayOwn(name: string): boolean {
-    return this.#owns(name) || (name.endsWith('/') && (name === gatewayKeys || !isGatewayKey(name)));
+    return this.#owns(name) || name === gatewayKeys;
+  }
+
+  async ownNamesHere(prefix: string): Promise<readonly string[]> {
+    return filterNames(await namesHere(this.#deps.gateway.view, prefix), this.#owns);
   }
 
   #namesHere(): NameSource {
-    return {
-      names: (below) => this.#heldNames(below),
-      children: async (below) => {
-        const names = (await this.#heldNames(below)).map((name) => {
-          const slash = name.indexOf('/', below.length);
-          return slash === -1 ? name : name.slice(0, slash + 1);
-        });
-        return [...new Set(names)];
-      },
-    };
-  }
-
-  async #heldNames(prefix: string): Promise<readonly string[]> {
     const { view } = this.#deps.gateway;
-    const to = prefixEnd(prefix);
-    const names: string[] = [];
-    for (let from = prefix; ;) {
-      let seen = 0;
-      for (const row of view.rangeKeys(Kind.kv, from, to)) {
-        seen += 1;
-        if (row.live && this.#owns(row.key)) names.push(row.key);
-        from = `${row.key}\0`;
-        if (seen === heldNamesAtOnce) break;
-      }
-      if (seen < heldNamesAtOnce) return names;
-      await new Promise<void>((resolve) => setImmediate(resolve));
-    }
+    return {
+      names: (below) => this.ownNamesHere(below),
+      children: async (below) => filterNames(await namesHere(view, below, '/'), (name) => this.#mayOwn(name)),
+    };
   }
 }
 

@@ -45,6 +45,10 @@ export class LeafState implements Leaf {
   compared = false;
   /** When the last answer that was fully compared was asked for. -1: not by this process. */
   comparedAtMs = -1;
+  /** A step waits for it: it is compared at once. */
+  isDue = false;
+  /** When one of its keys was last written here. */
+  touchedAtMs = Number.NEGATIVE_INFINITY;
   /** When the source last said anything of this leaf. */
   heardAtMs = 0;
   /** When the last answer was asked for, and when it came. */
@@ -83,6 +87,12 @@ export class LeafState implements Leaf {
 
   covers(key: string): boolean {
     return this.tree ? key.startsWith(this.prefix) : key === this.prefix;
+  }
+
+  /** Whether its last comparison left nothing open. */
+  get isCertain(): boolean {
+    const isJudged = this.compared && this.unproved === 0 && this.absenceIgnored === null;
+    return isJudged && this.problem === undefined && this.question === undefined;
   }
 
   get name(): string {

@@ -7,8 +7,11 @@ import { LeafState } from './leaf-state.ts';
 export class LeafTable {
   #leaves: LeafState[] = [];
   readonly #prefix: string;
+  /** Whether another rule decides some keys below a prefix. No leaf grows over those: they may be many. */
+  readonly hasRuleBelow: (prefix: string) => boolean;
 
-  constructor(rulePrefix: string) {
+  constructor(rulePrefix: string, hasRuleBelow: (prefix: string) => boolean) {
+    this.hasRuleBelow = hasRuleBelow;
     this.#prefix = rulePrefix;
   }
 
@@ -39,7 +42,11 @@ export class LeafTable {
    * out.
    */
   insert(places: readonly Leaf[], insteadOf: readonly LeafState[] = []): readonly LeafState[] {
-    for (const leaf of insteadOf) this.remove(leaf);
+    for (const leaf of insteadOf) {
+      leaf.isReplaced = true;
+      leaf.interrupt();
+    }
+    this.#leaves = this.#leaves.filter((leaf) => !leaf.isReplaced);
     const made = places.filter(({ prefix }) => hasTrueName(prefix)).map((place) => ({ place, leaf: place }));
     const all: Leaf[] = [...this.#leaves, ...made.map(({ place }) => place)].toSorted(byPrefix);
     const added = new Set<Leaf>(made.map(({ place }) => place));
@@ -51,7 +58,7 @@ export class LeafTable {
         return;
       }
       const prefix = place.tree
-        ? widened(this.#prefix, all[at - 1]?.prefix, place.prefix, all[at + 1]?.prefix)
+        ? widened(this.#shortest(place.prefix), all[at - 1]?.prefix, place.prefix, all[at + 1]?.prefix)
         : place.prefix;
       const leaf = new LeafState(prefix, place.tree);
       leaves.push(leaf);
@@ -61,15 +68,16 @@ export class LeafTable {
     return news;
   }
 
+  /** The shortest beginning of a prefix below which this rule decides all keys; the prefix itself where there is none. */
+  #shortest(prefix: string): string {
+    let { length } = this.#prefix;
+    while (length < prefix.length && this.hasRuleBelow(prefix.slice(0, length))) length += 1;
+    return prefix.slice(0, length);
+  }
+
   /** Takes leaves as they are, from a cursor. */
   restore(leaves: readonly LeafState[]): void {
     this.#leaves = leaves.toSorted(byPrefix);
-  }
-
-  remove(leaf: LeafState): void {
-    leaf.isReplaced = true;
-    this.#leaves = this.#leaves.filter((other) => other !== leaf);
-    leaf.interrupt();
   }
 }
 

@@ -1,6 +1,8 @@
 import { compareUtf8 } from '../../../../src/kernel/utf8-order.ts';
 import { err, ok, type Result } from '../../../../src/kernel/result.ts';
 import { decodeEncodedEntries, type EncodedEntry } from '../../../source/read/decode-kv.ts';
+import { betweenEntries as between, decodeInSlices } from '../../../source/read/decode-in-slices.ts';
+import { entriesAtOnce, nextTurn } from '../../../ports/slices.ts';
 
 /** A list of keys with the bytes that it was decoded from. Of the next answer only what differs is decoded. */
 export interface DecodedList {
@@ -21,9 +23,6 @@ export interface ListedEntries {
 
 const [comma, bracketOpen, bracketClose, braceOpen] = [0x2c, 0x5b, 0x5d, 0x7b];
 
-/** What stands between two entries. It stands nowhere else, since quotes inside a string are escaped. */
-const between = Buffer.from('},{"LockIndex":');
-
 /** Entries that are compared at once. */
 const runMax = 64;
 
@@ -31,12 +30,15 @@ const runMax = 64;
  * Decodes the body of `?recurse`. Most entries are as they were in the previous answer. They are found by comparing bytes,
  * many entries at a time, and are not decoded again.
  */
-export function decodeList(body: Buffer, previous: DecodedList | undefined): Result<ListedEntries, string> {
+export function decodeList(
+  body: Buffer,
+  previous: DecodedList | undefined,
+): Promise<Result<ListedEntries, string>> {
   return previous === undefined || !isArray(body) ? decodeWhole(body) : decodeChanges(body, previous);
 }
 
-function decodeWhole(body: Buffer): Result<ListedEntries, string> {
-  const decoded = decodeEncodedEntries(body.toString('utf8'), 'list');
+async function decodeWhole(body: Buffer): Promise<Result<ListedEntries, string>> {
+  const decoded = await decodeInSlices(body, between, (text) => decodeEncodedEntries(text, 'list'));
   if (!decoded.ok) return decoded;
   const entries = decoded.value;
   if (!isArray(body)) return ok({ entries });
@@ -53,11 +55,12 @@ function isArray(body: Buffer): boolean {
   return body.length > 2 && body[0] === bracketOpen && body[1] === braceOpen && body.at(-1) === bracketClose;
 }
 
-function decodeChanges(body: Buffer, previous: DecodedList): Result<ListedEntries, string> {
+async function decodeChanges(body: Buffer, previous: DecodedList): Promise<Result<ListedEntries, string>> {
   const entries: EncodedEntry[] = [];
   const starts: number[] = [];
   let sameNames = true;
   let old = 0;
+  let changed = 0;
   for (let at = 1; at < body.length;) {
     const run = sameRun(body, at, previous, old);
     if (run > 0) {
@@ -69,6 +72,8 @@ function decodeChanges(body: Buffer, previous: DecodedList): Result<ListedEntrie
       at = (previous.starts[old] as number) + shift;
       continue;
     }
+    changed += 1;
+    if (changed % entriesAtOnce === 0) await nextTurn();
     const next = body.indexOf(between, at);
     const end = next < 0 ? body.length - 1 : next + 1;
     const decoded = decodeEncodedEntries(`[${body.toString('utf8', at, end)}]`, 'list');

@@ -77,7 +77,7 @@ export class HttpTailReader implements TailReader {
       return this.list(prefix, options);
     }
     this.#requests.expect200(answer, path);
-    return { ...shared, ...this.#requests.decode(decodeList(answer.body, options.previous), path) };
+    return { ...shared, ...this.#requests.decode(await decodeList(answer.body, options.previous), path) };
   };
 
   readonly getAll = async (keys: readonly string[], options: ReadOptions): Promise<readonly PointRead[]> => {

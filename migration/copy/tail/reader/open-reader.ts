@@ -1,4 +1,4 @@
-import { Connection } from '../../../source/http/connection.ts';
+import { Connection, type ConnectionOptions } from '../../../source/http/connection.ts';
 import { FailoverConnections } from './failover-connections.ts';
 import { HttpTailReader } from './http-tail-reader.ts';
 import type { TailReader } from './tail-reader.ts';
@@ -18,7 +18,7 @@ export function openReader(
   limits: TailLimits,
   throttles: Throttles,
 ): TailReader {
-  const open = (address: string, concurrencyMax: number, attempts = attemptsMax): Connection =>
+  const open = (address: string, concurrencyMax: number, more: Partial<ConnectionOptions> = {}): Connection =>
     new Connection({
       address,
       ...(source.token === '' ? {} : { token: source.token }),
@@ -28,7 +28,7 @@ export function openReader(
       uncompressed: true,
       // Half for blocking queries, half for other reads: neither starves the other.
       requestsPerSecondMax: Math.max(1, limits.requestsPerSecondMax / 2),
-      attemptsMax: attempts,
+      attemptsMax,
       clock: gateway.clock,
       chance: gateway.random,
       onRetry: ({ reason, waitMs }) => throttles.note(`the source: ${reason}`, waitMs + 2000),
@@ -36,11 +36,12 @@ export function openReader(
         if (waitMs >= noticedWaitMs)
           throttles.note(`own bound of ${limits.requestsPerSecondMax} requests/s`, 2000);
       },
+      ...more,
     });
-  const addresses = source.addresses.map((address) => ({
-    waiting: open(address, limits.waitingMax),
-    short: open(address, limits.shortMax),
-    probe: open(address, 1, 1),
-  }));
+  const addresses = source.addresses.map((address) => {
+    const waiting = open(address, limits.waitingMax);
+    const short = open(address, limits.shortMax, { borrowsFrom: waiting });
+    return { waiting, short, probe: open(address, 1, { attemptsMax: 1 }) };
+  });
   return new HttpTailReader(new FailoverConnections(addresses, source.noticeMs));
 }

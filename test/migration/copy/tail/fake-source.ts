@@ -38,6 +38,11 @@ export class FakeSource implements TailReader {
   hidden: (key: string) => boolean = () => false;
   /** Nodes and services that the token may read. They are not left out of lists. */
   mayReadResource: (resource: CatalogResource) => boolean = () => true;
+  /** Lists of more entries are too large. */
+  entriesMax = Infinity;
+  mayWrite = true;
+  /** False: no change ends a wait, so a tail learns only what it asks for at once. */
+  takesWaits = true;
   lists = 0;
   /** Lists that wait for a change. */
   listsWaiting = 0;
@@ -69,6 +74,12 @@ export class FakeSource implements TailReader {
       this.tombstones.set(key, index);
     }
     this.wake();
+  }
+
+  /** As Consul, it leaves one tombstone, at the prefix. */
+  deleteTree(prefix: string): void {
+    for (const key of this.entries.keys()) if (key.startsWith(prefix)) this.entries.delete(key);
+    this.delete(prefix);
   }
 
   /** Forgets tombstones, as Consul does after 15 minutes: indexes of prefixes fall back. */
@@ -117,6 +128,7 @@ export class FakeSource implements TailReader {
     this.lists += 1;
     this.beforeList(prefix);
     const entries = this.#under(prefix);
+    if (entries.length > this.entriesMax) return { kind: 'too-large' };
     const bytes = entries.reduce((sum, { value }) => sum + value.length + 100, 0);
     const meta = this.#meta(this.#prefixIndex(prefix));
     return { kind: 'list', meta, indexIsTable: prefix === '', entries: entries.map(encodeEntry), bytes };
@@ -154,12 +166,12 @@ export class FakeSource implements TailReader {
   };
   readonly servers = async (): Promise<readonly { readonly id: string; readonly node: string }[]> =>
     this.serverIds.map((id) => ({ id: this.hidesServerIds ? '' : id, node: `node-of-${id}` }));
-  readonly canWait: TailReader['canWait'] = () => true;
+  readonly canWait: TailReader['canWait'] = () => this.takesWaits;
   readonly mayRead: TailReader['mayRead'] = async (resources) =>
     resources.map((resource) => this.mayReadResource(resource));
   readonly put: TailReader['put'] = async (key, value) => {
-    this.set(key, value);
-    return true;
+    if (this.mayWrite) this.set(key, value);
+    return this.mayWrite;
   };
   readonly close = (): void => this.wake();
 
@@ -184,7 +196,7 @@ export class FakeSource implements TailReader {
     check();
     if (waiting !== undefined && waiting.index > 0) {
       const endMs = performance.now() + waiting.waitMs;
-      while (now() <= waiting.index && performance.now() < endMs) {
+      while ((!this.takesWaits || now() <= waiting.index) && performance.now() < endMs) {
         await new Promise<void>((resolve) => {
           const end = (): void => {
             clearTimeout(timer);

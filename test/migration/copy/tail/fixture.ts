@@ -31,6 +31,8 @@ export class TailFixture {
   readonly tail: Tail;
   members: GatewayMember[] = [{ nodeId: 'gateway-id', nodeName: 'gateway', region: '', alive: true }];
   isRunner = true;
+  /** Is added to the monotonic clock. */
+  skippedMs = 0;
   /** What other gateways have not acknowledged. */
   unacknowledged = { messages: 0, bytes: 0 };
   /** Called before each command is decided. The command fails with what it throws. */
@@ -142,7 +144,7 @@ export class TailFixture {
       },
       gateways: () => this.members,
       backlog: () => this.unacknowledged,
-      ...{ clock: systemClock, monoMs: () => performance.now(), random: Math.random, log },
+      ...{ clock: systemClock, monoMs: () => performance.now() + this.skippedMs, random: Math.random, log },
       metrics: {
         counter: () => () => undefined,
         gauge: () => undefined,

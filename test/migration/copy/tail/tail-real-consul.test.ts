@@ -185,4 +185,29 @@ describeRealConsul('the tail of a real Consul', () => {
     expect(fixture.phases.source?.timeline).toBe(0);
     for (const name of ['web-2', 'Gateway']) await deregister(url, { Node: name });
   });
+
+  test('finds under a hold what was written, deleted and restored since the comparison before it', async () => {
+    await fill('app/', 100);
+    // One leaf waits for changes. The others are read only for a comparison.
+    const fixture = start(new Disk(), { limits: { leafNamesMax: 10, waitingMax: 7, coldPollMs: 3_600_000 } });
+    fixture.step('kv', '', 'mirror');
+    await until(() => fixture.tail.progress('kv', '')?.backfilled === true);
+    await fixture.tail.compareNow('kv', '', waitMs);
+    const before = fixture.keys();
+    const snapshot = join(directory, 'before-the-hold.snap');
+    expect((await consul.cli(['snapshot', 'save', snapshot])).code).toBe(0);
+
+    const written = { 'app/3/13': 'second', 'app/new': 'first' };
+    await putByTxn(consul.url, written);
+    await ask(consul.url, '/v1/kv/app/5/15', 'DELETE');
+    await ask(consul.url, '/v1/kv/app/7?recurse', 'DELETE');
+    await fixture.tail.compareNow('kv', '', waitMs, true);
+    const left = Object.entries(before).filter(([key]) => key !== 'app/5/15' && !key.startsWith('app/7'));
+    expect(fixture.keys()).toEqual({ ...Object.fromEntries(left), ...written });
+
+    await fixture.tail.compareNow('kv', '', waitMs, true);
+    expect((await consul.cli(['snapshot', 'restore', snapshot])).code).toBe(0);
+    await fixture.tail.compareNow('kv', '', waitMs, true);
+    expect(fixture.keys()).toEqual(before);
+  });
 });

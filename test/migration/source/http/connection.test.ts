@@ -209,3 +209,15 @@ describe('parts of a connection', () => {
     expect(waits).toEqual([0, 10, 20]);
   });
 });
+
+test('a connection borrows the spare requests of another one, which then waits behind two at most', async () => {
+  const address = await serve(reply(200, '[]', consul));
+  const waits: number[] = [];
+  const clock = { now: () => 0, sleep: async (ms: number) => void waits.push(ms) };
+  const lender = connect(address, { clock, requestsPerSecondMax: 10 });
+  const borrower = connect(address, { clock, requestsPerSecondMax: 10, borrowsFrom: lender });
+  for (let sent = 0; sent < 11; sent += 1) await borrower.request(request);
+  expect(waits.splice(0)).toEqual([100, 100, 200, 200, 300, 400, 500]);
+  await lender.request(request);
+  expect(waits).toEqual([300]);
+});

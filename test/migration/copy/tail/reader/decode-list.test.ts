@@ -21,8 +21,8 @@ function listOf(items: ReadonlyMap<string, Item>): Buffer {
   return Buffer.from(`[${entries.join(',')}]`);
 }
 
-function decoded(body: Buffer, before: DecodedList | undefined) {
-  const list = decodeList(body, before);
+async function decoded(body: Buffer, before: DecodedList | undefined) {
+  const list = await decodeList(body, before);
   if (!list.ok) throw new Error(list.error);
   return list.value;
 }
@@ -41,13 +41,13 @@ const lists = fc.array(fc.array(fc.tuple(key, item), { maxLength: 300 }), { minL
 const steps = fc.array(fc.array(fc.tuple(key, fc.option(item)), { maxLength: 6 }), { maxLength: 8 });
 
 describe('a list of which only the changes are decoded', () => {
-  test('has the same entries as when it is decoded whole', () => {
-    fc.assert(
-      fc.property(lists, steps, (wholes, changes) => {
+  test('has the same entries as when it is decoded whole', async () => {
+    await fc.assert(
+      fc.asyncProperty(lists, steps, async (wholes, changes) => {
         let before: DecodedList | undefined;
-        const check = (items: ReadonlyMap<string, Item>): void => {
+        const check = async (items: ReadonlyMap<string, Item>): Promise<void> => {
           const body = listOf(items);
-          const list = decoded(body, before);
+          const list = await decoded(body, before);
           const alone = decodeEncodedEntries(body.toString(), 'list');
           expect(alone.ok && alone.value).toEqual(list.entries);
           if (before !== undefined && list.decoded?.names !== undefined) {
@@ -56,31 +56,31 @@ describe('a list of which only the changes are decoded', () => {
           before = list.decoded;
           if (before !== undefined) before.names = 'a digest';
         };
-        for (const whole of wholes) check(new Map(whole));
+        for (const whole of wholes) await check(new Map(whole));
         const items = new Map(wholes.at(-1));
         for (const change of changes) {
           for (const [name, value] of change) {
             if (value === null) items.delete(name);
             else items.set(name, value);
           }
-          check(items);
+          await check(items);
         }
       }),
     );
   });
 
-  test('decodes exactly the entries whose bytes have changed, also under the same index', () => {
+  test('decodes exactly the entries whose bytes have changed, also under the same index', async () => {
     const items = new Map(
       Array.from({ length: 500 }, (_, n) => [
         `key-${String(n).padStart(3, '0')}`,
         { value: 'first', index: 7, session: false },
       ]),
     );
-    const first = decoded(listOf(items), undefined);
+    const first = await decoded(listOf(items), undefined);
     items.set('key-250', { value: 'other', index: 7, session: false });
     items.delete('key-100');
     items.set('key-1000', { value: 'first', index: 7, session: false });
-    const second = decoded(listOf(items), first.decoded);
+    const second = await decoded(listOf(items), first.decoded);
     const had = new Set(first.entries);
     expect(second.entries.filter((entry) => !had.has(entry)).map((entry) => entry.key)).toEqual([
       'key-1000',
@@ -89,10 +89,10 @@ describe('a list of which only the changes are decoded', () => {
     expect(second.decoded?.names).toBeUndefined();
   });
 
-  test('is decoded whole where Consul would write it otherwise', () => {
+  test('is decoded whole where Consul would write it otherwise', async () => {
     const items = new Map([['a', { value: 'b', index: 3, session: false }]]);
     const pretty = Buffer.from(JSON.stringify(JSON.parse(listOf(items).toString()), null, 4));
-    const list = decoded(pretty, undefined);
+    const list = await decoded(pretty, undefined);
     expect(list.decoded).toBeUndefined();
     expect(list.entries).toHaveLength(1);
   });

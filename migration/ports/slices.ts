@@ -1,0 +1,46 @@
+// Work on many keys is done in slices of about a millisecond, so that clients are served in between. Slices are counted and not
+// timed: a seed of the simulator then runs the same way on every machine.
+
+/** How many entries are decoded, digested or looked up in one slice. */
+export const entriesAtOnce = 128;
+/** How many names are compared or filtered in one slice. */
+export const namesAtOnce = 2048;
+
+/** Slices that run in one turn of the event loop, however many works are under way. */
+const slicesPerTurn = 2;
+const waiting: (() => void)[] = [];
+
+/** Resolves after the event loop has done other work, and those who asked earlier have had their turn. */
+export function nextTurn(): Promise<void> {
+  return new Promise((resolve) => {
+    if (waiting.push(resolve) === 1) setImmediate(takeTurn);
+  });
+}
+
+function takeTurn(): void {
+  for (const resolve of waiting.splice(0, slicesPerTurn)) resolve();
+  if (waiting.length > 0) setImmediate(takeTurn);
+}
+
+/** The items, `size` of them in each turn of the event loop. */
+export async function* inSlices<T>(items: readonly T[], size = entriesAtOnce): AsyncGenerator<readonly T[]> {
+  for (let at = 0; at < items.length; at += size) {
+    if (at > 0) await nextTurn();
+    yield items.slice(at, at + size);
+  }
+}
+
+export async function mapInSlices<T, U>(items: readonly T[], map: (item: T) => U): Promise<U[]> {
+  const mapped: U[] = [];
+  for await (const slice of inSlices(items)) mapped.push(...slice.map(map));
+  return mapped;
+}
+
+export async function filterNames(
+  names: readonly string[],
+  isKept: (name: string) => boolean,
+): Promise<string[]> {
+  const kept: string[] = [];
+  for await (const slice of inSlices(names, namesAtOnce)) kept.push(...slice.filter(isKept));
+  return kept;
+}

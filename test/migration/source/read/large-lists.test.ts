@@ -1,0 +1,63 @@
+import { describe, expect, test } from '@jest/globals';
+import fc from 'fast-check';
+import { routeTable } from '../../../../compat/routes/table.ts';
+import { namesHere } from '../../../../migration/ports/names-here.ts';
+import { betweenNames, decodeInSlices } from '../../../../migration/source/read/decode-in-slices.ts';
+import { decodeNames } from '../../../../migration/source/read/decode.ts';
+import { mergeNames } from '../../../../migration/source/read/plan-leaves.ts';
+import { sortedUnique } from '../../../../src/kernel/utf8-order.ts';
+import { StateFixture } from '../../../support/state.ts';
+import { nextTurn } from '../../../../migration/ports/slices.ts';
+
+const names = Array.from({ length: 30_000 }, (_, n) => `app/é-${n}`);
+const bodyOf = (list: readonly string[]): Buffer => Buffer.from(JSON.stringify(list));
+
+describe('a long list', () => {
+  test('is decoded in slices, with other work between them', async () => {
+    const order: string[] = [];
+    setImmediate(() => order.push('other'));
+    const decoded = await decodeInSlices(bodyOf(names), betweenNames, (text) => {
+      order.push('slice');
+      return decodeNames(text);
+    });
+    expect(decoded).toEqual({ ok: true, value: names });
+    expect(order.slice(0, 4)).toEqual(['slice', 'other', 'slice', 'slice']);
+  });
+
+  test('keeps names whole that end like the gap between two names', async () => {
+    const odd = names.map((name, n) => [name, `${name}",`, ','][n % 3] ?? '');
+    expect(await decodeInSlices(bodyOf(odd), betweenNames, decodeNames)).toEqual({ ok: true, value: odd });
+  });
+
+  test('is refused where its end is missing', async () => {
+    expect((await decodeInSlices(bodyOf(names).subarray(0, -1), betweenNames, decodeNames)).ok).toBe(false);
+  });
+});
+
+test('many works at once leave the event loop to others after two slices', async () => {
+  const order: (number | string)[] = [];
+  const works = [1, 2, 3, 4].map((work) => nextTurn().then(() => order.push(work)));
+  setImmediate(() => order.push('other'));
+  await Promise.all(works);
+  expect(order).toEqual([1, 2, 'other', 3, 4]);
+});
+
+test('merged names are sorted and unique, also where a list is not', async () => {
+  const list = fc.array(fc.string({ unit: fc.constantFrom('a', '/', '\uFFFD', '🍇'), maxLength: 3 }));
+  const property = fc.asyncProperty(
+    fc.array(fc.oneof(list, list.map(sortedUnique)), { maxLength: 3 }),
+    async (lists) => {
+      expect(await mergeNames(lists)).toEqual(sortedUnique(lists.flat()));
+    },
+  );
+  await fc.assert(property, { seed: 1 });
+});
+
+test('the names of a replica leave out deleted keys, and directories that have no others', async () => {
+  const state = new StateFixture();
+  const live = sortedUnique(['a/', 'a/x', ...Array.from({ length: 900 }, (_, n) => `a/${n % 3}/${n}`)]);
+  for (const key of [...live, 'a/gone/1', 'b']) state.request(routeTable, 'PUT', `/v1/kv/${key}`, 'value');
+  state.request(routeTable, 'DELETE', '/v1/kv/a/gone/1');
+  expect(await namesHere(state.store, 'a/')).toEqual(live);
+  expect(await namesHere(state.store, 'a/', '/')).toEqual(['a/', 'a/0/', 'a/1/', 'a/2/', 'a/x']);
+});
