@@ -4,17 +4,19 @@ import { startRealConsul } from '../test/support/real-consul.ts';
 import { ask } from './ask.ts';
 import { startJoining, untilHasAll } from './joining.ts';
 import { forgetPeak, residentMib } from './memory.ts';
-import { measureBackfill } from './migration/backfill.ts';
-import { fill, prefix } from './migration/keys.ts';
-import { startMigratingGateway } from './migration/migrating-gateway.ts';
+import { measureBackfill, untilCopied } from './migration/backfill.ts';
+import { fill, keyAt, prefix } from './migration/keys.ts';
+import { startMigratingGateway, step } from './migration/migrating-gateway.ts';
 import { Others } from './others.ts';
 
 // Everything that a gateway does with a whole tree, once for each number of keys among the arguments: how long it takes, and
 // for how long it holds the event loop at most. The slowest GET of another client shows that, whatever the cause.
 //
 //   GRAPEVINE_BENCH_HOLDS  `serving` or `moving` alone
+//   GRAPEVINE_BENCH_WRITES writes a second during a cutover and a way back (10)
 
 const only = process.env['GRAPEVINE_BENCH_HOLDS'];
+const writesPerSecond = Number(process.env['GRAPEVINE_BENCH_WRITES'] ?? 10);
 const tree = `/v1/kv/${prefix}`;
 const migration = '/v1/grapevine/migration';
 
@@ -59,6 +61,19 @@ async function moving(keys: number): Promise<void> {
   await fill(source.url, keys);
   const migrating = await startMigratingGateway(source.url);
   const { gateway, walk } = migrating;
+  const held: string[] = [];
+  const move = async (phase: 'cutover' | 'local-reads'): Promise<void> => {
+    let writes = 0;
+    const writer = setInterval(() => {
+      writes += 1;
+      void ask(gateway, 'PUT', `/v1/kv/${keyAt((writes * 618_033) % keys)}`, phase);
+    }, 1000 / writesPerSecond);
+    const { heldMs, calledOff } = await step(migrating.client, prefix, phase);
+    clearInterval(writer);
+    held.push(
+      `the step to ${phase} held writes for ${heldMs} ms, and was called off ${calledOff} times before`,
+    );
+  };
   // The other client is to wait for the gateway alone, never for the source.
   await walk('beside/', ['mirror', 'dual', 'shadow', 'local-reads']);
   await measure(gateway, {
@@ -67,9 +82,11 @@ async function moving(keys: number): Promise<void> {
     'a move: comparing': () => ask(gateway, 'PUT', `${migration}/verify`, JSON.stringify({ prefix })),
     'a move: three steps': () => walk(prefix, ['dual', 'shadow', 'local-reads']),
     'a move: the report': () => ask(gateway, 'GET', `${migration}/report`),
-    'a move: the cutover': () => walk(prefix, ['cutover']),
-    'a move: the way back': () => walk(prefix, ['local-reads']),
+    'a move: the cutover': () => move('cutover'),
+    'a move: the way back': () => move('local-reads'),
+    'a move: copying after it': () => untilCopied(migrating, keys),
   });
+  console.log(`\nBeside ${writesPerSecond} writes a second all over the tree, ${held.join('; ')}.`);
   await Promise.all([migrating.stop(), source.stop()]);
 }
 

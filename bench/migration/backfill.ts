@@ -11,18 +11,22 @@ interface TailStatus {
 }
 
 /** Milliseconds from the order to copy until all keys are stored on the gateway's disk. */
-export async function measureBackfill({ client, walk }: MigratingGateway, keys: number): Promise<number> {
+export async function measureBackfill(migrating: MigratingGateway, keys: number): Promise<number> {
+  const [tookMs] = await Promise.all([untilCopied(migrating, keys), migrating.walk(prefix, ['mirror'])]);
+  return tookMs;
+}
+
+/** Milliseconds until the gateway has compared all keys with the source once. */
+export async function untilCopied({ client }: MigratingGateway, keys: number): Promise<number> {
   const startedMs = performance.now();
-  const walked = walk(prefix, ['mirror']);
   for (;;) {
     const { backfilled, items } = await tailOf(client);
     if (backfilled && items >= keys) break;
-    if (performance.now() - startedMs > 120_000) throw new Error(`not copied in time: ${items} of ${keys}`);
+    if (performance.now() - startedMs > Math.max(120_000, keys))
+      throw new Error(`not copied in time: ${items} of ${keys}`);
     await pause(25);
   }
-  const tookMs = performance.now() - startedMs;
-  await walked;
-  return tookMs;
+  return performance.now() - startedMs;
 }
 
 interface Status {

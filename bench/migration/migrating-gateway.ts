@@ -1,3 +1,4 @@
+import type { StepReport } from '../../migration/authority/steps/step-coordinator.ts';
 import type { Phase } from '../../src/state/migration-phases.ts';
 import { FleetClient } from '../../test/support/fleet-client.ts';
 import { startAgent } from '../../test/support/agent-process.ts';
@@ -65,16 +66,29 @@ function startGateway(migration: object): Promise<GatewayProcess> {
   });
 }
 
-async function step(client: FleetClient, prefix: string, phase: Phase): Promise<void> {
+/** Orders a step until it is made. Answers how long it held writes, and how often it was called off. */
+export async function step(
+  client: FleetClient,
+  prefix: string,
+  phase: Phase,
+): Promise<{ heldMs: number | null; calledOff: number }> {
+  const made = { heldMs: null as number | null, calledOff: 0 };
   let last = '';
   await until(`${phase} of ${prefix}`, 120, async () => {
     const order = { prefix, phase, reason: 'a bench has no time', override: phase === 'cutover' };
     const answer = await client.put(`${base}/step`, JSON.stringify(order));
     last = answer.text;
-    return answer.status === 200 && (JSON.parse(answer.text) as { result: string }).result === 'done';
+    if (answer.status !== 200) return false;
+    const { result, heldMs, message } = JSON.parse(answer.text) as StepReport;
+    last = message;
+    made.heldMs = heldMs;
+    if (result === 'called-off') made.calledOff += 1;
+    if (made.calledOff === 3) throw new Error('called off three times');
+    return result === 'done';
   }).catch((error: unknown) => {
     throw new Error(`${String(error)}: ${last}`, { cause: error });
   });
+  return made;
 }
 
 /** Asks every 50 ms. */
