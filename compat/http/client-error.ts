@@ -40,3 +40,9 @@ export function isOpenedAhead({ code }: ClientError, socket: Socket): boolean {
 export function isOfTls({ code = '' }: ClientError): boolean {
   return !/^(HPE_|ERR_HTTP_)/.test(code);
 }
+
+/** For a connection above the limit of its client. Newer versions of Consul answer 429, too. */
+export function tooManyConnectionsAnswer(limit: number): string {
+  const body = `This address has ${limit} connections to the gateway: close some, or raise limits.http_max_conns_per_client`;
+  return `HTTP/1.1 429 Too Many Requests\r\nContent-Type: text/plain\r\nContent-Length: ${body.length}\r\nConnection: close\r\n\r\n${body}`;
+}

@@ -8,7 +8,13 @@ import {
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:https';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { clientErrorAnswer, isOfTls, isOpenedAhead, type ClientError } from './client-error.ts';
+import {
+  clientErrorAnswer,
+  isOfTls,
+  isOpenedAhead,
+  tooManyConnectionsAnswer,
+  type ClientError,
+} from './client-error.ts';
 import type { LoopHolds } from '../../src/runtime/loop-holds.ts';
 import { DirectRequest } from './request-body.ts';
 import type { Dispatcher } from './dispatcher.ts';
@@ -125,7 +131,7 @@ export class HttpServer {
    */
   async listen(address: ListenAddress, tls?: TlsOptions): Promise<number> {
     const server = this.#createServer(tls);
-    server.on('connection', (socket: Socket) => this.#onConnection(socket));
+    server.on('connection', (socket: Socket) => this.#onConnection(socket, tls !== undefined));
     server.on('clientError', (error: ClientError, socket: Socket) => {
       // Where Node has read no request on the connection yet, a packet cannot begin in the body of one. What was mended comes
       // as a stream of another kind: if it cannot be read either, it is refused.
@@ -196,11 +202,13 @@ export class HttpServer {
     clearTimeout(kill);
   }
 
-  #onConnection(socket: Socket): void {
+  #onConnection(socket: Socket, isTls: boolean): void {
     const client = socket.remoteAddress ?? '';
     const limit = this.#connectionsPerClientMax;
     const held = this.#perClient.get(client) ?? 0;
     if (limit > 0 && held >= limit && client !== '') {
+      // The system takes so short a text at once. A handshake would cost what the limit is to save.
+      if (!isTls) socket.write(tooManyConnectionsAnswer(limit));
       socket.destroy();
       return;
     }
