@@ -119,6 +119,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     view: store,
     memoBytesMax,
     pagesBytesMax,
+    inTurn: (work) => turns.run('waking blocking queries', work),
     storeBody: new BodyStore({ directory: listDirectory(config), turns }).store,
     onDefect: defect,
   });

@@ -27,6 +27,9 @@ interface List {
 /** More changed keys than this are not looked at while a list is read: nothing more of it is kept. Guess. */
 const changedMax = 1000;
 
+/** A commit that changes more drops all pages: to find those of each key would hold up everybody. */
+const touchedMax = 5000;
+
 /**
  * Pages of long lists, kept until a key in them changes. So a list of which little has changed is made by reading little,
  * however long it is.
@@ -63,8 +66,10 @@ export class KeptPages {
 
   /** Drops what shows a key that has changed. */
   touch(topics: Iterable<string>): void {
-    if (this.#lists.size === 0) return;
+    let count = 0;
     for (const topic of topics) {
+      if (++count > touchedMax) this.clear();
+      if (this.#lists.size === 0) return;
       const key = keyOfTopic(topic);
       if (key === undefined) continue;
       for (const list of this.#lists.values()) {

@@ -1,6 +1,7 @@
 import { topic } from '../../src/state/topics.ts';
 import { RecentKeys } from './recent-keys.ts';
 import { TopicIndex } from './topic-index.ts';
+import { wakeInTurns } from './wake-in-turns.ts';
 
 export interface KeyChangesOptions {
   /** The highest index of all keys. */
@@ -21,9 +22,6 @@ export interface KeyChangesOptions {
 
 /** A follower hears something at least so often, in milliseconds: proxies close connections that are silent for a minute. */
 export const quietMsMax = 20_000;
-
-/** Followers that are woken in one round of the event loop: some milliseconds of work. */
-const wokenAtOnceMax = 100;
 
 /** Tells followers which keys below their prefix have changed. */
 export class KeyChanges {
@@ -74,21 +72,12 @@ export class KeyChanges {
     if (this.#followers.size === 0) return;
     const changed = [...this.#byTopic.affected(topics)];
     for (const follower of changed) follower.changedFrom(place);
-    void this.#wake(changed);
+    void wakeInTurns(changed, (follower) => follower.wake(), this.#options.inTurn);
   }
 
   /** Ends all followers. */
   close(): void {
     for (const follower of [...this.#followers]) follower.close();
-  }
-
-  async #wake(followers: readonly KeyFollower[]): Promise<void> {
-    for (let at = 0; at < followers.length; at += wokenAtOnceMax) {
-      const some = followers.slice(at, at + wokenAtOnceMax);
-      const wake = (): void => some.forEach((follower) => follower.wake());
-      if (at === 0) wake();
-      else await this.#options.inTurn(wake);
-    }
   }
 }
 

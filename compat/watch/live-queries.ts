@@ -2,6 +2,7 @@ import type { ReadView } from '../../src/state/store.ts';
 import { textType, type Answer, type LongAnswer, type Read, type StoredBody } from '../wire/http.ts';
 import { KeptPages } from './kept-pages.ts';
 import { TopicIndex } from './topic-index.ts';
+import { wakeInTurns, type InTurn } from './wake-in-turns.ts';
 
 /** An answer, and forms of its body that are made once for all clients that get it. */
 export interface SharedAnswer {
@@ -35,6 +36,8 @@ export interface LiveQueriesOptions {
   readonly pagesBytesMax?: number;
   /** Left out: long answers are made at once. */
   readonly storeBody?: StoreBody;
+  /** Left out: all clients that a change wakes are answered at once. */
+  readonly inTurn?: InTurn;
   /** Gets what a read or `deliver` threw where no caller could be told. Default: it is thrown. */
   readonly onDefect?: (error: unknown) => void;
 }
@@ -180,8 +183,11 @@ export class LiveQueries {
     }
     this.#trim();
     // Delivered last, when all entries are current: a client that is woken may send its next request at once.
-    for (const { blocked, shared } of woken) handOver(blocked, shared, errors);
-    throwAll(errors);
+    const wake = ({ blocked, shared }: (typeof woken)[number]): void => handOver(blocked, shared, errors);
+    const { inTurn } = this.#options;
+    if (inTurn === undefined) woken.forEach(wake);
+    else if (woken.length > 0) void wakeInTurns(woken, wake, inTurn).then(() => this.#report(errors));
+    throwAll(errors.splice(0));
   }
 
   /** Drops all results. Waiting clients get nothing. */
@@ -285,6 +291,10 @@ export class LiveQueries {
     }
     for (const blocked of woken) handOver(blocked, shared, errors);
     this.#tidy(entry);
+    this.#report(errors);
+  }
+
+  #report(errors: readonly unknown[]): void {
     if (this.#options.onDefect === undefined) throwAll(errors);
     else for (const error of errors) this.#options.onDefect(error);
   }

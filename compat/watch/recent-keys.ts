@@ -28,6 +28,13 @@ export class RecentKeys {
 
   /** A commit changed these topics, and the highest index is now this one. */
   note(topics: ReadonlySet<string>, index: number): void {
+    if (topics.size >= 2 * this.#max) {
+      // There is no room for them, so every place so far is forgotten.
+      this.#first = this.end + 1;
+      this.#changes.length = 0;
+      this.#since = index;
+      return;
+    }
     for (const topic of topics) {
       const key = keyOfTopic(topic);
       if (key === undefined) continue;

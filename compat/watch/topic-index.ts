@@ -31,6 +31,7 @@ export class TopicIndex<T> {
   /** What depends on any of these topics. */
   affected(topics: Iterable<string>): ReadonlySet<T> {
     const affected = new Set<T>();
+    if (this.#byTopic.size === 0) return affected;
     for (const name of topics) {
       this.#collect(name, affected);
       const key = keyOfTopic(name);

@@ -389,3 +389,30 @@ describe('a read that throws', () => {
     expect(other.got).toHaveLength(1);
   });
 });
+
+test('many clients are woken in turns, each once, also where one of them fails', async () => {
+  const machine = new Machine();
+  const [woken, before]: [number[], number[]] = [[], []];
+  const defects: unknown[] = [];
+  const live = new LiveQueries({
+    ...{ view: machine.store, memoBytesMax: 1024 * 1024 },
+    onDefect: (error) => defects.push(error),
+    inTurn: async (work) => {
+      before.push(await Promise.resolve(woken.length));
+      work();
+    },
+  });
+  const read = kvRead('/v1/kv/a');
+  const { index } = must(live.answer(read)).answer;
+  const waiters = Array.from({ length: 500 }, (_, client) =>
+    live.wait(read, index, () => {
+      if (woken.push(client) === 300) throw new Error('broken');
+    }),
+  );
+  live.touch(machine.step(put('a', '1')).touched);
+  waiters.at(-1)?.expire();
+  await new Promise((resolve) => setImmediate(resolve));
+  expect(before).toEqual([200, 400]);
+  expect(woken).toEqual(waiters.map((_, client) => client));
+  expect(defects).toEqual([new Error('broken')]);
+});
