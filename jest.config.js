@@ -4,6 +4,9 @@ import { readFileSync } from 'node:fs';
 // `npx jest <file>` runs a file of either part.
 const slow = JSON.parse(readFileSync(new URL('test/slow.json', import.meta.url), 'utf8'));
 
+// As src/io/sqlite-open.ts does, which in a test reaches only a copy of the environment.
+process.env.SQLITE_USE_URI = '1';
+
 const shared = {
   testEnvironment: 'node',
   // Tests run in a context of their own, in which each look at a global takes long. These are handed to each module.

@@ -132,6 +132,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     random: Math.random,
     now: instant(),
     holdMs: config.rpcHoldMs,
+    postponesLarge: true,
     ttlMsOf: sessionTtlMs,
     newOrigin: () => randomBytes(16).toString('hex') as OriginId,
     persist: memberKeeper(store, kept),

@@ -13,7 +13,7 @@ export function openArchiveDatabase(file: string, datacenter: string): Result<Sq
   if (problem !== undefined) return err(problem);
   let store: SqliteStore;
   try {
-    store = new SqliteStore({ file, isReadWhole: true });
+    store = new SqliteStore({ file, isArchive: true });
   } catch (error) {
     const damaged = damage(error);
     if (damaged !== undefined) return err(damaged);

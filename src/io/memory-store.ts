@@ -17,6 +17,7 @@ import {
   type SetAsideTable,
   type Store,
 } from '../state/store.ts';
+import { KeyRecorders } from './key-recorders.ts';
 import { keyRowOf, Scans } from './range-scan.ts';
 import { SortedMap } from './sorted-map.ts';
 
@@ -39,6 +40,7 @@ export class MemoryStore implements Store {
     conflicts: { rows: new Map<number, SetAside>(), ever: 0, bytes: 0 },
   };
   readonly #scans = new Scans();
+  readonly #recorders = new KeyRecorders();
   readonly #rowsPerPage: number;
   #undo: (() => void)[] | undefined;
 
@@ -95,7 +97,7 @@ export class MemoryStore implements Store {
   }
 
   recordKeys(kind: Kind): KeyRecorder {
-    return this.#scans.record(kind);
+    return this.#recorders.open(kind);
   }
 
   byIndex(kind: Kind, ix: string): Iterable<Row> {
@@ -194,6 +196,7 @@ export class MemoryStore implements Store {
 
   put(row: Row): void {
     assert(this.#undo !== undefined, 'writes need a transaction');
+    this.#recorders.written(row.kind, row.key);
     this.#scans.keep(row.kind, row.key, () => this.get(row.kind, row.key));
     const table = this.#table(row.kind);
     const before = table.rows.get(row.key);
@@ -211,6 +214,7 @@ export class MemoryStore implements Store {
 
   remove(kind: Kind, key: string): void {
     assert(this.#undo !== undefined, 'writes need a transaction');
+    this.#recorders.written(kind, key);
     this.#scans.keep(kind, key, () => this.get(kind, key));
     const table = this.#table(kind);
     const before = table.rows.get(key);

@@ -1,7 +1,7 @@
 import { compareUtf8 } from '../kernel/utf8-order.ts';
 import type { Kind } from '../state/kinds.ts';
 import { bytesOf, Moments } from './moments.ts';
-import type { KeyRecorder, KeyRow, Row, Scan } from '../state/store.ts';
+import type { KeyRow, Row, Scan } from '../state/store.ts';
 
 /** Where a scan reads. */
 export interface ScanSource<T extends { readonly key: string }> {
@@ -130,16 +130,8 @@ export class Scans {
     return scan;
   }
 
-  /** See `ReadView.recordKeys`. */
-  record(kind: Kind): KeyRecorder {
-    const keys = new Set<string>();
-    const keeper: Keeper = {
-      keep: (written, key) => {
-        if (written === kind) keys.add(key);
-      },
-    };
-    this.#open.add(keeper);
-    return { keys, close: () => this.#open.delete(keeper) };
+  get areOpen(): boolean {
+    return this.#open.size > 0;
   }
 
   /** Call it before each write to a key. `held` reads its present row. */

@@ -14,15 +14,16 @@ const valueBytesMax = 2048;
  */
 export class RowCache {
   readonly #bytesMax: number;
-  #young = new Map<string, Row>();
-  #old = new Map<string, Row>();
+  #young = new Map<string, Row | null>();
+  #old = new Map<string, Row | null>();
   #youngBytes = 0;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  get(kind: number, key: string): Row | undefined {
+  /** `null`: there is no such row. Undefined: not known. */
+  get(kind: number, key: string): Row | null | undefined {
     const name = cacheKey(kind, key);
     const young = this.#young.get(name);
     if (young !== undefined) return young;
@@ -41,10 +42,8 @@ export class RowCache {
     }
   }
 
-  delete(kind: number, key: string): void {
-    const name = cacheKey(kind, key);
-    this.#young.delete(name);
-    this.#old.delete(name);
+  setMissing(kind: number, key: string): void {
+    this.#add(cacheKey(kind, key), null);
   }
 
   clear(): void {
@@ -53,8 +52,10 @@ export class RowCache {
     this.#youngBytes = 0;
   }
 
-  #add(name: string, row: Row): void {
-    if (!this.#young.has(name)) this.#youngBytes += entryBytes + 2 * name.length + (row.value?.length ?? 0);
+  #add(name: string, row: Row | null): void {
+    const before = this.#young.get(name);
+    if (before === undefined) this.#youngBytes += entryBytes + 2 * name.length;
+    this.#youngBytes += (row?.value?.length ?? 0) - (before?.value?.length ?? 0);
     this.#young.set(name, row);
     if (this.#youngBytes <= this.#bytesMax / 2) return;
     this.#old = this.#young;

@@ -1,7 +1,8 @@
 import { closeSync, openSync, read } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
+import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import type Database from 'better-sqlite3';
+import Database from 'better-sqlite3';
 
 /** What SQLite tells of its log, in pages; -1 where there is none. */
 interface Checkpoint {
@@ -13,6 +14,16 @@ interface Checkpoint {
 const checkpointPages = 1000;
 
 const copyBytes = 1024 * 1024;
+
+/** How long readers may keep the file frozen, and how often they are looked at. SQLite's log grows meanwhile. */
+const [readersMsMax, readersCheckMs] = [120_000, 20];
+
+/** A second connection, which shows one state whatever is committed later. */
+export interface FrozenDatabase {
+  readonly db: Database.Database;
+  /** Closes it as soon as nobody reads it any more. Who takes too long gets an error. */
+  closeOnce(isUnused: () => boolean): void;
+}
 
 /** The file of an open database, for those who read it beside its connection. */
 export class SqliteFile {
@@ -30,7 +41,7 @@ export class SqliteFile {
    * Puts all that is committed into the file, and keeps the file so: later commits stay in SQLite's log. Answers how to thaw it.
    * Undefined: the state is in memory, or the file is frozen at an earlier state.
    */
-  freeze(): (() => void) | undefined {
+  #freeze(): (() => void) | undefined {
     if (this.#thawed !== undefined) return undefined;
     const db = this.#db;
     const [{ log, checkpointed }] = db.pragma('wal_checkpoint(PASSIVE)') as readonly [Checkpoint];
@@ -45,10 +56,33 @@ export class SqliteFile {
     };
   }
 
+  /** Undefined: the file cannot be frozen now, or not be opened. */
+  openFrozen(): FrozenDatabase | undefined {
+    const thaw = this.#freeze();
+    if (thaw === undefined) return undefined;
+    let db: Database.Database;
+    try {
+      // Of an immutable database SQLite reads the file alone: it takes no lock, and does not look at the log.
+      db = new Database(`${pathToFileURL(this.#db.name).href}?immutable=1`, { readonly: true });
+    } catch {
+      thaw();
+      return undefined;
+    }
+    const closeOnce = (isUnused: () => boolean, leftMs = readersMsMax): void => {
+      if (!isUnused() && leftMs > 0 && this.#db.open) {
+        setTimeout(() => closeOnce(isUnused, leftMs - readersCheckMs), readersCheckMs).unref();
+        return;
+      }
+      db.close();
+      thaw();
+    };
+    return { db, closeOnce };
+  }
+
   /** Copies the database while it is in use. The copy has all that was committed before the call. */
   async copy(to: string): Promise<void> {
     while (this.#thawed !== undefined) await this.#thawed;
-    const thaw = this.freeze();
+    const thaw = this.#freeze();
     if (thaw === undefined) await this.#db.backup(to);
     else await writeFile(to, this.#chunks(), { mode: 0o600 }).finally(thaw);
   }

@@ -4,8 +4,8 @@ import Database from 'better-sqlite3';
 export interface SqliteOptions {
   /** Path of the database file, or `:memory:` for `-dev`. */
   readonly file: string;
-  /** The caller reads all rows before it relies on any, so the file is not checked here. */
-  readonly isReadWhole?: boolean;
+  /** An unpacked archive. It need not outlive a crash, and is not checked here: the caller reads all rows before it relies on any. */
+  readonly isArchive?: boolean;
   /** Rows in a page of a scan at most. Default: as many as are read in about a millisecond. */
   readonly rowsPerPage?: number;
 }
@@ -91,23 +91,35 @@ export function openDatabase(options: SqliteOptions): Database.Database {
   try {
     expectWritable(file);
     createPrivate(file);
-    db = new Database(file, { timeout: 0 });
+    db = withUris(() => new Database(file, { timeout: 0 }));
     // Only one process may use a data directory. The lock lasts until the process ends, however it ends.
     db.pragma('locking_mode = EXCLUSIVE');
     // Checked before anything is set: the journal mode is stored in the file, which may be another program's.
     const version = readVersion(db, file);
     db.pragma('journal_mode = WAL');
-    db.pragma('synchronous = FULL');
+    db.pragma(options.isArchive === true ? 'synchronous = OFF' : 'synchronous = FULL');
     db.pragma('foreign_keys = ON');
     db.pragma('cache_size = -16000');
     // After a huge commit, such as a restore, SQLite shortens the write-ahead log to this.
     db.pragma('journal_size_limit = 67108864');
-    if (options.isReadWhole !== true) expectWhole(db, file);
+    if (options.isArchive !== true) expectWhole(db, file);
     migrate(db, version);
     return db;
   } catch (error) {
     db?.close();
     throw unusable(error, file) ?? error;
+  }
+}
+
+/** `SqliteFile` needs names that are URIs. better-sqlite3 reads this variable once, with the first database of a process. */
+function withUris(open: () => Database.Database): Database.Database {
+  if (process.env['SQLITE_USE_URI'] !== undefined) return open();
+  process.env['SQLITE_USE_URI'] = '1';
+  try {
+    return open();
+  } finally {
+    // Checks and handlers are not to inherit it.
+    delete process.env['SQLITE_USE_URI'];
   }
 }
 

@@ -1,10 +1,11 @@
 import { unreachable } from '../kernel/assert.ts';
+import { atOnce, type Steps } from '../kernel/steps.ts';
 import { applyAclCommand } from '../state/acl/commands.ts';
 import { applyCatalog } from '../state/catalog.ts';
 import { collectTombstones } from '../state/collect-tombstones.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import { applyConflictCommand } from '../state/conflicts.ts';
-import { deleteKv, putKv } from '../state/kv.ts';
+import { deleteKv, deleteTree, putKv } from '../state/kv.ts';
 import { applyLocal } from '../state/local-registers.ts';
 import { applyMigrationCommand } from '../state/migration-commands.ts';
 import { applyMirror } from '../state/mirror.ts';
@@ -57,7 +58,7 @@ export function decide(core: ReplicaCore, scope: WriteScope, command: Command): 
       core.origins.findEmpty(logsPerCollection);
       return collectTombstones(scope, command, (index) => core.collected(index));
     case 'restore':
-      return applyRestore(scope, command);
+      return atOnce(applyRestore(scope, command));
     case 'zone-delegate':
     case 'zone-place':
     case 'zone-takeover':
@@ -84,4 +85,15 @@ export function decide(core: ReplicaCore, scope: WriteScope, command: Command): 
     default:
       return unreachable(command);
   }
+}
+
+/** As `decide`, with pauses where the command may be large. */
+export function* decideInSteps(
+  core: ReplicaCore,
+  scope: WriteScope,
+  command: Command,
+): Steps<CommandOutcome> {
+  if (command.kind === 'restore') return yield* applyRestore(scope, command);
+  if (command.kind === 'kv-delete-tree') return yield* deleteTree(scope, command.prefix);
+  return decide(core, scope, command);
 }

@@ -8,6 +8,7 @@ import { rowOfOp } from '../state/txn.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import type { AppliedWaiters } from './applied-waiters.ts';
 import { isForwardable, type ForwardedCommand } from './command-schema.ts';
+import type { LargeCommands } from './large-commands.ts';
 import { ownerProblem, type Owner } from './owner.ts';
 import { protocolOf } from './protocol.ts';
 import type { Forward, ForwardReply, LogPosition, RpcMessage } from './rpc-messages.ts';
@@ -23,6 +24,8 @@ export interface ForwardingOptions {
   readonly position: () => LogPosition;
   /** Decides a command here and now. */
   readonly decide: (command: Command) => CommandOutcome;
+  /** See `LargeCommands.postpone`. */
+  readonly postpone?: LargeCommands['postpone'];
   readonly owner: (nodeId: string) => Owner | undefined;
   readonly send: (to: Endpoint, message: RpcMessage) => void;
   readonly answer: (token: number, outcome: CommandOutcome) => void;
@@ -170,7 +173,7 @@ export class Forwarding {
 
   /** Carries out a command that another gateway forwarded. */
   #serve(from: Endpoint, { id, after, waitMs, command }: Forward, now: Instant): void {
-    const { waiters, decide, send, position, holdMs, nodeId } = this.#options;
+    const { waiters, decide, postpone, send, position, holdMs, nodeId } = this.#options;
     this.counts.received += 1;
     const dueMs = now.monoMs + Math.min(waitMs, holdMs);
     const reply = (outcome: CommandOutcome): void =>
@@ -180,9 +183,11 @@ export class Forwarding {
         const reason = 'the owner has not seen all that the asking gateway wrote before';
         return reply({ kind: 'not-owned', zone: '', owner: nodeId, reason });
       }
-      const outcome = decide(command);
-      if (outcome.kind !== 'not-owned' || outcome.owner !== nodeId) return reply(outcome);
-      return this.#hold({ command, dueMs, done: reply }, outcome, now);
+      const decided = (outcome: CommandOutcome): void => {
+        if (outcome.kind !== 'not-owned' || outcome.owner !== nodeId) reply(outcome);
+        else this.#hold({ command, dueMs, done: reply }, outcome, now);
+      };
+      return postpone?.(command, decided) === true ? undefined : decided(decide(command));
     });
   }
 

@@ -2,16 +2,18 @@ import { unreachable } from '../kernel/assert.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { ReplicationEffect } from '../replication/outbox.ts';
 import { Replication } from '../replication/replication.ts';
-import type { Peer } from '../replication/topology.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
-import { topic } from '../state/topics.ts';
+import { topic, withTopics } from '../state/topics.ts';
 import { isLive, type Member } from '../swim/member.ts';
 import type { SwimEffect } from '../swim/effects.ts';
 import { crossesClusters, type SwimMessage } from '../swim/messages.ts';
 import { Swim } from '../swim/swim.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import type { Calls, CallResult } from './calls.ts';
-import type { Owner } from './owner.ts';
+import { LargeCommands } from './large-commands.ts';
+import { ownerOf } from './owner.ts';
+import { peerOf } from './peer.ts';
+import { SafeStamp } from './safe-stamp.ts';
 import type { Lane } from '../wire/lane.ts';
 import type { Effect, Input, MachineOptions, MemberChange, Pool } from './machine-port.ts';
 import { membershipEffect } from './membership-effects.ts';
@@ -39,6 +41,7 @@ export class GatewayMachine {
   readonly swim: Swim;
   readonly replication: Replication;
   readonly rpc: Rpc;
+  readonly large: LargeCommands | undefined;
   /** The pool of all datacenters; undefined where this gateway takes no part in it. */
   readonly wan: WanPool | undefined;
   readonly #options: MachineOptions;
@@ -49,7 +52,7 @@ export class GatewayMachine {
   #broadcastTo: number;
   #now: Instant;
   #foreign = 0;
-  #safeStampDueMs: number;
+  readonly #safeStamp: SafeStamp;
   readonly #startupCheck: StartupCheck;
   readonly #lostSessions: LostSessions;
   readonly #originRenewal: OriginRenewal;
@@ -69,7 +72,7 @@ export class GatewayMachine {
     });
     replica.followUpsPaused = !this.#startupCheck.isOver;
     this.#lostSessions = new LostSessions(replica, options.ttlMsOf);
-    this.#safeStampDueMs = now.monoMs + safeStampIntervalMs;
+    this.#safeStamp = new SafeStamp(replica, now);
     this.swim = new Swim({
       ...{ self: { ...self, origin: replica.origin }, cluster, incarnation, known, profile, random },
       ...(refuses === undefined ? {} : { refuses }),
@@ -78,15 +81,23 @@ export class GatewayMachine {
     this.replication = new Replication({
       ...{ log: replica, self: { id: self.id, region: self.region }, random },
       nowMs: now.monoMs,
-      safeStamp: Number(replica.getMeta(safeStampName) ?? 0),
+      safeStamp: this.#safeStamp.stored,
       startStamp: replica.stampNow(now),
     });
+    if (options.postponesLarge === true) {
+      this.large = new LargeCommands({
+        replica,
+        refusal: this.#refusal,
+        swim: (pool) => this.#poolSwim(pool),
+      });
+    }
     this.rpc = new Rpc({
       ...{ nodeId: self.id, replica, holdMs },
-      owner: (nodeId) => this.#owner(nodeId),
+      owner: (nodeId) => ownerOf(this.swim.memberById(nodeId)),
       live: () => this.swim.members().flatMap((member) => (isLive(member) ? [member.facts.id] : [])),
       isStarting: () => !this.#startupCheck.isOver,
       decide: (command) => this.#decide(command),
+      postpone: (command, done) => this.large?.postpone(command, done) === true,
       send: (to, body) => this.#send(to, 'stream', { family: 'rpc', body }),
       emit: (effect) => this.#effects.push(effect),
     });
@@ -188,13 +199,13 @@ export class GatewayMachine {
       busy = this.#broadcastOwn() || busy;
       busy = this.#drainReplication() || busy;
       const touched = this.replica.takeTouched();
-      for (const name of touched) this.#touched.add(name);
+      this.#touched = withTopics(this.#touched, touched);
       if (touched.has(topic.zones)) this.#zonesChanged();
       busy = this.#updateStartupCheck() || busy;
       this.rpc.check(now);
       if (!busy && touched.size === 0) break;
     }
-    this.#keepSafeStamp();
+    this.#safeStamp.storeIfDue(this.replication, now);
     this.replica.flush();
   }
 
@@ -214,14 +225,6 @@ export class GatewayMachine {
 
   #isAlive(nodeId: string): boolean {
     return this.swim.memberById(nodeId)?.state === 'alive';
-  }
-
-  /** Stores now and then up to which stamp this replica had everything, for the next run on this database. */
-  #keepSafeStamp(): void {
-    if (this.#now.monoMs < this.#safeStampDueMs) return;
-    this.#safeStampDueMs = this.#now.monoMs + safeStampIntervalMs;
-    const stamp = this.replication.safeStamp(this.#now);
-    if (stamp > 0) this.replica.setMeta(safeStampName, String(stamp));
   }
 
   /** Every member that is not forgotten has seen everything up to this stamp. Undefined without other members. */
@@ -251,21 +254,25 @@ export class GatewayMachine {
 
   /** Whether a gateway is a member and not known to be dead. */
   isReachable(nodeId: string): boolean {
-    return nodeId === this.nodeId || this.#owner(nodeId)?.reachable === true;
+    return nodeId === this.nodeId || ownerOf(this.swim.memberById(nodeId))?.reachable === true;
   }
 
   #command(token: number, command: Command): void {
-    const outcome = this.#decide(command);
-    if (outcome.kind === 'not-owned') this.rpc.forwarding.forward(token, command, outcome, this.#now);
-    else this.#effects.push({ kind: 'answer', token, outcome });
+    const decided = (outcome: CommandOutcome): void => {
+      if (outcome.kind === 'not-owned') this.rpc.forwarding.forward(token, command, outcome, this.#now);
+      else this.#effects.push({ kind: 'answer', token, outcome });
+    };
+    if (this.large?.postpone(command, decided) !== true) decided(this.#decide(command));
   }
 
   #decide(command: Command): CommandOutcome {
-    if (!this.#startupCheck.isOver && mayLog(command)) {
-      return { kind: 'not-owned', zone: '', owner: this.nodeId, reason: startingText };
-    }
-    return this.replica.step(command, this.#now).outcome;
+    return this.#refusal(command) ?? this.replica.step(command, this.#now).outcome;
   }
+
+  readonly #refusal = (command: Command): CommandOutcome | undefined =>
+    this.#startupCheck.isOver || !mayLog(command)
+      ? undefined
+      : { kind: 'not-owned', zone: '', owner: this.nodeId, reason: startingText };
 
   #received({ pool, from, cluster, messages }: Extract<Input, { kind: 'received' }>): void {
     if (pool === 'lan') this.#startupCheck.heard();
@@ -324,13 +331,6 @@ export class GatewayMachine {
     const result: CallResult = { ok: false, error: 'not a member now' };
     this.#effects.push({ kind: 'call-result', token, result });
     return undefined;
-  }
-
-  #owner(nodeId: string): Owner | undefined {
-    const member = this.swim.memberById(nodeId);
-    if (member === undefined) return undefined;
-    const { name, endpoint, protocolMax } = member.facts;
-    return { name, endpoint, protocolMax, reachable: isLive(member) };
   }
 
   #send(to: Endpoint, lane: Lane, message: Message, bulk = false): void {
@@ -418,11 +418,8 @@ export class GatewayMachine {
   }
 
   #peerChanged(member: Member): void {
-    const { id, name, endpoint, region, origin } = member.facts;
-    this.replica.introduce(origin, id);
-    const rttMs = this.swim.rttMs(id) ?? this.swim.estimateRttMs(id) ?? rttMsUnknown;
-    const peer: Peer = { id, name, endpoint, region, origin, live: isLive(member), rttMs };
-    this.replication.setPeer(peer, this.#now);
+    this.replica.introduce(member.facts.origin, member.facts.id);
+    this.replication.setPeer(peerOf(member, this.swim), this.#now);
   }
 
   #zonesChanged(): void {
@@ -436,13 +433,6 @@ export class GatewayMachine {
     this.replication.prioritise(new Set(this.replica.zones.map((zone) => zone.ownerId)));
   }
 }
-
-/** The round trip assumed to a member that was not measured: that to the other side of the Earth. */
-const rttMsUnknown = 300;
-
-/** Seldom, since an old value merely makes a gateway fetch whole state where missing entries would do. */
-const safeStampIntervalMs = 30_000;
-const safeStampName = 'safe-stamp';
 
 /** Bytes of heads on one probe: both fit one packet, and an idle fleet has little traffic. */
 const headsBytesMax = 500;

@@ -44,6 +44,8 @@ export interface MachineOptions {
   readonly newOrigin: () => OriginId;
   /** Stores members for the next start. Called inside the batch's transaction. */
   readonly persist: (members: PersistMembers) => void;
+  /** Set where the caller drives `GatewayMachine.large`. Otherwise large commands are decided like all others. */
+  readonly postponesLarge?: boolean;
   /** Why a gateway may not join this pool; undefined when it may. */
   readonly refuses?: (facts: MemberFacts) => string | undefined;
 }

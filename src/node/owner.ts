@@ -1,3 +1,4 @@
+import { isLive, type Member } from '../swim/member.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 
 /** The gateway that owns a zone, as membership knows it. */
@@ -13,4 +14,10 @@ export interface Owner {
 export function ownerProblem(owner: Owner | undefined): string | undefined {
   if (owner === undefined) return 'its gateway is not a member now';
   return owner.reachable ? undefined : `${owner.name} is not reachable`;
+}
+
+export function ownerOf(member: Member | undefined): Owner | undefined {
+  if (member === undefined) return undefined;
+  const { name, endpoint, protocolMax } = member.facts;
+  return { name, endpoint, protocolMax, reachable: isLive(member) };
 }

@@ -8,7 +8,7 @@ import { phaseRules, PhaseTable } from '../state/migration-rules.ts';
 import { authorityOf } from '../state/migration-phases.ts';
 import { defaultSourceTerm } from '../state/mirror.ts';
 import type { Row, Store } from '../state/store.ts';
-import { topic } from '../state/topics.ts';
+import { topic, withTopics } from '../state/topics.ts';
 import { keySeparator } from '../state/catalog-key.ts';
 import { WriteScope, type ProcessStart, type WriteRights } from '../state/write-scope.ts';
 import { lends, readGrants, Zones, type Zone } from '../state/zones.ts';
@@ -145,7 +145,7 @@ export class ReplicaCore {
     scope.recordEntrySizes();
     this.#highest = Math.max(this.#highest, scope.index);
     this.origins.advance(scope.entryCount);
-    for (const name of scope.touched) this.#touched.add(name);
+    this.#touched = withTopics(this.#touched, scope.touched);
     if (scope.touched.has(topic.zones)) this.reloadZones();
     if (scope.touched.has(topic.migration)) this.#phases = new PhaseTable(phaseRules(this.store));
   }

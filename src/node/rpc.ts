@@ -7,14 +7,14 @@ import type { Endpoint } from '../wire/endpoint.ts';
 import { AppliedWaiters } from './applied-waiters.ts';
 import { Calls } from './calls.ts';
 import { ConsistentReads, type ConfirmedZone } from './consistent-reads.ts';
-import { Forwarding } from './forwarding.ts';
+import { Forwarding, type ForwardingOptions } from './forwarding.ts';
 import type { Owner } from './owner.ts';
 import type { ConfirmScope, Effect } from './machine-port.ts';
 import type { Replica } from './replica.ts';
 import type { LogPosition, RpcMessage } from './rpc-messages.ts';
 import { startingText } from './startup-check.ts';
 
-export interface RpcOptions {
+export interface RpcOptions extends Pick<ForwardingOptions, 'postpone'> {
   readonly nodeId: string;
   readonly replica: Replica;
   /** How long a request waits for the owner of a zone. */
@@ -41,12 +41,12 @@ export class Rpc {
 
   constructor(options: RpcOptions) {
     this.#options = options;
-    const { nodeId, replica, holdMs, owner, decide, send, emit } = options;
+    const { nodeId, replica, holdMs, owner, send, emit } = options;
     this.#waiters = new AppliedWaiters((position) => this.hasUpTo(position));
     const position = (): LogPosition => ({ origin: replica.origin, seq: replica.headSeq });
     const shared = { nodeId, holdMs, owner, send, position, waiters: this.#waiters };
     this.forwarding = new Forwarding({
-      ...{ ...shared, view: replica.view, decide },
+      ...{ ...options, ...shared, view: replica.view },
       answer: (token, outcome) => emit({ kind: 'answer', token, outcome }),
     });
     this.consistentReads = new ConsistentReads({

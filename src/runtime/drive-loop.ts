@@ -1,4 +1,6 @@
+import { must } from '../kernel/assert.ts';
 import type { Instant } from '../kernel/instant.ts';
+import type { LargeCommands } from '../node/large-commands.ts';
 import type { Effect, Input } from '../node/machine-port.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import type { Store } from '../state/store.ts';
@@ -16,6 +18,7 @@ export interface DriveMachine {
   takeEffects(): readonly Effect[];
   takeTouched(): ReadonlySet<string>;
   readonly nextTickMs: number;
+  readonly large?: LargeCommands | undefined;
 }
 
 /** An effect that answers the token of an input. */
@@ -59,12 +62,16 @@ const tickMsMax = 60_000;
  * other gateways, ticks of the clock), steps the machine with each, and commits them in one transaction (group commit).
  * Only then it answers, sends and notifies: an acknowledged write is on disk, and no crash can undo what other gateways
  * were told.
+ *
+ * A large command has a transaction of its own, in slices. Readers are served between them, and probes answered. Inputs wait.
  */
 export class DriveLoop {
   readonly #options: DriveLoopOptions;
   readonly #listeners = new Set<CommitListener>();
   #waiting = new Map<number, (answer: Answer) => void>();
   #queue: Input[] = [];
+  /** Set during a large command: runs its next slice, and answers whether that was the last one. */
+  #nextSlice: (() => boolean) | undefined;
   #nextToken = 1;
   #scheduled = false;
   #stopped = false;
@@ -100,6 +107,7 @@ export class DriveLoop {
   input(input: Input): void {
     if (this.#stopped) return;
     this.#queue.push(input);
+    if (this.#nextSlice !== undefined) this.#answerProbes(input);
     this.#schedule();
   }
 
@@ -115,9 +123,17 @@ export class DriveLoop {
 
   /** Commits all queued inputs, then accepts no more. */
   stop(): void {
-    while (this.#queue.length > 0 && !this.#stopped) this.#drain();
+    while (this.#hasWork) this.#drain();
     this.#stopped = true;
     clearTimeout(this.#timer);
+  }
+
+  get #hasWork(): boolean {
+    return !this.#stopped && (this.#queue.length > 0 || this.#hasLarge);
+  }
+
+  get #hasLarge(): boolean {
+    return this.#nextSlice !== undefined || this.#options.machine.large?.isWaiting === true;
   }
 
   #schedule(): void {
@@ -128,19 +144,39 @@ export class DriveLoop {
   }
 
   #drain(): void {
-    const { holds } = this.#options;
-    if (holds === undefined) this.#round();
-    else
-      holds.during(
-        () => 'carrying out commands and messages',
-        () => this.#round(),
-      );
+    this.#scheduled = false;
+    if (!this.#hasWork) return;
+    this.#timed(
+      () => 'carrying out commands and messages',
+      () => {
+        if (this.#advance()) this.#afterCommit();
+      },
+    );
+    if (this.#hasWork) this.#schedule();
   }
 
-  #round(): void {
-    this.#scheduled = false;
-    if (this.#stopped || this.#queue.length === 0) return;
-    if (!this.#timedCommit()) return;
+  /** Runs a batch or a slice. Answers whether a transaction was committed. */
+  #advance(): boolean {
+    try {
+      if (this.#hasLarge)
+        return this.#timed(
+          () => 'restoring a snapshot or deleting a tree',
+          () => this.#slice(),
+        );
+      const batch: Input[] = [];
+      this.#timed(
+        () => `committing ${batch.length} inputs, among them ${textOf(batch)}`,
+        () => this.#commit(batch),
+      );
+      return true;
+    } catch (error) {
+      this.#stopped = true;
+      this.#options.onFatal(error);
+      return false;
+    }
+  }
+
+  #afterCommit(): void {
     const { machine, onEffect, onBatch } = this.#options;
     for (const effect of machine.takeEffects()) {
       if (isAnswer(effect)) this.#answer(effect);
@@ -153,7 +189,6 @@ export class DriveLoop {
     if (touched.size > 0) for (const listener of this.#listeners) this.#isolated(() => listener(touched));
     onBatch?.();
     this.#arm();
-    if (this.#queue.length > 0) this.#schedule();
   }
 
   #answer(effect: Answer): void {
@@ -192,41 +227,59 @@ export class DriveLoop {
     }
   }
 
-  #timedCommit(): boolean {
+  #timed<T>(what: () => string, work: () => T): T {
     const { holds } = this.#options;
-    const batch: Input[] = [];
-    if (holds === undefined) return this.#commit(batch);
-    return holds.during(
-      () => `committing ${batch.length} inputs, among them ${textOf(batch)}`,
-      () => this.#commit(batch),
-    );
+    return holds === undefined ? work() : holds.during(what, work);
+  }
+
+  #slice(): boolean {
+    this.#nextSlice ??= this.#beginLarge();
+    if (!this.#nextSlice()) return false;
+    this.#nextSlice = undefined;
+    return true;
+  }
+
+  #beginLarge(): () => boolean {
+    const { machine, store, now } = this.#options;
+    const steps = must(machine.large).decideNext(now());
+    const workFor = (ms: number): boolean => {
+      const endMs = now().monoMs + ms;
+      while (steps.next().done !== true) if (now().monoMs >= endMs) return false;
+      machine.endBatch(now());
+      return true;
+    };
+    const slice = store.beginSliced?.(() => {
+      while (this.#nextSlice !== undefined && !this.#stopped) this.#drain();
+    });
+    if (slice === undefined) return () => store.transact(() => workFor(Infinity));
+    for (const input of this.#queue) this.#answerProbes(input);
+    return () => slice(() => workFor(batchMsMax));
+  }
+
+  #answerProbes(input: Input): void {
+    const { machine, onEffect, onBatch } = this.#options;
+    for (const ack of must(machine.large).acksTo(input)) onEffect?.(ack);
+    onBatch?.();
   }
 
   /** Moves inputs from the queue into `batch`, and commits them. */
-  #commit(batch: Input[]): boolean {
+  #commit(batch: Input[]): void {
     const { machine, store, now, batchMax = 1024 } = this.#options;
-    try {
-      store.transact(() => {
-        let at = now();
-        const endMs = at.monoMs + batchMsMax;
-        for (const input of this.#queue) {
-          machine.step(input, at);
-          at = now();
-          if (batch.push(input) === batchMax || at.monoMs >= endMs) break;
-        }
-        machine.endBatch(at);
-      });
-      this.#queue = this.#queue.slice(batch.length);
-      const commands = batch.reduce((sum, input) => sum + Number(input.kind === 'command'), 0);
-      this.#commands += commands;
-      // Only commits with commands count: the statistic shows how many commands share a commit.
-      if (commands > 0) this.#commits += 1;
-      return true;
-    } catch (error) {
-      this.#stopped = true;
-      this.#options.onFatal(error);
-      return false;
-    }
+    store.transact(() => {
+      let at = now();
+      const endMs = at.monoMs + batchMsMax;
+      for (const input of this.#queue) {
+        machine.step(input, at);
+        at = now();
+        if (batch.push(input) === batchMax || at.monoMs >= endMs) break;
+      }
+      machine.endBatch(at);
+    });
+    this.#queue = this.#queue.slice(batch.length);
+    const commands = batch.reduce((sum, input) => sum + Number(input.kind === 'command'), 0);
+    this.#commands += commands;
+    // Only commits with commands count: the statistic shows how many commands share a commit.
+    if (commands > 0) this.#commits += 1;
   }
 }
 

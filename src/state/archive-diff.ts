@@ -24,9 +24,9 @@ export class ArchiveDiff {
     const archived = new Side(archive);
     this.#changed = view.recordKeys(Kind.kv);
     this.#sides = [archived, new Side(view)];
-    this.#others = archive
-      .kinds()
-      .flatMap((kind) => (kind === Kind.kv ? [] : [archive.scan(kind, '', undefined)]));
+    this.#others = Object.values(Kind).flatMap((kind) =>
+      kind === Kind.kv ? [] : [archive.scan(kind, '', undefined)],
+    );
   }
 
   /** Reads about a page. Answers whether there is more. */
@@ -54,9 +54,10 @@ export class ArchiveDiff {
     return true;
   }
 
-  /** The keys that may differ, and how many others are the same on both sides. To be called at the moment of the restore. */
+  /** The keys that may differ, and how many others are the same on both sides. To be called once, at the moment of the restore. */
   result(): { readonly keys: ReadonlySet<string>; readonly same: number } {
-    const keys = new Set(this.#different);
+    this.#changed.close();
+    const keys = this.#different;
     let same = this.#same;
     for (const key of this.#changed.keys) {
       // What was not different before was the same, or on neither side.

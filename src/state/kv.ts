@@ -6,6 +6,7 @@ import type { ReadView, Row } from './store.ts';
 import { forgetLockDelay, lockDelayLeftMs, lockDelayMsMax, startLockDelay } from './lock-delays.ts';
 import { decodeKv, encodeKv, type KvValue, type SessionValue } from './values.ts';
 import type { WriteScope } from './write-scope.ts';
+import { atOnce, type Steps } from '../kernel/steps.ts';
 import { prefixEnd } from '../kernel/utf8-order.ts';
 
 /** The condition of a PUT: none, an index, or the lock of a session. */
@@ -135,10 +136,7 @@ function writeKey(
 }
 
 export function deleteKv(scope: WriteScope, command: KvDelete): KvOutcome {
-  if (command.kind === 'kv-delete-tree') {
-    deleteTree(scope, command.prefix);
-    return { kind: 'kv', applied: true };
-  }
+  if (command.kind === 'kv-delete-tree') return atOnce(deleteTree(scope, command.prefix));
   if (command.cas !== undefined) {
     const held = getKv(scope.view, command.key);
     if (held !== undefined && (command.cas === 0n || !matchesIndex(held, command.cas))) {
@@ -150,9 +148,9 @@ export function deleteKv(scope: WriteScope, command: KvDelete): KvOutcome {
 }
 
 /** What is read of a tree at once: rows, fewer where values are large, which may have half a megabyte. */
-const [rowsAtOnceMin, rowsAtOnceMax, bytesAtOnce] = [32, 512, 4 * 1024 * 1024];
+const [rowsAtOnceMin, rowsAtOnceMax, bytesAtOnce] = [32, 128, 4 * 1024 * 1024];
 
-function deleteTree(scope: WriteScope, prefix: string): void {
+export function* deleteTree(scope: WriteScope, prefix: string): Steps<KvOutcome> {
   const to = prefixEnd(prefix);
   let rowsAtOnce = rowsAtOnceMin;
   for (let from: string | undefined = prefix; from !== undefined;) {
@@ -163,7 +161,9 @@ function deleteTree(scope: WriteScope, prefix: string): void {
     rowsAtOnce = Math.min(Math.max(fitting, rowsAtOnceMin), rowsAtOnceMax);
     const last = rows.at(-1);
     from = last && `${last.key}\0`;
+    yield;
   }
+  return { kind: 'kv', applied: true };
 }
 
 type LockTerms = Pick<SessionValue, 'lockDelayNs' | 'behavior'>;

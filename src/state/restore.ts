@@ -1,6 +1,7 @@
 import type { ArchiveDiff } from './archive-diff.ts';
 import { compareVersions } from '../crdt/version.ts';
 import { bytesEqual } from '../kernel/codec.ts';
+import type { Steps } from '../kernel/steps.ts';
 import { applyCatalogSideEffects } from './catalog-side-effects.ts';
 import { getNode } from './catalog.ts';
 import { sealingKeys } from './acl/secrets.ts';
@@ -53,20 +54,22 @@ const replacedKinds = [
 
 type Counts = { -readonly [name in 'written' | 'deleted' | 'unchanged']: number };
 
-export function applyRestore(scope: WriteScope, command: Restore): RestoreOutcome {
+export function* applyRestore(scope: WriteScope, command: Restore): Steps<RestoreOutcome> {
   const counts: Counts = { written: 0, deleted: 0, unchanged: 0 };
   const isKept = keptRows(scope, command);
   for (const kind of replacedKinds) {
     if (kind === Kind.acl && !replacesAcls(scope.view, command.archive)) continue;
     if (kind === Kind.kv && command.diff !== undefined) {
-      restoreKeys(scope, command.archive, command.diff, counts);
+      yield* restoreKeys(scope, command.archive, command.diff, counts);
       continue;
     }
     for (const row of rowsOf(command.archive, kind)) {
+      yield;
       const restored = restorable(scope, row);
       if (restored !== undefined && !isKept(row)) writeRow(scope, restored, counts);
     }
     for (const row of rowsOf(scope.view, kind)) {
+      yield;
       if (row.value === null || isKept(row)) continue;
       const archived = command.archive.get(kind, row.key);
       if (archived !== undefined && restorable(scope, archived) !== undefined) continue;
@@ -81,15 +84,16 @@ export function applyRestore(scope: WriteScope, command: Restore): RestoreOutcom
 }
 
 /** Restores the keys that may differ. */
-function restoreKeys(
+function* restoreKeys(
   scope: WriteScope,
   archive: ReadView,
   diff: NonNullable<Restore['diff']>,
   counts: Counts,
-): void {
+): Steps<void> {
   const { keys, same } = diff.result();
   counts.unchanged += same;
   for (const key of keys) {
+    yield;
     const archived = archive.get(Kind.kv, key);
     const restored = archived && restorable(scope, archived);
     if (restored !== undefined) writeRow(scope, restored, counts);

@@ -163,12 +163,21 @@ export interface KeyRow {
   readonly modifyIndex: number;
 }
 
+/** Runs a slice of a transaction. When `work` answers true that was the last one, and all of them are committed. */
+export type SlicedTransaction = (work: () => boolean) => boolean;
+
 /**
  * Where registers are stored. One writer; every call is synchronous. Writes happen only inside `transact` and are
  * durable when it returns. When `work` throws, everything is rolled back and the error is thrown on.
  */
 export interface Store extends ReadView {
   transact<T>(work: () => T): T;
+  /**
+   * Begins a transaction that is done in slices. Between them the store shows the state before it, as do all scans that begin
+   * before its end. Kept moments end with it. `hurry` has to run all remaining slices: something cannot wait for them.
+   * Undefined: the store cannot do that now.
+   */
+  beginSliced?(hurry: () => void): SlicedTransaction | undefined;
   /** A part of a transaction (a savepoint). It is undone when `work` answers `keep: false` or throws. */
   attempt<T>(work: () => { readonly keep: boolean; readonly value: T }): T;
   put(row: Row): void;

@@ -113,3 +113,13 @@ export function touchedTopics(before: Row | undefined, after: Row, into: Set<str
 export interface Dependencies {
   add(topic: string): unknown;
 }
+
+/** To copy so many topics takes about a millisecond. */
+const manyTopics = 5000;
+
+/** Both sets in one, which is one of the two: their holders give them away. */
+export function withTopics(held: Set<string>, more: ReadonlySet<string>): Set<string> {
+  const [into, from] = more.size > held.size + manyTopics ? [more as Set<string>, held] : [held, more];
+  for (const name of from) into.add(name);
+  return into;
+}

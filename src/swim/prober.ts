@@ -225,24 +225,33 @@ export class Prober {
 
   // ---- messages ----
 
-  onPing(from: Endpoint, { seq, sender, target, stream, coordinate }: Ping): void {
+  onPing(from: Endpoint, ping: Ping): void {
     const core = this.#core;
-    if (target !== core.selfId) {
+    const { sender, stream, coordinate } = ping;
+    const ack = this.bareAck(ping);
+    if (ack === undefined) {
       core.counters.malformed += 1;
       return;
     }
     if (core.roster.get(sender) !== undefined) core.roundTrips.learnCoordinate(sender, coordinate);
     const updates = core.piggyback(core.profile.packetBytesMax - pingBytes, core.accusation(sender));
-    core.send(from, stream ? 'stream' : 'packet', {
+    core.send(from, stream ? 'stream' : 'packet', { ...ack, updates });
+  }
+
+  /** See `Swim.bareAck`. */
+  bareAck({ seq, target, stream }: Ping): Ack | undefined {
+    const { selfId: sender, run, roundTrips } = this.#core;
+    if (target !== sender) return undefined;
+    return {
       kind: 'ack',
       seq,
-      sender: core.selfId,
-      run: core.run,
+      sender,
+      run,
       stream,
       relayed: false,
-      coordinate: core.roundTrips.coordinate,
-      updates,
-    });
+      coordinate: roundTrips.coordinate,
+      updates: [],
+    };
   }
 
   onPingReq(from: Endpoint, { seq, target, endpoint, nackAfterMs }: PingReq): void {

@@ -85,6 +85,11 @@ export class Swim {
     }
   }
 
+  /** The answer to a probe without updates. It changes nothing here. Undefined: the probe is not to be answered. */
+  bareAck(ping: Extract<SwimMessage, { kind: 'ping' }>): SwimMessage | undefined {
+    return this.#core.stopped ? undefined : this.#prober.bareAck(ping);
+  }
+
   tick(nowMs: number): void {
     this.#advance(nowMs);
     const { timers, roster, stopped } = this.#core;

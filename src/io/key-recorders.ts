@@ -1,0 +1,17 @@
+import type { Kind } from '../state/kinds.ts';
+import type { KeyRecorder } from '../state/store.ts';
+
+/** The recorders of one store: see `ReadView.recordKeys`. */
+export class KeyRecorders {
+  readonly #open = new Map<Set<string>, Kind>();
+
+  open(kind: Kind): KeyRecorder {
+    const keys = new Set<string>();
+    this.#open.set(keys, kind);
+    return { keys, close: () => this.#open.delete(keys) };
+  }
+
+  written(kind: Kind, key: string): void {
+    for (const [keys, recorded] of this.#open) if (recorded === kind) keys.add(key);
+  }
+}

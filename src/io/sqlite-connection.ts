@@ -1,0 +1,61 @@
+import type Database from 'better-sqlite3';
+import { Scans } from './range-scan.ts';
+import { RowCache } from './row-cache.ts';
+import { SqlitePages } from './sqlite-pages.ts';
+
+/** Memory of the row cache. Guess. */
+const rowCacheBytesMax = 4 * 1024 * 1024;
+
+/** A connection to the database, and what is kept in memory of the state that it shows. */
+export class SqliteConnection {
+  readonly cache = new RowCache(rowCacheBytesMax);
+  readonly scans = new Scans();
+  readonly pages: SqlitePages;
+  readonly #rowsPerPage: number | undefined;
+  readonly #statements = new Map<string, Database.Statement>();
+  #db: Database.Database;
+  #tableIndexes: Map<number, number> | undefined;
+
+  constructor(db: Database.Database, rowsPerPage: number | undefined) {
+    this.#db = db;
+    this.#rowsPerPage = rowsPerPage;
+    this.pages = new SqlitePages((sql) => this.statement(sql), rowsPerPage);
+  }
+
+  get inTransaction(): boolean {
+    return this.#db.inTransaction;
+  }
+
+  /** By kind. The first use reads all rows. */
+  get tableIndexes(): Map<number, number> {
+    return (this.#tableIndexes ??= new Map(
+      this.statement(tableIndexesSql).raw().all() as [number, number][],
+    ));
+  }
+
+  set tableIndexes(indexes: Map<number, number>) {
+    this.#tableIndexes = indexes;
+  }
+
+  statement(sql: string): Database.Statement {
+    let statement = this.#statements.get(sql);
+    if (statement === undefined) this.#statements.set(sql, (statement = this.#db.prepare(sql)));
+    return statement;
+  }
+
+  /** This object and its scans go on with `frozen`, which shows the same state for good. Answers a successor for the writer. */
+  stayAt(frozen: Database.Database): SqliteConnection {
+    const successor = new SqliteConnection(this.#db, this.#rowsPerPage);
+    successor.tableIndexes = new Map(this.tableIndexes);
+    this.#db = frozen;
+    this.#statements.clear();
+    return successor;
+  }
+}
+
+/** The highest index of each kind's rows, and of those that were removed. */
+const tableIndexesSql = `SELECT kind, max(highest) FROM (
+    SELECT kind, max(modify_index) AS highest FROM registers GROUP BY kind
+    UNION ALL
+    SELECT CAST(replace(name, 'table-index:', '') AS INTEGER), CAST(value AS INTEGER) FROM meta WHERE name LIKE 'table-index:%'
+  ) GROUP BY kind`;
