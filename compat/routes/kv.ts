@@ -194,6 +194,6 @@ export const kvRoutes: readonly Route[] = [
     bodyBytesMax: (context) => context.limits.kvValueBytesMax,
     bodySetting,
     state: 'same',
-    note: 'Beyond Consul: lists in parts (`limit`), and changes as a stream (`stream`), see [consistency.md](consistency.md#large-trees).',
+    note: 'Beyond Consul: lists in parts (`limit`), and changes as a stream (`stream`), see [large-trees.md](large-trees.md).',
   },
 ];

@@ -7,6 +7,7 @@ import { metricNames } from '../../compat/agent/metric-texts/all.ts';
 import { parseSource, type ConfigFormat } from '../../compat/config/config-sources.ts';
 import { decodeFragment } from '../../compat/config/decode-fragment.ts';
 import { routeTable } from '../../compat/routes/table.ts';
+import { defaultThresholds } from '../../migration/measure/report/thresholds.ts';
 import { projectRoot } from '../support/agent-process.ts';
 
 const root = projectRoot();
@@ -120,5 +121,33 @@ test('every environment variable that the documents name is read somewhere', () 
     known.has(name) ? undefined : name,
   );
   expect(named.found).toBeGreaterThan(10);
+  expect(named.problems).toEqual([]);
+});
+
+const units: Readonly<Record<string, number>> = {
+  ...{ '': 1, '%': 0.01, ppm: 1e-6, KiB: 1024, MiB: 1024 ** 2 },
+  ...{ ms: 1, s: 1000, m: 60_000, min: 60_000, h: 3_600_000 },
+};
+
+function amountOf(number = '', unit = ''): number {
+  return Number((Number(number) * (units[unit] ?? NaN)).toPrecision(10));
+}
+
+test('a figure in brackets behind a key of the configuration or of the thresholds is its default', () => {
+  const reference = readFileSync(join(root, 'docs/configuration.md'), 'utf8');
+  const defaults: readonly (readonly [string, unknown])[] = [
+    ...Object.entries({ ...defaultThresholds.gate, ...defaultThresholds.diff }),
+    ...[...reference.matchAll(/^\| `([\w.]+)` \|[^|]+\| `([\d.]+)([a-z]*)`/gm)].map(
+      ([, key = '', number, unit]) => [key, amountOf(number, unit)] as const,
+    ),
+  ];
+  let compared = 0;
+  const named = problems(/`([\w.]+)`\s\(([\d.]+) ?([\w%]*)[);]/g, ([text, key, number, unit]) => {
+    const known = defaults.filter(([name]) => `.${name}`.endsWith(`.${key}`));
+    if (known.length === 0) return undefined;
+    compared += 1;
+    return known.some(([, value]) => value === amountOf(number, unit)) ? undefined : text;
+  });
+  expect(compared).toBeGreaterThan(25);
   expect(named.problems).toEqual([]);
 });

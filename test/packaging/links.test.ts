@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { projectRoot } from '../support/agent-process.ts';
 
@@ -14,6 +14,17 @@ test.each(pages)('the links of %s lead somewhere', (page) => {
   const links = [...textOf(page).matchAll(/\]\(([^)\s]+)\)/g)].map(([, to]) => to as string);
   const broken = links.filter((to) => !/^https?:/.test(to) && !leadsSomewhere(page, to));
   expect(broken).toEqual([]);
+});
+
+test.each(pages)('a link of %s that is named after a page leads to that page', (page) => {
+  const links = [...textOf(page).matchAll(/\[([\w/-]+\.md)\]\(([^)#]+)/g)];
+  const misnamed = links.filter(([, name = '', to = '']) => basename(name) !== basename(to));
+  expect(misnamed.map(([link]) => link)).toEqual([]);
+});
+
+test('the README lists every page', () => {
+  const readme = textOf('README.md');
+  expect(pages.filter((page) => !readme.includes(`](${page})`))).toEqual(['README.md']);
 });
 
 function leadsSomewhere(from: string, to: string): boolean {
