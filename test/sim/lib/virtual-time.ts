@@ -114,6 +114,8 @@ export class VirtualTime {
     return () => {
       const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate } = real;
       Object.assign(globalThis, { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate });
+      // Every storage that stays enabled makes all later promises slower.
+      lives.disable();
       Date.now = real.now;
       performance.now = real.monoMs;
     };
