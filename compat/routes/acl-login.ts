@@ -3,6 +3,7 @@ import { anonymousSecret, findAcl, getAcl, listAcl, type AclAuthMethod } from '.
 import type { ReadView } from '../../src/state/store.ts';
 import { incompleteText } from '../acl/fleet-access.ts';
 import type { Bound } from '../acl/login/binding.ts';
+import type { Identity } from '../acl/login/identity.ts';
 import { tokenJson } from '../wire/acl-json.ts';
 import { nsPerMs } from '../wire/go-duration.ts';
 import { renderJson } from '../wire/go-json.ts';
@@ -34,16 +35,24 @@ async function loginRoute(request: ApiRequest, context: RouteContext, acl: AclPo
   const methods = await acl.loginMethods();
   const opened = methods.open(method);
   if (!opened.ok) return failure(500, opened.error);
-  let identity;
+  let identity: Identity;
   try {
     identity = await opened.value.identify(bearer);
   } catch (error) {
     return failure(500, error instanceof Error ? error.message : String(error));
   }
-  const rules = listAcl(view, 'binding-rule')
-    .map(({ value }) => value)
-    .filter(({ authMethod }) => authMethod.toLowerCase() === name.toLowerCase());
-  const bound = methods.bind(rules, opened.value, identity);
+  const bind = (): ReturnType<typeof methods.bind> => {
+    const rules = listAcl(view, 'binding-rule')
+      .map(({ value }) => value)
+      .filter(({ authMethod }) => authMethod.toLowerCase() === name.toLowerCase());
+    return methods.bind(rules, opened.value, identity);
+  };
+  let bound = bind();
+  if (bound.ok && !acl.isAlone && lacksSomething(view, bound.value)) {
+    // A region that is cut off goes on with what it has.
+    await acl.catchUp();
+    bound = bind();
+  }
   if (!bound.ok) return failure(500, bound.error);
   const grants = grantsOf(view, bound.value, context.gateway.datacenter);
   if (grants === undefined) return failure(403, 'Permission denied');
@@ -65,6 +74,13 @@ async function loginRoute(request: ApiRequest, context: RouteContext, acl: AclPo
 /** What is missing here may exist, unless this gateway has caught up with the others. */
 function missing(problem: string | undefined, reply: Reply): Reply {
   return problem === undefined ? reply : failure(500, `No cluster leader: ${problem}`);
+}
+
+/** Whether a rule, a role or a policy may still be on its way here. */
+function lacksSomething(view: ReadView, bound: readonly Bound[]): boolean {
+  const isMissing = ({ type, name }: Bound): boolean =>
+    (type === 'role' || type === 'policy') && findAcl(view, type, name) === undefined;
+  return bound.length === 0 || bound.some(isMissing);
 }
 
 function describe(meta: Readonly<Record<string, string>>): string {

@@ -96,7 +96,6 @@ describe('a fleet with servers and a gateway that is none', () => {
       await host.json('/v1/acl/auth-method', { Name: 'idp', Type: 'jwt', Config });
       await host.json('/v1/acl/role', { Name: 'staff', ...reader });
       await host.json('/v1/acl/binding-rule', { AuthMethod: 'idp', BindType: 'role', BindName: 'staff' });
-      for (const gateway of fleet.gateways) await gateway.get('/v1/acl/roles?consistent');
       const login = await host.ask(
         'POST',
         '/v1/acl/login',

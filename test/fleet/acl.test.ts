@@ -124,6 +124,25 @@ describe('a fleet with access control lists of its own', () => {
   });
 });
 
+test('a login gets the role that another region bound a moment ago', async () => {
+  const fleet = await FleetProcess.start({
+    regions: ['eu', 'us'],
+    config: { acl },
+    links: { delayMs: () => 50 },
+  });
+  try {
+    const [g1, g2] = [fleet.gateway('g1'), fleet.gateway('g2')];
+    const Config = { JWTValidationPubKeys: [publicKey.export({ type: 'spki', format: 'pem' })] };
+    await g2.json('/v1/acl/auth-method', { Name: 'idp', Type: 'jwt', Config });
+    await g2.json('/v1/acl/binding-rule', { AuthMethod: 'idp', BindType: 'role', BindName: 'staff' });
+    const body = JSON.stringify({ AuthMethod: 'idp', BearerToken: jwt() });
+    await g1.json('/v1/acl/role', { Name: 'staff' });
+    expect((await g2.ask('POST', '/v1/acl/login', body)).text).toContain('"Name":"staff"');
+  } finally {
+    await fleet.close();
+  }
+}, 180_000);
+
 test('with acl.max_stale a gateway takes no token while the owner of the lists is away, and goes on after it', async () => {
   const fleet = await FleetProcess.start({ regions: ['eu'], config: { acl } });
   try {

@@ -195,19 +195,21 @@ function identityOf(
   values: readonly (readonly [string, string])[],
   lists: readonly (readonly [string, string])[],
 ): Identity {
+  const variables: Record<string, string> = {};
   const value: Record<string, string> = {};
   const list: Record<string, readonly string[]> = {};
   for (const [claim, name] of values) {
     const found = claimAt(claims, claim);
     const text = textOf(found);
     if (text === undefined) throw new Error(`error converting claim '${claim}' to string from unknown type`);
-    value[name] = text;
+    // A missing claim is empty in names, and absent for selectors: Nomad tells its tasks from its services so.
+    variables[`value.${name}`] = text;
+    if (found !== undefined) value[name] = text;
   }
   for (const [claim, name] of lists) {
     const found = claimAt(claims, claim);
     if (found !== undefined) list[name] = (Array.isArray(found) ? found : [found]).map(String);
   }
-  const variables = Object.fromEntries(Object.entries(value).map(([name, text]) => [`value.${name}`, text]));
   return { variables, fields: { value, list } };
 }
 

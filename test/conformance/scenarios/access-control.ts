@@ -12,7 +12,7 @@ function jwt(claims: object): string {
   return `${text}.${createSign('sha256').update(text).sign(privateKey).toString('base64url')}`;
 }
 
-const authMethod = {
+export const authMethod = {
   ...{ Name: 'idp', Type: 'jwt', Description: 'd', MaxTokenTTL: '5m' },
   Config: {
     ...{ JWTValidationPubKeys: [publicKey.export({ type: 'spki', format: 'pem' })], BoundIssuer: 'issuer' },
@@ -23,7 +23,7 @@ const authMethod = {
     },
   },
 };
-const login = (claims: object): object => ({
+export const login = (claims: object): object => ({
   ...{ AuthMethod: 'idp', BearerToken: jwt(claims), Meta: { b: '1', a: '2' } },
 });
 
@@ -36,7 +36,7 @@ const master = '11111111-aaaa-4bbb-8ccc-222222222222';
 const nobody = '99999999-aaaa-4bbb-8ccc-222222222222';
 
 /** Hashes are of other bytes, and times of the moment. */
-const mask = ['$.Hash', '$.CreateTime', '$.ExpirationTime'];
+export const mask = ['$.Hash', '$.CreateTime', '$.ExpirationTime'];
 const newer = { id: 'acl-newer-texts', at: ['body'] } as const;
 const links = { id: 'acl-links', at: ['header X-Consul-Index', 'body $.ModifyIndex'] } as const;
 const denied: StepOptions = {

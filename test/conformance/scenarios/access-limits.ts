@@ -1,6 +1,6 @@
 import type { Area } from '../harness.ts';
-import { get, put, request, scenario } from '../scenario.ts';
-import { accessControl, by, since117, tokenWith } from './access-control.ts';
+import { del, get, put, request, scenario } from '../scenario.ts';
+import { accessControl, authMethod, by, login, mask, since117, tokenWith } from './access-control.ts';
 
 export const accessLimits: Area = {
   ...accessControl,
@@ -44,6 +44,29 @@ export const accessLimits: Area = {
         get('/v1/catalog/service/never', {
           differs: { id: 'index-of-no-service', at: ['header X-Consul-Index'] },
         }),
+      ),
+    ),
+    ...[
+      '"name" in value',
+      '"name" not in value',
+      'value.name == ""',
+      'value.name != "x"',
+      '"groups" in list',
+      '"dev" not in list.groups',
+      'list.groups is empty',
+    ].map((Selector) =>
+      scenario(
+        `the selector ${Selector} treats a missing claim as Consul does`,
+        put('/v1/acl/auth-method', { ...authMethod, Name: 'claims' }, { expect: { status: 200 } }),
+        put(
+          '/v1/acl/binding-rule',
+          { AuthMethod: 'claims', BindType: 'service', BindName: `a\${value.name}`, Selector },
+          { expect: { status: 200 } },
+        ),
+        ...[{}, { sub: '', groups: [] }, { sub: 'x', groups: ['dev'] }].map((claims) =>
+          request('POST', '/v1/acl/login', { ...login(claims), AuthMethod: 'claims' }, { mask }),
+        ),
+        del('/v1/acl/auth-method/claims'),
       ),
     ),
   ],
