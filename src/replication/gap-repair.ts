@@ -1,18 +1,18 @@
 import type { OriginId } from '../crdt/log-entry.ts';
-import { contiguousHead, countSeqs, missingRanges, type SeqRanges } from '../crdt/seq-ranges.ts';
+import { contiguousHead, countSeqs, headOf, missingRanges, type SeqRanges } from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import { TimerQueue } from './timer-queue.ts';
 import type { EntryApplier } from './entry-applier.ts';
 import type { ReplicatedLog } from './log.ts';
-import { bodyOf, type EntryBody } from './message-parts.ts';
+import { bodyOf, type EntryBody, type OriginRanges } from './message-parts.ts';
 import type { WantMessage } from './messages.ts';
 import type { OriginTable } from './origin-table.ts';
 import type { Outbox } from './outbox.ts';
 import { chunked } from './sizes.ts';
 import type { Links } from './links.ts';
 import type { TreeBroadcast } from './tree-broadcast.ts';
-import type { ReplicationStats } from './stats.ts';
+import type { MissingEntries, ReplicationStats } from './stats.ts';
 import { contextOf } from './superseded.ts';
 import { secondUs, type Stability } from './stability.ts';
 import type { Topology } from './topology.ts';
@@ -82,9 +82,20 @@ export class GapRepair {
   }
 
   /** What is missing of each origin, entries that wait to be merged included. */
-  *gaps(): Iterable<{ readonly origin: OriginId; readonly sinceMs: number; readonly missing: SeqRanges }> {
-    for (const { row, sinceMs } of this.#gaps.values()) {
-      yield { origin: this.#options.origins.originAt(row), sinceMs, missing: this.#unseen(row) };
+  missingEntries(nowMs: number): readonly MissingEntries[] {
+    return [...this.#gaps.values()].map(({ row, sinceMs }) => {
+      const unseen = this.#unseen(row);
+      const origin = this.#options.origins.originAt(row);
+      return { origin, head: headOf(unseen), missing: countSeqs(unseen), forMs: nowMs - sinceMs };
+    });
+  }
+
+  /** Asks for what superseded entries wait for, unless it comes by itself in a moment. */
+  checkContext(context: readonly OriginRanges[], nowMs: number): void {
+    const { origins } = this.#options;
+    for (const { origin } of context) {
+      const row = origins.find(origin);
+      if (row !== undefined) this.check(row, contiguousHead(origins.seen(row)), undefined, nowMs);
     }
   }
 

@@ -1,5 +1,5 @@
 import type { LogEntry, OriginId } from '../crdt/log-entry.ts';
-import { contiguousHead, countSeqs, headOf, type SeqRange } from '../crdt/seq-ranges.ts';
+import { contiguousHead, type SeqRange } from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import { Acks } from './acks.ts';
@@ -21,7 +21,7 @@ import { gatherMs, PartitionRecovery } from './partition-recovery.ts';
 import { RegionFreshness } from './region-freshness.ts';
 import { claimBytes, headBytes, headsHeaderBytes, packetBytes } from './sizes.ts';
 import { secondUs, Stability } from './stability.ts';
-import { newStats, type MissingEntries, type ReplicationStatus } from './stats.ts';
+import { newStats, type ReplicationStatus } from './stats.ts';
 import { contextOf } from './superseded.ts';
 import { SyncServer } from './sync-server.ts';
 import { Sync } from './sync.ts';
@@ -337,15 +337,8 @@ export class Replication {
 
   /** For status and metrics. Its cost grows with the gaps, not with the members. */
   status(now: Instant): ReplicationStatus {
-    const gaps: MissingEntries[] = [];
-    for (const { origin, sinceMs, missing } of this.#gapRepair.gaps()) {
-      gaps.push({
-        ...{ origin, head: headOf(missing), missing: countSeqs(missing) },
-        forMs: now.monoMs - sinceMs,
-      });
-    }
     return {
-      gaps,
+      gaps: this.#gapRepair.missingEntries(now.monoMs),
       deferredEntries: this.#applier.deferredEntries,
       unacked: this.#broadcast.unacked,
       queues: {
@@ -392,16 +385,7 @@ export class Replication {
     if (dots.length > 0) this.#broadcast.forward(origin, writerId, { dots, context }, lead, now.monoMs);
     this.#applied(applied, from, now);
     this.#resolveSuperseded(now);
-    this.#checkContext(context, now.monoMs);
-  }
-
-  /** Asks for what entries wait for, unless it comes by itself in a moment. */
-  #checkContext(context: DotsMessage['context'], nowMs: number): void {
-    for (const { origin } of context) {
-      const row = this.#origins.find(origin);
-      if (row === undefined) continue;
-      this.#gapRepair.check(row, contiguousHead(this.#origins.seen(row)), undefined, nowMs);
-    }
+    this.#gapRepair.checkContext(context, now.monoMs);
   }
 
   #resolveSuperseded(now: Instant): void {
