@@ -1,14 +1,14 @@
 import { Kind } from '../../../src/state/kinds.ts';
 import type { PhaseRule } from '../../../src/state/migration-phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
-import type { PhaseFacts } from './replica-phases.ts';
+import { ruleAt, type PhaseFacts } from './replica-phases.ts';
 
 /** Rows that are searched for data of this fleet's own. Guess. */
 const rowsMax = 10_000;
 
 /**
  * The rules of a fleet with a source until its first rules are written: everything is passthrough, so that no client finds
- * keys missing. A fleet that has data of its own has no such rules.
+ * keys missing. A fleet that has data of its own has no such rules while it has no other.
  */
 export class ProvisionalRules {
   readonly #gateway: GatewayPort;
@@ -27,10 +27,14 @@ export class ProvisionalRules {
   }
 
   over(facts: PhaseFacts): PhaseFacts {
-    if (facts.rules.length > 0 || !this.#hasSource || this.hasOwnData) return facts;
-    // The owner of the root zone writes the first rules: it may have, and they are not here yet.
-    if (this.#gateway.ownerOf('') !== this.#gateway.nodeId) return facts;
-    return { ...facts, rules: [provisional('kv'), provisional('catalog')] };
+    if (facts.rules.length === 0) {
+      if (!this.#hasSource || this.hasOwnData) return facts;
+      // The owner of the root zone writes the first rules: it may have, and they are not here yet.
+      if (this.#gateway.ownerOf('') !== this.#gateway.nodeId) return facts;
+    }
+    // An operator's step may come before them.
+    const missing = (['kv', 'catalog'] as const).filter((of) => ruleAt(facts, of, '') === undefined);
+    return { ...facts, rules: [...missing.map(provisional), ...facts.rules] };
   }
 
   #findOwnData(): boolean {
