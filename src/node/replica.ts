@@ -132,6 +132,8 @@ export class Replica implements ReplicatedLog {
       const maker = row?.value ? core.writerOf(row) : undefined;
       if (row === undefined || maker === undefined || maker === this.nodeId) continue;
       const session = sessionValue(row);
+      // Its client renews it at the source Consul, through any gateway.
+      if (session.paired === true) continue;
       const end = endMs(maker, session.ttl);
       if (end <= now.monoMs) releaseHoldings(scope, id, session);
       else next = Math.min(next, end);

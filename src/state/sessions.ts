@@ -101,7 +101,12 @@ export function invalidateSessionsOfCheck(scope: WriteScope, node: string, check
   }
 }
 
-/** As `invalidateSessionsOfCheck`, for all sessions of a node that was removed from the catalog. */
+/**
+ * As `invalidateSessionsOfCheck`, for the sessions of a node that was removed from the catalog. The twin of a source Consul's
+ * session stays: it ends with that one.
+ */
 export function invalidateSessionsOfNode(scope: WriteScope, node: string): void {
-  for (const row of sessionsOfNode(scope.view, node)) if (scope.isOwn(row)) destroySession(scope, row.key);
+  for (const row of sessionsOfNode(scope.view, node)) {
+    if (scope.isOwn(row) && sessionValue(row).paired !== true) destroySession(scope, row.key);
+  }
 }

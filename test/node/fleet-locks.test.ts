@@ -180,6 +180,21 @@ describe('locks of a session of another gateway', () => {
     expect(holder(a, 'k')).toBe('');
   });
 
+  test.each(['failed', 'left'] as const)(
+    'stay where a source Consul renews the session, though the gateway that made its twin has %s',
+    (state) => {
+      const [a, b] = fleet({ paired: true, nodeChecks: [] });
+      acquire(a, 'k');
+      if (state === 'left') b.do({ kind: 'catalog-deregister', node: 'b', serviceId: '', checkId: '' });
+      converge([a, b]);
+      const lost = new LostSessions(a.replica, sessionTtlMs);
+      lost.memberChanged({ ...memberOf(b), state }, false, a.now);
+      a.nowUs += 3600e6;
+      a.transact(() => lost.tick(a.now));
+      expect(holder(a, 'k')).toBe(session);
+    },
+  );
+
   test('are released when the session ends, also by an owner that never saw it alive', () => {
     const [a, b, c] = fleet();
     acquire(a, 'k');

@@ -1,11 +1,11 @@
 import type { ProxiedRequest, ProxiedReply } from '../../../compat/http/interceptor.ts';
-import { json, type ApiRequest } from '../../../compat/wire/http.ts';
+import type { ApiRequest } from '../../../compat/wire/http.ts';
+import { getNode } from '../../../src/state/catalog.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { canonicalSessionId, sessionIdProblem } from '../../../src/state/session-id.ts';
 import { sessionValue } from '../../../src/state/session-health.ts';
 import { getSession } from '../../../src/state/sessions.ts';
 import type { SessionValue } from '../../../src/state/values.ts';
-import { ownReply } from '../../source/proxy/replies.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
 import { upstreamRequest } from '../../source/proxy/upstream-request.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
@@ -105,19 +105,22 @@ class Pairs implements SessionPairs {
   }
 
   intercept(request: ApiRequest): ProxiedRequest | undefined {
-    if (this.#mode === 'none' || this.#mode === 'here' || this.#isOnlyHere(request.path)) return undefined;
+    if (this.#mode === 'none' || this.#isServedHere(request.path)) return undefined;
     const gone = new AbortController();
     const passed = this.#proxy.pass(upstreamRequest(request, this.#proxy.highWater), gone.signal);
     const reply = this.#mode === 'paired' ? this.#paired(request, passed) : passed;
     return { kind: 'proxied', reply, cancel: () => gone.abort() };
   }
 
-  /** Whether a request names a session that was made while the source decided no key, and that it does not know. */
-  #isOnlyHere(path: string): boolean {
-    const [, id] = /^\/v1\/session\/(?:renew|destroy|info)\/(.*)$/.exec(path) ?? [];
-    if (id === undefined || sessionIdProblem(id) !== undefined) return false;
-    const row = getSession(this.#context.gateway.view, id);
-    return row !== undefined && sessionValue(row).paired !== true;
+  #isServedHere(path: string): boolean {
+    const [, action, id] = /^\/v1\/session\/(renew|destroy|info)\/(.*)$/.exec(path) ?? [];
+    const isId = id !== undefined && sessionIdProblem(id) === undefined;
+    const row = isId ? getSession(this.#context.gateway.view, id) : undefined;
+    if (row === undefined) return this.#mode === 'here';
+    // The source does not know a session that was made while it decided no key.
+    if (sessionValue(row).paired !== true) return true;
+    // The time of a twin runs at the source until it has a TTL of its own. Only the source can promise that it lives on.
+    return this.#mode === 'here' && action !== 'renew';
   }
 
   async #paired(request: ApiRequest, passed: Promise<ProxiedReply>): Promise<ProxiedReply> {
@@ -129,8 +132,6 @@ class Pairs implements SessionPairs {
     if (action === undefined || id === undefined || sessionIdProblem(id) !== undefined) return reply;
     const isGone = action === 'destroy' ? reply.status === 200 : reply.status === 404;
     if (isGone) await this.#end([canonicalSessionId(id)]);
-    // Locks here stay while the source does not answer, and the client must hear that its session lives.
-    if (action === 'renew' && reply.status >= 500) return this.#renewedHere(id) ?? reply;
     return reply;
   }
 
@@ -140,21 +141,6 @@ class Pairs implements SessionPairs {
     const text = Buffer.from(reply.body).toString('utf8');
     const id = /"ID"\s*:\s*"([0-9a-fA-F-]{36})"/.exec(text)?.[1];
     if (id !== undefined) await this.adopt(id);
-  }
-
-  #renewedHere(id: string): ProxiedReply | undefined {
-    const row = getSession(this.#context.gateway.view, id);
-    if (row === undefined) return undefined;
-    const { name, node, lockDelayNs, behavior, ttl } = sessionValue(row);
-    return ownReply(
-      json([
-        {
-          ...{ ID: row.key, Name: name, Node: node, LockDelay: lockDelayNs, Behavior: behavior, TTL: ttl },
-          ...{ NodeChecks: [], ServiceChecks: null },
-          ...{ CreateIndex: row.createIndex, ModifyIndex: row.modifyIndex },
-        },
-      ]),
-    );
   }
 
   #isAtWork(): boolean {
@@ -199,14 +185,17 @@ class Pairs implements SessionPairs {
 
   /** Gives the twins a TTL of their own. Clients renew them here from now on. */
   async #release(): Promise<number> {
+    const { view, nodeName } = this.#context.gateway;
+    this.#canary ??= await this.#source.create(canaryName);
     const list = await this.#source.list(0);
     if (list.kind === 'untrusted') return this.#troubled(list.why);
     const listed = new Map(list.sessions.map((session) => [session.id, session]));
     await this.#endMissing(list.sessions);
     for (const twin of this.#twins()) {
       const session = listed.get(twin.id);
+      const node = getNode(view, twin.node) === undefined ? nodeName : twin.node;
       // oxlint-disable-next-line no-await-in-loop -- few, once
-      if (session !== undefined) await this.#put({ ...valueOf(session, twin.node), ttl: session.ttl });
+      if (session !== undefined) await this.#put({ ...valueOf(session, node), ttl: session.ttl });
     }
     this.#problem = undefined;
     return 0;

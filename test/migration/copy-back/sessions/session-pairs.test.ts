@@ -6,6 +6,7 @@ import {
   type SessionPairs,
 } from '../../../../migration/copy-back/sessions/session-pairs.ts';
 import { sessionModeOf } from '../../../../migration/copy-back/rules/session-mode.ts';
+import { must } from '../../../../src/kernel/assert.ts';
 import { sessionValue } from '../../../../src/state/session-health.ts';
 import { getSession } from '../../../../src/state/sessions.ts';
 import { apiRequest as ask } from '../../../support/state.ts';
@@ -160,6 +161,38 @@ describeRealConsul('sessions beside a real Consul', () => {
       expect(pairs.intercept(ask('PUT', `/v1/session/${what}/${id}`))).toBeUndefined();
     expect(pairs.intercept(ask('GET', `/v1/session/info/${id}`))).toBeUndefined();
     expect(pairs.intercept(ask('PUT', '/v1/session/create', '{}'))).toBeDefined();
+  });
+
+  test('a renewal fails where it does not reach the source, which gives the locks away when the time is over', async () => {
+    const id = await created({ TTL: '30s' });
+    proxy.close();
+    expect((await put(`/v1/session/renew/${id}`)).status).toBe(500);
+    // Also where the gateways decide all keys, until the twin has a TTL of its own.
+    phases.set(ruleOf('kv', '', 'cutover'));
+    expect((await put(`/v1/session/renew/${id}`)).status).toBe(500);
+  });
+
+  test('a copier that starts after the last cutover ends the twins of ended sessions, and takes over those of a gateway that left', async () => {
+    const [ended, living] = [await created({}), await created({ TTL: '30s' })];
+    await pairs.stop();
+    await source.put(`/v1/session/destroy/${ended}`);
+    const node = {
+      node: 'left',
+      id: '',
+      address: '127.0.0.1',
+      datacenter: 'dc1',
+      taggedAddresses: null,
+      meta: null,
+    };
+    await gateway.propose({ kind: 'catalog-register', node, checks: [] } as never);
+    await gateway.propose({ kind: 'session-create', session: { ...must(twin(living)), node: 'left' } });
+    await gateway.propose({ kind: 'catalog-deregister', node: 'left', serviceId: '', checkId: '' });
+    phases.set(ruleOf('kv', '', 'cutover'));
+    pairs = openSessionPairs(partContext(gateway, phases, sourceSettings(consul.url)), proxy);
+    pairs.start();
+    // It ends its first round before it stops.
+    await pairs.stop();
+    expect([twin(ended), twin(living)?.ttl]).toEqual([undefined, '30s']);
   });
 
   test('twins end when all keys are decided at the source again', async () => {
