@@ -35,6 +35,7 @@ import { ReplicaPhases } from './fleet/replica-phases.ts';
 import { untoldRemovalsFrom } from './fleet/untold-removals.ts';
 import { openFleetReport } from './operators/fleet-report.ts';
 import { openOperatorPort } from './operators/operator-port.ts';
+import { finishPanics } from './operators/panic.ts';
 import { aclOfPeers, serveAcl, someoneHasSource } from './source-acl/acl-of-peers.ts';
 import { aclOfSource } from './source-acl/acl-origin.ts';
 import { openPeers } from './source-acl/open-peers.ts';
@@ -197,6 +198,7 @@ export function openMigrator(
       stops.push(
         serveStepCalls(context, { holds, interceptor: requests.interceptor, tail, reverse, exported }),
         gateway.onCommit(refreshPhases),
+        finishPanics(gateway, phases, panicked),
         peers.onHeard(() => copier.choose()),
         gateway.onGatewaysChanged(() => copier.choose()),
       );

@@ -30,11 +30,16 @@ export class PanickedRules {
     await this.#gateway.propose({ kind: 'local', puts, deletes: [], catalog: [] });
   }
 
+  /** Whether the rule is in passthrough by a panic that its register does not show. */
+  has(rule: PhaseRule): boolean {
+    return this.#steps[nameOf(rule)] === rule.step;
+  }
+
   over(facts: PhaseFacts): PhaseFacts {
     return {
       ...facts,
       rules: facts.rules.map((rule) =>
-        this.#steps[nameOf(rule)] === rule.step && rule.phase !== 'passthrough' ? panicked(rule) : rule,
+        this.has(rule) && rule.phase !== 'passthrough' ? panicked(rule) : rule,
       ),
     };
   }

@@ -2,7 +2,7 @@ import type { MigrationAnswer } from '../../../compat/routes/migration-port.ts';
 import { authorityOf, type PhaseRule } from '../../../src/state/migration-phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { PanickedRules } from '../fleet/panicked-rules.ts';
-import type { ReplicaPhases } from '../fleet/replica-phases.ts';
+import { ruleAt, type ReplicaPhases } from '../fleet/replica-phases.ts';
 
 const answerMsMax = 5000;
 
@@ -61,6 +61,28 @@ export function panicHere(
   void panicked.add(rules);
   phases.refresh();
   return rules;
+}
+
+/**
+ * Makes the steps that a panic could not make, as soon as the owners of their zones can be reached. Until then gateways that were
+ * not told answer from a copy that a copier in passthrough does not keep up. Answers how to stop.
+ */
+export function finishPanics(
+  gateway: GatewayPort,
+  phases: ReplicaPhases,
+  panicked: PanickedRules,
+): () => void {
+  let due: readonly PhaseRule[] = [];
+  const timer = setInterval(() => {
+    const open = phases.rules.filter((rule) => panicked.has(rule));
+    // The gateway that got the order has one period to make the step, with the operator's reason.
+    for (const rule of open) {
+      if (ruleAt({ rules: due }, rule.of, rule.prefix)?.step !== rule.step) continue;
+      void storePassthrough(gateway, rule, 'a panic that could not be stored at once');
+    }
+    due = open;
+  }, answerMsMax);
+  return () => clearInterval(timer);
 }
 
 /** Answers why the step could not be made; undefined: it is made, or the rule has no register yet. */

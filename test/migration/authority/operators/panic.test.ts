@@ -1,9 +1,10 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { PanickedRules } from '../../../../migration/authority/fleet/panicked-rules.ts';
 import { ReplicaPhases } from '../../../../migration/authority/fleet/replica-phases.ts';
-import { panicHere } from '../../../../migration/authority/operators/panic.ts';
+import { finishPanics, panicHere } from '../../../../migration/authority/operators/panic.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import type { PhaseRule } from '../../../../src/state/migration-phases.ts';
+import { phaseRules } from '../../../../src/state/migration-rules.ts';
 import { FakePhases, LiveGateway, ruleOf } from '../../../support/live-gateway.ts';
 import { FakeSource } from '../fake-source.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
@@ -40,6 +41,23 @@ const put = () => migrating.http.request('/v1/kv/app/a', { method: 'PUT', body: 
 test('a panic counts after a restart, until the next step of its rule is heard of', () => {
   expect(afterPanic()[0]?.phase).toBe('passthrough');
   expect(afterPanic({ ...local, step: 6, phase: 'cutover' })[0]?.phase).toBe('cutover');
+});
+
+test('a gateway that was told of a panic makes its step, where nobody else did', async () => {
+  const gateway = new LiveGateway();
+  const step = { kind: 'migration-step', of: 'kv', prefix: 'app/', phase: 'mirror', expectStep: 0 } as const;
+  await gateway.propose({ ...step, reason: '', overridden: [], fences: [] });
+  const panicked = new PanickedRules(gateway);
+  const phases = new ReplicaPhases(() =>
+    panicked.over({ rules: phaseRules(gateway.view), source: undefined }),
+  );
+  panicHere(phases, panicked, '');
+  jest.useFakeTimers();
+  const stop = finishPanics(gateway, phases, panicked);
+  jest.advanceTimersByTime(10_000);
+  stop();
+  jest.useRealTimers();
+  expect(phaseRules(gateway.view)).toMatchObject([{ phase: 'passthrough', step: 2 }]);
 });
 
 test('after a panic writes go to the source, and are not stored here', async () => {
