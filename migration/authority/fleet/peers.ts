@@ -120,17 +120,13 @@ export class Peers {
     const { hasSource, phases } = this.#options;
     // A fleet that migrates nothing needs no calls.
     if (!hasSource && phases.rules.length === 0) return;
-    if (this.#round !== undefined) {
-      this.#again = true;
-      return this.#round;
-    }
-    do {
-      this.#again = false;
-      this.#round = this.#askAll();
-      // oxlint-disable-next-line no-await-in-loop -- one round after the other
-      await this.#round;
-    } while (this.#again);
-    this.#round = undefined;
+    this.#again = this.#round !== undefined;
+    this.#round ??= this.#askAll().finally(() => {
+      this.#round = undefined;
+      // Nobody waits for that round: while a gateway is silent, one follows the other without end.
+      if (this.#again) void this.ask();
+    });
+    return this.#round;
   }
 
   async #askAll(): Promise<void> {
