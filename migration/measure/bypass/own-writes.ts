@@ -1,8 +1,7 @@
 /** How long a write is remembered. The copier is never later than this, unless it is paused. */
 const rememberedMs = 120_000;
 /** Guesses. */
-const keysMax = 100_000;
-const writesPerKeyMax = 16;
+const writesMax = 100_000;
 const treesMax = 1000;
 
 /** A write at the source, with the ModifyIndex that it got there. */
@@ -18,8 +17,11 @@ interface Remembered extends OwnWrite {
 /** What this gateway wrote at the source in the last minutes, and the outcome of writes that it had to look up there. */
 export class OwnWrites {
   readonly #monoMs: () => number;
-  /** In the order of their latest writes. */
-  readonly #keys = new Map<string, readonly Remembered[]>();
+  /** By key. When the newer writes are many or old, they take the place of the older ones. */
+  #newer = new Map<string, OwnWrite[]>();
+  #older = new Map<string, OwnWrite[]>();
+  #newerCount = 0;
+  #newerSinceMs = -Infinity;
   #trees: readonly (Remembered & { readonly prefix: string })[] = [];
 
   constructor(monoMs: () => number) {
@@ -28,14 +30,16 @@ export class OwnWrites {
 
   note(key: string, { index, deleted }: OwnWrite): void {
     const atMs = this.#monoMs();
-    const before = this.#keys.get(key) ?? [];
-    this.#keys.delete(key);
-    this.#keys.set(key, [...before.slice(1 - writesPerKeyMax), { index, deleted, atMs }]);
-    for (const [oldest, writes] of this.#keys) {
-      const lastMs = writes.at(-1)?.atMs ?? 0;
-      if (this.#keys.size <= keysMax && atMs - lastMs < rememberedMs) break;
-      this.#keys.delete(oldest);
+    if (this.#newerCount >= writesMax || atMs - this.#newerSinceMs >= rememberedMs) {
+      this.#older = this.#newer;
+      this.#newer = new Map();
+      this.#newerCount = 0;
+      this.#newerSinceMs = atMs;
     }
+    this.#newerCount += 1;
+    const writes = this.#newer.get(key);
+    if (writes === undefined) this.#newer.set(key, [{ index, deleted }]);
+    else writes.push({ index, deleted });
   }
 
   /** Notes the deletion of all keys below a prefix. */
@@ -53,9 +57,11 @@ export class OwnWrites {
     };
     for (const tree of this.#trees) if (key.startsWith(tree.prefix)) look(tree);
     // The transaction that deletes a tree may write a key of it anew, under the same index.
-    for (const write of this.#keys.get(key) ?? [])
-      if (write.index === latest?.index) latest = write;
-      else look(write);
+    for (const writes of [this.#older, this.#newer]) {
+      for (const write of writes.get(key) ?? [])
+        if (write.index === latest?.index) latest = write;
+        else look(write);
+    }
     return latest === undefined ? undefined : { index: latest.index, deleted: latest.deleted };
   }
 }

@@ -287,3 +287,15 @@ test('a gateway knows its latest write of a key at each index', () => {
   ]);
   expect([own.latest('t/x', 20)?.deleted, own.latest('t/again', 20)?.deleted]).toEqual([true, false]);
 });
+
+test('a gateway knows its writes of a key that is written all the time, and forgets them after some minutes', () => {
+  let nowMs = 0;
+  const own = new OwnWrites(() => nowMs);
+  const writeUntil = (endMs: number): void => {
+    while (nowMs < endMs) own.note('k', { index: (nowMs += 10), deleted: false });
+  };
+  writeUntil(130_000);
+  expect(own.latest('k', 20_000)?.index).toBe(20_000);
+  writeUntil(250_000);
+  expect(own.latest('k', 20_000)).toBeUndefined();
+});
