@@ -53,8 +53,8 @@ export class DualWriter {
   >;
   readonly #tookMs: (value: number) => void;
   readonly #underWay = new Set<Promise<unknown>>();
-  /** Targets of writes that clients were told of, and that are not stored here yet. */
-  readonly #unstored = new Set<WriteTarget>();
+  /** Targets of writes that clients were told of, and that are not stored here yet. Each resolves once it is. */
+  readonly #unstored = new Map<WriteTarget, Promise<void>>();
   readonly termKeys: TermKeys;
   /** What this gateway wrote at the source. */
   readonly ownWrites: OwnWrites;
@@ -111,6 +111,11 @@ export class DualWriter {
     return plan && this.#tracked(this.#leased.send(plan).then(({ reply }) => reply));
   }
 
+  /** See `LeasedWrites.missedStep`. */
+  missedStep(rules: readonly PhaseRule[]): Promise<Reply | undefined> {
+    return this.#leased.missedStep(rules);
+  }
+
   /** Resolves when no write is under way, and what the source took is stored here. */
   async settled(): Promise<void> {
     while (this.#underWay.size > 0) await Promise.allSettled(this.#underWay);
@@ -120,7 +125,7 @@ export class DualWriter {
   isUnstored(key: string, below: boolean): boolean {
     // The write could not be stored, or nobody knows what became of it.
     if (this.#intents.repairs.has(keyTarget(key))) return true;
-    for (const target of this.#unstored) {
+    for (const target of this.#unstored.keys()) {
       const path = pathOf(target);
       if (isTree(target) ? key.startsWith(path) : key === path) return true;
       if (below && path.startsWith(key)) return true;
@@ -130,7 +135,7 @@ export class DualWriter {
 
   /** Writes that clients were told of, that may have changed keys below a prefix, and that are not stored here yet. */
   unstoredBelow(prefix: string): number {
-    return [...this.#unstored].filter((target) => mayChangeBelow(target, prefix)).length;
+    return [...this.#unstored.keys()].filter((target) => mayChangeBelow(target, prefix)).length;
   }
 
   #tracked<T>(work: Promise<T>): Promise<T> {
@@ -148,6 +153,11 @@ export class DualWriter {
       return failure(429, 'Too many writes of this key are waiting: try again in a while');
     }
     const release = await free;
+    if (targets.some(isTree)) {
+      // The deletion of a tree is stored as that of the keys which are here.
+      this.#commits.now();
+      await Promise.all(this.#unstored.values());
+    }
     let answered: Answered;
     try {
       // The intent goes to disk while the source is asked. After a crash before that the write is a change at the source
@@ -165,7 +175,7 @@ export class DualWriter {
     // The next write of the key begins once this one is stored.
     const stored = this.#tracked(answered.stored.finally(release));
     if (readsHere(plan)) await this.#storedInTime(stored);
-    for (const target of targets) this.#unstored.add(target);
+    for (const target of targets) this.#unstored.set(target, stored);
     void stored.finally(() => {
       for (const target of targets) this.#unstored.delete(target);
     });

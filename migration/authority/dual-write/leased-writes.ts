@@ -1,7 +1,7 @@
 import type { Reply } from '../../../compat/wire/http.ts';
 import type { PhaseRule } from '../../../src/state/migration-phases.ts';
 import { unreachable } from '../../source/proxy/replies.ts';
-import { readKey } from '../../source/read/read-key.ts';
+import { readKey, type KeyReading } from '../../source/read/read-key.ts';
 import { gatewayKeys } from '../../source/rules/gateway-keys.ts';
 import { isDenied, plainAnswerOf } from '../../source/write/consul-txn.ts';
 import { termKey } from '../../source/write/term-keys.ts';
@@ -60,13 +60,36 @@ export class LeasedWrites {
     return { kind: plan.wrote(sent.status, body) ? 'written' : 'refused', reply };
   }
 
+  /**
+   * The refusal for a read, where a term key shows that this gateway missed a step. Undefined: none does. Unlike a write, a read
+   * sets no term key, and goes on where it cannot read one.
+   */
+  async missedStep(rules: readonly PhaseRule[]): Promise<Reply | undefined> {
+    const { gateway, source, refuseMissedStep } = this.#context;
+    for (const rule of rules) {
+      if (this.#heldUntilMs(rule) !== undefined) continue;
+      const untilMs = gateway.monoMs() + leaseMs;
+      // oxlint-disable-next-line no-await-in-loop -- as a rule there is one
+      const term = termOf(await readKey(source, this.#token, termKey(rule.prefix)));
+      if (term > rule.term) return refuseMissedStep(rule, term);
+      if (term === rule.term) this.#leases.set(rule.prefix, { term, untilMs });
+    }
+    return undefined;
+  }
+
+  /** Undefined: this gateway has no lease for the rule. */
+  #heldUntilMs({ prefix, term }: PhaseRule): number | undefined {
+    const held = this.#leases.get(prefix);
+    return held?.term === term && held.untilMs > this.#context.gateway.monoMs() ? held.untilMs : undefined;
+  }
+
   /** A lease for all of the rules. `anew`: held ones do not count. */
   async #lease(rules: readonly PhaseRule[], anew = false): Promise<Lease> {
     let untilMs = Infinity;
     for (const rule of rules) {
-      const held = this.#leases.get(rule.prefix);
-      if (!anew && held?.term === rule.term && held.untilMs > this.#context.gateway.monoMs()) {
-        untilMs = Math.min(untilMs, held.untilMs);
+      const heldUntilMs = anew ? undefined : this.#heldUntilMs(rule);
+      if (heldUntilMs !== undefined) {
+        untilMs = Math.min(untilMs, heldUntilMs);
         continue;
       }
       // oxlint-disable-next-line no-await-in-loop -- as a rule there is one
@@ -90,7 +113,7 @@ export class LeasedWrites {
       if (reading.kind === 'trouble') {
         return reading.denied ? this.#askFleet(rule, reading.why) : refused(unreachable(reading.why));
       }
-      const term = reading.kind === 'entry' ? Number(Buffer.from(reading.entry.value).toString()) : 0;
+      const term = termOf(reading);
       if (term > rule.term) return refused(refuseMissedStep(rule, term));
       if (term === rule.term) return { kind: 'held', untilMs };
       // oxlint-disable-next-line no-await-in-loop -- a retry
@@ -113,6 +136,10 @@ export class LeasedWrites {
     const why = `the token of this gateway may not use ${gatewayKeys} there (${denied}), and not every gateway can be asked`;
     return { kind: 'refused', reply: unreachable(`${why}: ${told.why}`) };
   }
+}
+
+function termOf(reading: KeyReading): number {
+  return reading.kind === 'entry' ? Number(Buffer.from(reading.entry.value).toString()) : 0;
 }
 
 /** Whether a 500 says what is wrong with the request: then nothing was written. */

@@ -19,6 +19,7 @@ import { isGuarded } from '../dual-write/missed-step.ts';
 import { catalogTarget, keyTarget, treeTarget } from '../dual-write/write-target.ts';
 import { answerHere, type Asked } from '../../../compat/routes/answer-here.ts';
 import { hasKnownRights, isBlocking, type Routed } from './asked.ts';
+import { whileSourceDecides } from './consistent-read.ts';
 import { joinRoutings, routingBelow, routingOfKey, type KeyRouting } from './key-routing.ts';
 import { LockedKeys } from './locked-keys.ts';
 import { isListing, MergedLists } from './merged-lists.ts';
@@ -73,7 +74,14 @@ export class KeyRouter {
     if (routing.reader === undefined) return this.#list(request, routing.rules);
     if (this.#isReadHere(request, routing)) return undefined;
     const isHere = (): boolean => this.#isReadHere(request, this.#routingOfRead(request));
-    return this.#parts.source.pass(asked, routing.rules, isHere);
+    const { source, holds, dual } = this.#parts;
+    const passed = source.pass(asked, routing.rules, isHere);
+    if (passed.kind !== 'proxied' || dual === undefined || !request.query.has('consistent')) return passed;
+    return whileSourceDecides(passed, {
+      held: () => holds.held('kv', request.rest),
+      missedStep: () => dual.missedStep(this.rulesOfRead(request).filter(isGuarded)),
+      here: () => (isHere() ? source.answerAfterWait(asked) : undefined),
+    });
   }
 
   write(asked: Asked): Routed {

@@ -79,8 +79,8 @@ export class SourcePass {
     return { kind: 'proxied', reply, cancel };
   }
 
-  /** By the rights that the client's token has by now: it may have waited for minutes. */
-  async #answerAfterWait(asked: Asked): Promise<ProxiedReply> {
+  /** Answers a read here, by the rights that the client's token has by now: it may have waited for minutes. */
+  async answerAfterWait(asked: Asked): Promise<ProxiedReply> {
     const request = await renewed(asked.request);
     return ownReplyOf(answerHere({ ...asked, request }), this.#context.gateway.view);
   }
@@ -95,7 +95,7 @@ export class SourcePass {
       const look = (): void => {
         if (!isHere()) return;
         this.#waits.delete(look);
-        resolve(this.#answerAfterWait(asked));
+        resolve(this.answerAfterWait(asked));
         cancel();
       };
       this.#waits.add(look);

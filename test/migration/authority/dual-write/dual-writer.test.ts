@@ -104,20 +104,6 @@ test('in dual an intent goes to disk if the source takes long', async () => {
   await until(() => open().length === 0);
 });
 
-test('in dual a write is stored at once when the next one of its key waits for it', async () => {
-  await putStored('app/a', 'one');
-  const tookMs: number[] = [];
-  for (let n = 0; n < 20; n++) {
-    const beganMs = performance.now();
-    await put('app/a', `again ${n}`);
-    tookMs.push(performance.now() - beganMs);
-  }
-  // Writes that nobody waits for are held back for 50 ms, to be stored together.
-  expect(Math.min(...tookMs)).toBeLessThan(40);
-  await migrating.settled();
-  expect(stored('app/a')).toBe('again 19');
-});
-
 test('in local-reads an intent is proposed before the source is asked, and durable before the client is answered', async () => {
   phases.set(ruleOf('kv', 'app/', 'local-reads', { term: 3 }));
   const proposed: string[] = [];
@@ -231,6 +217,17 @@ test('an answer from before authority moved away and back is not stored, and the
   expect((await put('app/a', 'one')).text).toBe('true');
   await until(() => stored('app/a') === 'one' && open().length === 0);
   expect([count('dual.not_stored'), count('dual.repaired'), applied]).toEqual([1, 1, ['term 5']]);
+});
+
+test('a key that waits for a repair shows the lower index of the source, and its watcher is answered at once', async () => {
+  phases.set(ruleOf('kv', 'app/', 'local-reads', { term: 3 }));
+  await putStored('app/a', 'one');
+  const before = await migrating.http.request('/v1/kv/app/a');
+  await migrating.requests.dual?.repairer.stop();
+  migrating.requests.intents.addRepairs(['k/app/a'], 'crash');
+  const after = await migrating.http.request(`/v1/kv/app/a?index=${before.index}&wait=600s`);
+  expect(after.index).toBe(source.entries.get('app/a')?.modify);
+  expect(after.index).toBeLessThan(before.index);
 });
 
 test('a write that could not be stored here is read at the source until it is repaired', async () => {

@@ -1,0 +1,33 @@
+import type { ProxiedReply, ProxiedRequest } from '../../../compat/http/interceptor.ts';
+import type { Reply } from '../../../compat/wire/http.ts';
+import { ownReply } from '../../source/proxy/replies.ts';
+
+export interface ConsistentRead {
+  /** Resolves when the hold on its keys is over; undefined: there is none. */
+  readonly held: () => Promise<void> | undefined;
+  /** The refusal of a gateway that missed a step; undefined: nothing says that this one did. */
+  readonly missedStep: () => Promise<Reply | undefined>;
+  /** This gateway's own answer; undefined: the source still decides, as far as this gateway knows. */
+  readonly here: () => Promise<ProxiedReply> | undefined;
+}
+
+/**
+ * Gives the source's answer to a consistent read only if the source still decided when it answered. After a cutover it has
+ * old values and no locks.
+ */
+export function whileSourceDecides(passed: ProxiedRequest, read: ConsistentRead): ProxiedRequest {
+  const checked = async (reply: ProxiedReply): Promise<ProxiedReply> => {
+    if (reply.status !== 200 && reply.status !== 404) return reply;
+    let refusal: Reply | undefined;
+    // Under a hold the term key says nothing: the cutover for which it was raised may be called off.
+    do {
+      await read.held();
+      refusal = await read.missedStep();
+    } while (read.held() !== undefined);
+    const instead = read.here() ?? (refusal && ownReply(refusal));
+    if (instead === undefined) return reply;
+    passed.cancel();
+    return instead;
+  };
+  return { ...passed, reply: passed.reply.then(checked) };
+}
