@@ -111,7 +111,7 @@ export class LiveGateway implements GatewayPort {
   async call(nodeName: string, topic: string, body: unknown): Promise<unknown> {
     const handler = this.#handlers.get(topic);
     if (nodeName !== this.nodeName || handler === undefined) throw new Error(`no gateway ${nodeName}`);
-    return handler(body, this.nodeName);
+    return handler(body, this.nodeId);
   }
 
   serve(topic: string, handler: (body: unknown, from: string) => Promise<unknown>): void {
@@ -126,8 +126,11 @@ export class LiveGateway implements GatewayPort {
     return { origin: '0123456789abcdef0123456789abcdef', seq: this.state.replica.headSeq };
   }
 
-  untilSeen(): Promise<void> {
-    return Promise.resolve();
+  /** No other log ever gets here. */
+  async untilSeen(origin: string, seq: number): Promise<void> {
+    const own = this.ownHead();
+    if (origin !== own.origin || seq > own.seq)
+      throw new Error(`the log ${origin} did not get here up to ${seq}`);
   }
 }
 

@@ -6,6 +6,7 @@ import type { ObservedRead, PartContext } from '../../../migration/ports/parts.t
 import { SourceProxy } from '../../../migration/source/proxy/source-proxy.ts';
 import type { Command, CommandOutcome } from '../../../src/state/command.ts';
 import type { Store } from '../../../src/state/store.ts';
+import { readGrants, Zones } from '../../../src/state/zones.ts';
 import { HttpFixture } from '../../compat/http/http-fixture.ts';
 import { FakePhases, LiveGateway, partContext, sourceSettings } from '../../support/live-gateway.ts';
 
@@ -61,9 +62,10 @@ class StateGateway implements GatewayPort {
   call = (nodeName: string, topic: string, body: unknown): Promise<unknown> =>
     this.base.call(nodeName, topic, body);
   serve = (...served: Parameters<GatewayPort['serve']>): void => this.base.serve(...served);
-  ownerOf = (): string => this.nodeId;
+  ownerOf = (prefix: string): string | undefined =>
+    new Zones(readGrants(this.view)).ofKey(prefix)?.value.ownerId;
   ownHead = (): { readonly origin: string; readonly seq: number } => this.base.ownHead();
-  untilSeen = (): Promise<void> => Promise.resolve();
+  untilSeen = (origin: string, seq: number): Promise<void> => this.base.untilSeen(origin, seq);
 }
 
 export interface MigratingGatewayOptions extends Partial<SourceSettings> {

@@ -1,3 +1,4 @@
+import { decode, encode } from '@msgpack/msgpack';
 import { catalogRoutes } from '../../../../compat/routes/catalog.ts';
 import { healthRoutes } from '../../../../compat/routes/health.ts';
 import { kvRoutes } from '../../../../compat/routes/kv.ts';
@@ -76,13 +77,14 @@ export class NamedGateway implements GatewayPort {
     const other = this.#fleet.members.get(nodeName);
     await this.clock.sleep(this.#fleet.latencyMs);
     if (other === undefined || this.#fleet.silent.has(nodeName)) throw new Error(`no gateway ${nodeName}`);
-    const told = await other.base.call(other.base.nodeName, topic, structuredClone(body));
+    const told = await other.base.call(other.base.nodeName, topic, decode(encode(body)));
     await this.clock.sleep(this.#fleet.latencyMs);
-    return structuredClone(told);
+    return decode(encode(told ?? null));
   };
-  ownerOf = (): string => this.nodeId;
+  /** The first gateway owns everything. */
+  ownerOf = (): string | undefined => [...this.#fleet.members.values()][0]?.nodeId;
   ownHead = (): { readonly origin: string; readonly seq: number } => this.base.ownHead();
-  untilSeen = (): Promise<void> => Promise.resolve();
+  untilSeen = (origin: string, seq: number): Promise<void> => this.base.untilSeen(origin, seq);
 }
 
 export interface RigOptions extends Partial<Omit<ShadowOptions, 'source'>> {

@@ -84,6 +84,17 @@ test('a write that the source may have seen goes to no other address, and is ans
   expect([writesAt(0), writesAt(1)]).toEqual([['once'], []]);
 });
 
+test('a dual write that waits on a cut link keeps no write of another key waiting', async () => {
+  migrating.phases.set(ruleOf('kv', '', 'dual'));
+  await put('before');
+  gates[0]?.cut();
+  const writing = put('waits');
+  await inTrouble(1);
+  expect((await migrating.http.request('/v1/kv/other', { method: 'PUT', body: 'x' })).text).toBe('true');
+  gates[0]?.heal();
+  expect(await writing).toBe('true');
+});
+
 test('a write that the source cannot have seen goes to another address', async () => {
   const sockets: Socket[] = [];
   const silent = createServer((socket) => void sockets.push(socket)).listen(0, '127.0.0.1');
