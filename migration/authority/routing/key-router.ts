@@ -73,6 +73,7 @@ export class KeyRouter {
     if (needsOneSide(request) && routing.authority !== 'here') return failure(409, notYet(request.rest));
     if (routing.reader === undefined) return this.#list(request, routing.rules);
     if (this.#isReadHere(request, routing)) return undefined;
+    if (routing.authority === undefined) return this.#list(request, routing.rules);
     const isHere = (): boolean => this.#isReadHere(request, this.#routingOfRead(request));
     const { source, holds, dual } = this.#parts;
     const passed = source.pass(asked, routing.rules, isHere);

@@ -11,7 +11,7 @@ import type { PartContext } from '../../ports/parts.ts';
 import { unreachable } from '../../source/proxy/replies.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
 import { upstreamRequest, without, type UpstreamRequest } from '../../source/proxy/upstream-request.ts';
-import { routingOfKey } from './key-routing.ts';
+import { routingBelow, routingOfKey } from './key-routing.ts';
 
 /** An entry of a list: its key, and the JSON of its entry or its name. */
 interface Entry {
@@ -63,7 +63,7 @@ export class MergedLists {
     const refusal = refusalOf(asked.caller);
     if (refusal !== undefined) return refusal;
     const { query, rest: prefix } = asked;
-    const name = `${query.has('keys') ? 'keys' : 'tree'} ${prefix}`;
+    const name = `${query.has('keys') ? 'keys' : 'tree'} ${query.has('consistent')} ${prefix}`;
     const known = this.#shown.get(`${name} ${query.get('index')}`);
     if (known !== undefined) await this.#untilChanged(asked, known, signal);
     const request = known === undefined ? asked : await renewed(asked);
@@ -136,9 +136,10 @@ export class MergedLists {
       return { kind: 'reply', status: answer.status, body, contentType: answer.header('content-type') };
     }
     const entries: Entry[] = [];
+    const isHere = this.#keysHere(request);
     for (const item of parsed.value) {
       const key = typeof item === 'string' ? item : isJsonObject(item) ? item['Key'] : undefined;
-      if (typeof key !== 'string' || isGatewayKey(key) || this.#isHere(key)) continue;
+      if (typeof key !== 'string' || isGatewayKey(key) || isHere(key)) continue;
       entries.push({ key, json: renderJson(item) });
     }
     return { entries, index, hides };
@@ -151,8 +152,9 @@ export class MergedLists {
     let index = 0;
     const asKeys = query.has('keys');
     let hides = false;
+    const isHere = this.#keysHere(request);
     for (const row of view.rangeKeys(Kind.kv, prefix, prefixEnd(prefix))) {
-      if (!this.#isHere(row.key)) continue;
+      if (!isHere(row.key)) continue;
       if (row.modifyIndex > index) index = row.modifyIndex;
       if (!row.live) continue;
       if (!request.caller.rights.allows('key', row.key, 'read')) {
@@ -166,8 +168,15 @@ export class MergedLists {
     return { entries, index, hides };
   }
 
-  #isHere(key: string): boolean {
-    return routingOfKey(this.#context.phases, key).reader === 'here';
+  /**
+   * Tells of each key of a list whether this gateway answers for it. Keys in local-reads are the source's in a consistent list,
+   * and in one that is merged only because the source may have something newer of them.
+   */
+  #keysHere({ query, rest: prefix }: ApiRequest): (key: string) => boolean {
+    const { phases } = this.#context;
+    const side =
+      query.has('consistent') || routingBelow(phases, prefix).reader === 'here' ? 'authority' : 'reader';
+    return (key) => routingOfKey(phases, key)[side] === 'here';
   }
 
   /** The index to show of a list: it grows whenever the index of one of the sides does. */

@@ -73,6 +73,17 @@ test('the source answers reads up to shadow, and decides writes up to local-read
   expect(source.entries.get('cut/a')?.value).toBe('there');
 });
 
+test('a list that needs the source for keys in local-reads has those after a cutover from here', async () => {
+  phases.set(ruleOf('kv', 'app/', 'local-reads'), ruleOf('kv', 'app/cut/', 'final'));
+  for (const key of ['app/new', 'app/cut/deleted']) source.set(key, 'there');
+  await ask('/v1/kv/app/cut/written', 'PUT', 'here');
+  expect(keysOf((await ask('/v1/kv/app/?recurse&consistent')).text)).toEqual(['app/cut/written', 'app/new']);
+  await migrating.requests.stop();
+  mirror('app/new', 'locked', 5, 'some-session');
+  migrating.requests.start();
+  expect(keysOf((await ask('/v1/kv/app/?recurse')).text)).toEqual(['app/cut/written', 'app/new']);
+});
+
 test('no archive of one side is given for the datacenter while each side decides a part', async () => {
   for (const method of ['GET', 'PUT']) {
     expect(await ask('/v1/snapshot', method)).toMatchObject({
