@@ -20,6 +20,8 @@ export interface KeyVerdictsOptions extends Pick<
   'gateway' | 'rule' | 'source' | 'token' | 'store'
 > {
   readonly continuity: SourceContinuity;
+  /** See `SourceLocks.explains`. */
+  readonly isByLock: (key: string, there: Content | null) => boolean;
   readonly onContested: (why: ContestReason) => void;
 }
 
@@ -37,10 +39,11 @@ export class KeyVerdicts {
     there: SourceContent | null,
     { index: baseline, behind }: Baseline = this.#options.continuity.baseline,
   ): Verdict {
-    const { gateway, rule, store } = this.#options;
+    const { gateway, rule, store, isByLock } = this.#options;
     const row = gateway.view.get(Kind.kv, key);
     const untouched = !behind && row !== undefined && row.term < rule.term;
-    return judge(contentOf(row), there, { baseline, written: store.written(key), untouched });
+    const written = isByLock(key, there) ? (there?.modifyIndex ?? 0) : store.written(key);
+    return judge(contentOf(row), there, { baseline, written, untouched });
   }
 
   /**
@@ -48,10 +51,11 @@ export class KeyVerdicts {
    * to be copied.
    */
   async recheck(key: string): Promise<Change | undefined> {
-    const { store, continuity } = this.#options;
+    const { store, continuity, isByLock } = this.#options;
     const written = store.written(key);
     const there = await this.readThere(key);
     continuity.assertNotOlder(there?.modifyIndex, written);
+    if (isByLock(key, there)) await store.write(keepWritten(key, there?.modifyIndex ?? 0));
     const verdict = this.of(key, there);
     if (verdict.kind === 'contested') return this.contested(key, verdict.why, there);
     return verdict.kind === 'same' ? keepWritten(key, verdict.index) : undefined;

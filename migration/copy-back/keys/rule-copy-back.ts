@@ -83,7 +83,11 @@ export class RuleCopyBack {
         options.onRestored(why);
       },
     });
-    this.#verdicts = new KeyVerdicts({ ...options, continuity: this.#continuity });
+    this.#verdicts = new KeyVerdicts({
+      ...options,
+      continuity: this.#continuity,
+      isByLock: (key, there) => this.#locks.explains(key, there),
+    });
     this.#queue = new KeyQueue(options.gateway.monoMs, options.keysMax);
     this.#locks = new SourceLocks(options);
   }
@@ -119,9 +123,9 @@ export class RuleCopyBack {
     this.#swept = false;
   }
 
-  /** Whether nothing is left to be copied, as far as is known. */
+  /** Whether nothing is left to be copied or released, as far as is known. */
   get drained(): boolean {
-    return this.#swept && this.#queue.size === 0;
+    return this.#swept && this.#queue.size === 0 && !this.#locks.hasToRelease;
   }
 
   get lagMs(): number {
@@ -160,7 +164,10 @@ export class RuleCopyBack {
       ...{ ...this.#options, verdicts: this.#verdicts, baseline, signal },
       isQueued: (key) => this.#queue.has(key),
       onDiffering: (key) => this.touched(key),
-      onLock: (lock) => this.#locks.found(lock),
+      onLock: (lock) => {
+        this.#locks.found(lock);
+        this.#wake();
+      },
     });
     this.#sweptMs = this.#options.gateway.monoMs();
     // What did not fit into the queue is found by the next sweep.
@@ -225,6 +232,8 @@ export class RuleCopyBack {
     const isDue = this.#options.gateway.monoMs() - this.#sweptMs >= sweepEveryMs;
     if (this.#queue.isHalfEmpty && (!this.#swept || (isDue && (await this.#othersWrote()))))
       await this.sweep();
+    // The next round releases them, before their keys are written.
+    if (this.#locks.hasToRelease) return;
     if (this.#queue.queued === 0) {
       if (this.drained) await this.#continuity.caughtUp();
       await this.#idle();

@@ -8,7 +8,9 @@ import type { ReadView } from '../../../src/state/store.ts';
 import { decodeKv } from '../../../src/state/values.ts';
 import { readKey } from '../../source/read/read-key.ts';
 import { entryOf, readTxnAnswer, txnBody, type IndexCheck } from '../../source/write/consul-txn.ts';
+import { sameContent, type Content } from '../rules/verdict.ts';
 import { keepWritten } from './copy-back-store.ts';
+import { contentOf } from './key-verdicts.ts';
 import { Trouble, type SourceContinuityOptions } from './source-continuity.ts';
 
 /** A key whose lock a session holds. */
@@ -32,9 +34,29 @@ export class SourceLocks {
   /** Locks at the source that are to be released there. */
   #toRelease: readonly HeldLock[] = [];
   #taken: readonly HeldLock[] = [];
+  /** By key that may be locked at the source: what it may be there once the session has ended. Null: deleted. */
+  readonly #leftBehind = new Map<string, readonly (Content | null)[]>();
 
   constructor(options: SourceLocksOptions) {
     this.#options = options;
+    // The source has these locks, too, after a cutover, or after a way back in which this gateway crashed.
+    for (const lock of locksBelow(options.gateway.view, options.rule.prefix)) this.#note(lock);
+  }
+
+  /** Whether only its lock has changed a key at the source. That is no write past the gateways, whatever its index. */
+  explains(key: string, there: Content | null): boolean {
+    const isThere = (left: Content | null): boolean =>
+      left === null || there === null ? left === there : sameContent(left, there);
+    return this.#leftBehind.get(key)?.some(isThere) === true;
+  }
+
+  #note({ key, session }: HeldLock): void {
+    const { view } = this.#options.gateway;
+    const row = getSession(view, session);
+    const deletes = row !== undefined && sessionValue(row).behavior === 'delete';
+    const contents = [contentOf(view.get(Kind.kv, key)), ...(deletes ? [null] : [])];
+    const added = contents.filter((content) => !this.explains(key, content));
+    this.#leftBehind.set(key, [...(this.#leftBehind.get(key) ?? []), ...added]);
   }
 
   get hasToRelease(): boolean {
@@ -89,11 +111,12 @@ export class SourceLocks {
     { key, session }: HeldLock,
   ): Promise<string | undefined> {
     const { gateway, source, token, store } = this.#options;
-    const row = getKv(gateway.view, key);
-    const index = store.written(key) ?? (await this.#indexOf(key));
+    const index = (verb === 'lock' ? store.written(key) : undefined) ?? (await this.#indexOf(key));
     if (typeof index === 'string') return index;
+    const row = getKv(gateway.view, key);
     if (row === undefined || row.value === null || index === 0) return 'the key is gone';
     const { value, flags } = decodeKv(row.value);
+    this.#note({ key, session });
     const name = renderJsonString(key);
     const op = `{"KV":{"Verb":"${verb}","Key":${name},"Value":"${base64(value)}","Flags":${flags},"Session":"${session}"}}`;
     const body = txnBody([termCheck, { key, index }], [op], []);
@@ -106,18 +129,21 @@ export class SourceLocks {
       .map((result) => entryOf(result, value))
       .findLast((entry) => entry?.key === key);
     if (written !== undefined) await store.write(keepWritten(key, written.modifyIndex));
+    if (verb === 'unlock') this.#leftBehind.delete(key);
     return undefined;
   }
 
-  /** The key's index at the source; 0: it is missing. Text: why the source never tells. */
+  /** The index that the key is to have at the source; 0: it is missing. Text: why the source never tells. */
   async #indexOf(key: string): Promise<number | string> {
-    const { source, token } = this.#options;
+    const { source, token, store } = this.#options;
     const reading = await readKey(source, token, key);
     if (reading.kind === 'trouble') {
       if (reading.denied || reading.unnameable === true) return reading.why;
       throw new Trouble(reading.why);
     }
-    return reading.kind === 'entry' ? reading.entry.modifyIndex : 0;
+    if (reading.kind !== 'entry') return 0;
+    const { entry } = reading;
+    return this.explains(key, entry) ? entry.modifyIndex : (store.written(key) ?? entry.modifyIndex);
   }
 }
 

@@ -350,6 +350,33 @@ describeRealConsul('after a cutover', () => {
       expect(part.contested(prefix, '', 10)).toEqual([]);
     });
 
+    test('a key is not contested because a session ended whose lock a crash left at the source', async () => {
+      const id = await session();
+      await lock('leader', id, true);
+      part.start();
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      await part.handOver(prefix, false);
+      await part.stop();
+      await fetch(`${consul.url}/v1/session/destroy/${id}`, { method: 'PUT' });
+      part = open();
+      part.start();
+      await new Promise((resolve) => setImmediate(resolve));
+      await put('leader', 'the next one');
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      expect([await there('leader'), part.contested(prefix, '', 10)]).toEqual(['the next one', []]);
+    });
+
+    test('a way back waits for the release of what an earlier one took, which would else drop its lock', async () => {
+      await lock('leader', await session(), true);
+      part.start();
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      await part.handOver(prefix, false);
+      part.keepAuthority(prefix);
+      expect(await part.drained(prefix, 0)).toBe(false);
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      expect(await holder('leader')).toBeUndefined();
+    });
+
     test('a lock whose session the source does not know stands in the way, unless it may be lost', async () => {
       await lock('leader', '11111111-2222-3333-4444-555555555555', false);
       part.start();
