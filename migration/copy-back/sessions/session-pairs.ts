@@ -163,24 +163,20 @@ class Pairs implements SessionPairs {
 
   /** Resolves to the index to wait from next. 0: read at once, after a pause. */
   async #round(index: number): Promise<number> {
-    if (this.#mode === 'paired') {
-      this.#canary ??= await this.#source.create(canaryName);
-      const woken = new AbortController();
-      this.#wake = () => woken.abort();
-      const list = await this.#source.list(index, woken.signal);
-      if (woken.signal.aborted) return 0;
-      if (list.kind === 'untrusted') return this.#troubled(list.why);
-      await this.#makeTwins(list.sessions);
-      await this.#endMissing(list.sessions);
-      this.#problem = undefined;
-      this.#pairedAt = list.index;
-      // A lower index does not tell what changed meanwhile.
-      return list.index >= index ? list.index : 0;
-    }
     if (this.#mode === 'here') return this.#release();
-    // All keys are decided at the source again, so no lock is here.
-    await this.#end(this.#twins().map(({ id }) => id));
-    return 0;
+    this.#canary ??= await this.#source.create(canaryName);
+    const woken = new AbortController();
+    this.#wake = () => woken.abort();
+    const list = await this.#source.list(index, woken.signal);
+    if (woken.signal.aborted) return 0;
+    if (list.kind === 'untrusted') return this.#troubled(list.why);
+    // Where the source seems to decide all keys, twins stay all the same: this gateway may have missed a cutover.
+    if (this.#mode === 'paired') await this.#makeTwins(list.sessions);
+    await this.#endMissing(list.sessions);
+    this.#problem = undefined;
+    if (this.#mode === 'paired') this.#pairedAt = list.index;
+    // A lower index does not tell what changed meanwhile.
+    return list.index >= index ? list.index : 0;
   }
 
   /** Gives the twins a TTL of their own. Clients renew them here from now on. */
@@ -205,7 +201,7 @@ class Pairs implements SessionPairs {
     const { view, nodeName } = this.#context.gateway;
     await Promise.all(
       sessions
-        .filter(({ id }) => id !== this.#canary && getSession(view, id) === undefined)
+        .filter(({ id, name }) => name !== canaryName && getSession(view, id) === undefined)
         .map((session) => this.#put({ ...valueOf(session, nodeName), paired: true })),
     );
   }

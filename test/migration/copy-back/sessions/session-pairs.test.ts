@@ -195,10 +195,12 @@ describeRealConsul('sessions beside a real Consul', () => {
     expect([twin(ended), twin(living)?.ttl]).toEqual([undefined, '30s']);
   });
 
-  test('twins end when all keys are decided at the source again', async () => {
-    const id = await created({});
+  test('a twin ends with its session and no sooner after a panic, since the gateway may have missed a cutover', async () => {
+    const [ended, living] = [await created({}), await created({})];
     phases.set(ruleOf('kv', '', 'passthrough'));
-    await untilTwin(id, false);
-    expect(await source.json<unknown[]>(`/v1/session/info/${id}`)).toHaveLength(1);
+    await source.put(`/v1/session/destroy/${ended}`);
+    await untilTwin(ended, false);
+    await pairs.stop();
+    expect(twin(living)).toBeDefined();
   });
 });
