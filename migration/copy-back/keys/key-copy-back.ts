@@ -62,11 +62,11 @@ export function openKeyCopyBack(context: PartContext): KeyCopyBack {
   const isOwn = (key: string, prefix: string): boolean =>
     !isGatewayKey(key) && phases.ofKey(key)?.prefix === prefix && gateway.ownerOf(key) === gateway.nodeId;
 
-  const open = (rule: PhaseRule): RuleCopyBack | undefined => {
+  const open = (rule: PhaseRule, zones: Zones): RuleCopyBack | undefined => {
     if (proxy === undefined) return undefined;
     const token = settings.source?.token ?? '';
     const one = new RuleCopyBack({
-      ...{ gateway, rule, token, store },
+      ...{ gateway, rule, token, store, zones },
       source: proxy,
       reader: sharedReader(proxy, token, settings.source?.addresses[0] ?? ''),
       termKeys: new TermKeys(proxy, () => token),
@@ -129,7 +129,7 @@ export function openKeyCopyBack(context: PartContext): KeyCopyBack {
       else await store.forget(prefix, (key) => (phases.ofKey(key)?.prefix ?? prefix) === prefix);
     }
     for (const [prefix, { rule, zones: own }] of wanted) {
-      const one = isOpen || running.has(prefix) ? undefined : open(rule);
+      const one = isOpen || running.has(prefix) ? undefined : open(rule, zones);
       if (one === undefined) continue;
       running.set(prefix, one);
       zonesOf.set(one, own);

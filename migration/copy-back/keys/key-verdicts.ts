@@ -1,6 +1,8 @@
 import { Kind } from '../../../src/state/kinds.ts';
+import { sourceIndexOf } from '../../../src/state/source-index.ts';
 import type { Row } from '../../../src/state/store.ts';
 import { decodeKv } from '../../../src/state/values.ts';
+import type { Zones } from '../../../src/state/zones.ts';
 import { readKey } from '../../source/read/read-key.ts';
 import {
   judge,
@@ -22,6 +24,9 @@ export interface KeyVerdictsOptions extends Pick<
   readonly continuity: SourceContinuity;
   /** See `SourceLocks.explains`. */
   readonly isByLock: (key: string, there: Content | null) => boolean;
+  readonly zones: Zones;
+  /** Aborted when this gateway stops copying the rule back. */
+  readonly signal: AbortSignal;
   readonly onContested: (why: ContestReason) => void;
 }
 
@@ -39,9 +44,11 @@ export class KeyVerdicts {
     there: SourceContent | null,
     { index: baseline, behind }: Baseline = this.#options.continuity.baseline,
   ): Verdict {
-    const { gateway, rule, store, isByLock } = this.#options;
+    const { gateway, rule, store, zones, isByLock } = this.#options;
     const row = gateway.view.get(Kind.kv, key);
-    const untouched = !behind && row !== undefined && row.term < rule.term;
+    // The rule has the highest term of its zones, so a lower one alone does not say that a row is from before the cutover.
+    const untouched =
+      !behind && row !== undefined && row.term < rule.term && sourceIndexOf(zones, row) !== undefined;
     const written = isByLock(key, there) ? (there?.modifyIndex ?? 0) : store.written(key);
     return judge(contentOf(row), there, { baseline, written, untouched });
   }
@@ -63,7 +70,9 @@ export class KeyVerdicts {
 
   /** The change that leaves a key alone until an operator decides. */
   contested(key: string, why: ContestReason, there: SourceContent | null): Change {
-    const { gateway, rule, onContested } = this.#options;
+    const { gateway, rule, signal, onContested } = this.#options;
+    // The next owner of its zone may have written it.
+    if (signal.aborted) throw new Trouble('stopped');
     gateway.log.warn(
       { key, why, prefix: rule.prefix },
       'a key was written at the source, past the gateways: it is left alone there, and no longer copied back',

@@ -1,5 +1,6 @@
 import { Kind } from '../../../src/state/kinds.ts';
 import type { PhaseRule } from '../../../src/state/migration-phases.ts';
+import type { Zones } from '../../../src/state/zones.ts';
 import { readKey } from '../../source/read/read-key.ts';
 import type { IndexCheck } from '../../source/write/consul-txn.ts';
 import { isPathSafe } from '../../source/rules/key-rules.ts';
@@ -30,6 +31,8 @@ const retryMs = { first: 200, max: 5000 };
 const sweepEveryMs = 30_000;
 
 export interface RuleCopyBackOptions extends SourceContinuityOptions {
+  /** Copying back begins anew whenever those of the rule change. */
+  readonly zones: Zones;
   readonly keysMax: number;
   readonly onContested: (why: ContestReason) => void;
   readonly count: (what: 'written' | 'removed' | 'batches', by: number) => void;
@@ -86,6 +89,7 @@ export class RuleCopyBack {
     this.#verdicts = new KeyVerdicts({
       ...options,
       continuity: this.#continuity,
+      signal: this.#abort.signal,
       isByLock: (key, there) => this.#locks.explains(key, there),
     });
     this.#queue = new KeyQueue(options.gateway.monoMs, options.keysMax);

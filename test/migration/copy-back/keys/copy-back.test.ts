@@ -92,6 +92,30 @@ describeRealConsul('after a cutover', () => {
     proxy.close();
   });
 
+  test('a new key is copied where its zone has a lower term than another zone of the rule', async () => {
+    phases.set(ruleOf('kv', prefix, 'cutover', { term: 9, byNode: gateway.nodeId }));
+    await put('new', 'after');
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    expect([await there('new'), bypassed]).toEqual(['after', []]);
+  });
+
+  test('a key is not contested by a gateway that has stopped copying it, since the next owner writes it', async () => {
+    await put('old', 'after');
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    await putThere('old', 'by the next owner');
+    await put('old', 'late');
+    const { ask } = proxy;
+    await new Promise<void>((resolve) => {
+      proxy.ask = (question) => {
+        resolve(part.stop());
+        return ask.call(proxy, question);
+      };
+    });
+    expect(part.contested(prefix, '', 10)).toEqual([]);
+  });
+
   test('changed, new and removed keys are copied to the source, with their flags', async () => {
     await put('old', 'after');
     await put('new', 'after');
