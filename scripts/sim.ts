@@ -13,6 +13,7 @@ interface Options {
   readonly seconds?: number;
   readonly faults?: readonly FaultKind[];
   readonly lent?: boolean;
+  readonly moves?: boolean;
   readonly soak?: boolean;
   readonly keepGoing?: boolean;
   readonly trace?: string;
@@ -47,6 +48,7 @@ const program = new Command('npm run sim --')
   .option('--seconds <n>', 'virtual seconds with clients and faults, at most', whole)
   .option('--faults <list>', 'only these kinds, separated by commas, or "none"', kinds)
   .option('--lent', 'with a migration: zones that are lent to a source Consul and taken back')
+  .option('--moves', 'with nothing but a migration, and faults that aim at its cutovers and ways back')
   .option('--soak', 'run new seeds until stopped')
   .option('--keep-going', 'do not stop at the first seed that fails')
   .option('--trace <file>', 'write all events to a file, line by line (with --seed)')
@@ -66,9 +68,10 @@ Examples:
 Exit code: 0 when all seeds passed, 1 when one failed. The command to run that seed again is printed.`,
   );
 
-function limitsOf({ gateways, seconds, faults, lent }: Options): PlanLimits {
+function limitsOf({ gateways, seconds, faults, lent, moves }: Options): PlanLimits {
   return {
     ...(lent === true && { lent }),
+    ...(moves === true && { moves }),
     ...(gateways !== undefined && { gatewaysMin: gateways, gatewaysMax: gateways }),
     ...(seconds !== undefined && { activeMsMax: Math.max(8000, seconds * 1000) }),
     ...(faults !== undefined && { faults }),
@@ -76,10 +79,11 @@ function limitsOf({ gateways, seconds, faults, lent }: Options): PlanLimits {
 }
 
 /** The command that runs this seed again. */
-function again(seed: string, { gateways, seconds, faults, lent }: Options): string {
+function again(seed: string, { gateways, seconds, faults, lent, moves }: Options): string {
   const flags = [
     `--seed ${seed}`,
     lent === true ? '--lent' : '',
+    moves === true ? '--moves' : '',
     gateways === undefined ? '' : `--gateways ${gateways}`,
     seconds === undefined ? '' : `--seconds ${seconds}`,
     faults === undefined ? '' : `--faults ${faults.join(',') || 'none'}`,

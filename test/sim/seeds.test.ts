@@ -39,6 +39,14 @@ describe('a Consul that is migrated under load and all kinds of faults, there an
     expect(lines.filter((line) => /[;,] cutover \d/.test(line)).length).toBeGreaterThan(20);
     expect(lines.filter((line) => /[;,] way back \d/.test(line)).length).toBeGreaterThan(10);
   }, 900_000);
+
+  test.concurrent('stands faults that aim at each stage of its moves', async () => {
+    const { output } = await simulate('--moves', '--gateways', '3', '--seeds', '50', '--keep-going');
+    const others = output.split('\n').filter((line) => !/^seed \d+: ok/.test(line));
+    expect(others.join('\n')).toMatch(/^50 seeds, 0 failed.*\n$/);
+    for (const what of ['way back', 'killed in a move', 'step missed', 'zone below delegated'])
+      expect(output).toContain(what);
+  }, 900_000);
 });
 
 /** `npm run sim`, to its end. */

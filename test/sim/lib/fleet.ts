@@ -287,7 +287,8 @@ export class Fleet {
   /** Adds the prefixes of the keys that are in this zone. */
   #excuse(to: Set<string>, zones: readonly ZoneValue[], prefix: string): void {
     for (const each of this.#prefixes) {
-      if (zoneOfKey(zones, `${each}x`)?.prefix === prefix) to.add(each);
+      const isBelow = this.migration.prefixOf(prefix) === each;
+      if (isBelow || zoneOfKey(zones, `${each}x`)?.prefix === prefix) to.add(each);
     }
   }
 

@@ -46,11 +46,11 @@ export class Ledger {
     return this.#originsOf.get(nodeId) ?? new Set();
   }
 
-  /** The head of an origin's log at a time. */
+  /** The last entry with registers that an origin's log had at a time. */
   headAt(origin: string, atMs: number): number {
     const times = this.#times.get(origin) ?? [];
     let head = times.length;
-    while (head > 0 && (times[head - 1] as number) > atMs) head -= 1;
+    while (head > 0 && (times[head - 1] ?? Infinity) > atMs) head -= 1;
     return head;
   }
 

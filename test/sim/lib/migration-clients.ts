@@ -58,6 +58,13 @@ export class MigrationClients {
     return `${prefix}by/${rng.below(keysPerSort)}`;
   }
 
+  /** Writes a key that nobody writes again, so that nothing hides its loss. */
+  writeOnce(gateway: SimGateway, prefix: string): void {
+    const client = { gateway, rng: this.#rng, session: undefined, held: undefined };
+    const value = this.value();
+    this.#write(client, `${prefix}once/${value}`, value, () => {});
+  }
+
   #think(client: Client): void {
     const { queue } = this.#fleet;
     queue.after(client.rng.exponential(thinkMs), () => {
@@ -83,6 +90,7 @@ export class MigrationClients {
       [3, 'read'],
       [3, 'consistent read'],
       [1, 'past'],
+      [1, 'once'],
       [2, 'lock'],
     ] as const);
     switch (what) {
@@ -96,6 +104,9 @@ export class MigrationClients {
         return this.#readConsistently(client, key, next);
       case 'past':
         return this.#request(client, 'PUT', this.keyPast(prefix, rng), '', this.value(), () => next());
+      case 'once':
+        this.writeOnce(client.gateway, prefix);
+        return next();
       case 'lock':
         return this.#lock(client, `${prefix}lock/0`, next);
     }
@@ -149,7 +160,7 @@ export class MigrationClients {
     const id = registers.invoke(client.gateway.name, key, { kind: 'read' }, this.#fleet.nowMs);
     this.#request(client, 'GET', key, '?raw&consistent', undefined, (answer) => {
       const value = valueOf(answer);
-      if (value === undefined || this.#isLeftOut(client, key)) registers.refused(id);
+      if (value === undefined) registers.refused(id);
       else registers.complete(id, { value }, this.#fleet.nowMs);
       next();
     });
@@ -172,7 +183,7 @@ export class MigrationClients {
     if (rng.chance(0.25)) {
       const id = locks.invoke(gateway.name, key, { kind: 'holder' }, this.#fleet.nowMs);
       return this.#request(client, 'GET', key, '?consistent', undefined, ({ status, text }) => {
-        if ((status !== 200 && status !== 404) || this.#isLeftOut(client, key)) locks.refused(id);
+        if (status !== 200 && status !== 404) locks.refused(id);
         else {
           const [entry] = status === 404 ? [] : (JSON.parse(text) as { Session?: string }[]);
           locks.complete(id, { holder: entry?.Session ?? null }, this.#fleet.nowMs);
@@ -180,10 +191,10 @@ export class MigrationClients {
         next();
       });
     }
-    // Most locks are held for a moment. A step waits until none is, and a way back takes them along.
+    // Most locks are held for a moment. Cutovers and ways back take them along.
     const kind = rng.chance(isHolder ? 0.9 : 0.05) ? 'release' : 'acquire';
     const id = locks.invoke(gateway.name, key, { kind, session }, this.#fleet.nowMs);
-    return this.#request(client, 'PUT', key, `?${kind}=${session}`, 'held', (answer) => {
+    return this.#request(client, 'PUT', key, `?${kind}=${session}`, this.value(), (answer) => {
       this.#migration.count(
         `${kind} ${answer.status} ${answer.status === 200 ? answer.text.trim() : ''}`.trim(),
       );

@@ -20,7 +20,7 @@ export interface MigrationProcessOptions {
   readonly life: Life;
   readonly time: VirtualTime;
   readonly clients: Clients;
-  readonly log: (text: string) => void;
+  readonly log: (fields: object, text: string) => void;
   readonly holdMsMax: number;
 }
 
@@ -237,9 +237,7 @@ export class MigrationProcess {
 
   #log(): object {
     const { log } = this.#options;
-    const line = (fields: object, text: string): void =>
-      log(`${this.#gateway.name} says: ${text} ${JSON.stringify(fields)}`);
-    return { info: line, warn: line, error: line, debug: () => {} };
+    return { info: log, warn: log, error: log, debug: () => {} };
   }
 }
 

@@ -1,3 +1,4 @@
+import { heldLocks, writesPastGateways } from '../../../migration/authority/steps/gates.ts';
 import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
 import { zoneOfKey } from '../../../src/state/zones.ts';
 import { isLive } from '../../../src/swim/member.ts';
@@ -9,6 +10,7 @@ import { MigrationProcess } from './migration-process.ts';
 import { readReplica } from './clients.ts';
 import type { Fleet } from './fleet.ts';
 import type { SimGateway } from './gateway.ts';
+import { Moves, type StageBegun } from './moves.ts';
 import type { Rng } from './rng.ts';
 import { SimSource } from './sim-source.ts';
 import { SourceLinks } from './source-links.ts';
@@ -24,7 +26,6 @@ const operatorPatienceMs = 5000;
 const holdMsMax = 2000;
 /** Gates that a simulation of some seconds cannot satisfy. */
 const cannotBeGreen = /^(report|rollback-rehearsed|mirror-lag)/;
-const pastGateways = 'no-writes-past-the-gateways';
 
 /**
  * A live migration of some prefixes from a source Consul, with the gateways' real code: an operator walks them through the
@@ -41,7 +42,7 @@ export class Migration {
   readonly counts = new Map<string, number>();
   readonly #fleet: Fleet;
   readonly #rng: Rng;
-  readonly #strikes: Rng;
+  readonly #moves: Moves;
   readonly #processes = new Map<SimGateway, MigrationProcess>();
   readonly #lives = new Map<SimGateway, Life>();
   /** Gateways that a step did not wait for, with its prefix: they may answer by the step before. */
@@ -51,7 +52,7 @@ export class Migration {
   constructor(fleet: Fleet, rng: Rng, prefixes: readonly string[]) {
     this.#fleet = fleet;
     this.#rng = rng;
-    this.#strikes = rng.split('strikes');
+    this.#moves = new Moves(fleet, rng.split('moves'));
     this.prefixes = prefixes;
     this.time = new VirtualTime(fleet.queue);
     this.source = new SimSource(fleet.queue);
@@ -91,9 +92,9 @@ export class Migration {
     const life = { gateway, run: gateway.run, rng: rng.split('migration') };
     this.#lives.set(gateway, life);
     const { clients } = this.#fleet;
-    const log = (text: string): void => {
-      this.#fleet.log(text);
-      if (text.includes('the authority moves')) this.#strikeInMove();
+    const log = (fields: object, text: string): void => {
+      this.#fleet.log(`${gateway.name} says: ${text} ${JSON.stringify(fields)}`);
+      if (text === 'the authority moves' && this.#isRunning) this.#moves.begun(gateway, fields as StageBegun);
     };
     this.#processes.set(gateway, new MigrationProcess({ life, time: this.time, clients, log, holdMsMax }));
   }
@@ -170,18 +171,9 @@ export class Migration {
     return this.prefixes.find((prefix) => key.startsWith(prefix));
   }
 
-  /** At any stage of a move a gateway may end, the one that directs the move among them, and come back at once or later. */
-  #strikeInMove(): void {
-    const { plan, up, queue } = this.#fleet;
-    if (!this.#isRunning || !plan.faults.includes('crash') || !this.#strikes.chance(0.15)) return;
-    const victim = this.#strikes.pick(up);
-    const [afterMs, awayMs] = [this.#strikes.range(0, 200), this.#strikes.range(1, 800)];
-    queue.after(afterMs, () => {
-      if (!this.#isRunning) return;
-      this.count('killed in a move');
-      victim.crash('killed in a move');
-      queue.after(awayMs, () => this.#fleet.restart(victim));
-    });
+  /** A step does not wait for this gateway. */
+  leaveOut(name: string, prefix: string): void {
+    this.#leftOut.add(`${name} ${prefix}`);
   }
 
   /** Whether a gateway was left out of a step that it has not heard of yet. */
@@ -280,7 +272,7 @@ export class Migration {
     const without = (asked.machine?.swim.members() ?? [])
       .filter((member) => !isLive(member) && member.state !== 'left')
       .map(({ facts }) => facts.name);
-    for (const name of without) this.#leftOut.add(`${name} ${prefix}`);
+    for (const name of without) this.leaveOut(name, prefix);
     const order = { prefix, phase, reason: 'simulated', without };
     const end = (what: string, why: unknown): void => {
       this.count(what);
@@ -304,10 +296,16 @@ export class Migration {
     });
   }
 
-  #openGates({ gates }: StepReport): readonly string[] {
-    return gates
-      .filter(({ state, name }) => state !== 'green' && !cannotBeGreen.test(name) && name !== pastGateways)
-      .map(({ name, detail }) => `${name} (${detail})`);
+  #openGates({ gates, from }: StepReport): readonly string[] {
+    return (
+      gates
+        // On the way to the gateways the operator does not wait for locks.
+        .filter(({ name }) => name !== heldLocks || from === 'cutover')
+        .filter(
+          ({ state, name }) => state !== 'green' && !cannotBeGreen.test(name) && name !== writesPastGateways,
+        )
+        .map(({ name, detail }) => `${name} (${detail})`)
+    );
   }
 
   /** Somebody writes at the source past the gateways: as is usual up to a cutover, and now and then after it. */

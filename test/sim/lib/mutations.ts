@@ -53,7 +53,7 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'answers and messages are sent before the transaction is on disk',
-    seed: '21',
+    seed: '8',
     faults: ['crash-before-commit'],
     releasesFirst: true,
   },
@@ -142,7 +142,7 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'late relays count after their zone was taken back',
-    seed: '34',
+    seed: '9',
     faults: ['partition-set'],
     plan: leavingOut,
     install: () => {

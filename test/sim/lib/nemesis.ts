@@ -124,6 +124,8 @@ export class Nemesis {
     const before = { ...network.faults };
     Object.assign(network.faults, faults);
     queue.after(lastMs, () => {
+      // What was before may be another fault.
+      if (this.#fleet.isHealing) return;
       for (const name of Object.keys(faults) as (keyof typeof before)[]) network.faults[name] = before[name];
     });
     return `${JSON.stringify(faults)} for ${lastMs.toFixed(0)} ms`;

@@ -74,6 +74,8 @@ export type Cut = (from: Host, to: Host) => boolean;
  */
 export class Network {
   readonly faults: LinkFaults = { ...perfectLinks };
+  /** Hosts whose packets are all lost, while their streams go on. */
+  readonly withoutPackets = new Set<Host>();
   readonly #queue: EventQueue;
   readonly #rng: Rng;
   readonly #delays: readonly Float64Array[];
@@ -152,7 +154,7 @@ export class Network {
 
   #sendPacket(source: Host, from: Endpoint, target: Host, bytes: number, payload: unknown): void {
     const { faults } = this;
-    if (this.#lost(source, target)) return;
+    if (this.#lost(source, target) || this.withoutPackets.has(source)) return;
     const copies = faults.duplication > 0 && this.#rng.chance(faults.duplication) ? 2 : 1;
     const { run } = target;
     for (let copy = 0; copy < copies; copy++) {

@@ -58,6 +58,8 @@ export interface PlanLimits {
   readonly activeMsMax?: number;
   /** With a migration: zones that are lent to a source Consul and taken back. */
   readonly lent?: boolean;
+  /** With nothing but a migration, and few faults between its moves: many more of them are made. */
+  readonly moves?: boolean;
   /** Only these; all by default. */
   readonly faults?: readonly FaultKind[];
 }
@@ -109,5 +111,9 @@ export function planOf(seed: string, rng: Rng, limits: PlanLimits = {}): Plan {
       catalog: sometimes(3, 0.4),
     },
     lentZones: limits.lent === true ? rng.between(1, 2) : 0,
+    ...(limits.moves === true && {
+      ...{ lentZones: 1, zones: 0, clientsPerGateway: 0, faultEveryMs: 20_000, links: { jitterMs: 1 } },
+      faults: limits.faults ?? ['crash', 'partition-set'],
+    }),
   };
 }

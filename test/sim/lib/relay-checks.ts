@@ -56,6 +56,8 @@ export function relayProblem({ migration }: Fleet, gateway: SimGateway, row: Row
     )
   )
     return undefined;
+  // The owner restates a register with a conflict under this stamp, below all that the source says.
+  if (row.stamp === 0) return undefined;
   const { source } = migration;
   const said = source.textAt(row.key, row.stamp) ?? null;
   const isTrue =

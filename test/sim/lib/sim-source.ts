@@ -87,6 +87,17 @@ export class SimSource {
     return this.#versions.get(key)?.at(-1)?.text ?? null;
   }
 
+  get index(): number {
+    return this.#state.replica.highestIndex;
+  }
+
+  /** The keys below a prefix that were last written or deleted at this index or before. */
+  unchangedSince(prefix: string, index: number): readonly string[] {
+    return [...this.#versions]
+      .filter(([key, versions]) => key.startsWith(prefix) && versions.every((each) => each.index <= index))
+      .map(([key]) => key);
+  }
+
   /** The session that holds a key's lock; null: none does. */
   holder(key: string): string | null {
     return this.#state.store.get(Kind.kv, key)?.ix ?? null;

@@ -1,0 +1,111 @@
+import type { MoveStage } from '../../../migration/authority/steps/authority-move.ts';
+import type { Phase } from '../../../src/state/migration-phases.ts';
+import { readReplica } from './clients.ts';
+import type { Fleet } from './fleet.ts';
+import type { SimGateway } from './gateway.ts';
+import type { Rng } from './rng.ts';
+
+/** What the coordinator of a move logs when a stage begins. */
+export interface StageBegun {
+  readonly prefix: string;
+  readonly to: Phase;
+  readonly stage: MoveStage;
+}
+
+/** Aims faults at the stages of a move of authority, which are too short to be hit by chance, and checks each cutover. */
+export class Moves {
+  readonly #fleet: Fleet;
+  readonly #rng: Rng;
+  /** By prefix: the source's index when the last comparison began. */
+  readonly #comparedAt = new Map<string, number>();
+
+  constructor(fleet: Fleet, rng: Rng) {
+    this.#fleet = fleet;
+    this.#rng = rng;
+  }
+
+  begun(coordinator: SimGateway, { prefix, to, stage }: StageBegun): void {
+    const { plan, up, migration, network, queue } = this.#fleet;
+    const rng = this.#rng;
+    if (stage === 'compare') this.#comparedAt.set(prefix, migration.source.index);
+    if (stage === 'done' && to === 'cutover') this.#check(coordinator, prefix);
+    if (plan.faults.length === 0) return;
+    const victim = rng.pick(up);
+    if (stage === 'hold') {
+      // Both happen just before the victim hears of the hold.
+      const afterMs = Math.max(0, network.delayMs(coordinator.region, victim.region) - 25);
+      if (rng.chance(0.2)) queue.after(afterMs, () => this.#stallWrite(victim, prefix));
+      else if (to === 'cutover') queue.after(afterMs, () => this.#writeBriefly(victim, prefix));
+    }
+    if (plan.faults.includes('crash')) {
+      if (stage === 'fence' && victim !== coordinator && rng.chance(0.3)) {
+        // The victim is back, and gets writes, before the term key has risen.
+        migration.links.cut(coordinator, rng.range(500, 1200));
+        this.#kill(victim, 0, 1);
+        for (let ms = 100; ms < 1200; ms += 100)
+          queue.after(ms, () => migration.clients.writeOnce(victim, prefix));
+      } else if (rng.chance(0.03)) this.#kill(victim, rng.range(0, 200), rng.range(1, 800));
+    }
+    if (plan.faults.includes('partition-set') && stage === 'step' && rng.chance(0.3)) {
+      if (victim !== coordinator) this.#hideStep(victim, prefix);
+      // Copying back, which sets the term key again, begins late.
+      if (rng.chance(0.5)) migration.links.cut(coordinator, 4000);
+    }
+  }
+
+  /** A brief key that was deleted at the source before the comparison must not be here. */
+  #check(coordinator: SimGateway, prefix: string): void {
+    const { migration, observer, excuses } = this.#fleet;
+    if (excuses.takenOver.has(prefix) || excuses.restored.has(prefix)) return;
+    for (const key of migration.source.unchangedSince(`${prefix}brief/`, this.#comparedAt.get(prefix) ?? 0)) {
+      const [here, there] = [readReplica(coordinator, key).value, migration.source.get(key)];
+      if (here !== there) observer.problem(`a cutover left ${key} as ${here}; the source had ${there}`);
+    }
+  }
+
+  /**
+   * Writes a new key through a gateway, and deletes it past that at once, so the copier may never see it at the source. The
+   * gateway's log entry comes late.
+   */
+  #writeBriefly(gateway: SimGateway, prefix: string): void {
+    const { queue, migration, network } = this.#fleet;
+    const key = `${prefix}brief/${migration.clients.value()}`;
+    network.withoutPackets.add(gateway);
+    queue.after(this.#rng.range(0, 500), () => network.withoutPackets.delete(gateway));
+    migration
+      .process(gateway)
+      ?.request('PUT', `/v1/kv/${key}`, 'brief', () => migration.source.put(key, null));
+  }
+
+  /** Lets a write be on its way to the source for a part of the hold. */
+  #stallWrite(gateway: SimGateway, prefix: string): void {
+    const { migration } = this.#fleet;
+    migration.links.cut(gateway, this.#rng.range(0, 500));
+    migration.clients.writeOnce(gateway, prefix);
+  }
+
+  #kill(victim: SimGateway, afterMs: number, awayMs: number): void {
+    const fleet = this.#fleet;
+    fleet.queue.after(afterMs, () => {
+      if (fleet.isHealing) return;
+      fleet.migration.count('killed in a move');
+      victim.crash('killed in a move');
+      fleet.queue.after(awayMs, () => fleet.restart(victim));
+    });
+  }
+
+  /** Cuts a gateway off before it hears of the step. Its operator may panic. */
+  #hideStep(victim: SimGateway, prefix: string): void {
+    const { network, queue, migration } = this.#fleet;
+    migration.count('step missed');
+    migration.leaveOut(victim.name, prefix);
+    queue.after(
+      this.#rng.range(3000, 6000),
+      network.cut((a, b) => (a === victim) !== (b === victim)),
+    );
+    if (this.#rng.chance(0.5)) return;
+    queue.after(1000, () =>
+      migration.process(victim)?.order('panic', { prefix, reason: 'cut off' }, () => {}),
+    );
+  }
+}
