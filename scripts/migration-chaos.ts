@@ -2,6 +2,7 @@ import { randomInt } from 'node:crypto';
 import { Command, InvalidArgumentError } from 'commander';
 import { outlastTombstones } from '../test/migration/proof/reaped-tombstones.ts';
 import { runMigrationChaos } from '../test/migration/proof/chaos.ts';
+import { runCutovers } from '../test/migration/proof/cutovers.ts';
 
 // `npm run chaos:migration`: moves a real Consul forth and back under load and faults, until it finds a problem.
 
@@ -9,6 +10,7 @@ interface Options {
   readonly minutes: number;
   readonly roundSeconds: number;
   readonly seed?: string;
+  readonly cutovers?: number;
   readonly reaped?: boolean;
 }
 
@@ -32,6 +34,11 @@ const options = new Command('npm run chaos:migration --')
     '--reaped',
     'instead: delete keys while gateways are away, until Consul has reaped the tombstones (17 minutes)',
   )
+  .option(
+    '--cutovers <n>',
+    'instead: so many cutovers and ways back, with locks held and gateways killed',
+    positive,
+  )
   .parse()
   .opts<Options>();
 
@@ -40,8 +47,11 @@ let seed = options.seed ?? String(randomInt(1_000_000));
 let startedMs = Date.now();
 const log = (text: string): void =>
   console.log(`${((Date.now() - startedMs) / 1000).toFixed(1).padStart(6)} s  ${text}`);
-if (options.reaped === true) {
-  const problems = await outlastTombstones(log);
+if (options.reaped === true || options.cutovers !== undefined) {
+  // Waiting for an agent does not keep this process running.
+  setInterval(() => {}, 60_000);
+  const { cutovers } = options;
+  const problems = await (cutovers === undefined ? outlastTombstones(log) : runCutovers(seed, cutovers, log));
   for (const problem of problems) console.log(`  ${problem}`);
   process.exit(problems.length === 0 ? 0 : 1);
 }

@@ -14,6 +14,8 @@ export interface KeyClientsOptions {
   readonly thinkMs: number;
   /** How long a client waits for an answer: after that it does not know the outcome. */
   readonly patienceMs: number;
+  /** A client reads a key consistently before it writes it, so that no write hides the loss of the one before. */
+  readonly readsBeforeWrites?: boolean;
 }
 
 export interface Endpoint {
@@ -159,6 +161,11 @@ export class KeyClients {
 
   async #write(endpoint: Endpoint, key: string, value: string | null): Promise<boolean> {
     const { record } = this.#options;
+    if (this.#options.readsBeforeWrites === true) {
+      const read = await this.#ask(endpoint, 'GET', `/v1/kv/${key}?raw&consistent`);
+      if (read === undefined || ![200, 404].includes(read.status)) return false;
+      record.read(endpoint.name, key, read.status === 404 ? null : read.text);
+    }
     const entry = record.begin(key, value);
     const answer = await this.#ask(endpoint, value === null ? 'DELETE' : 'PUT', `/v1/kv/${key}`, value ?? '');
     if (answer?.status === 200 && answer.text === 'true') {

@@ -15,6 +15,8 @@ export interface TestbedOptions {
   readonly clients: number;
   readonly thinkMs: number;
   readonly patienceMs: number;
+  /** See `KeyClientsOptions`. */
+  readonly readsBeforeWrites?: boolean;
 }
 
 const base = '/v1/grapevine/migration';
@@ -57,6 +59,7 @@ export class Testbed {
       endpoints: (prefix) => this.#endpoints(prefix),
       ...{ record: this.record, rng: this.rng.split('clients'), prefixes },
       ...{ count: options.clients, thinkMs: options.thinkMs, patienceMs: options.patienceMs },
+      readsBeforeWrites: options.readsBeforeWrites === true,
     });
   }
 
@@ -142,7 +145,7 @@ export class Testbed {
   }
 
   /** Keeps clients from writing at Consul itself below a prefix that the fleet is about to decide, as an operator must. */
-  async #closeServers(prefix: string, to: Phase): Promise<void> {
+  async closeServers(prefix: string, to: Phase): Promise<void> {
     if (authorityOf(to) === 'source') return;
     for (const each of prefixes) {
       if (each.startsWith(prefix) || prefix.startsWith(each)) this.#closed.add(each);
@@ -162,7 +165,7 @@ export class Testbed {
 
   async #step(prefix: string, phase: Phase): Promise<string> {
     const before = this.phaseOf(prefix);
-    await this.#closeServers(prefix, phase);
+    await this.closeServers(prefix, phase);
     const cannotBe = /^(report|rollback-rehearsed)/;
     await this.until(`gates of ${prefix} -> ${phase}`, async () => {
       const body = { prefix, phase, dryRun: true };

@@ -40,6 +40,15 @@ describe('a record of writes', () => {
     ).toHaveLength(1);
   });
 
+  test('finds a lost write by a read, though a later write takes its place', () => {
+    const record = new WriteRecord();
+    record.read('here', 'k', null);
+    record.begin('k', '1').acknowledged();
+    record.read('here', 'k', null);
+    record.begin('k', '2').acknowledged();
+    expect(record.problems).toEqual(['here: k is null, must be "1"']);
+  });
+
   test('bounds a counter, and finds a number that was given out twice', () => {
     const record = new WriteRecord();
     record.increment('c', 1)('applied');

@@ -144,16 +144,24 @@ export class WriteRecord {
     values.push(value);
   }
 
+  /** Judges a consistent read of a key of which no write is under way. */
+  read(where: string, key: string, seen: Value): void {
+    const wrong = this.#wrong(where, key, seen);
+    if (wrong !== undefined) this.problem(wrong);
+  }
+
+  #wrong(where: string, key: string, seen: Value): string | undefined {
+    const { acknowledged = null, possible = [] } = this.#keys.get(key) ?? {};
+    if (seen === acknowledged || possible.includes(seen)) return undefined;
+    const allowed = [acknowledged, ...possible].map((value) => JSON.stringify(value)).join(' or ');
+    return `${where}: ${key} is ${JSON.stringify(seen)}, must be ${allowed}`;
+  }
+
   /** Judges a reading of all keys that clients wrote. `where`: names the reader. Answers what is wrong. */
   judge(where: string, found: ReadonlyMap<string, string>): readonly string[] {
-    const wrong: string[] = [];
-    for (const [key, { acknowledged, possible }] of this.#keys) {
-      const seen = found.get(key) ?? null;
-      if (seen !== acknowledged && !possible.includes(seen)) {
-        const allowed = [acknowledged, ...possible].map((value) => JSON.stringify(value)).join(' or ');
-        wrong.push(`${where}: ${key} is ${JSON.stringify(seen)}, must be ${allowed}`);
-      }
-    }
+    const wrong = [...this.#keys.keys()].flatMap(
+      (key) => this.#wrong(where, key, found.get(key) ?? null) ?? [],
+    );
     for (const [key, { acknowledged, unknown }] of this.#counters) {
       const seen = Number(found.get(key) ?? 0);
       if (seen < acknowledged || seen > acknowledged + unknown) {
