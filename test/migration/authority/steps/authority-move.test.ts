@@ -60,6 +60,13 @@ describe('a move of authority', () => {
     );
   });
 
+  test('lets a gateway write again only when it has heard of the step, so no write is refused', async () => {
+    for (let seed = 0; seed < 50; seed += 1) {
+      const fleet = fleetOf({ ...quick, seed });
+      expect([(await move(fleet)).kind, fleet.refused]).toEqual(['moved', 0]);
+    }
+  });
+
   test('is called off if it takes longer than the hold', async () => {
     const fleet = fleetOf({ ...quick, slowMs: 30_000 });
     const outcome = await move(fleet);

@@ -1,0 +1,69 @@
+import { execFileSync, spawnSync } from 'node:child_process';
+import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { Command } from 'commander';
+import { plantedFaults, type PlantedFault } from '../test/planted/faults.ts';
+
+const { args: wanted } = new Command('npm run planted --')
+  .description(
+    'Puts faults that gateways have had back into a copy of the code, one at a time. A test or a seed of the simulator ' +
+      'must fail with the fault, and pass without it. Needs a real Consul, as the tests do.',
+  )
+  .argument('[text...]', 'only faults with one of these in their names')
+  .parse();
+
+const seedsMax = 100;
+const copy = mkdtempSync(join(tmpdir(), 'grapevine-planted-'));
+
+function node(...args: readonly string[]): { readonly isOk: boolean; readonly output: string } {
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, {
+    cwd: copy,
+    encoding: 'utf8',
+    maxBuffer: 64 << 20,
+  });
+  return { isOk: status === 0, output: stdout + stderr };
+}
+
+function simulate(...args: readonly string[]): ReturnType<typeof node> {
+  return node('--import', 'tsx', 'scripts/sim.ts', '--moves', '--gateways', '3', ...args);
+}
+
+function runTests([file, title]: readonly [string, string]): ReturnType<typeof node> {
+  const built = node('--import', 'tsx', 'scripts/build.ts');
+  if (!built.isOk) throw new Error(built.output);
+  const flags = ['--runInBand', '--forceExit', '--testTimeout=30000', '-t', title];
+  return node('node_modules/jest/bin/jest.js', `test/${file}.test.ts`, ...flags);
+}
+
+/** Answers what caught the fault; undefined: nothing did, or it fails without the fault, too. */
+function catcherOf({ file, change: [text, faulty], caughtBy }: PlantedFault): string | undefined {
+  const path = join(copy, file);
+  const sound = readFileSync(path, 'utf8');
+  writeFileSync(path, sound.replace(text, faulty));
+  const { output } = caughtBy === 'simulator' ? simulate('--seeds', `${seedsMax}`) : runTests(caughtBy);
+  writeFileSync(path, sound);
+  if (caughtBy !== 'simulator') {
+    return /^Tests:\s+\d+ failed/m.test(output) && runTests(caughtBy).isOk
+      ? `test/${caughtBy[0]}`
+      : undefined;
+  }
+  const [, seed, problem = ''] = /^seed (\d+): FAILED.*\n\s*(.*)/m.exec(output) ?? [];
+  return seed !== undefined && simulate('--seed', seed).isOk
+    ? `seed ${seed}: ${problem.slice(0, 100)}`
+    : undefined;
+}
+
+try {
+  const files = execFileSync('git', ['ls-files', '-co', '--exclude-standard'], { encoding: 'utf8' });
+  for (const file of files.trim().split('\n')) cpSync(file, join(copy, file));
+  symlinkSync(resolve('node_modules'), join(copy, 'node_modules'));
+  for (const fault of plantedFaults) {
+    if (wanted.length > 0 && !wanted.some((text) => fault.name.includes(text))) continue;
+    const catcher = catcherOf(fault);
+    console.log(catcher === undefined ? `NOT CAUGHT: ${fault.name}` : `caught: ${fault.name} (${catcher})`);
+    if (catcher === undefined) process.exitCode = 1;
+  }
+} finally {
+  rmSync(copy, { recursive: true, force: true });
+}

@@ -1,0 +1,202 @@
+/** A fault that gateways have had, as a change of one place in the code. */
+export interface PlantedFault {
+  readonly name: string;
+  readonly file: string;
+  /** Text that the file has exactly once, and what takes its place. */
+  readonly change: readonly [string, string];
+  /** What must notice it: tests of a file below test/ with this in their titles, or `npm run sim -- --moves`. */
+  readonly caughtBy: readonly [file: string, title: string] | 'simulator';
+}
+
+const move = 'migration/authority/steps/authority-move.ts';
+const keyRouter = 'migration/authority/routing/key-router.ts';
+const agreement = 'migration/copy/tail/source-agreement.ts';
+const bypassTest = 'migration/measure/bypass/bypass';
+const tailTest = 'migration/copy/tail/keys/key-tail';
+
+/** `npm run planted` puts each of them back. */
+export const plantedFaults: readonly PlantedFault[] = [
+  {
+    name: 'grapevine snapshot restores the source',
+    file: 'bin/cli/snapshot.ts',
+    change: ["'/v1/grapevine/snapshot'", "'/v1/snapshot'"],
+    caughtBy: ['migration/authority/operators/snapshots', 'leaves the source alone'],
+  },
+  {
+    name: 'an archive of one side is given for both',
+    file: 'migration/authority/routing/phase-interceptor.ts',
+    change: ['authorities.size === 1', 'true'],
+    caughtBy: ['migration/authority/routing/phase-interceptor', 'no archive'],
+  },
+  {
+    name: 'what the copier stored counts as its own write',
+    file: 'migration/measure/bypass/bypass.ts',
+    change: ['copied.has(nameOf({ key, index: row.stamp }))', 'false'],
+    caughtBy: [bypassTest, 'not taken for its own'],
+  },
+  {
+    name: 'a new copier forgets unexplained writes',
+    file: 'migration/measure/bypass/bypass.ts',
+    change: ['of stored.open()', 'of []'],
+    caughtBy: [bypassTest, 'next copier'],
+  },
+  {
+    name: 'a cutover compares before all logs are here',
+    file: move,
+    change: ['await actions.untilSeen(copier, [...heads.values()], leftMs());', ''],
+    caughtBy: 'simulator',
+  },
+  {
+    name: 'a cutover raises no term key',
+    file: move,
+    change: ['await actions.raiseTermKey(leftMs());', ''],
+    caughtBy: 'simulator',
+  },
+  {
+    name: 'a move does not wait for open writes',
+    file: 'migration/authority/routing/phase-interceptor.ts',
+    change: ['this.#underWay.writes(of, prefix) + unstored', '0'],
+    caughtBy: 'simulator',
+  },
+  {
+    name: 'nobody proves its hold',
+    file: move,
+    change: ['await proveHolds();', ''],
+    caughtBy: 'simulator',
+  },
+  {
+    name: 'a panic forgets the term key',
+    file: keyRouter,
+    change: ['dual.writeThere(request, parsed.command, guarded)', 'undefined'],
+    caughtBy: 'simulator',
+  },
+  {
+    name: 'a restart forgets a panic',
+    file: 'migration/authority/fleet/panicked-rules.ts',
+    change: ['schema.parse(decode(value))', '{}'],
+    caughtBy: ['migration/authority/operators/panic', 'after a restart'],
+  },
+  {
+    name: 'a gateway that missed a cutover reads consistently at the source',
+    file: keyRouter,
+    change: ['this.rulesOfRead(request).filter(isGuarded)', '[]'],
+    caughtBy: 'simulator',
+  },
+  {
+    name: 'the way back drops held locks',
+    file: 'migration/copy-back/keys/source-locks.ts',
+    change: ['if (!isOwn(lock.key)) continue;', 'continue;'],
+    caughtBy: 'simulator',
+  },
+  {
+    name: 'the locks of a failed gateway are released at once',
+    file: 'src/node/lost-sessions.ts',
+    change: ['sinceMs + renewalMsMax + sessionTtlMultiplier * this.#ttlMsOf(ttl)', 'sinceMs'],
+    caughtBy: ['node/fleet-locks', 'of a failed gateway'],
+  },
+  {
+    name: 'a renewal does not ask the owners of its locks',
+    file: 'bin/session-renewals.ts',
+    change: ['return [...keys.values()];', 'return [];'],
+    caughtBy: ['fleet/lock-partition', ''],
+  },
+  {
+    name: 'a grant carries no lock-delays',
+    file: 'src/state/lock-delays.ts',
+    change: ['of lockDelays)', 'of [])'],
+    caughtBy: ['node/fleet-locks', 'keep their lock-delay'],
+  },
+  {
+    name: 'durations follow the wall clock',
+    file: 'src/state/write-scope.ts',
+    change: ['now.monoMs', 'now.wallUs / 1000'],
+    caughtBy: ['state/kv-locks', 'clock'],
+  },
+  {
+    name: 'a zone that was delegated after the cutover is not copied back',
+    file: 'migration/copy-back/keys/key-copy-back.ts',
+    change: ['owners.some(({ isOwn: isMine }) => isMine)', 'gateway.ownerOf(prefix) === gateway.nodeId'],
+    caughtBy: 'simulator',
+  },
+  {
+    name: 'deregistered services stay where an old source has ACLs',
+    file: 'migration/copy/tail/catalog/hidden-entries.ts',
+    change: ['allowed[i] === true', 'false'],
+    caughtBy: ['migration/copy/tail/catalog/hidden-entries-real-consul', 'deregistered'],
+  },
+  {
+    name: 'a refused migration token fails the writes of clients',
+    file: 'migration/authority/dual-write/term-checked-txns.ts',
+    change: ['if (outcome.denied)', 'if (false)'],
+    caughtBy: ['migration/authority/dual-write/refused-token', 'a client writes'],
+  },
+  {
+    name: 'one refused registration keeps the others back',
+    file: 'migration/copy-back/rules/passing-trouble.ts',
+    change: ['status === 500 && troubles.test(text)', 'true'],
+    caughtBy: ['migration/copy-back/catalog/catalog-export', 'a refused registration'],
+  },
+  {
+    name: 'a server without its id is another cluster',
+    file: agreement,
+    change: ['servers.length < listed.length', 'false'],
+    caughtBy: [tailTest, 'without its id'],
+  },
+  {
+    name: 'a new copier takes replaced servers for another cluster',
+    file: agreement,
+    change: ['...(agreed.servers ?? []), ', ''],
+    caughtBy: [tailTest, 'by a new copier'],
+  },
+  {
+    name: 'a rebuilt host is refused for good',
+    file: 'src/swim/push-pull-exchange.ts',
+    change: ['core.replaced(holder);', ';'],
+    caughtBy: ['swim/going', 'was rebuilt'],
+  },
+  {
+    name: 'the hold ends before all gateways know the step',
+    file: move,
+    change: ['await untilAllSee([outcome.head], learnMs).catch(() => {});', ''],
+    caughtBy: ['migration/authority/steps/authority-move', 'has heard of the step'],
+  },
+  {
+    name: 'a context names 256 logs at most',
+    file: 'src/replication/superseded.ts',
+    change: ['if (seen.length > 0)', 'if (seen.length > 0 && context.length < 256)'],
+    caughtBy: ['replication/superseded', 'there are 300'],
+  },
+  {
+    name: 'conflicts grow without a bound',
+    file: 'src/io/sqlite-side-tables.ts',
+    change: ['id - conflictsMax', '0'],
+    caughtBy: ['io/stores', 'of more conflicts'],
+  },
+  {
+    name: 'a restarted gateway writes before it has asked for its log',
+    file: 'src/node/startup-check.ts',
+    change: ['this.#isOver = options.alone;', 'this.#isOver = true;'],
+    caughtBy: ['node/startup-check', 'writes nothing before'],
+  },
+  {
+    name: 'a database that is put back at the start goes unnoticed',
+    file: 'bin/open-state.ts',
+    change: [
+      'earlyWatch ?? (file === undefined ? undefined : databaseWatch(file))',
+      '() => databaseWatch(file)()',
+    ],
+    caughtBy: ['bin/open-state', 'put back'],
+  },
+  {
+    name: 'the deletion of a tree misses keys that are not stored yet',
+    file: 'migration/authority/dual-write/dual-writer.ts',
+    change: ['targets.some(isTree)', 'false'],
+    caughtBy: ['migration/authority/dual-write/shared-commits', 'of a tree'],
+  },
+  {
+    name: 'a way back copies nothing under its hold',
+    file: move,
+    change: ['await copyBack(leftMs(), true);', ';'],
+    caughtBy: ['migration/proof/cutovers', ''],
+  },
+];
