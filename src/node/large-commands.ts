@@ -45,8 +45,7 @@ export class LargeCommands {
   *decideNext(now: Instant): Steps<void> {
     const next = this.#waiting.shift();
     const { replica, refusal } = this.#options;
-    yield;
-    next?.done(refusal(next.command) ?? replica.step(next.command, now).outcome);
+    next?.done(refusal(next.command) ?? (yield* replica.stepWithPauses(next.command, now)));
   }
 
   /** Answers to the probes in an input that has to wait, so that no member takes this one for failed. Changes nothing. */

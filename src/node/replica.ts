@@ -2,6 +2,7 @@ import type { LogEntry, OriginId, ReplicatedRecord } from '../crdt/log-entry.ts'
 import type { SeqRange, SeqRanges } from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
 import { versionSpacing, type GatewayIndex } from '../kernel/stamp.ts';
+import type { Steps } from '../kernel/steps.ts';
 import type { Cursor, MergeResult, OriginLog, Page, ReplicatedLog } from '../replication/log.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import { Kind } from '../state/kinds.ts';
@@ -10,7 +11,7 @@ import { sessionValue } from '../state/session-health.ts';
 import { sourceIndexOf } from '../state/source-index.ts';
 import type { ReadView, Row, Store } from '../state/store.ts';
 import { encodeValue, type ZoneValue } from '../state/values.ts';
-import { decide } from './decide.ts';
+import { decide, decideInSteps } from './decide.ts';
 import type { MergeCounts } from './set-aside-records.ts';
 import { Merging } from './merging.ts';
 import { ownershipRefusal } from './ownership.ts';
@@ -112,6 +113,16 @@ export class Replica implements ReplicatedLog {
     core.finish(scope);
     if (core.hasFollowUps) this.#merging.runFollowUps(now);
     return { outcome, touched: scope.touched, index: scope.index };
+  }
+
+  /** As `step`, for `LargeCommands`. Nothing else may change the replica in a pause. */
+  *stepWithPauses(command: Command, now: Instant): Steps<CommandOutcome> {
+    const core = this.#core;
+    const scope = core.scope(now);
+    const outcome = ownershipRefusal(core, command) ?? (yield* decideInSteps(core, scope, command));
+    core.finish(scope);
+    if (core.hasFollowUps) this.#merging.runFollowUps(now);
+    return outcome;
   }
 
   /**

@@ -1,0 +1,170 @@
+import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { cpSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setImmediate as turn } from 'node:timers/promises';
+import { MemoryStore } from '../../src/io/memory-store.ts';
+import { SqliteStore } from '../../src/io/sqlite-store.ts';
+import { GatewayMachine } from '../../src/node/gateway-machine.ts';
+import type { Message } from '../../src/node/message.ts';
+import { protocolMax, protocolMin } from '../../src/node/protocol.ts';
+import { DriveLoop } from '../../src/runtime/drive-loop.ts';
+import type { Command } from '../../src/state/command.ts';
+import { rangeKv } from '../../src/state/kv.ts';
+import type { ReadView, Store } from '../../src/state/store.ts';
+import { lanProfile } from '../../src/swim/profile.ts';
+import { Gateway, originOf } from '../node/fleet.ts';
+import { put } from '../node/machine.ts';
+
+const keys = 3000;
+const deleteTree = { kind: 'kv-delete-tree', prefix: 'tree/' } as const;
+const restore: Command = { kind: 'restore', archive: new MemoryStore(), ownNode: 'a', archiveNode: 'a' };
+
+/** A gateway with a large tree. Each look at its clock takes a millisecond. */
+class Driven {
+  readonly gateway: Gateway;
+  readonly loop: DriveLoop;
+  readonly sent: Message['body'][] = [];
+
+  constructor(store: Store) {
+    const gateway = (this.gateway = new Gateway('a', store).found());
+    const { replica, nodeId, now } = gateway;
+    gateway.transact(() => {
+      for (let key = 0; key < keys; key++) replica.step(put(`tree/${key}`, 'x'), now);
+    });
+    replica.takeTouched();
+    const endpoint = { address: '127.0.0.1', port: 1 };
+    const machine = new GatewayMachine({
+      self: {
+        name: 'a',
+        id: nodeId,
+        endpoint,
+        datacenter: 'dc1',
+        region: 'dc1',
+        tags: {},
+        protocolMin,
+        protocolMax,
+      },
+      ...{
+        replica,
+        now,
+        cluster: replica.cluster,
+        incarnation: 0,
+        known: [],
+        profile: lanProfile,
+        holdMs: 7000,
+      },
+      ...{ random: () => 0, ttlMsOf: () => 0, newOrigin: () => originOf('a', 1), persist: () => undefined },
+      postponesLarge: true,
+    });
+    this.loop = new DriveLoop({
+      ...{ machine, store },
+      now: () => {
+        gateway.nowUs += 1000;
+        return gateway.now;
+      },
+      onEffect: (effect) => void (effect.kind === 'send' && this.sent.push(effect.message.body)),
+      onFatal: (error) => {
+        throw error;
+      },
+    });
+  }
+
+  receive(message: Message): void {
+    const { cluster } = this.gateway.replica;
+    this.loop.input({
+      kind: 'received',
+      pool: 'lan',
+      from: { address: '127.0.0.1', port: 2 },
+      cluster,
+      messages: [message],
+    });
+  }
+}
+
+let dir: string;
+let store: SqliteStore;
+let driven: Driven;
+
+beforeEach(() => {
+  dir = mkdtempSync(join(tmpdir(), 'grapevine-test-large-'));
+  store = new SqliteStore({ file: join(dir, 'db') });
+  driven = new Driven(store);
+});
+afterEach(() => {
+  driven.loop.stop();
+  store.close();
+  rmSync(dir, { recursive: true });
+});
+
+function count(view: ReadView = store): number {
+  return [...rangeKv(view, 'tree/')].filter(({ value }) => value !== null).length;
+}
+
+async function someSlices(): Promise<void> {
+  for (let i = 0; i < 4; i++) await turn();
+}
+
+test.each([deleteTree, restore])(
+  'during a large $kind readers see the old tree, writes wait, and watchers are woken once',
+  async (command) => {
+    const { loop } = driven;
+    const events: string[] = [];
+    loop.onCommit((touched) => events.push(`${touched.size} touched`));
+    loop.propose(command, () => events.push(`done, ${count()} left`));
+    await someSlices();
+    expect([count(), events]).toEqual([keys, []]);
+    await new Promise((resolve) => loop.propose(put('tree/999', 'later'), resolve));
+    expect(events).toEqual(['done, 0 left', `${keys} touched`, '1 touched']);
+    expect(count()).toBe(1);
+  },
+);
+
+test('probes are answered meanwhile', async () => {
+  driven.loop.propose(deleteTree, () => undefined);
+  await someSlices();
+  const ping = {
+    seq: 7,
+    sender: 'b',
+    target: driven.gateway.nodeId,
+    stream: false,
+    coordinate: null,
+    updates: [],
+  };
+  driven.receive({ family: 'swim', body: { kind: 'ping', ...ping } });
+  expect(driven.sent).toMatchObject([{ kind: 'ack', seq: 7 }]);
+  expect(count()).toBe(keys);
+});
+
+test('a forwarded deletion is answered when all of it is logged, also where the gateway stops', async () => {
+  const { origin, headSeq } = driven.gateway.replica;
+  const after = { origin, seq: 0 };
+  driven.receive({
+    family: 'rpc',
+    body: { kind: 'forward', id: 1, from: 'b', after, waitMs: 7000, command: deleteTree },
+  });
+  await someSlices();
+  expect([count(), driven.sent]).toEqual([keys, []]);
+  driven.loop.stop();
+  const position = { seq: headSeq + Math.ceil(keys / 128) };
+  expect(driven.sent).toMatchObject([{ kind: 'forward-reply', outcome: { applied: true }, position }]);
+});
+
+test('the files that a crash in the middle leaves have the whole tree', async () => {
+  driven.loop.propose(deleteTree, () => undefined);
+  await someSlices();
+  for (const end of ['', '-wal']) cpSync(join(dir, `db${end}`), join(dir, `crashed${end}`));
+  const restarted = new SqliteStore({ file: join(dir, 'crashed') });
+  expect(count(restarted)).toBe(keys);
+  restarted.close();
+});
+
+test('a gateway with its state in memory deletes the tree at once', async () => {
+  const inMemory = new SqliteStore({ file: ':memory:' });
+  const { loop } = new Driven(inMemory);
+  loop.propose(deleteTree, () => undefined);
+  await someSlices();
+  expect(count(inMemory)).toBe(0);
+  loop.stop();
+  inMemory.close();
+});
