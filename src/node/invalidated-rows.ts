@@ -1,3 +1,4 @@
+import type { OriginId } from '../crdt/log-entry.ts';
 import { headOf, parseRanges } from '../crdt/seq-ranges.ts';
 import { prefixEnd } from '../kernel/utf8-order.ts';
 import { Kind } from '../state/kinds.ts';
@@ -6,6 +7,9 @@ import type { ZoneValue } from '../state/values.ts';
 import { externalNodes, type Zone, type Zones } from '../state/zones.ts';
 import type { Origin } from './origins.ts';
 import type { ReplicaCore } from './replica-core.ts';
+
+/** Rows that are in memory at once, with their values. */
+const rowsAtOnce = 256;
 
 /** A held register that is a conflict now, with its origin and the zone that it violates. */
 export interface InvalidatedRow {
@@ -24,7 +28,7 @@ export function invalidatedRows(core: ReplicaCore, before: Zones): readonly Inva
   for (const { prefix } of core.zones.list) {
     const zone = core.zones.get(prefix) as Zone;
     searchBehindFences(search, core, zone, before.get(prefix));
-    if (hasNewUnawareGrants(core, zone, before)) searchUnawareGrants(search, core, zone);
+    if (hasNewUnawareGrants(core, zone, before)) searchUnawareGrants(search, core, zone, before);
   }
   const voidedBefore = new Set(before.voidedGrants().map(({ prefix, term }) => `${term} ${prefix}`));
   for (const { prefix, term, ownerId, lent } of core.zones.voidedGrants()) {
@@ -104,11 +108,25 @@ function hasNewUnawareGrants(core: ReplicaCore, zone: Zone, before: Zones): bool
   return zone.chain.some(({ term }) => !known.has(term));
 }
 
-function searchUnawareGrants(search: Search, core: ReplicaCore, zone: Zone): void {
+function searchUnawareGrants(search: Search, core: ReplicaCore, zone: Zone, before: Zones): void {
   const { prefix } = zone.value;
   // Reading the whole root zone would take too long. What was written there under voided grants is found by its writer.
   if (prefix === '') return;
-  const terms = new Set(core.zones.unawareGrants(zone).map(({ term }) => term));
+  // What was written under a term that was over before has been found then, or was set aside when it came. That spares the
+  // steps of a migration a search of all keys, as long as no zone below gives its keys back to this one.
+  const hasSameKeys =
+    prefix !== externalNodes && before.list.every((each) => core.zones.get(each.prefix) !== undefined);
+  const wasOver = ({ term, ownerId }: ZoneValue): boolean =>
+    hasSameKeys &&
+    before.get(prefix)?.chain.every((grant) => grant.term !== term) === true &&
+    before.judge(Kind.kv, prefix, term, { origin: '' as OriginId, seq: 0, nodeId: ownerId }).kind === 'over';
+  const terms = new Set(
+    core.zones
+      .unawareGrants(zone)
+      .filter((grant) => !wasOver(grant))
+      .map(({ term }) => term),
+  );
+  if (terms.size === 0) return;
   for (const row of rowsIn(core, prefix)) {
     const origin = core.origins.ofRow(row);
     if (terms.has(row.term) && origin !== undefined) search.row(origin, row);
@@ -119,8 +137,13 @@ function searchUnawareGrants(search: Search, core: ReplicaCore, zone: Zone): voi
 function* rowsIn(core: ReplicaCore, prefix: string): Iterable<Row> {
   yield* core.store.range(Kind.migration, '', undefined);
   if (prefix !== externalNodes) {
-    yield* core.store.range(Kind.kv, prefix, prefixEnd(prefix));
-    return;
+    for (let from = prefix; ;) {
+      const rows = [...core.store.range(Kind.kv, from, prefixEnd(prefix), rowsAtOnce)];
+      const last = rows.at(-1);
+      if (last === undefined) return;
+      yield* rows;
+      from = `${last.key}\0`;
+    }
   }
   for (const kind of [Kind.node, Kind.service, Kind.check, Kind.coordinate, Kind.preparedQuery]) {
     yield* core.store.range(kind, '', undefined);

@@ -1,4 +1,4 @@
-import { describe, expect, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import type { LogEntry } from '../../src/crdt/log-entry.ts';
 import type { CommandOutcome } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
@@ -91,6 +91,16 @@ describe('a zone that is lent to the source', () => {
     });
     expect(p.do({ kind: 'txn', ops: [kvOp('get', 'a/x', '')] })).toMatchObject({ errors: [] });
     expect(p.do(put('b', '1'))).toMatchObject({ applied: true });
+  });
+
+  test('is taken back and lent again without a search of its keys, also below a zone that was lent later', () => {
+    const [p] = fleet('p') as [Gateway];
+    walk(p, 'local-reads', [p]);
+    walk(p, 'mirror', [p], { prefix: '' });
+    const range = jest.spyOn(p.store, 'range');
+    walk(p, 'cutover', [p]);
+    walk(p, 'local-reads', [p]);
+    expect(range.mock.calls.filter(([kind]) => kind === Kind.kv)).toEqual([]);
   });
 
   test('gives relayed values a version above earlier ones; outside of the zone they have term 0', () => {
