@@ -38,6 +38,8 @@ export interface SourceQuestion {
   readonly clientIp?: string;
   /** How long the source may wait before it answers. Missing: the question is no blocking query. */
   readonly blocksMs?: number;
+  /** A longer answer is not read to its end. */
+  readonly bytesMax?: number;
   readonly signal?: AbortSignal;
 }
 
@@ -193,7 +195,7 @@ export class SourceProxy {
     if (body !== undefined) headers['Content-Type'] = 'application/json';
     if (clientIp !== undefined) headers['X-Forwarded-For'] = clientIp;
     const data = typeof body === 'string' ? Buffer.from(body) : body;
-    return this.passWhole({ method, path, headers, blocksMs, body: data }, signal);
+    return this.passWhole({ method, path, headers, blocksMs, body: data }, signal, question.bytesMax);
   }
 
   /**
@@ -203,11 +205,12 @@ export class SourceProxy {
   async passWhole(
     request: UpstreamRequest,
     signal = this.#stopping.signal,
+    bytesMax = answerBytesMax,
   ): Promise<SourceAnswer | NoAnswer> {
     const isRepeatable = request.body === undefined || request.body instanceof Uint8Array;
     for (let attempt = 0; ; attempt += 1) {
       // oxlint-disable-next-line no-await-in-loop -- one attempt after the other
-      const answer = await this.#passOnce(request, signal);
+      const answer = await this.#passOnce(request, signal, bytesMax);
       const isOver = attempt + 1 >= limitedAttempts || !isRepeatable || signal.aborted;
       if (
         answer.kind !== 'answer' ||
@@ -221,7 +224,11 @@ export class SourceProxy {
     }
   }
 
-  async #passOnce(request: UpstreamRequest, signal: AbortSignal): Promise<SourceAnswer | NoAnswer> {
+  async #passOnce(
+    request: UpstreamRequest,
+    signal: AbortSignal,
+    bytesMax: number,
+  ): Promise<SourceAnswer | NoAnswer> {
     // This gateway reads the body, and does not unpack it.
     const headers = { ...request.headers, 'accept-encoding': 'identity' };
     const sent = await this.#send({ ...request, headers }, signal);
@@ -230,7 +237,7 @@ export class SourceProxy {
     if (sent.kind === 'failed') return { kind: sent.unsent ? 'unsent' : 'unknown', why: sent.code };
     const { status, stream } = sent.response;
     try {
-      const whole = await wholeBody(stream, answerBytesMax);
+      const whole = await wholeBody(stream, bytesMax);
       const header = (name: string): string | undefined => {
         const value = stream.headers[name];
         return Array.isArray(value) ? value[0] : value;

@@ -19,7 +19,7 @@ export function sharedRequester(source: SourceAsker, token: string, address = 't
     address,
     request: async ({ method, path, body, bytesMax, blocksMs, signal }) => {
       const answer = await source.ask({
-        ...{ method, path, token },
+        ...{ method, path, token, bytesMax },
         ...(body === undefined ? {} : { body }),
         ...(blocksMs === undefined ? {} : { blocksMs }),
         ...(signal === undefined ? {} : { signal }),

@@ -141,10 +141,10 @@ export class Discovery {
 
   /** A leaf for each name. It also covers what may come below the name, unless another leaf does. */
   #singles(names: readonly string[]): readonly Leaf[] {
-    const leaves = this.#host.table.all;
+    const { table } = this.#host;
     return names.map((prefix) => {
       const isAbove = (other: string): boolean => other !== prefix && other.startsWith(prefix);
-      const tree = !names.some(isAbove) && !leaves.some((leaf) => isAbove(leaf.prefix));
+      const tree = !names.some(isAbove) && !table.below(prefix).some((leaf) => isAbove(leaf.prefix));
       return { prefix, tree };
     });
   }
@@ -177,16 +177,17 @@ export class Discovery {
     const { table, rule, deps } = this.#host;
     const { leafNamesMax, leafBytesAim } = deps.limits;
     const leaves = table.all;
+    const isSmall = (group: readonly LeafState[]): boolean =>
+      group.every((leaf) => leaf.compared && leaf.index > 0 && leaf.question === undefined) &&
+      group.reduce((sum, leaf) => sum + leaf.items, 0) <= leafNamesMax * joinBelow &&
+      group.reduce((sum, leaf) => sum + leaf.bytes, 0) <= leafBytesAim * joinBelow;
     for (let at = 0; at + 1 < leaves.length; at += 1) {
-      const [first, second] = [leaves[at] as LeafState, leaves[at + 1] as LeafState];
-      if (first.items + second.items > leafNamesMax * joinBelow) continue;
-      const prefix = commonPrefix([first.prefix, second.prefix]);
+      const pair = leaves.slice(at, at + 2);
+      if (!isSmall(pair)) continue;
+      const prefix = commonPrefix(pair.map((leaf) => leaf.prefix));
       if (!prefix.startsWith(rule.prefix) || table.hasRuleBelow(prefix)) continue;
-      const group = leaves.filter((leaf) => leaf.prefix.startsWith(prefix));
-      const isQuiet = group.every((leaf) => leaf.compared && leaf.index > 0 && leaf.question === undefined);
-      const items = group.reduce((sum, leaf) => sum + leaf.items, 0);
-      const bytes = group.reduce((sum, leaf) => sum + leaf.bytes, 0);
-      if (!isQuiet || items > leafNamesMax * joinBelow || bytes > leafBytesAim * joinBelow) continue;
+      const group = table.below(prefix);
+      if (!isSmall(group)) continue;
       this.#host.insert([{ prefix, tree: true }], group);
       return;
     }

@@ -19,6 +19,7 @@ import { LeafPlanner } from './leaf-planner.ts';
 import type { LeafState } from './leaf-state.ts';
 import { LeafTable } from './leaf-table.ts';
 import { uncertaintyOf } from './uncertainty.ts';
+import { inSlices } from '../../../ports/slices.ts';
 
 /** A leaf that changed this recently is compared more often. Guess. */
 const busyMs = 5000;
@@ -119,7 +120,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
 
   async stop(): Promise<void> {
     this.#stop.abort();
-    for (const leaf of this.table.all) leaf.interrupt();
+    for await (const leaves of inSlices(this.table.all, 32)) for (const leaf of leaves) leaf.interrupt();
     while (this.#running.size > 0) await Promise.all(this.#running);
     await this.#commits.idle();
   }

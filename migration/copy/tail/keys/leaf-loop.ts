@@ -56,14 +56,14 @@ const firstWaitMs = 1000;
 /** A leaf that does not change is compared after so many looks at its names. In a large tree that takes minutes. */
 const looksPerComparison = 20;
 
-/** Copies one leaf's changes until the leaf is replaced or the rule's tail stops. */
+/** Copies one leaf's changes until the leaf is replaced or the rule's tail stops. Both interrupt it. */
 export async function runLeaf(host: LeafHost, leaf: LeafState): Promise<void> {
   const { gateway, limits, throttles } = host.deps;
   let tries = 0;
   while (!leaf.isReplaced && !host.signal.aborted) {
     const own = new AbortController();
     leaf.interrupt = () => own.abort();
-    const signal = AbortSignal.any([host.signal, own.signal]);
+    const { signal } = own;
     const paused = host.deps.paused();
     if (paused !== undefined) {
       await orAborted(paused, host.signal);
@@ -80,7 +80,7 @@ export async function runLeaf(host: LeafHost, leaf: LeafState): Promise<void> {
       leaf.problem = undefined;
     } catch (error) {
       if (host.signal.aborted || leaf.isReplaced) break;
-      if (own.signal.aborted && wasInterrupted(error)) continue;
+      if (signal.aborted && wasInterrupted(error)) continue;
       if (error instanceof Outdated) {
         Object.assign(leaf, { index: 0, compared: false });
         continue;

@@ -26,15 +26,27 @@ export class LeafTable {
   }
 
   find(key: string): LeafState | undefined {
+    const leaf = this.#leaves[this.#countWhile((prefix) => compareUtf8(prefix, key) <= 0) - 1];
+    return leaf?.covers(key) === true ? leaf : undefined;
+  }
+
+  /** The leaves whose prefix begins with this one. */
+  below(prefix: string): readonly LeafState[] {
+    const isBefore = (other: string): boolean => compareUtf8(other, prefix) < 0;
+    const end = this.#countWhile((other) => isBefore(other) || other.startsWith(prefix));
+    return this.#leaves.slice(this.#countWhile(isBefore), end);
+  }
+
+  /** A binary search: `isSo` holds for the prefixes of the first leaves, and for no later one. */
+  #countWhile(isSo: (prefix: string) => boolean): number {
     let low = 0;
     let high = this.#leaves.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (compareUtf8((this.#leaves[middle] as LeafState).prefix, key) <= 0) low = middle + 1;
+      if (isSo((this.#leaves[middle] as LeafState).prefix)) low = middle + 1;
       else high = middle;
     }
-    const leaf = this.#leaves[low - 1];
-    return leaf?.covers(key) === true ? leaf : undefined;
+    return low;
   }
 
   /**

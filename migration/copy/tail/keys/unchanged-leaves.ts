@@ -29,7 +29,7 @@ export async function unchangedLeaves(search: Search, below: string): Promise<re
   const leaf = around?.tree === true ? around : undefined;
   if (leaf !== undefined && !isOfInterest(leaf)) return [];
   const prefix = leaf?.prefix ?? below;
-  const leaves = table.all.filter((each) => each.prefix.startsWith(prefix));
+  const leaves = table.below(prefix);
   if (leaves.length === 0 && host.owns(prefix) && !table.hasRuleBelow(prefix)) {
     await discovery.cover([prefix]);
     return [];
