@@ -1,7 +1,9 @@
 import { existsSync } from 'node:fs';
-import { readDefinitions } from '../compat/agent/configured-definitions.ts';
+import { join } from 'node:path';
+import { checkWithoutService, readDefinitions } from '../compat/agent/configured-definitions.ts';
 import type { AgentConfig } from '../compat/config/agent-config.ts';
 import { decideGossip } from '../compat/config/decide-gossip.ts';
+import { databaseFile } from '../src/io/data-dir.ts';
 import { keyringFile } from '../src/io/keyring-file.ts';
 import { tlsOnReload } from './open-http.ts';
 import { migrationSettings } from './open-migration.ts';
@@ -11,6 +13,10 @@ export function startProblem(config: AgentConfig): string | undefined {
   const definitions = readDefinitions(config);
   if (!definitions.ok) return definitions.error;
   const { dataDir, gossip } = config;
+  // A database may have the service, registered over HTTP. Only the gateway can open it.
+  const hasDatabase = dataDir !== undefined && existsSync(join(dataDir, databaseFile));
+  const orphan = checkWithoutService(definitions.value, () => hasDatabase);
+  if (orphan !== undefined) return orphan;
   const keyring =
     dataDir === undefined || gossip.disableKeyringFile ? undefined : keyringFile(dataDir, 'lan');
   const hasKey = gossip.encryptKey !== undefined || (keyring !== undefined && existsSync(keyring));

@@ -1,6 +1,7 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import type { AgentConfig } from '../config/agent-config.ts';
 import type { JsonObject } from '../wire/go-json.ts';
+import { missingService } from './error-texts.ts';
 import {
   validateCheckBody,
   validateService,
@@ -54,4 +55,18 @@ function textOf(refusal: RegistrationRefusal): string {
   return refusal.body.startsWith('Scripts are disabled')
     ? "Scripts are disabled on this agent; to enable, configure 'enable_script_checks' or 'enable_local_script_checks' to true"
     : refusal.body.replace(/^Request decode failed: /, '');
+}
+
+/** The error for a check whose service is neither configured nor registered over HTTP. */
+export function checkWithoutService(
+  { services, checks }: Definitions,
+  isRegistered: (id: string) => boolean,
+): string | undefined {
+  const given = new Set(['', ...services.map(({ service }) => service.id)]);
+  const check = checks.find(
+    ({ check: { serviceId } }) => !given.has(serviceId) && !isRegistered(serviceId),
+  )?.check;
+  return (
+    check && `Failed to register check ${JSON.stringify(check.checkId)}: ${missingService(check.serviceId)}`
+  );
 }

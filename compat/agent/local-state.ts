@@ -5,7 +5,7 @@ import { decodeValue, type CheckValue, type ServiceValue } from '../../src/state
 import type { CheckDefinition } from '../checks/definition.ts';
 import type { CheckResult } from '../checks/output-throttle.ts';
 import { isCheckStatus } from '../checks/thresholds.ts';
-import type { Definitions } from './configured-definitions.ts';
+import { checkWithoutService, type Definitions } from './configured-definitions.ts';
 import {
   checkValueOf,
   decodeLocalCheck,
@@ -14,10 +14,10 @@ import {
   type LocalCheck,
   type LocalService,
 } from './local-entries.ts';
+import { missingService } from './error-texts.ts';
 import { IdMap } from './id-map.ts';
 import type { Source } from './agent-port.ts';
 import { checkDeletes, serviceDeletes, tokenKey, type RegisterDelete } from './agent-registers.ts';
-import { missingService } from './error-texts.ts';
 
 /** What applying the configuration's definitions removed: registers to delete, and checks to stop. */
 export interface ReplacedEntries {
@@ -90,15 +90,7 @@ export class LocalState {
    * undefined if there is none.
    */
   missingService(definitions: Definitions): string | undefined {
-    const given = new Set(definitions.services.map(({ service }) => service.id));
-    for (const {
-      check: { checkId, serviceId },
-    } of definitions.checks) {
-      if (serviceId === '' || given.has(serviceId)) continue;
-      if (this.services.get(serviceId)?.source === 'api') continue;
-      return `Failed to register check ${JSON.stringify(checkId)}: ${missingService(serviceId)}`;
-    }
-    return undefined;
+    return checkWithoutService(definitions, (id) => this.services.get(id)?.source === 'api');
   }
 
   /**

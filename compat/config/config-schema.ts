@@ -32,7 +32,7 @@ const tlsKeys = {
   key_file: text(),
   tls_min_version: text('"TLSv1_2" or "TLSv1_3"'),
   tls_cipher_suites: ignored(text()),
-  tls_ecdh_curves: ignored(texts()),
+  tls_ecdh_curves: ignored(textOrTexts('names of curves')),
   verify_incoming: flag(),
   verify_outgoing: ignored(flag()),
   verify_server_hostname: ignored(flag()),
@@ -197,7 +197,7 @@ export const fragmentSchema = block({
   verify_server_hostname: ignored(flag()),
   server_name: ignored(text()),
   tls_cipher_suites: ignored(text()),
-  tls_ecdh_curves: ignored(texts()),
+  tls_ecdh_curves: ignored(textOrTexts('names of curves')),
   tls_prefer_server_cipher_suites: ignored(flag()),
 
   // DNS.

@@ -132,6 +132,7 @@ export const ignoredTelemetry = {
   circonus_submission_interval: ignored(text()),
   circonus_submission_url: ignored(text()),
   certificate: ignored(opaqueMap()),
+  'disable_compat_1.9': ignored(flag()),
   disable_per_tenancy_usage_metrics: ignored(flag()),
   enable_host_metrics: ignored(flag()),
   retry_failed_connection: ignored(flag()),

@@ -31,7 +31,7 @@ import {
 } from './catalog-selection.ts';
 import { lookups, type Lookup } from './catalog-instances.ts';
 import type { RouteContext } from './context.ts';
-import { Visible } from './rights.ts';
+import { lacks, Visible } from './rights.ts';
 import type { Route } from './route.ts';
 
 // Reads of checks wake also when a service is registered with other values, as in Consul. Clients such as fabio wait for
@@ -122,6 +122,9 @@ function checksRead(
 function serviceRoute(request: ApiRequest, context: RouteContext, lookup: Lookup = 'service'): RouteResult {
   const { rest: service, query } = request;
   if (service === '') return failure(400, 'Missing service name');
+  // As since Consul 1.16.
+  const denied = lookup === 'connect' ? lacks(request.caller, 'service', 'read', service) : undefined;
+  if (denied !== undefined) return denied;
   const parsed = parseSelection(request, context, checkServiceNodeShape);
   if (!parsed.ok) return parsed.error;
   const selection = parsed.value;
@@ -134,14 +137,12 @@ function serviceRoute(request: ApiRequest, context: RouteContext, lookup: Lookup
   }
   const { datacenter } = context.gateway;
   const { caller } = request;
-  const key = `health-${lookup}:${caller.shares}:${passingOnly ? 'p' : ''}:${selection.key}:${service}`;
+  const key = `health-${lookup}:${caller.shares}:${passingOnly ? 'p' : ''}:${selection.key}:${service.toLowerCase()}`;
   return read(key, (view, dependencies) => {
     const index = new IndexMax();
     const visible = new Visible(caller);
-    const instances = lookups[lookup](view, dependencies, index, service).filter(
-      ({ value, node }) =>
-        (lookup === 'service' || visible.sees('service', service)) &&
-        visible.seesInstance(value.service, node.value.node),
+    const instances = lookups[lookup](view, dependencies, index, service).filter(({ value, node }) =>
+      visible.seesInstance(value.service, node.value.node),
     );
     const rows = renderInstances(view, index, instances, { datacenter, selection });
     const kept = selected(view, dependencies, selection, rows);

@@ -227,10 +227,15 @@ describe('validate', () => {
       'service { name = "web" check { http = "http://x" } }',
       'Failed to register service',
     ],
-  ])('refuses what an agent refuses: it needs %s', async (_, text, why) => {
+    [
+      'the service of a check',
+      'bind_addr = "127.0.0.1" check { name = "a" ttl = "1s" service_id = "b" }',
+      'Failed to register check',
+    ],
+  ])('refuses what an agent refuses: it needs %s', async (need, text, why) => {
     const path = await file(
       'refused.hcl',
-      `data_dir = "${directory}/none" advertise_addr = "10.0.0.2" ${text}`,
+      `data_dir = "${directory}/${need}" advertise_addr = "10.0.0.2" ${text}`,
     );
     const [validated, started] = [
       await grapevine('validate', path),

@@ -18,7 +18,7 @@ describe('the newest fields', () => {
       primary_datacenter: 'first',
       locality: { region: 'eu', zone: 'a' },
       connect: { enabled: true },
-      acl: { enabled: true, default_policy: 'allow' },
+      acl: { enabled: true, default_policy: 'allow', tokens: { initial_management: 'root' } },
       service: {
         ...{ name: 'configured', kind: 'connect-proxy', port: 1, locality: { region: 'us', zone: 'b' } },
         proxy: {
@@ -88,6 +88,18 @@ describe('the newest fields', () => {
       expect((await register('refused', fields)).text).toContain(reason);
       expect(await read('catalog/service/refused')).toEqual([]);
     });
+  });
+
+  test('of a proxy are hidden from a token that may not read its destination', async () => {
+    await http.put('/v1/acl/policy?token=root', {
+      Name: 'no-web',
+      Rules: 'service "web" { policy = "deny" }',
+    });
+    const made = await http.put('/v1/acl/token?token=root', { Policies: [{ Name: 'no-web' }] });
+    const { SecretID: token } = bodyOf(made) as { SecretID: string };
+    expect(await read('catalog/connect/web')).not.toEqual([]);
+    expect(await read(`catalog/connect/web?token=${token}`)).toEqual([]);
+    expect((await http.get(`/v1/health/connect/web?token=${token}`)).status).toBe(403);
   });
 
   test('of a check are shown as they were sent', async () => {

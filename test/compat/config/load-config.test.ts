@@ -33,7 +33,8 @@ describe('what Consul starts with', () => {
       feature_gates: { some: true },
       http_config: Object.fromEntries(timeouts.map((name) => [name, '30s'])),
       limits: { http_max_request_body_size: 1024 },
-      tls: { defaults: { tls_ecdh_curves: ['X25519'] } },
+      tls: { defaults: { tls_ecdh_curves: ['X25519'] }, https: { tls_ecdh_curves: 'X25519' } },
+      telemetry: { 'disable_compat_1.9': true },
     });
     for (const name of ['disable_kv_key_validation', ...timeouts.map((each) => `http_config.${each}`)])
       expect(JSON.stringify(config.ignoredKeys)).toContain(name);
