@@ -24,7 +24,7 @@ export async function untilCopied({ client }: MigratingGateway, keys: number): P
     if (backfilled && items >= keys) break;
     if (performance.now() - startedMs > Math.max(120_000, keys))
       throw new Error(`not copied in time: ${items} of ${keys}`);
-    await pause(25);
+    await pause(Math.max(25, keys / 4000));
   }
   return performance.now() - startedMs;
 }

@@ -128,16 +128,20 @@ export function applyMirror(scope: WriteScope, command: MirrorApply): MirrorOutc
       older += 1;
     }
   }
-  scope.put(
-    Kind.copyProgress,
-    command.source,
-    encodeValue({
-      source: command.source,
-      timeline: command.timeline,
-      cursors: { ...before.cursors, ...command.cursors },
-    } satisfies MirrorState),
-  );
+  keepProgress(scope, before, command);
   return { kind: 'mirror', applied, unchanged, older, conflicts };
+}
+
+function keepProgress(
+  scope: WriteScope,
+  before: MirrorState,
+  { source, timeline, cursors }: MirrorApply,
+): void {
+  // The cursor of a large tree is long, and most batches leave it as it is.
+  const isKept = Object.keys(before.cursors).length > 0 && before.timeline === timeline;
+  if (isKept && Object.keys(cursors).length === 0) return;
+  const state: MirrorState = { source, timeline, cursors: { ...before.cursors, ...cursors } };
+  scope.put(Kind.copyProgress, source, encodeValue(state));
 }
 
 const nothingHeld: Version = { term: 0, timeline: 0, stamp: 0 };
