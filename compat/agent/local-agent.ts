@@ -8,7 +8,7 @@ import type { ReadView } from '../../src/state/store.ts';
 import { sourceTimelineOf } from '../../src/state/own-node-version.ts';
 import { topic } from '../../src/state/topics.ts';
 import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values.ts';
-import type { Standing, StandingOf } from '../acl/registration-rights.ts';
+import type { Standing } from '../acl/registration-rights.ts';
 import { sameDefinition, type CheckDefinition } from '../checks/definition.ts';
 import { systemPorts, type RunnerPorts } from '../checks/runner-ports.ts';
 import type { ServiceToDeregister } from '../checks/deregister-critical.ts';
@@ -19,9 +19,10 @@ import { notOwnedText } from '../wire/refusal-reply.ts';
 import { catalogAliases } from './alias-source.ts';
 import { catalogDiff, deregisterCommand, registerCommand } from './catalog-diff.ts';
 import { readDefinitions, type DefinitionsConfig } from './configured-definitions.ts';
-import { maintenanceCheck, maintenanceId, type LocalCheck, type LocalService } from './local-entries.ts';
+import { maintenanceCheck, maintenanceId, type LocalCheck } from './local-entries.ts';
 import { LocalState } from './local-state.ts';
 import { ownNode, serverService, serverServiceId } from './own-catalog-entries.ts';
+import { PublishingRights, type PublishingOptions } from './publishing-rights.ts';
 import type { AgentOutcome, LocalPort } from './agent-port.ts';
 import { checkDeletes, checkPuts, serviceDeletes, servicePuts } from './agent-registers.ts';
 import type { CheckRegistration, ServiceRegistration } from './registration.ts';
@@ -33,7 +34,7 @@ export interface AgentLog {
   error(message: string, fields?: Readonly<Record<string, string>>): void;
 }
 
-export interface LocalAgentOptions {
+export interface LocalAgentOptions extends PublishingOptions {
   readonly gateway: GatewayFacts;
   readonly view: ReadView;
   readonly propose: Propose;
@@ -43,12 +44,6 @@ export interface LocalAgentOptions {
   readonly coordinates: boolean;
   /** Whether the gateway is leaving. Its node may then be removed from the catalog. */
   readonly leaving?: () => boolean;
-  /** Whether a registration's token may still publish it. Default: always. */
-  readonly standingOf?: StandingOf;
-  /** For what the configuration defines without a token of its own; '': none. */
-  readonly configFileToken?: () => string;
-  /** Told of each service or check that its token kept from being published. */
-  readonly onBlocked?: (what: 'service' | 'check') => void;
   readonly log: AgentLog;
   /** Clock, timers and randomness. Default: the system's. */
   readonly ports?: RunnerPorts;
@@ -74,13 +69,12 @@ export class LocalAgent implements LocalPort {
   readonly #ports: RunnerPorts;
   #node: NodeValue;
   readonly #held: LocalState;
+  readonly #rights: PublishingRights;
   readonly #runner: CheckRunner;
   readonly #checkListeners = new Set<() => void>();
   readonly #serviceListeners = new Set<() => void>();
   #cancelSync: () => void = () => undefined;
   #endWatch: () => void = () => undefined;
-  /** Something was not published because nobody could tell what its token may do. */
-  #awaitsRights = false;
   /** The write that the latest update of a TTL check has caused. */
   #publishing: Promise<AgentOutcome> | undefined;
 
@@ -90,6 +84,7 @@ export class LocalAgent implements LocalPort {
     this.#node = ownNode(options.gateway);
     const { checks } = options.config;
     this.#held = new LocalState(options.view, this.#node.node, (checkId) => this.#runner.shown(checkId));
+    this.#rights = new PublishingRights(this.#held, this.#node.node, options);
     this.#runner = new CheckRunner({
       onUpdate: (update) => this.#onUpdate(update),
       onServicesDue: (due) => this.#reap(due),
@@ -141,7 +136,7 @@ export class LocalAgent implements LocalPort {
       throw new StartupError(`This node cannot be registered: ${outcome.message}`);
     }
     this.#alignRunner();
-    this.#armSync(this.#awaitsRights ? unknownRightsMs : syncIntervalMs);
+    this.#armSync(this.#rights.awaitsRights ? unknownRightsMs : syncIntervalMs);
     this.#endWatch = this.#options.onCommit((touched) => this.#onCommit(touched));
   }
 
@@ -190,7 +185,7 @@ export class LocalAgent implements LocalPort {
     if (service.id.toLowerCase() === serverServiceId) return refuse(400, reservedId('service', service.id));
     const reserved = checks.find(({ checkId }) => isReservedCheck(checkId));
     if (reserved !== undefined) return refuse(400, reservedId('check', reserved.checkId));
-    const dropped = this.#replacedChecks(service.id, checks, replaceChecks);
+    const dropped = this.#held.replacedChecks(service.id, checks, replaceChecks);
     for (const id of dropped) this.#held.checks.delete(id);
     this.#stopChecks(dropped);
     const value: ServiceValue = { ...service, node: this.#node.node };
@@ -278,9 +273,7 @@ export class LocalAgent implements LocalPort {
   async servicesChanged(waitMs: number, signal?: AbortSignal): Promise<void> {
     if (signal?.aborted === true) return;
     let wake = (): void => undefined;
-    const woken = new Promise<void>((resolve) => {
-      wake = resolve;
-    });
+    const woken = new Promise<void>((resolve) => (wake = resolve));
     this.#serviceListeners.add(wake);
     const cancel = this.#ports.setTimer(waitMs, wake);
     signal?.addEventListener('abort', wake, { once: true });
@@ -295,23 +288,14 @@ export class LocalAgent implements LocalPort {
     if (this.#options.leaving?.() === true) return done;
     this.#held.adoptTags();
     const commands = await this.#diff();
-    if (this.#awaitsRights) this.#armSync(unknownRightsMs);
+    if (this.#rights.awaitsRights) this.#armSync(unknownRightsMs);
     if (commands.length > 0)
       this.#options.log.info('Catalog of this node put right', { changes: String(commands.length) });
     return this.#propose([], [], commands);
   }
 
-  /** Numbers of services and of checks by kind, for `consul info`. */
-  counts(): {
-    readonly services: number;
-    readonly checks: number;
-    readonly ttls: number;
-    readonly monitors: number;
-  } {
-    const running = [...this.#held.checks.entries()].filter(([, { maintenance }]) => !maintenance);
-    const ttls = running.filter(([, { definition }]) => definition.ttlNs > 0).length;
-    const scripts = running.filter(([, { definition }]) => definition.args.length > 0).length;
-    return { services: this.#held.services.size, checks: this.#held.checks.size, ttls, monitors: scripts };
+  counts(): ReturnType<LocalState['counts']> {
+    return this.#held.counts();
   }
 
   #armSync(waitMs = syncIntervalMs): void {
@@ -333,59 +317,15 @@ export class LocalAgent implements LocalPort {
   }
 
   /** The commands that put the catalog right, without those that a registration's token may not give (any more). */
-  async #diff(): Promise<readonly CatalogCommand[]> {
-    const registered = [...this.#held.services.sorted(), ...this.#held.checks.sorted()].map(
-      ([, held]) => held,
+  #diff(): Promise<readonly CatalogCommand[]> {
+    return this.#rights.allowed(() =>
+      catalogDiff(this.#options.view, {
+        node: this.#node,
+        services: [serverService(this.#options.gateway), ...this.#held.serviceValues()],
+        checks: this.#held.checks.sorted().map(([, check]) => this.#held.publishedValue(check)),
+        coordinate: this.#options.coordinates ? coordinateOrigin : undefined,
+      }),
     );
-    const standings = new Map<string, Standing>();
-    await Promise.all(
-      registered.map(async (held) => standings.set(describe(held).join(' '), await this.#standingOf(held))),
-    );
-    const commands = catalogDiff(this.#options.view, {
-      node: this.#node,
-      services: [serverService(this.#options.gateway), ...this.#held.serviceValues()],
-      checks: this.#held.checks.sorted().map(([, check]) => this.#held.publishedValue(check)),
-      coordinate: this.#options.coordinates ? coordinateOrigin : undefined,
-    });
-    this.#awaitsRights = false;
-    return commands.filter((command) => {
-      if (command.kind !== 'catalog-register') return true;
-      const held =
-        command.service === undefined
-          ? this.#held.checks.get(command.checks[0]?.checkId ?? '')
-          : this.#held.services.get(command.service.id);
-      // One that came meanwhile was published by whoever registered it.
-      return (
-        held === undefined || this.#mayPublish(held, standings.get(describe(held).join(' ')) ?? 'allowed')
-      );
-    });
-  }
-
-  #standingOf(held: LocalService | LocalCheck): Standing | Promise<Standing> {
-    const { standingOf, configFileToken } = this.#options;
-    const token = held.token || (held.source === 'config' ? (configFileToken?.() ?? '') : '');
-    if (standingOf === undefined || token === '') return 'allowed';
-    const serviceId = 'value' in held ? held.value.id : held.definition.serviceId;
-    const name = this.#held.services.get(serviceId)?.value.service;
-    return standingOf(
-      name === undefined
-        ? { token, resource: 'node', name: this.#node.node }
-        : { token, resource: 'service', name },
-    );
-  }
-
-  /** Says why something is not published; the agent's own state stays, as in Consul. */
-  #mayPublish(held: LocalService | LocalCheck, standing: Standing): boolean {
-    if (standing === 'allowed') return true;
-    if (standing === 'unknown') {
-      this.#awaitsRights = true;
-      return false;
-    }
-    const [what, id] = describe(held);
-    this.#options.onBlocked?.(what);
-    const message = `${what === 'service' ? 'Service' : 'Check'} registration blocked by ACLs`;
-    this.#options.log.warn(message, { [what]: id });
-    return false;
   }
 
   #alignRunner(): void {
@@ -397,22 +337,6 @@ export class LocalAgent implements LocalPort {
 
   #run({ definition, maintenance, published }: LocalCheck): void {
     if (!maintenance) this.#runner.replace(definition.checkId, definition, published);
-  }
-
-  /**
-   * Checks to remove when a service is registered: those of another spelling of its id, or with `replaceChecks`
-   * those that are not given again.
-   */
-  #replacedChecks(
-    serviceId: string,
-    given: readonly CheckDefinition[],
-    replaceChecks: boolean,
-  ): readonly string[] {
-    const respelled = this.#held.services.otherSpelling(serviceId);
-    if (respelled !== undefined) return this.#held.checksOf(respelled).map(([id]) => id);
-    if (!replaceChecks) return [];
-    const kept = new Set(given.map(({ checkId }) => checkId));
-    return this.#held.checksOf(serviceId).flatMap(([id]) => (kept.has(id) ? [] : [id]));
   }
 
   #holdCheck(definition: CheckDefinition, token: string): LocalCheck {
@@ -444,7 +368,7 @@ export class LocalAgent implements LocalPort {
     if (publish) {
       const published = { ...check, published: { status, output } };
       this.#held.checks.set(checkId, published);
-      const standing = this.#standingOf(published);
+      const standing = this.#rights.standingOf(published);
       this.#publishing =
         standing instanceof Promise
           ? standing.then((found) => this.#publishCheck(checkId, found))
@@ -458,7 +382,7 @@ export class LocalAgent implements LocalPort {
     const check = this.#held.checks.get(checkId);
     // It was deregistered meanwhile.
     if (check === undefined) return Promise.resolve(done);
-    if (!this.#mayPublish(check, standing)) {
+    if (!this.#rights.mayPublish(check, standing)) {
       if (standing === 'unknown') this.#armSync(unknownRightsMs);
       return Promise.resolve(done);
     }
@@ -513,10 +437,6 @@ export class LocalAgent implements LocalPort {
       });
     });
   }
-}
-
-function describe(held: LocalService | LocalCheck): readonly [what: 'service' | 'check', id: string] {
-  return 'value' in held ? ['service', held.value.id] : ['check', held.definition.checkId];
 }
 
 function refuse(status: 400 | 404 | 500, message: string): Promise<AgentOutcome> {

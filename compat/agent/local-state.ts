@@ -94,6 +94,35 @@ export class LocalState {
   }
 
   /**
+   * Checks to remove when a service is registered: those of another spelling of its id, or with `replaceChecks`
+   * those that are not given again.
+   */
+  replacedChecks(
+    serviceId: string,
+    given: readonly CheckDefinition[],
+    replaceChecks: boolean,
+  ): readonly string[] {
+    const respelled = this.services.otherSpelling(serviceId);
+    if (respelled !== undefined) return this.checksOf(respelled).map(([id]) => id);
+    if (!replaceChecks) return [];
+    const kept = new Set(given.map(({ checkId }) => checkId));
+    return this.checksOf(serviceId).flatMap(([id]) => (kept.has(id) ? [] : [id]));
+  }
+
+  /** Numbers of services and of checks by kind, for `consul info`. */
+  counts(): {
+    readonly services: number;
+    readonly checks: number;
+    readonly ttls: number;
+    readonly monitors: number;
+  } {
+    const running = [...this.checks.entries()].filter(([, { maintenance }]) => !maintenance);
+    const ttls = running.filter(([, { definition }]) => definition.ttlNs > 0).length;
+    const scripts = running.filter(([, { definition }]) => definition.args.length > 0).length;
+    return { services: this.services.size, checks: this.checks.size, ttls, monitors: scripts };
+  }
+
+  /**
    * Takes over the services and checks of the configuration. They replace registered ones of the same id. Removes
    * those that are no longer in the configuration.
    */

@@ -1,0 +1,83 @@
+import type { CatalogCommand } from '../../src/state/catalog.ts';
+import type { Standing, StandingOf } from '../acl/registration-rights.ts';
+import type { LocalCheck, LocalService } from './local-entries.ts';
+import type { LocalState } from './local-state.ts';
+
+export interface PublishingOptions {
+  /** Whether a registration's token may still publish it. Default: always. */
+  readonly standingOf?: StandingOf;
+  /** For what the configuration defines without a token of its own; '': none. */
+  readonly configFileToken?: () => string;
+  /** Told of each service or check that its token kept from being published. */
+  readonly onBlocked?: (what: 'service' | 'check') => void;
+  readonly log: { warn(message: string, fields: Readonly<Record<string, string>>): void };
+}
+
+/** Decides by their tokens which services and checks of the agent may be published in the catalog. */
+export class PublishingRights {
+  readonly #held: LocalState;
+  readonly #node: string;
+  readonly #options: PublishingOptions;
+  /** Something was not published because nobody could tell what its token may do. */
+  awaitsRights = false;
+
+  constructor(held: LocalState, node: string, options: PublishingOptions) {
+    this.#held = held;
+    this.#node = node;
+    this.#options = options;
+  }
+
+  /** The commands that the tokens allow. `wanted` is called once the rights are known, so that it sees the newest state. */
+  async allowed(wanted: () => readonly CatalogCommand[]): Promise<readonly CatalogCommand[]> {
+    const registered = [...this.#held.services.sorted(), ...this.#held.checks.sorted()].map(
+      ([, held]) => held,
+    );
+    const standings = new Map<string, Standing>();
+    await Promise.all(
+      registered.map(async (held) => standings.set(describe(held).join(' '), await this.standingOf(held))),
+    );
+    this.awaitsRights = false;
+    return wanted().filter((command) => {
+      if (command.kind !== 'catalog-register') return true;
+      const held =
+        command.service === undefined
+          ? this.#held.checks.get(command.checks[0]?.checkId ?? '')
+          : this.#held.services.get(command.service.id);
+      // One that came meanwhile was published by whoever registered it.
+      return (
+        held === undefined || this.mayPublish(held, standings.get(describe(held).join(' ')) ?? 'allowed')
+      );
+    });
+  }
+
+  standingOf(held: LocalService | LocalCheck): Standing | Promise<Standing> {
+    const { standingOf, configFileToken } = this.#options;
+    const token = held.token || (held.source === 'config' ? (configFileToken?.() ?? '') : '');
+    if (standingOf === undefined || token === '') return 'allowed';
+    const serviceId = 'value' in held ? held.value.id : held.definition.serviceId;
+    const name = this.#held.services.get(serviceId)?.value.service;
+    return standingOf(
+      name === undefined
+        ? { token, resource: 'node', name: this.#node }
+        : { token, resource: 'service', name },
+    );
+  }
+
+  /** Says why something is not published; the agent's own state stays, as in Consul. */
+  mayPublish(held: LocalService | LocalCheck, standing: Standing): boolean {
+    if (standing === 'allowed') return true;
+    if (standing === 'unknown') {
+      this.awaitsRights = true;
+      return false;
+    }
+    const [what, id] = describe(held);
+    this.#options.onBlocked?.(what);
+    const message = `${what === 'service' ? 'Service' : 'Check'} registration blocked by ACLs`;
+    this.#options.log.warn(message, { [what]: id });
+    return false;
+  }
+}
+
+function describe(held: LocalService | LocalCheck): readonly [what: 'service' | 'check', id: string] {
+  return 'value' in held ? ['service', held.value.id] : ['check', held.definition.checkId];
+}
