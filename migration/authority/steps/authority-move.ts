@@ -77,8 +77,8 @@ export type MoveOutcome =
     }
   | { readonly kind: 'called-off'; readonly at: MoveStage; readonly why: string; readonly heldMs: number };
 
-/** How long the work before the hold may take, milliseconds: it keeps the hold short. */
-const prepareMs = 120_000;
+/** How long the work before the hold may take, milliseconds. A million keys take more than a minute. */
+const prepareMs = 300_000;
 /** The part of a hold that is kept for the step itself, milliseconds. Guess. */
 const stepMs = 100;
 /** The longest hold that gateways accept, milliseconds. */
