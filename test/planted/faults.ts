@@ -56,7 +56,7 @@ export const plantedFaults: readonly PlantedFault[] = [
     name: 'a move does not wait for open writes',
     file: 'migration/authority/routing/phase-interceptor.ts',
     change: ['this.#underWay.writes(of, prefix) + unstored', '0'],
-    caughtBy: 'simulator',
+    caughtBy: ['migration/authority/dual-write/shared-commits', 'under way for a hold'],
   },
   {
     name: 'nobody proves its hold',

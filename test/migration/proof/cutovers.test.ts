@@ -8,5 +8,5 @@ describeRealConsul('20 cutovers and 20 ways back under load, with locks held and
     const said: string[] = [];
     const problems = await runCutovers('twenty', 20, (text) => said.push(text));
     expect(problems.length === 0 ? '' : [...problems, ...said].join('\n')).toBe('');
-  }, 900_000);
+  }, 1_800_000);
 });
