@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { leaseMs } from '../../../../migration/authority/dual-write/leased-writes.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
-import { decodeKv } from '../../../../src/state/values.ts';
+import { decodeKv, encodeValue } from '../../../../src/state/values.ts';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
 import { FakeSource } from '../fake-source.ts';
@@ -170,16 +170,7 @@ test('intents that a crash left behind are repaired after the next start', async
         },
       ],
     });
-    const value = Buffer.from([
-      0x82,
-      0xa5,
-      ...Buffer.from('cause'),
-      0xa6,
-      ...Buffer.from('intent'),
-      0xa7,
-      ...Buffer.from('sinceMs'),
-      1,
-    ]);
+    const value = encodeValue({ cause: 'intent', sinceMs: 1 });
     machine.step({
       kind: 'local',
       puts: [{ kind: Kind.openDualWrite, key: `k/${key}`, value }],
