@@ -63,7 +63,9 @@ class Driven {
         gateway.nowUs += 1000;
         return gateway.now;
       },
-      onEffect: (effect) => void (effect.kind === 'send' && this.sent.push(effect.message.body)),
+      onEffect: (effect) => {
+        if (effect.kind === 'send') this.sent.push(effect.message.body);
+      },
       onFatal: (error) => {
         throw error;
       },
