@@ -13,7 +13,7 @@ import { type Goal, printHead, printRow, type Row } from './table.ts';
 import { putScript, wrk } from './wrk.ts';
 
 // `npm run bench`: a gateway and a real Consul, one durable server each, take turns under the same load. Figures are medians
-// over the rounds. Ratios are taken round by round, since the speed of the machine changes. It takes about five minutes on a
+// over the rounds. Ratios are taken round by round, since the speed of the machine changes. It takes about ten minutes on a
 // machine that does nothing else.
 //
 //   GRAPEVINE_BENCH_ROUNDS    how many rounds (5)
