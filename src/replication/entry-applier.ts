@@ -9,11 +9,12 @@ import {
   unionRanges,
   type SeqRanges,
 } from '../crdt/seq-ranges.ts';
+import { must } from '../kernel/assert.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { ReplicatedLog } from './log.ts';
 import { bodyOf, type EntryBody, type OriginRanges } from './message-parts.ts';
 import type { OriginTable } from './origin-table.ts';
-import { bodyBytes } from './sizes.ts';
+import { bodyBytes, recordsPerStep } from './sizes.ts';
 import type { ReplicationStats } from './stats.ts';
 import { newlySuperseded, SupersededEntries } from './superseded.ts';
 
@@ -28,6 +29,9 @@ interface Deferred {
 }
 
 const deferredBytesMax = 8 << 20;
+
+/** How often deferred entries are tried again when no zone changes. They may wait for clocks to agree. */
+const retryEveryMs = 30_000;
 
 /** What became of entries of one origin. */
 export interface Applied {
@@ -51,6 +55,10 @@ export class EntryApplier {
   readonly #deferred = new Map<OriginId, Deferred>();
   readonly #superseded: SupersededEntries;
   #deferredBytes = 0;
+  /** Deferred entries that the present retry has not reached, the next one last. */
+  #untried: { readonly origin: OriginId; readonly body: EntryBody }[] = [];
+  /** When `retryDeferred` is due, on the monotonic clock. */
+  retryAtMs = Infinity;
 
   constructor(log: ReplicatedLog, origins: OriginTable, stats: ReplicationStats) {
     this.#log = log;
@@ -119,23 +127,52 @@ export class EntryApplier {
       ),
       now,
     );
-    return [...resolved.keys()].map((origin) => {
-      const row = this.#origins.row(origin);
-      return { row, fresh: [], seenUpTo: this.#origins.refresh(row) };
-    });
+    return [...resolved.keys()].map((origin) => this.#refreshed(origin));
   }
 
-  /** Merges the deferred entries again; answers the origins concerned. */
+  /** Has the next `retryDeferred` begin with the first entry again. */
+  restartRetry(): void {
+    this.#untried = [];
+  }
+
+  /** Merges some of the deferred entries again, and the next ones at `retryAtMs`. Answers the origins concerned. */
   retryDeferred(now: Instant): readonly Applied[] {
-    const applied: Applied[] = [];
-    for (const [origin, deferred] of [...this.#deferred]) {
-      this.#deferred.delete(origin);
-      for (const body of deferred.entries.values()) this.#deferredBytes -= bodyBytes(body);
-      // In the order of the log: a grant in one entry may allow the next one.
-      const entries = [...deferred.entries.values()].toSorted((a, b) => a.seq - b.seq);
-      applied.push(this.apply(origin, entries, [], now));
+    const concerned = new Set(this.#untried.length === 0 ? this.#beginRetry() : []);
+    for (let records = 0; records < recordsPerStep;) {
+      const next = this.#untried.pop();
+      if (next === undefined) break;
+      const { origin, body } = next;
+      const deferred = must(this.#deferred.get(origin));
+      deferred.seqs = missingRanges(deferred.seqs, [{ from: body.seq, to: body.seq }]);
+      deferred.entries.delete(body.seq);
+      this.#deferredBytes -= bodyBytes(body);
+      this.#applyOne(this.#origins.row(origin), body, [], now);
+      concerned.add(origin);
+      records += body.records.length;
     }
-    return applied;
+    for (const [origin, { seqs }] of this.#deferred) if (seqs.length === 0) this.#deferred.delete(origin);
+    if (this.#untried.length > 0) this.retryAtMs = now.monoMs + 1;
+    else this.retryAtMs = this.#deferred.size > 0 ? now.monoMs + retryEveryMs : Infinity;
+    return [...concerned].map((origin) => this.#refreshed(origin));
+  }
+
+  /** Answers the origins that have deferred entries. */
+  #beginRetry(): Iterable<OriginId> {
+    for (const [origin, deferred] of this.#deferred) {
+      deferred.seqs = noSeqs;
+      // In the order of the log: a grant in one entry may allow the next one.
+      for (const body of [...deferred.entries.values()].toSorted((a, b) => a.seq - b.seq)) {
+        deferred.seqs = addRange(deferred.seqs, { from: body.seq, to: body.seq });
+        this.#untried.push({ origin, body });
+      }
+    }
+    this.#untried.reverse();
+    return this.#deferred.keys();
+  }
+
+  #refreshed(origin: OriginId): Applied {
+    const row = this.#origins.row(origin);
+    return { row, fresh: [], seenUpTo: this.#origins.refresh(row) };
   }
 
   /** Merges an entry with records, or keeps it until what overwrote the others of its registers is here. */
@@ -167,6 +204,7 @@ export class EntryApplier {
         this.#stats.duplicates += 1;
         return false;
       case 'deferred':
+        this.retryAtMs = Math.min(this.retryAtMs, now.monoMs + retryEveryMs);
         return this.#defer(origin, body);
     }
   }

@@ -28,9 +28,6 @@ import { Sync } from './sync.ts';
 import { Topology, type Peer } from './topology.ts';
 import { TreeBroadcast } from './tree-broadcast.ts';
 
-/** How often deferred entries are tried again when no zone changes. They may wait for clocks to agree. */
-const retryDeferredMs = 30_000;
-
 /** Room for heads in a heartbeat of a hub, beside its claims. */
 const hubHeadsBytes = headsHeaderBytes + 3 * headBytes;
 /** A member tells its hub its own head only. */
@@ -75,7 +72,6 @@ export class Replication {
   /** The first sync after the start is planned. */
   #hasPlannedSync = false;
   #syncedOnDifferenceMs = Number.NEGATIVE_INFINITY;
-  #retryDeferredAtMs = Number.POSITIVE_INFINITY;
 
   constructor(options: ReplicationOptions) {
     const { log, self, random, nowMs } = options;
@@ -192,9 +188,13 @@ export class Replication {
     this.#heads.prioritise(nodeIds);
   }
 
-  /** Merges the entries that waited for the term of a zone. */
+  /** Begins to merge the entries that waited for the term of a zone. */
   zonesChanged(now: Instant): void {
-    this.#retryDeferredAtMs = Number.POSITIVE_INFINITY;
+    this.#applier.restartRetry();
+    this.#retryDeferred(now);
+  }
+
+  #retryDeferred(now: Instant): void {
     for (const applied of this.#applier.retryDeferred(now)) this.#applied(applied, undefined, now);
     this.#resolveSuperseded(now);
     this.#gapRepair.retrySoon(now.monoMs);
@@ -257,7 +257,7 @@ export class Replication {
       this.#audit.nextMs,
       this.#partitionRecovery.nextMs,
       this.#outbox.nextMs,
-      this.#retryDeferredAtMs,
+      this.#applier.retryAtMs,
       this.#heartbeats.nextMs,
       this.#ownHeadQuery.nextMs,
     );
@@ -268,7 +268,7 @@ export class Replication {
     this.#outbox.flush(nowMs);
     this.#broadcast.tick(nowMs);
     this.#gapRepair.tick(now);
-    if (nowMs >= this.#retryDeferredAtMs) this.zonesChanged(now);
+    if (nowMs >= this.#applier.retryAtMs) this.#retryDeferred(now);
     this.#resolveSuperseded(now);
     this.#partitionRecovery.tick(nowMs);
     this.#sync.tick(now);
@@ -434,9 +434,6 @@ export class Replication {
     now: Instant,
   ): void {
     this.#heads.reached(row, seenUpTo);
-    if (this.#retryDeferredAtMs === Number.POSITIVE_INFINITY && this.#applier.deferredEntries > 0) {
-      this.#retryDeferredAtMs = now.monoMs + retryDeferredMs;
-    }
     this.#gapRepair.check(row, seenUpTo, source, now.monoMs);
   }
 }

@@ -98,6 +98,27 @@ describe('a newcomer', () => {
     expect(newcomer.replication.status(world.now(newcomer)).stats.deferred).toBeLessThan(first + 6);
   });
 
+  test('merges what waited for a grant 256 records at a time, and asks for none of it again', () => {
+    const world = new World({ seed: 2, regions: [2] });
+    world.run(1000);
+    const [writer, reader] = [world.at(0), world.at(1)];
+    writer.log.knownTerm = 2;
+    for (let i = 0; i < 2000; i++) world.write(writer, `key-${i}`, value(i));
+    world.run(3000);
+    const status = () => reader.replication.status(world.now(reader));
+    const { wantsSent } = status().stats;
+    expect(status().deferredEntries).toBe(2000);
+    const merge = jest.spyOn(reader.log, 'merge');
+    reader.log.knownTerm = 2;
+    world.step(reader, (now) => reader.replication.zonesChanged(now));
+    world.run(50);
+    expect(world.alike()).toBe(true);
+    const times = merge.mock.calls.map(([, now]) => now.monoMs);
+    const steps = [...new Set(times)].map((time) => times.filter((each) => each === time).length);
+    expect(steps).toEqual([256, 256, 256, 256, 256, 256, 256, 208]);
+    expect(status()).toMatchObject({ deferredEntries: 0, stats: { wantsSent } });
+  });
+
   test('fetches log entries when there are few', () => {
     const world = new World({ seed: 3, regions: [2, 2] });
     world.run(1000);
