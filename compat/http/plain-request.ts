@@ -29,11 +29,12 @@ export interface PlainHead {
   readonly bodyBytes: number;
 }
 
-/** Endpoints whose answers are short, whatever is asked of them. */
+/** Endpoints whose answers are short, but for `longAnswer`. */
 const start =
   /^(GET|PUT) (\/v1\/(?:kv|health|catalog|session|agent\/(?:check|service))\/[\w./~:@!$&'()*+,;=%?-]*) HTTP\/1\.1$/;
-/** Parameters that ask for long answers, or whose names have escapes and may spell these. */
-const longAnswer = /[?&](?:recurse|keys|\w*%)/;
+/** Parameters and paths that ask for long answers, or that have escapes and may spell these. */
+const longAnswer =
+  /[?&](?:recurse|keys|\w*%)|^\/v1\/(?:catalog|health|session)\/(?:nodes|services|state|list|\w*%)/;
 
 const line = /^([A-Za-z-]+): ?([\x21-\x7e](?:[\x20-\x7e]*[\x21-\x7e])?)$/;
 

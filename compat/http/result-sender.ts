@@ -5,7 +5,7 @@ import type { DefaultPolicy } from '../acl/authorizer.ts';
 import type { ReadScope, Unconfirmed } from '../fleet/fleet-port.ts';
 import { waitMsMax } from '../watch/index-trust.ts';
 import { beforeAll, type LiveQueries, type SharedAnswer } from '../watch/live-queries.ts';
-import { failure, type Read, type Reply, type RouteResult } from '../wire/http.ts';
+import { failure, type Read, type Reply, type RouteResult, type Write } from '../wire/http.ts';
 import { waitJitterFraction, type ReadOptions } from '../wire/read-options.ts';
 import { roundsTo } from '../wire/rounded-index.ts';
 import { notOwnedText } from '../wire/refusal-reply.ts';
@@ -89,11 +89,7 @@ export class ResultSender {
         return this.reply(exchange, result);
       case 'write': {
         const scopes = scopesToConfirm(this.#options, result.scopes ?? noScopes, options);
-        return this.#afterConfirmation(exchange, scopes, [], () =>
-          this.#options.propose(result.command, (outcome) =>
-            this.guard(exchange, () => this.reply(exchange, result.reply(outcome))),
-          ),
-        );
+        return this.#afterConfirmation(exchange, scopes, [], () => this.#write(exchange, result));
       }
       case 'deferred':
         if (result.cancel !== undefined) res.once('close', result.cancel);
@@ -171,6 +167,24 @@ export class ResultSender {
       (problem) => (exchange.req.socket.destroyed ? undefined : this.guard(exchange, () => answer(problem))),
       (error: unknown) => this.#defect(exchange, error),
     );
+  }
+
+  #write(exchange: Exchange, write: Write): void {
+    const { propose, live } = this.#options;
+    const begun = write.begin?.();
+    if (begun === undefined) {
+      return propose(write.command, (outcome) =>
+        this.guard(exchange, () => this.reply(exchange, write.reply(outcome))),
+      );
+    }
+    if ('body' in begun) return this.reply(exchange, { ...begun, kind: 'reply' });
+    const { req, res } = exchange;
+    const stop = live.once(begun, (made) => {
+      if (made instanceof Error) this.fail(exchange, made);
+      else this.guard(exchange, () => writeShared(req, res, made, this.#baseHeaders.slice()));
+    });
+    res.once('close', stop);
+    return undefined;
   }
 
   #read(

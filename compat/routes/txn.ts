@@ -1,16 +1,42 @@
+import { prefixEnd } from '../../src/kernel/utf8-order.ts';
 import { getNodeById, checkValue, nodeValue, serviceValue } from '../../src/state/catalog.ts';
 import type { CommandOutcome } from '../../src/state/command.ts';
+import { Kind } from '../../src/state/kinds.ts';
 import type { Refusal } from '../../src/state/refusal.ts';
 import type { ReadView } from '../../src/state/store.ts';
-import { isReadOnly, type Txn, type TxnOp, type TxnOutcome, type TxnResult } from '../../src/state/txn.ts';
+import {
+  isReadOnly,
+  readTxn,
+  treeOf,
+  type Txn,
+  type TxnOp,
+  type TxnOutcome,
+  type TxnResult,
+} from '../../src/state/txn.ts';
 import { readZones, zoneOfKey } from '../../src/state/zones.ts';
 import type { Freshness, ReadScope } from '../fleet/fleet-port.ts';
 import { renderCheck, renderNode, renderNodeService } from '../wire/catalog-json.ts';
 import { indentJson } from '../wire/go-indent.ts';
 import { renderJson, renderJsonString } from '../wire/go-json.ts';
-import { failure, jsonType, type ApiRequest, type Reply, type RouteResult } from '../wire/http.ts';
+import {
+  failure,
+  jsonType,
+  type ApiRequest,
+  type Reply,
+  type RouteResult,
+  type Write,
+} from '../wire/http.ts';
 import { renderKvEntry } from '../wire/kv-json.ts';
 import { refusalReply } from '../wire/refusal-reply.ts';
+import {
+  beginInSteps,
+  each,
+  eachLive,
+  enclosed,
+  type AnswerSteps,
+  type JsonSteps,
+  type OpenRows,
+} from '../wire/stepped-answer.ts';
 import type { RouteContext } from './context.ts';
 import type { Route } from './route.ts';
 import { decodeTxn } from './txn-decode.ts';
@@ -37,7 +63,47 @@ function txnRoute(request: ApiRequest, context: RouteContext): RouteResult {
   };
   const denials = txnDenials(request.caller, txn.ops);
   if (denials.length > 0) return answer({ kind: 'txn', results: [], errors: denials });
-  return { kind: 'write', command: txn, ...(readOnly ? { scopes } : {}), reply: answer };
+  const write: Write = { kind: 'write', command: txn, ...(readOnly ? { scopes } : {}), reply: answer };
+  if (!readOnly) return write;
+  return {
+    ...write,
+    begin: () => {
+      const { results, errors } = readTxn(context.view, txn);
+      if (errors.length > 0) return answer({ kind: 'txn', results: [], errors });
+      return beginInSteps(context.view, request.query.has('pretty'), (open) =>
+        readAnswer(request, context, { ops: txn.ops, results }, open),
+      );
+    },
+  };
+}
+
+/** The answer to a transaction that only reads and has not failed. `results`: see `readTxn`. */
+function* readAnswer(
+  { caller }: ApiRequest,
+  context: RouteContext,
+  { ops, results }: Pick<Txn, 'ops'> & { readonly results: readonly (readonly TxnResult[])[] },
+  open: OpenRows,
+): AnswerSteps {
+  const { fields, headers } = freshnessOf(context, scopesOf(ops));
+  const parts = ops.map((op, at) => {
+    const prefix = treeOf(op);
+    if (prefix === undefined) {
+      return each(results[at] ?? [], (result) =>
+        seesResult(caller, result) ? renderResult(result, context.gateway.datacenter) : undefined,
+      );
+    }
+    return eachLive(open(Kind.kv, prefix, prefixEnd(prefix)), (row) =>
+      caller.rights.allows('key', row.key, 'read') ? `{"KV":${renderKvEntry(row)}}` : undefined,
+    );
+  });
+  yield '{"Results":';
+  yield* enclosed('[]', chained(parts));
+  yield `,"Errors":null,${fields}}`;
+  return { index: 0, headers };
+}
+
+function* chained(parts: readonly JsonSteps[]): JsonSteps {
+  for (const part of parts) yield* part;
 }
 
 /** The scopes that the operations read. */
@@ -61,6 +127,18 @@ function worst(context: RouteContext, scopes: readonly ReadScope[]): Freshness {
   return all;
 }
 
+/** What Consul adds to the answer when nothing is written. LastContact is in nanoseconds in the body, and Index always 0. */
+function freshnessOf(
+  context: RouteContext,
+  scopes: readonly ReadScope[],
+): { readonly fields: string; readonly headers: Readonly<Record<string, string>> } {
+  const { knownLeader, lastContactMs } = worst(context, scopes);
+  return {
+    fields: `"Index":0,"LastContact":${lastContactMs * 1e6},"KnownLeader":${knownLeader},"ConsistencyLevel":""`,
+    headers: { 'X-Consul-Knownleader': String(knownLeader), 'X-Consul-Lastcontact': String(lastContactMs) },
+  };
+}
+
 function render(
   outcome: Exclude<TxnOutcome, Refusal>,
   context: RouteContext,
@@ -75,14 +153,8 @@ function render(
     `"Results":${hasFailed ? 'null' : `[${results.map((result) => renderResult(result, datacenter)).join(',')}]`}`,
     `"Errors":${hasFailed ? renderErrors(errors) : 'null'}`,
   ];
-  const freshness = worst(context, readScopes ?? []);
-  // Consul adds these fields when nothing is written. LastContact is in nanoseconds here, and Index is always 0.
-  if (readScopes !== undefined) {
-    const lastContactNs = freshness.lastContactMs * 1e6;
-    parts.push(
-      `"Index":0,"LastContact":${lastContactNs},"KnownLeader":${freshness.knownLeader},"ConsistencyLevel":""`,
-    );
-  }
+  const freshness = readScopes && freshnessOf(context, readScopes);
+  if (freshness !== undefined) parts.push(freshness.fields);
   const body = `{${parts.join(',')}}`;
   const reply: Reply = {
     kind: 'reply',
@@ -90,12 +162,7 @@ function render(
     body: pretty ? indentJson(body) : body,
     contentType: jsonType,
   };
-  if (readScopes === undefined) return reply;
-  const headers = {
-    'X-Consul-Knownleader': String(freshness.knownLeader),
-    'X-Consul-Lastcontact': String(freshness.lastContactMs),
-  };
-  return { ...reply, headers };
+  return freshness === undefined ? reply : { ...reply, headers: freshness.headers };
 }
 
 /** Nothing was applied. */

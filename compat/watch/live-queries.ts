@@ -1,3 +1,4 @@
+import { must } from '../../src/kernel/assert.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { textType, type Answer, type LongAnswer, type Read, type StoredBody } from '../wire/http.ts';
 import { KeptPages } from './kept-pages.ts';
@@ -163,6 +164,13 @@ export class LiveQueries {
         }
       },
     };
+  }
+
+  /** Makes a long answer that is neither shared nor kept. Answers how to give it up. */
+  once(answer: LongAnswer, deliver: (made: SharedAnswer | Error) => void): () => void {
+    return must(this.#options.storeBody)(answer, (made) =>
+      deliver(made instanceof Error ? made : { answer: { ...answer.end(), body: '' }, stored: made }),
+    );
   }
 
   /**

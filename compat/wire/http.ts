@@ -113,6 +113,8 @@ export interface Write {
   readonly command: Command;
   /** For a transaction that only reads: what it reads, as `Read.scope`. */
   readonly scopes?: readonly ReadScope[];
+  /** For a transaction that only reads, and whose answer has any length: answers it in place of the command. */
+  readonly begin?: () => Reply | Answer | LongAnswer;
   reply(outcome: CommandOutcome): Reply;
 }
 

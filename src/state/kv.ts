@@ -49,11 +49,6 @@ export function getKv(view: ReadView, key: string): Row | undefined {
   return row?.value ? row : undefined;
 }
 
-/** All rows under a prefix, tombstones included, ordered by their UTF-8 bytes. */
-export function rangeKv(view: ReadView, prefix: string): Iterable<Row> {
-  return view.range(Kind.kv, prefix, prefixEnd(prefix));
-}
-
 /**
  * Whether an index given with `?cas` matches this row. It may be the index that this gateway shows, or the stamp,
  * which for a copied key is the source Consul's ModifyIndex.

@@ -1,3 +1,4 @@
+import { prefixEnd } from '../kernel/utf8-order.ts';
 import {
   deleteCheck,
   deleteNode,
@@ -11,7 +12,8 @@ import {
   getService,
   nodeValue,
 } from './catalog.ts';
-import { deleteKv, getKv, matchesIndex, putKv, rangeKv } from './kv.ts';
+import { Kind } from './kinds.ts';
+import { deleteKv, getKv, matchesIndex, putKv } from './kv.ts';
 import { lockDelayLeftMs } from './lock-delays.ts';
 import { decodeKv, type CheckValue, type NodeValue, type ServiceValue } from './values.ts';
 import type { Refusal } from './refusal.ts';
@@ -100,39 +102,83 @@ export function isReadOnly(txn: Txn): boolean {
   return txn.ops.every((op) => (op.kind === 'unknown' ? op.of === 'kv' : readVerbs.has(op.verb)));
 }
 
-export function applyTxn(scope: WriteScope, txn: Txn): TxnOutcome {
-  const invalid = precheck(scope, txn);
+/** The prefix that an operation reads all keys of. */
+export function treeOf(op: TxnOp): string | undefined {
+  return op.kind === 'kv' && op.verb === 'get-tree' ? op.key : undefined;
+}
+
+/** The results of one operation, or what was wrong with it. */
+type OpOutcome = readonly TxnResult[] | string;
+
+export function applyTxn(scope: WriteScope, { ops }: Txn): TxnOutcome {
+  const invalid = errorsOf(ops.map((op) => problemOf(op) ?? lockDelayOf(scope, op)));
   if (invalid.length > 0) return { kind: 'txn', results: [], errors: invalid };
   return scope.attempt(() => {
-    const results: TxnResult[] = [];
-    const errors: TxnError[] = [];
-    txn.ops.forEach((op, opIndex) => {
-      const outcome = applyOp(scope, op);
-      if (typeof outcome === 'string') errors.push({ opIndex, what: outcome });
-      else results.push(...outcome);
+    const room = { ...treesMax };
+    const outcomes = ops.map((op) => {
+      const prefix = treeOf(op);
+      return prefix === undefined ? applyOp(scope, op) : readTree(scope.view, prefix, room);
     });
+    const errors = errorsOf(outcomes);
     const keep = errors.length === 0;
-    return { keep, value: { kind: 'txn', results: keep ? results : [], errors } };
+    return { keep, value: { kind: 'txn', results: keep ? outcomes.flatMap(resultsOf) : [], errors } };
   });
 }
 
-/** Errors that Consul finds before it applies anything. With any of them no operation is tried. */
-function precheck(scope: WriteScope, txn: Txn): readonly TxnError[] {
-  const errors: TxnError[] = [];
-  txn.ops.forEach((op, opIndex) => {
-    const what = precheckOp(scope, op);
-    if (what !== undefined) errors.push({ opIndex, what });
-  });
-  return errors;
+/** Decides a transaction that only reads. `results` has a list for each operation, an empty one for a tree: the caller reads those. */
+export function readTxn(
+  view: ReadView,
+  { ops }: Txn,
+): { readonly results: readonly (readonly TxnResult[])[]; readonly errors: readonly TxnError[] } {
+  const invalid = errorsOf(ops.map(problemOf));
+  if (invalid.length > 0) return { results: [], errors: invalid };
+  const outcomes = ops.map((op) => (treeOf(op) === undefined ? readOp(view, op) : []));
+  return { results: outcomes.map(resultsOf), errors: errorsOf(outcomes) };
 }
 
-function precheckOp(scope: WriteScope, op: TxnOp): string | undefined {
+function resultsOf(outcome: OpOutcome): readonly TxnResult[] {
+  return typeof outcome === 'string' ? [] : outcome;
+}
+
+function errorsOf(outcomes: readonly (OpOutcome | undefined)[]): readonly TxnError[] {
+  return outcomes.flatMap((what, opIndex) => (typeof what === 'string' ? [{ opIndex, what }] : []));
+}
+
+/** What Consul finds before it applies anything. With any of it no operation is tried. */
+function problemOf(op: TxnOp): string | undefined {
   if (op.kind !== 'kv') return op.invalid;
-  if (op.key === '' && op.verb !== 'delete-tree') return 'Must provide key';
-  if (op.verb === 'lock' && lockDelayLeftMs(scope, op.key) > 0) {
-    return `failed to lock key ${quoted(op.key)} due to lock delay`;
+  return op.key === '' && op.verb !== 'delete-tree' ? 'Must provide key' : undefined;
+}
+
+function lockDelayOf(scope: WriteScope, op: TxnOp): string | undefined {
+  if (op.kind !== 'kv' || op.verb !== 'lock' || lockDelayLeftMs(scope, op.key) <= 0) return undefined;
+  return `failed to lock key ${quoted(op.key)} due to lock delay`;
+}
+
+/** What `applyTxn` reads of all trees together. It is read at once, and has to fit into one message to another gateway. */
+const treesMax = { keys: 50_000, bytes: 32 * 1024 * 1024 };
+
+/** Values may have half a megabyte each. */
+const rowsAtOnce = 64;
+
+/** Takes what it reads from `room`. */
+function readTree(view: ReadView, prefix: string, room: typeof treesMax): OpOutcome {
+  const results: TxnResult[] = [];
+  for (let from = prefix; room.keys >= 0 && room.bytes >= 0;) {
+    const rows = [...view.range(Kind.kv, from, prefixEnd(prefix), rowsAtOnce)];
+    if (rows.length === 0) return results;
+    for (const row of rows) {
+      from = `${row.key}\0`;
+      if (row.value === null) continue;
+      room.keys -= 1;
+      room.bytes -= row.key.length + row.value.length;
+      results.push({ kind: 'kv', row, withValue: true });
+    }
   }
-  return undefined;
+  return (
+    `failed to get tree ${quoted(prefix)}, a transaction that writes may read ${treesMax.keys} keys and ` +
+    `${treesMax.bytes / 1024 / 1024} MiB of trees at most: read it in a transaction without writes, or with ?recurse`
+  );
 }
 
 /** Names for error texts. */
@@ -143,8 +189,7 @@ function quoted(text: string): string {
   return JSON.stringify(text);
 }
 
-/** The results of one operation, or what was wrong with it. */
-function applyOp(scope: WriteScope, op: TxnOp): readonly TxnResult[] | string {
+function applyOp(scope: WriteScope, op: TxnOp): OpOutcome {
   switch (op.kind) {
     case 'kv':
       return applyKvOp(scope, op);
@@ -155,15 +200,21 @@ function applyOp(scope: WriteScope, op: TxnOp): readonly TxnResult[] | string {
     case 'check':
       return applyCatalogOp(scope, op, checkTarget(scope, op.check));
     case 'unknown':
-      return `unknown ${nounOf[op.of]} verb ${quoted(op.verb)}`;
+      return readOp(scope.view, op);
   }
+}
+
+function readOp(view: ReadView, op: TxnOp): OpOutcome {
+  if (op.kind === 'unknown') return `unknown ${nounOf[op.of]} verb ${quoted(op.verb)}`;
+  const held = rowOfOp(view, op);
+  if (op.kind === 'kv') return readKvOp(view, op, held);
+  return held === undefined ? `${labelOf(op)} doesn't exist` : [{ kind: op.kind, row: held }];
 }
 
 type KvOp = Extract<TxnOp, { kind: 'kv' }>;
 
-function applyKvOp(scope: WriteScope, op: KvOp): readonly TxnResult[] | string {
+function applyKvOp(scope: WriteScope, op: KvOp): OpOutcome {
   const { key } = op;
-  const held = getKv(scope.view, key);
   switch (op.verb) {
     case 'set':
       return writtenKv(scope, op, { kind: 'plain' }, '');
@@ -201,7 +252,7 @@ function applyKvOp(scope: WriteScope, op: KvOp): readonly TxnResult[] | string {
       deleteKv(scope, { kind: 'kv-delete-tree', prefix: key });
       return [];
     default:
-      return readKvOp(scope.view, op, held);
+      return readOp(scope.view, op);
   }
 }
 
@@ -210,7 +261,7 @@ function writtenKv(
   op: KvOp,
   mode: Parameters<typeof putKv>[1]['mode'],
   notApplied: string,
-): readonly TxnResult[] | string {
+): OpOutcome {
   const outcome = putKv(scope, { kind: 'kv-put', key: op.key, flags: op.flags, value: op.value, mode });
   if (outcome.kind === 'refused') return outcome.message;
   if (outcome.kind === 'not-owned')
@@ -220,7 +271,7 @@ function writtenKv(
     : notApplied;
 }
 
-function readKvOp(view: ReadView, op: KvOp, held: Row | undefined): readonly TxnResult[] | string {
+function readKvOp(view: ReadView, op: KvOp, held: Row | undefined): OpOutcome {
   const { key } = op;
   switch (op.verb) {
     case 'get':
@@ -229,10 +280,6 @@ function readKvOp(view: ReadView, op: KvOp, held: Row | undefined): readonly Txn
         : [{ kind: 'kv', row: held, withValue: true }];
     case 'get-or-empty':
       return held === undefined ? [{ kind: 'kv-empty', key }] : [{ kind: 'kv', row: held, withValue: true }];
-    case 'get-tree':
-      return [...rangeKv(view, key)]
-        .filter((row) => row.value !== null)
-        .map((row) => ({ kind: 'kv' as const, row, withValue: true }));
     case 'check-session':
       return checkSession(view, op, held);
     case 'check-index':
@@ -247,7 +294,7 @@ function readKvOp(view: ReadView, op: KvOp, held: Row | undefined): readonly Txn
   }
 }
 
-function checkSession(view: ReadView, op: KvOp, held: Row | undefined): readonly TxnResult[] | string {
+function checkSession(view: ReadView, op: KvOp, held: Row | undefined): OpOutcome {
   if (held === undefined) return `failed to check session, key ${quoted(op.key)} doesn't exist`;
   const current = decodeKv(held.value as Uint8Array).session;
   if (current !== op.session || (op.session !== '' && getSession(view, op.session) === undefined)) {
@@ -272,11 +319,16 @@ export function rowOfOp(view: ReadView, op: TxnOp): Row | undefined {
   }
 }
 
+/** The name of a catalog entry in error texts. */
+function labelOf(op: Exclude<TxnOp, { kind: 'kv' | 'unknown' }>): string {
+  if (op.kind === 'node') return `node ${quoted(op.node.node)}`;
+  if (op.kind === 'service') return `service ${quoted(op.service.id)} on node ${quoted(op.service.node)}`;
+  return `check ${quoted(op.check.checkId)} on node ${quoted(op.check.node)}`;
+}
+
 /** The catalog entry of an operation, with what each verb does to it. */
 interface CatalogTarget {
   readonly kind: 'node' | 'service' | 'check';
-  /** Its name in error texts. */
-  readonly label: string;
   set(): Refusal | undefined;
   remove(held: Row): void;
 }
@@ -284,7 +336,6 @@ interface CatalogTarget {
 function nodeTarget(scope: WriteScope, node: NodeValue): CatalogTarget {
   return {
     kind: 'node',
-    label: `node ${quoted(node.node)}`,
     set: () => ensureNode(scope, node),
     remove: (held) => deleteNode(scope, nodeValue(held).node),
   };
@@ -293,7 +344,6 @@ function nodeTarget(scope: WriteScope, node: NodeValue): CatalogTarget {
 function serviceTarget(scope: WriteScope, service: ServiceValue): CatalogTarget {
   return {
     kind: 'service',
-    label: `service ${quoted(service.id)} on node ${quoted(service.node)}`,
     set: () => ensureService(scope, service),
     remove: () => deleteService(scope, service.node, service.id),
   };
@@ -302,7 +352,6 @@ function serviceTarget(scope: WriteScope, service: ServiceValue): CatalogTarget 
 function checkTarget(scope: WriteScope, check: CheckValue): CatalogTarget {
   return {
     kind: 'check',
-    label: `check ${quoted(check.checkId)} on node ${quoted(check.node)}`,
     set: () => ensureCheck(scope, check),
     remove: () => deleteCheck(scope, check.node, check.checkId),
   };
@@ -312,15 +361,15 @@ function applyCatalogOp(
   scope: WriteScope,
   op: Exclude<TxnOp, { kind: 'kv' | 'unknown' }>,
   target: CatalogTarget,
-): readonly TxnResult[] | string {
+): OpOutcome {
   const { verb, index } = op;
   const held = rowOfOp(scope.view, op);
   switch (verb) {
     case 'get':
-      return held === undefined ? `${target.label} doesn't exist` : [{ kind: target.kind, row: held }];
+      return readOp(scope.view, op);
     case 'set':
     case 'cas': {
-      if (verb === 'cas' && !casAllows(held, index)) return `failed to set ${target.label}, index is stale`;
+      if (verb === 'cas' && !casAllows(held, index)) return `failed to set ${labelOf(op)}, index is stale`;
       const problem = target.set();
       if (problem !== undefined) return problem.kind === 'refused' ? problem.message : problem.reason;
       const row = rowOfOp(scope.view, op);
@@ -332,7 +381,7 @@ function applyCatalogOp(
     case 'delete-cas':
       // Unlike delete-cas of a key, this fails when the entry does not exist.
       if (held === undefined || !matchesIndex(held, index)) {
-        return `failed to delete ${target.label}, index is stale`;
+        return `failed to delete ${labelOf(op)}, index is stale`;
       }
       target.remove(held);
       return [];

@@ -1,4 +1,5 @@
 import { describe, expect, jest, test } from '@jest/globals';
+import type { ReplicatedLog } from '../../src/replication/log.ts';
 import { zoneKind } from './fake-log.ts';
 import { World, type Machine } from './world.ts';
 
@@ -108,7 +109,7 @@ describe('a newcomer', () => {
     const status = () => reader.replication.status(world.now(reader));
     const { wantsSent } = status().stats;
     expect(status().deferredEntries).toBe(2000);
-    const merge = jest.spyOn(reader.log, 'merge');
+    const merge = jest.spyOn(reader.log as ReplicatedLog, 'merge');
     reader.log.knownTerm = 2;
     world.step(reader, (now) => reader.replication.zonesChanged(now));
     world.run(50);

@@ -10,7 +10,7 @@ import type { Message } from '../../src/node/message.ts';
 import { protocolMax, protocolMin } from '../../src/node/protocol.ts';
 import { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import type { Command } from '../../src/state/command.ts';
-import { rangeKv } from '../../src/state/kv.ts';
+import { Kind } from '../../src/state/kinds.ts';
 import type { ReadView, Store } from '../../src/state/store.ts';
 import { lanProfile } from '../../src/swim/profile.ts';
 import { Gateway, originOf } from '../node/fleet.ts';
@@ -100,7 +100,7 @@ afterEach(() => {
 });
 
 function count(view: ReadView = store): number {
-  return [...rangeKv(view, 'tree/')].filter(({ value }) => value !== null).length;
+  return [...view.range(Kind.kv, 'tree/', 'tree0')].filter(({ value }) => value !== null).length;
 }
 
 async function someSlices(): Promise<void> {

@@ -67,7 +67,8 @@ export function openGatewayReader({ gateway, routes, context }: GatewayReaderOpt
     }
     // A transaction is a command, also where it only reads.
     if (result?.kind === 'write') {
-      return sideAnswer(result.reply(await gateway.propose(result.command)), 0);
+      const begun = result.begin?.() ?? result.reply(await gateway.propose(result.command));
+      return sideAnswer('body' in begun ? begun : await inPieces(begun, bytesMax), 0);
     }
     return result?.kind === 'reply' ? sideAnswer(result, 0) : undefined;
   };
