@@ -22,7 +22,7 @@ export class AnswerObservers {
     });
   }
 
-  answered(res: ServerResponse, answer: Observed): void {
-    this.#observers.get(res)?.(answer);
+  answered(res: ServerResponse, status: number, index: Observed['index'], body: Observed['body']): void {
+    this.#observers.get(res)?.({ status, index, body });
   }
 }

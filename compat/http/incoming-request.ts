@@ -8,7 +8,8 @@ export function tokenOf({ headers }: IncomingMessage, query: Query): string {
   if (query.get('token') !== '') return query.get('token');
   const header = headers['x-consul-token'];
   if (header !== undefined && header !== '') return String(header);
-  return /^bearer\s+(.+)$/i.exec(headers.authorization ?? '')?.[1]?.trim() ?? '';
+  if (headers.authorization === undefined) return '';
+  return /^bearer\s+(.+)$/i.exec(headers.authorization)?.[1]?.trim() ?? '';
 }
 
 /**

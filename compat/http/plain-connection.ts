@@ -2,9 +2,10 @@ import type { Server } from 'node:http';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { assert } from '../../src/kernel/assert.ts';
-import { AnswerBatch } from './answer-batch.ts';
+import { AnswerBatch, type Unsent } from './answer-batch.ts';
+import { readDirectly, writeDirectly } from './direct-socket.ts';
 import { parsePlainHead, PlainRequest } from './plain-request.ts';
-import { PlainResponse } from './plain-response.ts';
+import { PlainResponse, type AnswerBytes, type AnswerSink } from './plain-response.ts';
 
 export interface PlainOptions {
   readonly serve: (request: PlainRequest, response: PlainResponse) => void;
@@ -61,19 +62,22 @@ const headEnd = Buffer.from('\r\n\r\n');
  * short request. The first thing on the connection that is not surely plain, and in one piece, goes to Node's server with all
  * that follows: so nothing is refused here, or read otherwise than Node reads it.
  */
-class PlainConnection {
+class PlainConnection implements AnswerSink, Unsent {
   readonly #socket: Socket;
   readonly #options: PlainOptions;
   readonly #batch: AnswerBatch;
   /** Called once, at the end of the connection or when Node's server takes it. */
   readonly #onEnd: (isNodes: boolean) => void;
-  readonly #silence: NodeJS.Timeout;
+  #silence: NodeJS.Timeout | undefined;
+  /** An answer that waits for the batch. */
+  #unsent: readonly Uint8Array[] | undefined;
   #unread: Buffer | undefined;
   #response: PlainResponse | undefined;
   /** A request is not answered yet, or its client has not taken the answer. */
   #isBusy = false;
   #isServing = false;
   #isClosing = false;
+  #isNodes = false;
 
   constructor(socket: Socket, options: PlainOptions, batch: AnswerBatch, onEnd: (isNodes: boolean) => void) {
     this.#socket = socket;
@@ -81,7 +85,7 @@ class PlainConnection {
     this.#batch = batch;
     this.#onEnd = onEnd;
     this.#silence = setTimeout(() => this.#handOver(), silentMs);
-    socket.on('data', this.#onData);
+    if (!readDirectly(socket, this.#onData)) socket.on('data', this.#onData);
     socket.on('end', this.#onHalfClose);
     socket.on('error', ignore);
     socket.on('close', this.#onClose);
@@ -90,18 +94,43 @@ class PlainConnection {
   /** Closes the connection as soon as its client has its answer. */
   close(): void {
     this.#isClosing = true;
+    this.flush();
     if (!this.#isBusy) this.#socket.destroySoon();
   }
 
-  readonly #onData = (chunk: Buffer): void => {
+  destroy(): void {
+    this.#socket.destroy();
+  }
+
+  send({ chunks, isLast }: AnswerBytes): boolean {
+    if (!this.#socket.writable) return false;
+    this.flush();
+    this.#unsent = chunks;
+    this.#batch.hold(this);
+    this.#response = undefined;
+    this.#isClosing ||= isLast;
+    this.#goOn();
+    return true;
+  }
+
+  flush(): void {
+    if (this.#unsent !== undefined) writeDirectly(this.#socket, this.#unsent);
+    this.#unsent = undefined;
+  }
+
+  readonly #onData = (chunk: Buffer): boolean => {
+    if (this.#isNodes) return this.#socket.push(chunk);
     clearTimeout(this.#silence);
+    this.#silence = undefined;
     this.#unread = this.#unread === undefined ? chunk : Buffer.concat([this.#unread, chunk]);
     if (!this.#isBusy) this.#serveNext();
     else if (this.#unread.length > aheadBytesMax) this.#socket.pause();
+    return true;
   };
 
   /** As Node's server does where a client ends its side. */
   readonly #onHalfClose = (): void => {
+    this.flush();
     this.#socket.end();
   };
 
@@ -120,7 +149,7 @@ class PlainConnection {
         this.#handOver();
         break;
       }
-      const response = new PlainResponse(this.#socket, this.#batch, this.#sent);
+      const response = new PlainResponse(this);
       this.#response = response;
       this.#isBusy = true;
       this.#options.serve(request, response);
@@ -140,25 +169,22 @@ class PlainConnection {
     return new PlainRequest(head, this.#socket, unread.subarray(next - head.bodyBytes, next));
   }
 
-  readonly #sent = (isLast: boolean): void => {
-    this.#response = undefined;
+  /** After an answer. */
+  #goOn(): void {
     const socket = this.#socket;
-    if (isLast || this.#isClosing) {
+    if (this.#isClosing) {
+      this.flush();
       socket.destroySoon();
       return;
     }
-    if (!socket.writableNeedDrain) {
-      this.#goOn();
+    if (socket.writableNeedDrain) {
+      // The client reads slowly: its next request waits.
+      socket.pause();
+      socket.once('drain', () => this.#goOn());
       return;
     }
-    // The client reads slowly: its next request waits.
-    socket.pause();
-    socket.once('drain', () => this.#sent(false));
-  };
-
-  #goOn(): void {
     this.#isBusy = false;
-    if (this.#socket.isPaused()) this.#socket.resume();
+    if (socket.isPaused()) socket.resume();
     // Not from within the commit that was just answered: what it changed is not known everywhere yet.
     if (this.#unread !== undefined && !this.#isServing) process.nextTick(() => this.#serveNext());
   }
@@ -166,6 +192,8 @@ class PlainConnection {
   #handOver(): void {
     const socket = this.#socket;
     clearTimeout(this.#silence);
+    this.flush();
+    this.#isNodes = true;
     socket.off('data', this.#onData);
     socket.off('end', this.#onHalfClose);
     socket.off('error', ignore);

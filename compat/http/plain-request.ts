@@ -54,13 +54,16 @@ interface Headers {
 /** Clients send the same headers again and again. */
 const headersMax = 512;
 const seen = new Map<string, Headers | undefined>();
+let latest: { readonly text: string; readonly headers: Headers | undefined } | undefined;
 
 /** Undefined: Node's parser has to read it. `text`: up to the empty line, without it. */
 export function parsePlainHead(text: string): PlainHead | undefined {
   const end = text.indexOf('\r\n');
   const match = end < 0 ? null : start.exec(text.slice(0, end));
   if (match === null) return undefined;
-  const [, method, url] = match as unknown as readonly [string, 'GET' | 'PUT', string];
+  // A literal is found faster among a route's methods than a part of the text.
+  const method = match[1] === 'GET' ? 'GET' : 'PUT';
+  const url = match[2] as string;
   if (longAnswer.test(url)) return undefined;
   const headers = headersOf(text.slice(end + 2));
   if (headers === undefined || (method === 'PUT') !== (headers.bodyBytes !== undefined)) return undefined;
@@ -68,10 +71,14 @@ export function parsePlainHead(text: string): PlainHead | undefined {
 }
 
 function headersOf(text: string): Headers | undefined {
-  if (seen.has(text)) return seen.get(text);
-  const headers = parseHeaders(text);
-  if (seen.size >= headersMax) seen.clear();
-  seen.set(text, headers);
+  if (text === latest?.text) return latest.headers;
+  let headers = seen.get(text);
+  if (headers === undefined) {
+    headers = parseHeaders(text);
+    if (seen.size >= headersMax) seen.clear();
+    seen.set(text, headers);
+  }
+  latest = { text, headers };
   return headers;
 }
 

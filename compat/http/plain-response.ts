@@ -1,58 +1,53 @@
 import { EventEmitter } from 'node:events';
 import { STATUS_CODES } from 'node:http';
-import type { Socket } from 'node:net';
-import type { AnswerBatch } from './answer-batch.ts';
 import type { FlatHeaders } from './reply-writer.ts';
 
-/** The answer to a `PlainRequest`, sent with others of its turn. It has what short answers need of `ServerResponse`. */
+/** An answer as it is sent. */
+export interface AnswerBytes {
+  readonly chunks: readonly Uint8Array[];
+  /** Whether the connection ends with it. */
+  readonly isLast: boolean;
+}
+
+/** The connection, as a response sees it. */
+export interface AnswerSink {
+  /** Answers false if the client is gone. */
+  send(answer: AnswerBytes): boolean;
+  destroy(): void;
+}
+
+/** The answer to a `PlainRequest`. It has what short answers need of `ServerResponse`. */
 export class PlainResponse extends EventEmitter {
-  readonly #socket: Socket;
-  readonly #batch: AnswerBatch;
-  readonly #onSent: (isLast: boolean) => void;
-  #head = '';
-  #isLast = false;
+  readonly #sink: AnswerSink;
+  #status = 200;
+  #headers = none;
   headersSent = false;
   writableFinished = false;
   destroyed = false;
 
-  /** `onSent`: called when the next request of the connection may be answered. `isLast`: there must be none. */
-  constructor(socket: Socket, batch: AnswerBatch, onSent: (isLast: boolean) => void) {
+  constructor(sink: AnswerSink) {
     super();
-    this.#socket = socket;
-    this.#batch = batch;
-    this.#onSent = onSent;
+    this.#sink = sink;
   }
 
   writeHead(status: number, headers: FlatHeaders): this {
-    let head = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? 'unknown'}\r\n`;
-    for (let at = 0; at + 1 < headers.length; at += 2) {
-      const name = headers[at] as string;
-      if (name === 'Connection') this.#isLast = headers[at + 1] === 'close';
-      head += `${name}: ${headers[at + 1]}\r\n`;
-    }
-    this.#head = `${head}Date: ${dateNow()}\r\n${this.#isLast ? '' : 'Connection: keep-alive\r\n'}\r\n`;
+    this.#status = status;
+    this.#headers = headers;
     this.headersSent = true;
     return this;
   }
 
   end(body: string | Uint8Array): void {
-    const socket = this.#socket;
-    if (this.writableFinished || !socket.writable) return;
+    const headers = this.#headers;
+    this.#headers = none;
+    if (this.writableFinished || !this.#sink.send(bytesOf(this.#status, headers, body))) return;
     this.writableFinished = true;
-    this.#batch.hold(socket);
-    if (typeof body === 'string' && Buffer.byteLength(body) === body.length) {
-      socket.write(this.#head + body, 'latin1');
-    } else {
-      socket.write(this.#head, 'latin1');
-      socket.write(body);
-    }
     this.emit('finish');
-    this.#onSent(this.#isLast);
     this.emit('close');
   }
 
   destroy(): void {
-    this.#socket.destroy();
+    this.#sink.destroy();
   }
 
   /** The client has disconnected before it was answered. */
@@ -63,14 +58,47 @@ export class PlainResponse extends EventEmitter {
   }
 }
 
-let dateSecond = 0;
-let date = '';
+const none: FlatHeaders = [];
 
-function dateNow(): string {
-  const second = Math.floor(Date.now() / 1000);
-  if (second !== dateSecond) {
-    dateSecond = second;
-    date = new Date(second * 1000).toUTCString();
+interface Rendered extends AnswerBytes {
+  readonly status: number;
+  readonly headers: FlatHeaders;
+  readonly body: string | Uint8Array;
+}
+
+/** The writers of one commit get the same answer, and so do the clients that one change wakes. */
+let latest: Rendered | undefined;
+
+function bytesOf(status: number, headers: FlatHeaders, body: string | Uint8Array): Rendered {
+  if (latest?.status === status && latest.body === body && areEqual(latest.headers, headers)) return latest;
+  let head = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? 'unknown'}\r\n`;
+  let isLast = false;
+  for (let at = 0; at + 1 < headers.length; at += 2) {
+    const name = headers[at] as string;
+    if (name === 'Connection') isLast = headers[at + 1] === 'close';
+    head += `${name}: ${headers[at + 1]}\r\n`;
   }
-  return date;
+  head += `Date: ${dateNow()}\r\n${isLast ? '' : 'Connection: keep-alive\r\n'}\r\n`;
+  return (latest = { status, headers, body, isLast, chunks: chunksOf(head, body) });
+}
+
+function chunksOf(head: string, body: string | Uint8Array): readonly Uint8Array[] {
+  if (typeof body !== 'string') return [Buffer.from(head, 'latin1'), body];
+  const bytes = Buffer.allocUnsafe(head.length + Buffer.byteLength(body));
+  bytes.write(body, bytes.write(head, 'latin1'));
+  return [bytes];
+}
+
+function areEqual(a: FlatHeaders, b: FlatHeaders): boolean {
+  return a.length === b.length && a.every((text, at) => text === b[at]);
+}
+
+let date: string | undefined;
+
+/** The date is kept for the rest of its second, and the latest answer with it. */
+function dateNow(): string {
+  if (date !== undefined) return date;
+  const now = new Date();
+  setTimeout(() => (date = latest = undefined), 1000 - now.getMilliseconds()).unref();
+  return (date = now.toUTCString());
 }

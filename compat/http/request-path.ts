@@ -11,14 +11,13 @@ export type CleanPath =
   | { readonly kind: 'unprintable' }
   | { readonly kind: 'malformed' };
 
-const plainPath = /^\/[A-Za-z0-9_\-~!$&'()*+,;=:@/. ]*$/;
+/** Without empty segments, and without such that begin with a dot. */
+const plainPath = /^(?:\/(?![/.])[\w\-~!$&'()*+,;=:@. ]*){1,64}$/;
 const unprintable = /[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u;
 
 export function cleanPath(rawPath: string): CleanPath {
   // A shortcut for nearly all paths, which need neither decoding nor cleaning.
-  if (plainPath.test(rawPath) && !rawPath.includes('//') && !rawPath.includes('/.')) {
-    return { kind: 'path', path: rawPath };
-  }
+  if (plainPath.test(rawPath)) return { kind: 'path', path: rawPath };
   let path: string;
   try {
     path = decodeURIComponent(rawPath);

@@ -72,7 +72,7 @@ export class ResultSender {
   }
 
   reply({ req, res }: Exchange, reply: Reply, extra: FlatHeaders = []): void {
-    this.observers.answered(res, { ...reply, index: 0 });
+    this.observers.answered(res, reply.status, 0, reply.body);
     writeReply(req, res, reply, [...this.#baseHeaders, ...extra]);
   }
 
@@ -293,13 +293,10 @@ export class ResultSender {
     provenance: AnswerProvenance,
   ): void {
     const headers = this.#baseHeaders.slice();
-    const { index } = shared.answer;
+    const { status, index, body } = shared.answer;
     headers.push('X-Consul-Index', index > 0 ? String(index) : '1');
     pushConsistency(headers, this.#options, read, options, provenance);
-    this.observers.answered(
-      res,
-      shared.stored === undefined ? shared.answer : { ...shared.answer, body: null },
-    );
+    this.observers.answered(res, status, index, shared.stored === undefined ? body : null);
     writeShared(req, res, shared, headers);
   }
 }

@@ -43,13 +43,20 @@ export type EnterpriseParameters = 'refused' | 'partition-refused' | 'ignored';
 
 interface EnterpriseFeature {
   readonly header: string;
+  readonly lowerHeader: string;
   readonly query: string;
   readonly plural: string;
 }
 
-const namespaces: EnterpriseFeature = { header: 'X-Consul-Namespace', query: 'ns', plural: 'Namespaces' };
+const namespaces: EnterpriseFeature = {
+  header: 'X-Consul-Namespace',
+  lowerHeader: 'x-consul-namespace',
+  query: 'ns',
+  plural: 'Namespaces',
+};
 const partitions: EnterpriseFeature = {
   header: 'X-Consul-Partition',
+  lowerHeader: 'x-consul-partition',
   query: 'partition',
   plural: 'Partitions',
 };
@@ -66,9 +73,9 @@ export function enterpriseRefusal(
 
 function featureRefusal(
   request: ApiRequest,
-  { header, query, plural }: EnterpriseFeature,
+  { header, lowerHeader, query, plural }: EnterpriseFeature,
 ): Reply | undefined {
-  const where = request.header(header.toLowerCase())
+  const where = request.header(lowerHeader)
     ? `header: "${header}"`
     : request.query.get(query) !== '' && `query parameter: "${query}"`;
   return where ? failure(400, `Invalid ${where} - ${plural} are a Consul Enterprise feature`) : undefined;
