@@ -1,4 +1,5 @@
 import type { Row } from '../state/store.ts';
+import { RegisterMap } from './register-map.ts';
 
 /** Memory of an entry without its key and value, in bytes. Guess. */
 const entryBytes = 300;
@@ -14,8 +15,8 @@ const valueBytesMax = 2048;
  */
 export class RowCache {
   readonly #bytesMax: number;
-  #young = new Map<string, Row | null>();
-  #old = new Map<string, Row | null>();
+  #young = new RegisterMap<Row | null>();
+  #old = new RegisterMap<Row | null>();
   #youngBytes = 0;
 
   constructor(bytesMax: number) {
@@ -24,46 +25,41 @@ export class RowCache {
 
   /** `null`: there is no such row. Undefined: not known. */
   get(kind: number, key: string): Row | null | undefined {
-    const name = cacheKey(kind, key);
-    const young = this.#young.get(name);
+    const young = this.#young.get(kind, key);
     if (young !== undefined) return young;
-    const old = this.#old.get(name);
-    if (old !== undefined) this.#add(name, old);
+    const old = this.#old.get(kind, key);
+    if (old !== undefined) this.#add(kind, key, old);
     return old;
   }
 
   set(row: Row): void {
-    const name = cacheKey(row.kind, row.key);
-    if (row.value !== null && row.value.length > valueBytesMax) {
-      this.#young.delete(name);
-      this.#old.delete(name);
+    const { kind, key, value } = row;
+    if (value !== null && value.length > valueBytesMax) {
+      this.#young.delete(kind, key);
+      this.#old.delete(kind, key);
     } else {
-      this.#add(name, row);
+      this.#add(kind, key, row);
     }
   }
 
   setMissing(kind: number, key: string): void {
-    this.#add(cacheKey(kind, key), null);
+    this.#add(kind, key, null);
   }
 
   clear(): void {
-    this.#young.clear();
-    this.#old.clear();
+    this.#young = new RegisterMap();
+    this.#old = new RegisterMap();
     this.#youngBytes = 0;
   }
 
-  #add(name: string, row: Row | null): void {
-    const before = this.#young.get(name);
-    if (before === undefined) this.#youngBytes += entryBytes + 2 * name.length;
+  #add(kind: number, key: string, row: Row | null): void {
+    const before = this.#young.get(kind, key);
+    if (before === undefined) this.#youngBytes += entryBytes + 2 * key.length;
     this.#youngBytes += (row?.value?.length ?? 0) - (before?.value?.length ?? 0);
-    this.#young.set(name, row);
+    this.#young.set(kind, key, row);
     if (this.#youngBytes <= this.#bytesMax / 2) return;
     this.#old = this.#young;
-    this.#young = new Map();
+    this.#young = new RegisterMap();
     this.#youngBytes = 0;
   }
-}
-
-export function cacheKey(kind: number, key: string): string {
-  return String.fromCharCode(kind) + key;
 }

@@ -14,7 +14,9 @@ export class SqliteConnection {
   readonly #rowsPerPage: number | undefined;
   readonly #statements = new Map<string, Database.Statement>();
   #db: Database.Database;
-  #tableIndexes: Map<number, number> | undefined;
+  #tableIndexes: number[] | undefined;
+  /** Set during a transaction. */
+  #tableIndexesBefore: number[] | undefined;
 
   constructor(db: Database.Database, rowsPerPage: number | undefined) {
     this.#db = db;
@@ -23,17 +25,41 @@ export class SqliteConnection {
   }
 
   get inTransaction(): boolean {
-    return this.#db.inTransaction;
+    return this.#tableIndexesBefore !== undefined;
   }
 
-  /** By kind. The first use reads all rows. */
-  get tableIndexes(): Map<number, number> {
-    return (this.#tableIndexes ??= new Map(
-      this.statement(tableIndexesSql).raw().all() as [number, number][],
-    ));
+  /** Whether SQLite has rolled back by itself, as it does on a full or failing disk. */
+  get isAborted(): boolean {
+    return !this.#db.inTransaction;
   }
 
-  set tableIndexes(indexes: Map<number, number>) {
+  begin(): void {
+    this.statement('BEGIN IMMEDIATE').run();
+    this.#tableIndexesBefore = this.tableIndexes.slice();
+  }
+
+  commit(): void {
+    this.statement('COMMIT').run();
+    this.#tableIndexesBefore = undefined;
+  }
+
+  rollBack(): void {
+    this.cache.clear();
+    this.#tableIndexes = this.#tableIndexesBefore;
+    this.#tableIndexesBefore = undefined;
+    if (!this.isAborted) this.statement('ROLLBACK').run();
+  }
+
+  /** By kind, with holes for kinds without rows. The first use reads all rows. */
+  get tableIndexes(): number[] {
+    if (this.#tableIndexes !== undefined) return this.#tableIndexes;
+    const indexes: number[] = [];
+    const rows = this.statement(tableIndexesSql).raw().all() as [number, number][];
+    for (const [kind, index] of rows) indexes[kind] = index;
+    return (this.#tableIndexes = indexes);
+  }
+
+  set tableIndexes(indexes: number[]) {
     this.#tableIndexes = indexes;
   }
 
@@ -46,7 +72,7 @@ export class SqliteConnection {
   /** This object and its scans go on with `frozen`, which shows the same state for good. Answers a successor for the writer. */
   stayAt(frozen: Database.Database): SqliteConnection {
     const successor = new SqliteConnection(this.#db, this.#rowsPerPage);
-    successor.tableIndexes = new Map(this.tableIndexes);
+    successor.tableIndexes = this.tableIndexes.slice();
     this.#db = frozen;
     this.#statements.clear();
     return successor;

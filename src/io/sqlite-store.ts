@@ -17,7 +17,7 @@ import type {
 } from '../state/store.ts';
 import { KeyRecorders } from './key-recorders.ts';
 import { keyRowOf } from './range-scan.ts';
-import { cacheKey } from './row-cache.ts';
+import { RegisterMap } from './register-map.ts';
 import { SqliteConnection } from './sqlite-connection.ts';
 import { SqliteFile } from './sqlite-file.ts';
 import { SqliteSideTables } from './sqlite-side-tables.ts';
@@ -53,7 +53,7 @@ export class SqliteStore implements Store {
   /** Set during a sliced transaction: has it finished at once. */
   #hurry: (() => void) | undefined;
   /** Rows that were put in the present transaction, and that SQLite gets before it is asked for anything but one key. */
-  #unwritten = new Map<string, Row>();
+  #unwritten = new RegisterMap<Row>();
   readonly #sideTables = new SqliteSideTables((sql) => this.#statement(sql));
   readonly #recorders = new KeyRecorders();
 
@@ -64,7 +64,7 @@ export class SqliteStore implements Store {
   }
 
   get(kind: Kind, key: string): Row | undefined {
-    const held = this.#unwritten.get(cacheKey(kind, key)) ?? this.#connection.cache.get(kind, key);
+    const held = this.#unwritten.get(kind, key) ?? this.#connection.cache.get(kind, key);
     if (held !== undefined) return held ?? undefined;
     const row = this.#statement(getSql).get(kind, key) as Row | undefined;
     if (row === undefined) this.#connection.cache.setMissing(kind, key);
@@ -132,15 +132,15 @@ export class SqliteStore implements Store {
   }
 
   tableIndex(kind: Kind): number {
-    return this.#connection.tableIndexes.get(kind) ?? 0;
+    return this.#connection.tableIndexes[kind] ?? 0;
   }
 
   highestIndex(): number {
-    return Math.max(0, ...this.#connection.tableIndexes.values());
+    return Math.max(0, ...Object.values(this.#connection.tableIndexes));
   }
 
   kinds(): readonly Kind[] {
-    return ([...this.#connection.tableIndexes.keys()] as Kind[]).toSorted((a, b) => a - b);
+    return Object.keys(this.#connection.tableIndexes).map(Number) as Kind[];
   }
 
   headSeq(origin: number): number {
@@ -174,13 +174,14 @@ export class SqliteStore implements Store {
   transact<T>(work: () => T): T {
     assert(!this.#connection.inTransaction, 'transactions do not nest');
     this.#hurry?.();
-    const rollBack = this.#begin();
+    this.#connection.begin();
     try {
       const value = work();
-      this.#afterWrites('COMMIT').run();
+      this.#write();
+      this.#connection.commit();
       return value;
     } catch (error) {
-      rollBack();
+      this.#rollBack();
       throw error;
     }
   }
@@ -190,7 +191,7 @@ export class SqliteStore implements Store {
     if (frozen === undefined) return undefined;
     const reader = this.#connection;
     const writer = (this.#connection = reader.stayAt(frozen.db));
-    const rollBack = this.#begin();
+    this.#connection.begin();
     this.#connection = reader;
     this.#hurry = hurry;
     return (work) => {
@@ -198,11 +199,11 @@ export class SqliteStore implements Store {
       try {
         const isLast = work();
         this.#write();
-        if (isLast) this.#statement('COMMIT').run();
+        if (isLast) writer.commit();
         else this.#connection = reader;
         return isLast;
       } catch (error) {
-        rollBack();
+        this.#rollBack();
         throw error;
       } finally {
         if (this.#connection === writer) {
@@ -213,22 +214,14 @@ export class SqliteStore implements Store {
     };
   }
 
-  /** Answers how to roll back. */
-  #begin(): () => void {
-    const connection = this.#connection;
-    const tableIndexes = new Map(connection.tableIndexes);
-    connection.statement('BEGIN IMMEDIATE').run();
-    return () => {
-      if (connection.inTransaction) connection.statement('ROLLBACK').run();
-      this.#unwritten = new Map();
-      connection.cache.clear();
-      connection.tableIndexes = tableIndexes;
-    };
+  #rollBack(): void {
+    this.#unwritten = new RegisterMap();
+    this.#connection.rollBack();
   }
 
   attempt<T>(work: () => { readonly keep: boolean; readonly value: T }): T {
     assert(this.#connection.inTransaction, 'attempt needs a transaction');
-    const tableIndexes = new Map(this.#connection.tableIndexes);
+    const tableIndexes = this.#connection.tableIndexes.slice();
     this.#write();
     this.#statement('SAVEPOINT attempt').run();
     let keep = false;
@@ -240,10 +233,10 @@ export class SqliteStore implements Store {
       // On a full or failing disk SQLite has already rolled back the whole transaction, and its error must be thrown
       // on.
       if (!keep) {
-        this.#unwritten = new Map();
+        this.#unwritten = new RegisterMap();
         this.#connection.cache.clear();
       }
-      if (this.#connection.inTransaction) {
+      if (!this.#connection.isAborted) {
         if (!keep) {
           this.#statement('ROLLBACK TO attempt').run();
           this.#connection.tableIndexes = tableIndexes;
@@ -257,11 +250,11 @@ export class SqliteStore implements Store {
     assert(this.#connection.inTransaction, 'writes need a transaction');
     this.#recorders.written(row.kind, row.key);
     this.#connection.scans.keep(row.kind, row.key, () => this.get(row.kind, row.key));
-    this.#unwritten.set(cacheKey(row.kind, row.key), row);
+    this.#unwritten.set(row.kind, row.key, row);
     if (this.#unwritten.size >= unwrittenMax) this.#write();
     this.#connection.cache.set(row);
     if (row.modifyIndex > this.tableIndex(row.kind))
-      this.#connection.tableIndexes.set(row.kind, row.modifyIndex);
+      this.#connection.tableIndexes[row.kind] = row.modifyIndex;
   }
 
   remove(kind: Kind, key: string): void {
@@ -324,8 +317,9 @@ export class SqliteStore implements Store {
 
   #write(): void {
     if (this.#unwritten.size === 0) return;
+    assert(!this.#connection.isAborted, 'writes need a transaction');
     const put = this.#statement(putSql);
-    for (const row of this.#unwritten.values()) {
+    this.#unwritten.forEach((row) => {
       put.run(
         row.kind,
         row.key,
@@ -339,10 +333,10 @@ export class SqliteStore implements Store {
         row.ix,
         row.createIndex,
         row.modifyIndex,
-        row.value,
+        row.value && offHeap(row.value),
       );
-    }
-    this.#unwritten = new Map();
+    });
+    this.#unwritten = new RegisterMap();
   }
 
   #range(what: string, kind: Kind, from: string, to: string | undefined, limit?: number): unknown[] {
@@ -358,4 +352,14 @@ export class SqliteStore implements Store {
   #statement(sql: string): Statement {
     return this.#connection.statement(sql);
   }
+}
+
+/** V8 keeps up to 64 bytes on its heap, and gives them memory of their own when SQLite looks at them. A copy costs less. */
+const smallValues = Array.from({ length: 65 }, (_, length) => new Uint8Array(new ArrayBuffer(length)));
+
+/** The same bytes, until the next call. */
+function offHeap(value: Uint8Array): Uint8Array {
+  const copy = smallValues[value.length];
+  copy?.set(value);
+  return copy ?? value;
 }

@@ -20,6 +20,9 @@ const unnamed = 'doing work in the background, freeing memory, or waiting for a 
 /** Holds without a name are noticed from about this length on. A shorter time would keep an idle gateway awake. */
 const beatMs = 50;
 
+/** A shorter part is not asked for its name. */
+const partMsMin = 2;
+
 const none: Hold = { what: 'nothing', ms: 0 };
 
 /** Knows what holds the event loop: while one piece of work runs, nobody else is served. */
@@ -56,7 +59,7 @@ export class LoopHolds {
       const now = nowMs();
       const ms = now - beganMs;
       if (this.#depth > 0) {
-        if (ms > this.#part.ms) this.#part = { what: what(), ms };
+        if (ms > this.#part.ms && ms >= partMsMin) this.#part = { what: what(), ms };
       } else {
         this.#turn(now);
         this.#namedMs += ms;
