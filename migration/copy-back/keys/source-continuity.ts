@@ -20,6 +20,7 @@ import {
   type Baseline,
   type CopyBackStore,
 } from './copy-back-store.ts';
+import { stopEarlierOwners } from './earlier-owners.ts';
 import { progressKey } from './source-writes.ts';
 
 /** Thrown where a round cannot go on. The next round begins from what is known then. */
@@ -111,10 +112,11 @@ export class SourceContinuity {
     now: Parameters<typeof keepSource>[1],
     why: string | undefined,
   ): Promise<void> {
-    const { gateway, rule, store, isOwn, onRestored } = this.#options;
+    const { gateway, rule, store, isOwn, onRestored, source, token } = this.#options;
     const { prefix, term, byNode } = rule;
     // The gateway that made the step has copied back from its start. Others take what is at the source now for what it left.
     const isFirst = byNode === gateway.nodeId && store.baseline(prefix)?.term !== term;
+    await stopEarlierOwners(gateway, source, token, prefix);
     const index = isFirst ? termKeyIndex : await this.#currentIndex();
     await store.forget(prefix, isOwn);
     await store.write(
@@ -145,7 +147,7 @@ export class SourceContinuity {
     const termKeyIndex = await this.#indexOf(termKey(prefix));
     const now = await this.#progress();
     if (termKeyIndex < known.termKeyIndex || now < progress) this.#break();
-    // Only this gateway writes the key. So it was a transaction whose answer was not kept.
+    // It was a transaction whose answer was not kept, or the next owner of a zone (`stopEarlierOwners`).
     if (store.progress(prefix) < now) await store.write(keepProgress(prefix, now));
   }
 

@@ -89,8 +89,9 @@ export async function writeProgress(
   source: SourceAsker,
   token: string,
   { key, index, id }: ProgressWrite,
+  flags = 0n,
 ): Promise<number | undefined> {
-  const body = txnBody([], [opOf({ key, content: textContent(id), index })], []);
+  const body = txnBody([], [opOf({ key, content: { ...textContent(id), flags }, index })], []);
   const answer = await source.ask({ method: 'PUT', path: '/v1/txn', token, body });
   if (answer.kind !== 'answer') throw new Error(answer.why);
   const said = readTxnAnswer(answer.status, answer.body.toString());

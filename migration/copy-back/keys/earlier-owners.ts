@@ -1,0 +1,38 @@
+import { getNodeById, nodeValue } from '../../../src/state/catalog.ts';
+import { readGrants, Zones } from '../../../src/state/zones.ts';
+import type { GatewayPort } from '../../ports/gateway-port.ts';
+import type { SourceAsker } from '../../source/proxy/source-proxy.ts';
+import { readKey } from '../../source/read/read-key.ts';
+import { progressKey, writeProgress } from './source-writes.ts';
+
+/**
+ * Makes the source refuse what earlier owners of this gateway's zones below a prefix have sent and it has not got yet. Such a
+ * transaction would look like a write past the gateways. Each checks the index of its sender's progress key, so this raises it.
+ * @throws Error when the source cannot be asked
+ */
+export async function stopEarlierOwners(
+  { view, nodeId }: GatewayPort,
+  source: SourceAsker,
+  token: string,
+  prefix: string,
+): Promise<void> {
+  const own = new Zones(readGrants(view)).under(prefix).filter(({ value }) => value.ownerId === nodeId);
+  const earlier = new Set<string>();
+  for (const { chain } of own) {
+    for (const { ownerId, lent } of chain) {
+      if (lent === true) break;
+      const node = ownerId === nodeId ? undefined : getNodeById(view, ownerId);
+      if (node !== undefined) earlier.add(progressKey(nodeValue(node).node, prefix));
+    }
+  }
+  const raise = async (key: string): Promise<void> => {
+    const held = await readKey(source, token, key);
+    if (held.kind === 'trouble') throw new Error(held.why);
+    const index = held.kind === 'entry' ? held.entry.modifyIndex : 0;
+    // The value stays: its writer may still have to find out by it whether a transaction was done. Consul raises no index
+    // unless something changes, so the flags do. Where the write fails, the index has just risen anyway.
+    const id = held.kind === 'entry' ? Buffer.from(held.entry.value).toString() : '';
+    await writeProgress(source, token, { key, index, id }, BigInt(index));
+  };
+  await Promise.all([...earlier].map(raise));
+}
