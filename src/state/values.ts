@@ -201,7 +201,7 @@ export interface ZoneValue {
    * the source decided, under this term.
    */
   readonly lent?: true;
-  /** The lock-delays that ran in the zone when it was given to another gateway. Earlier versions did not write them. */
+  /** The lock-delays that ran in the zone when it was delegated or lent. Earlier versions did not write them. */
   readonly lockDelays?: readonly GrantedLockDelay[];
   /** Node id of the gateway that wrote the grant, its wall clock (ms since the epoch), and the operator's reason. */
   readonly byNode?: string;

@@ -2,13 +2,31 @@ import type { ProxiedReply, ProxiedRequest } from '../../../compat/http/intercep
 import type { Reply } from '../../../compat/wire/http.ts';
 import { ownReply } from '../../source/proxy/replies.ts';
 
-export interface ConsistentRead {
+export interface StepCheck {
   /** Resolves when the hold on its keys is over; undefined: there is none. */
   readonly held: () => Promise<void> | undefined;
   /** The refusal of a gateway that missed a step; undefined: nothing says that this one did. */
   readonly missedStep: () => Promise<Reply | undefined>;
+}
+
+export interface ConsistentRead extends StepCheck {
   /** This gateway's own answer; undefined: the source still decides, as far as this gateway knows. */
   readonly here: () => Promise<ProxiedReply> | undefined;
+}
+
+/** Whether an answer says something about keys. 409: an operation of a transaction failed. */
+export function showsState({ status }: { readonly status: number }): boolean {
+  return status === 200 || status === 404 || status === 409;
+}
+
+/** Under a hold the term key says nothing: the cutover for which it was raised may be called off. */
+export async function missedStepAfterHold({ held, missedStep }: StepCheck): Promise<Reply | undefined> {
+  let refusal: Reply | undefined;
+  do {
+    await held();
+    refusal = await missedStep();
+  } while (held() !== undefined);
+  return refusal;
 }
 
 /**
@@ -17,13 +35,8 @@ export interface ConsistentRead {
  */
 export function whileSourceDecides(passed: ProxiedRequest, read: ConsistentRead): ProxiedRequest {
   const checked = async (reply: ProxiedReply): Promise<ProxiedReply> => {
-    if (reply.status !== 200 && reply.status !== 404) return reply;
-    let refusal: Reply | undefined;
-    // Under a hold the term key says nothing: the cutover for which it was raised may be called off.
-    do {
-      await read.held();
-      refusal = await read.missedStep();
-    } while (read.held() !== undefined);
+    if (!showsState(reply)) return reply;
+    const refusal = await missedStepAfterHold(read);
     const instead = read.here() ?? (refusal && ownReply(refusal));
     if (instead === undefined) return reply;
     passed.cancel();

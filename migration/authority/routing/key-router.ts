@@ -12,6 +12,7 @@ import { getSession } from '../../../src/state/sessions.ts';
 import { isReadOnly, type TxnOp } from '../../../src/state/txn.ts';
 import type { SessionStrategy } from '../../copy-back/sessions/session-pairs.ts';
 import type { PartContext } from '../../ports/parts.ts';
+import { ownReply } from '../../source/proxy/replies.ts';
 import { isGatewayKey } from '../../source/rules/gateway-keys.ts';
 import { changesOf } from '../dual-write/client-txn.ts';
 import type { DualWriter } from '../dual-write/dual-writer.ts';
@@ -19,8 +20,9 @@ import { isGuarded } from '../dual-write/missed-step.ts';
 import { catalogTarget, keyTarget, treeTarget } from '../dual-write/write-target.ts';
 import { answerHere, type Asked } from '../../../compat/routes/answer-here.ts';
 import { hasKnownRights, isBlocking, type Routed } from './asked.ts';
-import { whileSourceDecides } from './consistent-read.ts';
+import { missedStepAfterHold, showsState, whileSourceDecides, type StepCheck } from './consistent-read.ts';
 import { joinRoutings, routingBelow, routingOfKey, type KeyRouting } from './key-routing.ts';
+import { LentLockDelays } from './lent-lock-delays.ts';
 import { LockedKeys } from './locked-keys.ts';
 import { isListing, MergedLists } from './merged-lists.ts';
 import { mixedTree, mixedTxn } from './mixed-authority.ts';
@@ -45,21 +47,25 @@ export class KeyRouter {
   readonly #context: PartContext;
   readonly #parts: KeyRouterParts;
   readonly #locked: LockedKeys;
+  readonly #lockDelays: LentLockDelays;
   readonly #merged: MergedLists | undefined;
 
   constructor(context: PartContext, parts: KeyRouterParts) {
     this.#context = context;
     this.#parts = parts;
     this.#locked = new LockedKeys(context.gateway);
+    this.#lockDelays = new LentLockDelays(context.gateway);
     this.#merged = context.proxy && new MergedLists(context, context.proxy);
   }
 
   start(): void {
     this.#locked.start();
+    this.#lockDelays.start();
   }
 
   stop(): void {
     this.#locked.stop();
+    this.#lockDelays.stop();
   }
 
   /** The rules that a read of keys is under. */
@@ -71,16 +77,15 @@ export class KeyRouter {
     const { request } = asked;
     const routing = this.#routingOfRead(request);
     if (needsOneSide(request) && routing.authority !== 'here') return failure(409, notYet(request.rest));
-    if (routing.reader === undefined) return this.#list(request, routing.rules);
+    if (routing.reader === undefined) return this.#list(request);
     if (this.#isReadHere(request, routing)) return undefined;
-    if (routing.authority === undefined) return this.#list(request, routing.rules);
+    if (routing.authority === undefined) return this.#list(request);
     const isHere = (): boolean => this.#isReadHere(request, this.#routingOfRead(request));
-    const { source, holds, dual } = this.#parts;
+    const { source } = this.#parts;
     const passed = source.pass(asked, routing.rules, isHere);
-    if (passed.kind !== 'proxied' || dual === undefined || !request.query.has('consistent')) return passed;
+    if (passed.kind !== 'proxied' || !request.query.has('consistent')) return passed;
     return whileSourceDecides(passed, {
-      held: () => holds.held('kv', request.rest),
-      missedStep: () => dual.missedStep(this.rulesOfRead(request).filter(isGuarded)),
+      ...this.#stepCheck([request.rest], () => this.rulesOfRead(request)),
       here: () => (isHere() ? source.answerAfterWait(asked) : undefined),
     });
   }
@@ -98,7 +103,7 @@ export class KeyRouter {
       route: () => {
         if (authority === undefined) return failure(409, mixedTree(phases, key));
         if (authority === 'here') return this.#decideHere(answerHere(asked));
-        return this.#writeGuarded(asked, rules) ?? this.#parts.source.pass(asked);
+        return this.#inLockDelay(asked) ?? this.#writeGuarded(asked, rules) ?? this.#parts.source.pass(asked);
       },
     });
   }
@@ -122,7 +127,19 @@ export class KeyRouter {
         !request.query.has('consistent') &&
         hasKnownRights(request) &&
         !keys.some((key) => this.#isNewerAtSource(key, true));
-      return isHere ? undefined : source.pass(asked, rules);
+      if (isHere) return undefined;
+      const passed = source.pass(asked, rules);
+      if (passed.kind !== 'proxied' || !request.query.has('consistent')) return passed;
+      const routingsNow = (): readonly KeyRouting[] => ops.map((op) => this.#routingOfOp(op));
+      return whileSourceDecides(passed, {
+        ...this.#stepCheck(keys, () => joinRoutings(routingsNow()).rules),
+        here: () => {
+          const side = joinRoutings(routingsNow()).authority;
+          if (side === 'source') return undefined;
+          if (side === undefined) return Promise.resolve(ownReply(mixedTxn(ops, routingsNow())));
+          return this.#context.gateway.propose(own.command).then((outcome) => ownReply(own.reply(outcome)));
+        },
+      });
     }
     const changesCatalog = ops.some(({ kind }) => kind !== 'kv');
     const held = [
@@ -136,9 +153,25 @@ export class KeyRouter {
       route: () => {
         if (authority === undefined) return mixedTxn(ops, routings);
         if (authority === 'here') return this.#decideHere(own);
-        return this.#writeGuarded(asked, rules, own) ?? source.pass(asked);
+        return this.#inLockDelay(asked) ?? this.#writeGuarded(asked, rules, own) ?? source.pass(asked);
       },
     });
+  }
+
+  #stepCheck(keys: readonly string[], rules: () => readonly PhaseRule[]): StepCheck {
+    const { holds, dual } = this.#parts;
+    return {
+      held: () => keys.map((key) => holds.held('kv', key)).find((each) => each !== undefined),
+      missedStep: async () => dual?.missedStep(rules().filter(isGuarded)),
+    };
+  }
+
+  /** The answer to a write that takes a lock whose delay began here, before the source decided its key. */
+  #inLockDelay(asked: Asked): Reply | undefined {
+    const own = this.#lockDelays.isAnyRunning ? answerHere(asked) : undefined;
+    if (own?.kind !== 'write') return undefined;
+    const refusal = this.#lockDelays.refusal(own.command);
+    return refusal && own.reply(refusal);
   }
 
   /** Whether a transaction that this gateway refuses is one that it decides. Others the source refuses in its own words. */
@@ -185,12 +218,26 @@ export class KeyRouter {
   }
 
   /** A list of which each side answers for some keys. */
-  #list(request: ApiRequest, rules: readonly PhaseRule[]): DeferredReply | Reply {
+  #list(request: ApiRequest): DeferredReply | Reply {
     if (this.#merged === undefined) return noSource(`the list below ${JSON.stringify(request.rest)}`);
     const gone = new AbortController();
-    const end = this.#parts.underWay.begin(isBlocking(request) ? [] : rules);
-    const reply = this.#merged.list(request, gone.signal).finally(end);
+    const reply = this.#checkedList(this.#merged, request, gone.signal);
     return { kind: 'deferred', reply, cancel: () => gone.abort() };
+  }
+
+  /** A consistent list counts only if the source still decided its part when it answered. After a step it is read again. */
+  async #checkedList(merged: MergedLists, request: ApiRequest, signal: AbortSignal): Promise<Reply> {
+    const rules = (): readonly PhaseRule[] => this.rulesOfRead(request);
+    const end = this.#parts.underWay.begin(isBlocking(request) ? [] : rules());
+    const reply = await merged.list(request, signal).finally(end);
+    if (!request.query.has('consistent') || !showsState(reply)) return reply;
+    const terms = (): string =>
+      rules()
+        .map(({ term }) => term)
+        .join();
+    const before = terms();
+    const refusal = await missedStepAfterHold(this.#stepCheck([request.rest], rules));
+    return terms() === before ? (refusal ?? reply) : this.#checkedList(merged, request, signal);
   }
 
   /**

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
 import { FakeSource } from '../fake-source.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
@@ -47,4 +47,38 @@ test('a consistent read under the hold of a cutover is answered by the source if
 test('a consistent read does not fail because the gateways’ token may not read the term key', async () => {
   source.bend = ({ url }) => (url.includes('_gw/') ? { status: 403, body: 'Permission denied' } : undefined);
   expect((await read()).status).toBe(200);
+});
+
+describe('a consistent transaction that only reads', () => {
+  const body = JSON.stringify([{ KV: { Verb: 'get', Key: 'app/a' } }]);
+  const txn = () => migrating.http.request('/v1/txn?consistent', { method: 'PUT', body });
+
+  test.each(['succeeds', 'fails'])(
+    'is refused by a gateway that missed a cutover, where it %s at the source',
+    async (how) => {
+      if (how === 'fails')
+        source.bend = ({ url }) => (url.includes('txn') ? { status: 409, body: '{}' } : undefined);
+      expect(await txn()).toMatchObject({ status: 500, text: expect.stringContaining('moved on') });
+    },
+  );
+
+  test('is answered here once the step is made', async () => {
+    holdUntil(() => migrating.phases.set(ruleOf('kv', 'app/', 'cutover', { term: 2, step: 2 })));
+    expect(await txn()).toMatchObject({ status: 409, text: expect.stringContaining("doesn't exist") });
+  });
+});
+
+describe('a consistent list over both sides', () => {
+  const moved = ruleOf('kv', 'app/moved/', 'cutover');
+  const list = () => migrating.http.request('/v1/kv/app/?recurse&consistent');
+  beforeEach(() => migrating.phases.set(...migrating.phases.rules, moved));
+
+  test('is refused by a gateway that missed a cutover', async () => {
+    expect(await list()).toMatchObject({ status: 500, text: expect.stringContaining('moved on') });
+  });
+
+  test('shows nothing of the source once the step is made', async () => {
+    holdUntil(() => migrating.phases.set(ruleOf('kv', 'app/', 'cutover', { term: 2, step: 2 }), moved));
+    expect((await list()).status).toBe(404);
+  });
 });
