@@ -198,6 +198,7 @@ const kindNames: Readonly<Partial<Record<number, string>>> = {
   [Kind.migration]: 'migration',
   [Kind.preparedQuery]: 'preparedQuery',
   [Kind.acl]: 'acl',
+  [Kind.logRemoval]: 'logRemoval',
   [Kind.memberHealth]: 'memberHealth',
   [Kind.lockDelay]: 'lockDelay',
   [Kind.indexFloor]: 'serviceFloor',

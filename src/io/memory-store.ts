@@ -246,6 +246,17 @@ export class MemoryStore implements Store {
     });
   }
 
+  removeOrigin(ref: number): void {
+    assert(this.#undo !== undefined, 'writes need a transaction');
+    const [before, head] = [this.#origins.get(ref), this.headSeq(ref)];
+    this.#origins.delete(ref);
+    this.#heads.delete(ref);
+    this.#undo.push(() => {
+      if (before !== undefined) this.#origins.set(ref, before);
+      this.#heads.set(ref, head);
+    });
+  }
+
   putSetAside(table: SetAsideTable, record: Omit<SetAside, 'id'>): number {
     assert(this.#undo !== undefined, 'writes need a transaction');
     const held = this.#setAside[table];

@@ -285,6 +285,12 @@ export class SqliteStore implements Store {
     this.#sideTables.putOrigin(row);
   }
 
+  removeOrigin(ref: number): void {
+    assert(this.#connection.inTransaction, 'writes need a transaction');
+    this.#statement('DELETE FROM origins WHERE ref = ?').run(ref);
+    this.#statement('DELETE FROM meta WHERE name = ?').run(`head-seq:${ref}`);
+  }
+
   putSetAside(table: SetAsideTable, record: Omit<SetAside, 'id'>): number {
     assert(this.#connection.inTransaction, 'writes need a transaction');
     return this.#sideTables.putSetAside(table, record);

@@ -9,8 +9,10 @@ import type { SwimEffect } from '../swim/effects.ts';
 import { crossesClusters, type SwimMessage } from '../swim/messages.ts';
 import { Swim } from '../swim/swim.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
-import type { Calls, CallResult } from './calls.ts';
+import type { Calls } from './calls.ts';
 import { LargeCommands } from './large-commands.ts';
+import { LogRemoval } from './log-removal.ts';
+import { beginInPool } from './pool-requests.ts';
 import { ownerOf } from './owner.ts';
 import { peerOf } from './peer.ts';
 import { SafeStamp } from './safe-stamp.ts';
@@ -56,6 +58,7 @@ export class GatewayMachine {
   readonly #startupCheck: StartupCheck;
   readonly #lostSessions: LostSessions;
   readonly #originRenewal: OriginRenewal;
+  readonly #logRemoval: LogRemoval;
 
   constructor(options: MachineOptions) {
     const { replica, self, cluster, incarnation, known, profile, random, refuses, now, holdMs } = options;
@@ -84,11 +87,16 @@ export class GatewayMachine {
       safeStamp: this.#safeStamp.stored,
       startStamp: replica.stampNow(now),
     });
+    this.#logRemoval = new LogRemoval({
+      ...{ replica, replication: this.replication, swim: this.swim, waitMs: options.logRemovalWaitMs },
+      emit: (effect) => this.#effects.push(effect),
+    });
     if (options.postponesLarge === true) {
       this.large = new LargeCommands({
         replica,
         refusal: this.#refusal,
         swim: (pool) => this.#poolSwim(pool),
+        marked: this.#logRemoval.marked,
       });
     }
     this.rpc = new Rpc({
@@ -165,7 +173,11 @@ export class GatewayMachine {
       case 'confirm':
         return this.rpc.confirm(input.token, input.scope, now);
       case 'join':
-        return this.#joinPool(input);
+      case 'call': {
+        const refusal = beginInPool(input, this.#poolSwim(input.pool), this.#poolCalls(input.pool), now);
+        if (refusal !== undefined) this.#effects.push(refusal);
+        return undefined;
+      }
       case 'leave':
         return this.swim.leave(input.token, now.monoMs);
       case 'force-leave': {
@@ -179,8 +191,6 @@ export class GatewayMachine {
         return this.swim.updateSelf({ ...this.swim.self.facts, tags: input.tags }, now.monoMs);
       case 'lost':
         return this.#poolSwim(input.pool)?.undeliverable(input.to, input.reason, now.monoMs);
-      case 'call':
-        return this.#call(input);
       case 'call-answer':
         return this.#poolCalls(input.pool)?.reply(input.to, input, input.result);
       default:
@@ -234,7 +244,7 @@ export class GatewayMachine {
 
   takeEffects(): readonly Effect[] {
     if (this.#effects.length === 0) return none;
-    const effects = this.#effects;
+    const effects = this.#effects.map(this.#logRemoval.marked);
     this.#effects = [];
     return effects;
   }
@@ -263,6 +273,8 @@ export class GatewayMachine {
       else this.#effects.push({ kind: 'answer', token, outcome });
     };
     if (this.large?.postpone(command, decided) !== true) decided(this.#decide(command));
+    if (command.kind === 'collect-tombstones' && this.#startupCheck.isOver)
+      this.#logRemoval.advance(this.#now);
   }
 
   #decide(command: Command): CommandOutcome {
@@ -281,7 +293,7 @@ export class GatewayMachine {
       if (pool === 'wan') this.wan?.receive(from, message, this.#now);
       // A gateway of another cluster, or of none, may ask to join: membership checks the cluster itself.
       else if (foreign && !(message.family === 'swim' && crossesClusters(message.body))) this.#foreign += 1;
-      else this.#deliver(from, message);
+      else if (this.#logRemoval.admits(from, cluster, message, this.#now)) this.#deliver(from, message);
     }
   }
 
@@ -293,21 +305,12 @@ export class GatewayMachine {
     return pool === 'lan' ? this.rpc.calls : this.wan?.calls;
   }
 
-  #joinPool({ pool, endpoints, token }: Extract<Input, { kind: 'join' }>): void {
-    const swim = this.#poolSwim(pool);
-    if (swim !== undefined) return swim.join(endpoints, token, this.#now.monoMs);
-    const reason = 'this gateway takes no part in the WAN pool (ports.serf_wan)';
-    const failures = endpoints.map((endpoint) => ({ endpoint, reason }));
-    this.#effects.push({ kind: 'joined', token, count: 0, failures });
-    return undefined;
-  }
-
   #deliver(from: Endpoint, message: Message): void {
     switch (message.family) {
       case 'swim':
         return this.swim.receive(from, message.body, this.#now.monoMs);
       case 'replication':
-        return this.replication.receive(from, message.body, this.#now);
+        return this.replication.receive(from, this.#logRemoval.withoutRemoved(message.body), this.#now);
       case 'rpc':
         return this.rpc.receive(from, message.body, this.#now);
     }
@@ -320,17 +323,6 @@ export class GatewayMachine {
     this.rpc.tick(now);
     if (this.#startupCheck.isOver) this.#lostSessions.tick(now);
     this.wan?.tick(now);
-  }
-
-  #call({ token, pool, to, service, body, waitMs }: Extract<Input, { kind: 'call' }>): void {
-    const member = this.#poolSwim(pool)?.memberById(to);
-    if (member !== undefined) {
-      const { endpoint } = member.facts;
-      return this.#poolCalls(pool)?.call(token, endpoint, service, body, waitMs, this.#now);
-    }
-    const result: CallResult = { ok: false, error: 'not a member now' };
-    this.#effects.push({ kind: 'call-result', token, result });
-    return undefined;
   }
 
   #send(to: Endpoint, lane: Lane, message: Message, bulk = false): void {

@@ -16,6 +16,8 @@ export interface LargeCommandsOptions {
   /** Why the gateway cannot decide a command now, whoever owns its keys. */
   readonly refusal: (command: Command) => CommandOutcome | undefined;
   readonly swim: (pool: Pool) => Swim | undefined;
+  /** See `LogRemoval.marked`. */
+  readonly marked: <T extends Effect>(effect: T) => T;
 }
 
 /**
@@ -56,7 +58,8 @@ export class LargeCommands {
       if (family !== 'swim' || ping.kind !== 'ping') continue;
       const body = this.#options.swim(pool)?.bareAck(ping);
       const lane = ping.stream ? 'stream' : 'packet';
-      if (body !== undefined) yield { kind: 'send', pool, to, lane, bulk: false, message: { family, body } };
+      if (body === undefined) continue;
+      yield this.#options.marked({ kind: 'send', pool, to, lane, bulk: false, message: { family, body } });
     }
   }
 }

@@ -46,6 +46,8 @@ export interface MachineOptions {
   readonly persist: (members: PersistMembers) => void;
   /** Set where the caller drives `GatewayMachine.large`. Otherwise large commands are decided like all others. */
   readonly postponesLarge?: boolean;
+  /** How long unneeded logs stay once all members have agreed to their removal. Left out: 30 days. */
+  readonly logRemovalWaitMs?: number;
   /** Why a gateway may not join this pool; undefined when it may. */
   readonly refuses?: (facts: MemberFacts) => string | undefined;
 }

@@ -1,10 +1,16 @@
 import { replicationMessage, type ReplicationMessage } from '../replication/messages.ts';
 import { swimMessage, type SwimMessage } from '../swim/messages.ts';
-import { fromBytes, MalformedError, toBytes, type Schema } from '../wire/schema.ts';
+import { fromBytes, list, MalformedError, toBytes, uint, type Schema } from '../wire/schema.ts';
 import { rpcMessage, type RpcMessage } from './rpc-messages.ts';
 
-/** Every message between gateways, by the part that handles it. */
-export type Message =
+/** Every message between gateways. */
+export type Message = Content & {
+  /** The sender's: see `LogRemoval`. They stand behind the content, where earlier releases pass over them. */
+  readonly removals?: readonly number[];
+};
+
+/** By the part that handles it. */
+type Content =
   | { readonly family: 'swim'; readonly body: SwimMessage }
   | { readonly family: 'replication'; readonly body: ReplicationMessage }
   | { readonly family: 'rpc'; readonly body: RpcMessage };
@@ -22,7 +28,21 @@ export function encodeMessage(message: Message): Uint8Array {
   return toBytes(anyMessage, message);
 }
 
+const removals = list(uint(), 2);
+
 const anyMessage: Schema<Message> = {
+  pack: (message) => {
+    const packed = content.pack(message) as readonly unknown[];
+    return message.removals === undefined ? packed : [...packed, removals.pack(message.removals)];
+  },
+  unpack: (raw, at) => {
+    const message = content.unpack(raw, at);
+    const told = (raw as readonly unknown[])[2];
+    return told === undefined ? message : { ...message, removals: removals.unpack(told, `${at}.removals`) };
+  },
+};
+
+const content: Schema<Content> = {
   pack: (message) => {
     switch (message.family) {
       case 'swim':

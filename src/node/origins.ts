@@ -126,10 +126,17 @@ export class Origins {
     if (ref === this.#own.ref) this.#change(this.#own);
   }
 
-  /**
-   * Looks which of the next `limit` logs are empty. A log stays known when it is: a gateway that was away, or a backup, may
-   * bring registers of it that were deleted long ago, and only what was seen of the log tells them from new ones.
-   */
+  /** Forgets a log that no row names. Only `LogRemoval` knows when that is safe. */
+  remove(id: OriginId): void {
+    const origin = must(this.#byId.get(id));
+    assert(origin !== this.#own, 'the own log stays');
+    this.#byId.delete(id);
+    this.#byRef.delete(origin.ref);
+    this.#changed.delete(origin);
+    this.#store.removeOrigin(origin.ref);
+  }
+
+  /** Looks which of the next `limit` logs are empty. */
   findEmpty(limit: number): void {
     const all = this.all();
     for (let i = 0; i < Math.min(limit, all.length); i++) {

@@ -16,6 +16,7 @@ import type { MergeCounts } from './set-aside-records.ts';
 import { Merging } from './merging.ts';
 import { ownershipRefusal } from './ownership.ts';
 import { readEntries, readPage } from './log-reader.ts';
+import { UnneededLogs } from './unneeded-logs.ts';
 
 import { ReplicaCore, type ReplicaOptions } from './replica-core.ts';
 
@@ -47,12 +48,14 @@ export class Replica implements ReplicatedLog {
   readonly #core: ReplicaCore;
   readonly #merging: Merging;
   readonly nodeId: string;
+  readonly unneededLogs: UnneededLogs;
 
   constructor(options: ReplicaOptions) {
     this.#store = options.store;
     this.nodeId = options.nodeId;
     this.#core = new ReplicaCore(options);
     this.#merging = new Merging(this.#core);
+    this.unneededLogs = new UnneededLogs(this.#core);
   }
 
   get view(): ReadView {

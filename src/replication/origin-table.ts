@@ -16,6 +16,8 @@ export class OriginTable {
   readonly #log: ReplicatedLog;
   readonly #rows = new Map<OriginId, number>();
   readonly #origins: OriginId[] = [];
+  /** Rows of removed origins, to be used again. */
+  readonly #free: number[] = [];
   /** The highest seq that any gateway is known to have. */
   heads = new Float64Array(16);
   /**
@@ -68,12 +70,23 @@ export class OriginTable {
   row(origin: OriginId): number {
     let row = this.#rows.get(origin);
     if (row === undefined) {
-      row = this.#origins.length;
+      row = this.#free.pop() ?? this.#origins.length;
       this.#rows.set(origin, row);
-      this.#origins.push(origin);
+      this.#origins[row] = origin;
       if (row >= this.heads.length) this.#grow(row + (row >> 1) + 1);
     }
     return row;
+  }
+
+  /** Forgets an origin that no member writes. */
+  remove(row: number): void {
+    this.#contribute(row, this.bucketAt(row), 0);
+    this.#rows.delete(this.originAt(row));
+    this.#origins[row] = '' as OriginId;
+    this.#free.push(row);
+    for (const column of [this.heads, this.newsHead, this.newsStampS, this.provenStampS, this.seenStampS])
+      column[row] = 0;
+    for (const column of [this.newsAtMs, this.provenAtMs]) column[row] = Number.NEGATIVE_INFINITY;
   }
 
   seen(row: number): SeqRanges {
@@ -85,15 +98,7 @@ export class OriginTable {
     const origin = this.originAt(row);
     const seen = this.seen(row);
     const originHash = hashText(origin);
-    const contribution = hashSeen(originHash, seen);
-    const change = contribution ^ (this.#contributions[row] as number);
-    if (change !== 0) {
-      this.#contributions[row] = contribution;
-      const bucket = bucketOf(originHash);
-      this.#buckets[bucket] = (this.#buckets[bucket] as number) ^ change;
-      this.#digest ^= change;
-      this.onChange?.(row, change);
-    }
+    this.#contribute(row, bucketOf(originHash), hashSeen(originHash, seen));
     this.learnHead(row, headOf(seen));
     return contiguousHead(seen);
   }
@@ -123,6 +128,15 @@ export class OriginTable {
     const different: number[] = [];
     for (let i = 0; i < bucketCount; i++) if (view.getInt32(i * 4) !== this.#buckets[i]) different.push(i);
     return different;
+  }
+
+  #contribute(row: number, bucket: number, contribution: number): void {
+    const change = contribution ^ (this.#contributions[row] as number);
+    if (change === 0) return;
+    this.#contributions[row] = contribution;
+    this.#buckets[bucket] = (this.#buckets[bucket] as number) ^ change;
+    this.#digest ^= change;
+    this.onChange?.(row, change);
   }
 
   #grow(size: number): void {

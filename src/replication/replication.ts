@@ -156,6 +156,15 @@ export class Replication {
     this.#stability.membersChanged();
   }
 
+  /** To be called before a log is removed. Answers false, and it must stay, while entries of it are on their way. */
+  forgetLog(origin: OriginId, now: Instant): boolean {
+    if (this.#sync.isFetching(origin) || this.#applier.waitingSeqs(origin).length > 0) return false;
+    const row = this.#origins.row(origin);
+    this.#applied({ row, seenUpTo: Infinity }, undefined, now);
+    this.#origins.remove(row);
+    return true;
+  }
+
   /**
    * This gateway writes under a new origin from now on, and its earlier log is treated as another gateway's. What
    * others have of that log, up to `knownHead` at least, is missing here and fetched.

@@ -20,6 +20,8 @@ export const Kind = {
    * registers without enforcing them, so a fleet with ACLs takes none of those in.
    */
   acl: 10,
+  /** The logs that the fleet is going to remove: see `src/node/log-removal.ts`. */
+  logRemoval: 11,
 
   /** serfHealth of a member, derived from this gateway's view of the membership. */
   memberHealth: 64,

@@ -96,6 +96,7 @@ export function touchedTopics(before: Row | undefined, after: Row, into: Set<str
     case Kind.migration:
       into.add(topic.migration);
       return;
+    case Kind.logRemoval:
     case Kind.lockDelay:
     case Kind.indexFloor:
     case Kind.agentService:

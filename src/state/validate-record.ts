@@ -229,6 +229,7 @@ const forms: Readonly<Record<number, Form>> = {
     lent: orLeftOut((value) => value === true),
     lockDelays: orLeftOut((value) => Array.isArray(value) && value.every(isLockDelay)),
   }),
+  [Kind.logRemoval]: fields({ id: isUint, after: isUint, logs: isFences }),
   [Kind.acl]: (value, key = '') => aclForms[tableOfKey(key)]?.(value),
   // The register of the source, or of a rule.
   [Kind.migration]: (value) =>

@@ -1,4 +1,5 @@
 import { expect, test } from '@jest/globals';
+import { must } from '../../src/kernel/assert.ts';
 import { contextOfOrigins } from '../../src/replication/superseded.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { encodeKv } from '../../src/state/values.ts';
@@ -43,7 +44,7 @@ test('are named in no message about overwritten entries, however many there were
   expect(named()).toBe(2);
 });
 
-test('stay known, since a gateway that was away would else bring back what was deleted meanwhile', () => {
+test('stay known until their removal, since a gateway that was away would else bring back what was deleted meanwhile', () => {
   const a = new Gateway('a').found();
   const [gone, away] = [new Gateway('gone'), new Gateway('away')];
   converge([a, gone, away]);
@@ -73,4 +74,46 @@ test('stay known, since a gateway that was away would else bring back what was d
   expect(forgetful.state()).toEqual(a.state());
   forgetful.pull(gone);
   expect(forgetful.text('copied')).toBe('x');
+});
+
+test.each(['nothing', 'grant', 'conflicts', 'quarantine'] as const)(
+  'are listed for removal only if nothing names them: %s',
+  (naming) => {
+    const a = new Gateway('a').found();
+    const gone = new Gateway('gone');
+    const { origin } = gone.replica;
+    converge([a, gone]);
+    relay(gone, 7, 'x');
+    converge([a, gone]);
+    if (naming === 'grant') {
+      a.do({ kind: 'zone-delegate', prefix: 'z/', toNodeId: gone.nodeId });
+      a.do({ kind: 'zone-takeover', prefix: 'z/', reason: 'gone' });
+    } else if (naming !== 'nothing') {
+      const row = must(a.store.get(Kind.kv, 'copied'));
+      const record = { ...row, origin, why: 'over', atUs: 0, zone: '', zoneTerm: 1, replayed: false };
+      a.transact(() => a.store.putSetAside(naming, record));
+      a.restarted();
+    }
+    relay(a, 8, null);
+    collect(a);
+    a.transact(({ unneededLogs }) => unneededLogs.announce(0, new Set(), a.now));
+    expect(a.replica.unneededLogs.announced?.logs.has(origin) ?? false).toBe(naming === 'nothing');
+  },
+);
+
+test('are agreed to by no gateway that holds a record of them, or may still get one', () => {
+  const a = new Gateway('a').found();
+  const [gone, away, newcomer] = [new Gateway('gone'), new Gateway('away'), new Gateway('newcomer')];
+  converge([a, gone, away]);
+  relay(gone, 7, 'x');
+  converge([a, gone, away]);
+  relay(a, 8, null);
+  collect(a);
+  a.transact(({ unneededLogs }) => unneededLogs.announce(0, new Set(), a.now));
+  const removal = must(a.replica.unneededLogs.announced);
+  for (const each of [away, newcomer]) {
+    expect(each.replica.unneededLogs.isRidOf(removal)).toBe(false);
+    each.join(a);
+    expect(each.replica.unneededLogs.isRidOf(removal)).toBe(true);
+  }
 });

@@ -79,7 +79,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   {
     name: 'a gateway that missed a cutover reads consistently at the source',
     file: keyRouter,
-    change: ['this.rulesOfRead(request).filter(isGuarded)', '[]'],
+    change: ['rules().filter(isGuarded)', '[]'],
     caughtBy: 'simulator',
   },
   {
@@ -165,6 +165,36 @@ export const plantedFaults: readonly PlantedFault[] = [
     file: 'src/replication/superseded.ts',
     change: ['if (seen.length > 0)', 'if (seen.length > 0 && context.length < 256)'],
     caughtBy: ['replication/superseded', 'there are 300'],
+  },
+  {
+    name: 'a database from before a removal of logs is taken in',
+    file: 'src/node/log-removal.ts',
+    change: ['removals.some((id) => this.#removals.includes(id))', 'true'],
+    caughtBy: ['sim/log-removal', 'an older database'],
+  },
+  {
+    name: 'peers undo a removal of logs',
+    file: 'src/node/log-removal.ts',
+    change: ['if (this.#done === 0) return message;', 'return message;'],
+    caughtBy: ['sim/log-removal', 'hand it back'],
+  },
+  {
+    name: 'a removal of logs does not wait for all members',
+    file: 'src/node/log-removal.ts',
+    change: ['lagging.length === 0 && ', ''],
+    caughtBy: ['sim/log-removal', 'has not agreed'],
+  },
+  {
+    name: 'a late write of an earlier owner makes a key contested',
+    file: 'migration/copy-back/keys/source-continuity.ts',
+    change: ['await stopEarlierOwners(gateway, source, token, prefix);', ''],
+    caughtBy: ['migration/copy-back/keys/earlier-owners', ''],
+  },
+  {
+    name: 'the way back ends lock-delays',
+    file: 'src/state/zone-commands.ts',
+    change: ['ownerId === nodeId && !lent', 'ownerId === nodeId'],
+    caughtBy: ['migration/authority/routing/lent-lock-delays', ''],
   },
   {
     name: 'conflicts grow without a bound',

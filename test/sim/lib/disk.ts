@@ -36,6 +36,7 @@ export const writers: readonly string[] = [
   'remove',
   'setMeta',
   'putOrigin',
+  'removeOrigin',
   'putSetAside',
   'markReplayed',
   'removeSetAside',
