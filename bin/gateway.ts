@@ -134,15 +134,16 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     },
     random: Math.random,
   });
-  loop.onCommit((touched) =>
+  loop.onCommit((touched, isLate) => {
+    if (isLate) return;
     holds.during(
       () => 'waking blocking queries',
       () => {
         keyChanges.touch(touched);
         live.touch(touched);
       },
-    ),
-  );
+    );
+  });
 
   const timers = new SessionTimers({ ttlMsOf: sessionTtlMs, isOwn: (row) => replica.isOwnRow(row) });
   const sessionExpiry = new SessionExpiry({ timers, loop, view: store, nowMs: monoMs });

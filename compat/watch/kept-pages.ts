@@ -1,5 +1,5 @@
 import { compareUtf8 } from '../../src/kernel/utf8-order.ts';
-import { keyOfTopic } from '../../src/state/topics.ts';
+import { keyOfTopic, prefixOfManyKeys } from '../../src/state/topics.ts';
 
 /** A part of a long list as it is sent. */
 export interface Page {
@@ -68,7 +68,7 @@ export class KeptPages {
   touch(topics: Iterable<string>): void {
     let count = 0;
     for (const topic of topics) {
-      if (++count > touchedMax) this.clear();
+      if (++count > touchedMax || prefixOfManyKeys(topic) !== undefined) this.clear();
       if (this.#lists.size === 0) return;
       const key = keyOfTopic(topic);
       if (key === undefined) continue;

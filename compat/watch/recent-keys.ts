@@ -1,15 +1,11 @@
-import { keyOfTopic } from '../../src/state/topics.ts';
-
-interface Change {
-  readonly key: string;
-  /** That of the commit, at least: no lower than the key's. */
-  readonly index: number;
-}
+import { keyOfTopic, prefixOfManyKeys } from '../../src/state/topics.ts';
 
 /** Which keys changed lately, in order. A place in this order is a number that grows with every change. */
 export class RecentKeys {
   readonly #max: number;
-  readonly #changes: Change[] = [];
+  /** The topic of each change, and the index of its commit, which is no lower than the key's. */
+  readonly #changes: string[] = [];
+  readonly #indexes: number[] = [];
   /** The place of the first of them. */
   #first = 0;
   /** All changes above this index are there. */
@@ -28,17 +24,17 @@ export class RecentKeys {
 
   /** A commit changed these topics, and the highest index is now this one. */
   note(topics: ReadonlySet<string>, index: number): void {
-    if (topics.size >= 2 * this.#max) {
-      // There is no room for them, so every place so far is forgotten.
-      this.#first = this.end + 1;
-      this.#changes.length = 0;
-      this.#since = index;
-      return;
-    }
-    for (const topic of topics) {
-      const key = keyOfTopic(topic);
-      if (key === undefined) continue;
-      this.#changes.push({ key, index });
+    for (const name of topics) {
+      if (topics.size >= 2 * this.#max || prefixOfManyKeys(name) !== undefined) {
+        // There is no room for them, so every place so far is forgotten.
+        this.#drop(this.#changes.length);
+        this.#first += 1;
+        this.#since = index;
+        return;
+      }
+      if (keyOfTopic(name) === undefined) continue;
+      this.#changes.push(name);
+      this.#indexes.push(index);
       if (this.#changes.length >= 2 * this.#max) this.#drop(this.#max);
     }
   }
@@ -46,7 +42,7 @@ export class RecentKeys {
   /** The place of the first change above an index. Undefined: it may be forgotten. */
   placeAfter(index: number): number | undefined {
     if (index < this.#since) return undefined;
-    const at = this.#changes.findLastIndex((change) => change.index <= index);
+    const at = this.#indexes.findLastIndex((each) => each <= index);
     return this.#first + at + 1;
   }
 
@@ -55,15 +51,15 @@ export class RecentKeys {
     if (place < this.#first) return undefined;
     const keys = new Set<string>();
     for (let at = place - this.#first; at < this.#changes.length; at++) {
-      const { key } = this.#changes[at] as Change;
+      const key = keyOfTopic(this.#changes[at] as string) as string;
       if (key.startsWith(prefix)) keys.add(key);
     }
     return [...keys];
   }
 
   #drop(count: number): void {
-    const dropped = this.#changes.splice(0, count);
+    this.#changes.splice(0, count);
     this.#first += count;
-    this.#since = dropped.at(-1)?.index ?? this.#since;
+    this.#since = this.#indexes.splice(0, count).at(-1) ?? this.#since;
   }
 }

@@ -1,5 +1,5 @@
 import { must } from '../../src/kernel/assert.ts';
-import { keyOfTopic, topic } from '../../src/state/topics.ts';
+import { keyOfTopic, prefixOfManyKeys, topic } from '../../src/state/topics.ts';
 
 const prefixTopic = topic.keyPrefix('');
 
@@ -35,12 +35,24 @@ export class TopicIndex<T> {
     for (const name of topics) {
       this.#collect(name, affected);
       const key = keyOfTopic(name);
-      if (key === undefined) continue;
+      if (key === undefined) {
+        const prefix = prefixOfManyKeys(name);
+        if (prefix !== undefined) this.#collectBelow(prefix, affected);
+        continue;
+      }
       for (const length of this.#prefixLengths.keys()) {
         if (length <= key.length) this.#collect(topic.keyPrefix(key.slice(0, length)), affected);
       }
     }
     return affected;
+  }
+
+  #collectBelow(prefix: string, into: Set<T>): void {
+    const [keys, lists] = [topic.key(prefix), topic.keyPrefix(prefix)];
+    for (const name of this.#byTopic.keys()) {
+      if (name.startsWith(keys) || name.startsWith(lists) || lists.startsWith(name))
+        this.#collect(name, into);
+    }
   }
 
   #collect(name: string, into: Set<T>): void {

@@ -1,4 +1,4 @@
-import type Database from 'better-sqlite3';
+import type { Sql, Statement } from './sql.ts';
 import { Scans } from './range-scan.ts';
 import { RowCache } from './row-cache.ts';
 import { SqlitePages } from './sqlite-pages.ts';
@@ -12,13 +12,13 @@ export class SqliteConnection {
   readonly scans = new Scans();
   readonly pages: SqlitePages;
   readonly #rowsPerPage: number | undefined;
-  readonly #statements = new Map<string, Database.Statement>();
-  #db: Database.Database;
+  readonly #statements = new Map<string, Statement>();
+  #db: Sql;
   #tableIndexes: number[] | undefined;
   /** Set during a transaction. */
   #tableIndexesBefore: number[] | undefined;
 
-  constructor(db: Database.Database, rowsPerPage: number | undefined) {
+  constructor(db: Sql, rowsPerPage: number | undefined) {
     this.#db = db;
     this.#rowsPerPage = rowsPerPage;
     this.pages = new SqlitePages((sql) => this.statement(sql), rowsPerPage);
@@ -30,7 +30,7 @@ export class SqliteConnection {
 
   /** Whether SQLite has rolled back by itself, as it does on a full or failing disk. */
   get isAborted(): boolean {
-    return !this.#db.inTransaction;
+    return this.#db.inTransaction === false;
   }
 
   begin(): void {
@@ -40,6 +40,10 @@ export class SqliteConnection {
 
   commit(): void {
     this.statement('COMMIT').run();
+    this.committed();
+  }
+
+  committed(): void {
     this.#tableIndexesBefore = undefined;
   }
 
@@ -63,19 +67,23 @@ export class SqliteConnection {
     this.#tableIndexes = indexes;
   }
 
-  statement(sql: string): Database.Statement {
+  statement(sql: string): Statement {
     let statement = this.#statements.get(sql);
     if (statement === undefined) this.#statements.set(sql, (statement = this.#db.prepare(sql)));
     return statement;
   }
 
-  /** This object and its scans go on with `frozen`, which shows the same state for good. Answers a successor for the writer. */
-  stayAt(frozen: Database.Database): SqliteConnection {
+  /** Another object for the same connection, without scans. */
+  successor(): SqliteConnection {
     const successor = new SqliteConnection(this.#db, this.#rowsPerPage);
     successor.tableIndexes = this.tableIndexes.slice();
-    this.#db = frozen;
-    this.#statements.clear();
     return successor;
+  }
+
+  /** This object and its scans go on with another connection, which shows the same state. */
+  moveTo(db: Sql): void {
+    this.#db = db;
+    this.#statements.clear();
   }
 }
 

@@ -1,8 +1,11 @@
-import { closeSync, openSync, read } from 'node:fs';
+import { closeSync, openSync, read, statSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
-import { pathToFileURL } from 'node:url';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import Database from 'better-sqlite3';
+import type { Sql } from './sql.ts';
+import { logBytesMax, type OpenDatabase } from './sqlite-open.ts';
+import { SqliteThread } from './sqlite-thread.ts';
 
 /** What SQLite tells of its log, in pages; -1 where there is none. */
 interface Checkpoint {
@@ -15,95 +18,145 @@ const checkpointPages = 1000;
 
 const copyBytes = 1024 * 1024;
 
-/** How long readers may keep the file frozen, and how often they are looked at. SQLite's log grows meanwhile. */
-const [readersMsMax, readersCheckMs] = [120_000, 20];
+/** How long readers may keep an earlier state. SQLite's log grows meanwhile. */
+const readersMsMax = 120_000;
 
-/** A second connection, which shows one state whatever is committed later. */
-export interface FrozenDatabase {
-  readonly db: Database.Database;
-  /** Closes it as soon as nobody reads it any more. Who takes too long gets an error. */
-  closeOnce(isUnused: () => boolean): void;
+const pollMs = 20;
+
+/** A long log is shortened by so much at a time: the system takes about a millisecond to free each MiB. */
+const [shorteningBytes, shorteningMs] = [4 * 1024 * 1024, 1000];
+
+/** The connections of a sliced transaction. */
+export interface SlicedConnections {
+  /** Shows the present state, whatever is committed later. */
+  readonly snapshot: Sql;
+  readonly thread: SqliteThread;
+  /** The transaction has ended. The snapshot is closed once nobody reads it. Who takes too long gets an error. */
+  release(isUnused: () => boolean): void;
 }
 
-/** The file of an open database, for those who read it beside its connection. */
+/** The file of an open database, for those who use it beside its connection. */
 export class SqliteFile {
-  readonly #db: Database.Database;
+  readonly #open: OpenDatabase;
+  readonly #snapshots = new Set<Database.Database>();
   /** Stays open as long as the database: a process that closes any descriptor of a file loses its lock on that file. */
   #descriptor: number | undefined;
-  /** Set while the file is frozen. */
-  #thawed: Promise<void> | undefined;
+  #thread: SqliteThread | undefined;
+  /** Copies and sliced transactions. While there are any, commits stay in SQLite's log. */
+  #users = 0;
+  /** The next look at a checkpoint, or at a log that is being shortened. */
+  #timer: NodeJS.Timeout | undefined;
 
-  constructor(db: Database.Database) {
-    this.#db = db;
+  constructor(open: OpenDatabase) {
+    this.#open = open;
   }
 
-  /**
-   * Puts all that is committed into the file, and keeps the file so: later commits stay in SQLite's log. Answers how to thaw it.
-   * Undefined: the state is in memory, or the file is frozen at an earlier state.
-   */
-  #freeze(): (() => void) | undefined {
-    if (this.#thawed !== undefined) return undefined;
-    const db = this.#db;
-    const [{ log, checkpointed }] = db.pragma('wal_checkpoint(PASSIVE)') as readonly [Checkpoint];
-    if (log < 0 || log !== checkpointed) return undefined;
-    db.pragma('wal_autocheckpoint = 0');
-    let resolve: () => void;
-    this.#thawed = new Promise((done) => (resolve = done));
-    return () => {
-      if (db.open) db.pragma(`wal_autocheckpoint = ${checkpointPages}`);
-      this.#thawed = undefined;
-      resolve();
-    };
-  }
-
-  /** Undefined: the file cannot be frozen now, or not be opened. */
-  openFrozen(): FrozenDatabase | undefined {
-    const thaw = this.#freeze();
-    if (thaw === undefined) return undefined;
-    let db: Database.Database;
-    try {
-      // Of an immutable database SQLite reads the file alone: it takes no lock, and does not look at the log.
-      db = new Database(`${pathToFileURL(this.#db.name).href}?immutable=1`, { readonly: true });
-    } catch {
-      thaw();
-      return undefined;
-    }
-    const closeOnce = (isUnused: () => boolean, leftMs = readersMsMax): void => {
-      if (!isUnused() && leftMs > 0 && this.#db.open) {
-        setTimeout(() => closeOnce(isUnused, leftMs - readersCheckMs), readersCheckMs).unref();
+  /** Undefined: the state is in memory, or the file cannot be opened now. */
+  openSliced(): SlicedConnections | undefined {
+    const snapshot = this.#openSnapshot();
+    if (snapshot === undefined) return undefined;
+    this.#use();
+    this.#snapshots.add(snapshot);
+    const release = (isUnused: () => boolean, leftMs = readersMsMax): void => {
+      if (!isUnused() && leftMs > 0 && snapshot.open) {
+        setTimeout(() => release(isUnused, leftMs - pollMs), pollMs).unref();
         return;
       }
-      db.close();
-      thaw();
+      snapshot.close();
+      this.#snapshots.delete(snapshot);
+      this.#endUse();
     };
-    return { db, closeOnce };
+    return { snapshot, thread: (this.#thread ??= new SqliteThread(snapshot.name)), release };
   }
 
   /** Copies the database while it is in use. The copy has all that was committed before the call. */
   async copy(to: string): Promise<void> {
-    while (this.#thawed !== undefined) await this.#thawed;
-    const thaw = this.#freeze();
-    if (thaw === undefined) await this.#db.backup(to);
-    else await writeFile(to, this.#chunks(), { mode: 0o600 }).finally(thaw);
+    const { db } = this.#open;
+    while (db.open && (this.#users > 0 || this.#thread !== undefined)) await sleep(pollMs);
+    const [{ log, checkpointed }] = db.pragma('wal_checkpoint(PASSIVE)') as readonly [Checkpoint];
+    if (log < 0 || log !== checkpointed) {
+      await db.backup(to);
+      return;
+    }
+    this.#use();
+    await writeFile(to, this.#chunks(), { mode: 0o600 }).finally(() => this.#endUse());
   }
 
   /** Closes the database. */
   close(): void {
-    this.#db.close();
+    clearTimeout(this.#timer);
+    this.#thread?.close();
+    for (const snapshot of this.#snapshots) snapshot.close();
+    this.#open.db.close();
+    this.#open.lock?.close();
     if (this.#descriptor !== undefined) closeSync(this.#descriptor);
     this.#descriptor = undefined;
   }
 
+  #openSnapshot(): Database.Database | undefined {
+    if (this.#open.lock === undefined) return undefined;
+    let snapshot: Database.Database | undefined;
+    try {
+      // Not read-only: such a connection would give up the lock that the process has on the file.
+      snapshot = new Database(this.#open.db.name, { fileMustExist: true });
+      return snapshot.exec('PRAGMA cache_size = -4000; BEGIN; SELECT 1 FROM meta LIMIT 1');
+    } catch {
+      snapshot?.close();
+      return undefined;
+    }
+  }
+
+  #use(): void {
+    clearTimeout(this.#timer);
+    this.#users += 1;
+    this.#open.db.exec('PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = -1');
+  }
+
+  #endUse(): void {
+    this.#users -= 1;
+    if (this.#users > 0 || !this.#open.db.open) return;
+    // The second one takes what was committed during the first.
+    this.#thread?.start('PRAGMA wal_checkpoint(PASSIVE)', [[], []]);
+    this.#afterCheckpoint();
+  }
+
+  #afterCheckpoint(): void {
+    if (this.#thread?.isBusy === true) {
+      this.#timer = setTimeout(() => this.#afterCheckpoint(), pollMs).unref();
+      return;
+    }
+    this.#thread?.close();
+    this.#thread = undefined;
+    this.#open.db.pragma(`wal_autocheckpoint = ${checkpointPages}`);
+    this.#shortenLog();
+  }
+
+  /** SQLite applies the limit whenever it begins its log anew. */
+  #shortenLog(): void {
+    const bytes = Math.max(sizeOf(`${this.#open.file}-wal`) - shorteningBytes, logBytesMax);
+    this.#open.db.pragma(`journal_size_limit = ${bytes}`);
+    if (bytes > logBytesMax) this.#timer = setTimeout(() => this.#shortenLog(), shorteningMs).unref();
+  }
+
   /** Each chunk is overwritten by the next one. */
   async *#chunks(): AsyncIterable<Uint8Array> {
+    const { db, file } = this.#open;
     const chunk = Buffer.allocUnsafe(copyBytes);
-    for (let at = 0; this.#db.open;) {
-      this.#descriptor ??= openSync(this.#db.name, 'r');
+    for (let at = 0; db.open;) {
+      this.#descriptor ??= openSync(file, 'r');
       const { bytesRead } = await promisify(read)(this.#descriptor, chunk, 0, copyBytes, at);
-      if (bytesRead === 0 && this.#db.open) return;
+      if (bytesRead === 0 && db.open) return;
       at += bytesRead;
       yield chunk.subarray(0, bytesRead);
     }
     throw new Error('the gateway stopped while its database was copied');
+  }
+}
+
+function sizeOf(file: string): number {
+  try {
+    return statSync(file).size;
+  } catch {
+    return 0;
   }
 }

@@ -1,4 +1,5 @@
 import { accessSync, closeSync, constants, existsSync, openSync } from 'node:fs';
+import { pathToFileURL } from 'node:url';
 import Database from 'better-sqlite3';
 
 export interface SqliteOptions {
@@ -9,6 +10,16 @@ export interface SqliteOptions {
   /** Rows in a page of a scan at most. Default: as many as are read in about a millisecond. */
   readonly rowsPerPage?: number;
 }
+
+export interface OpenDatabase {
+  readonly file: string;
+  readonly db: Database.Database;
+  /** Keeps other gateways out until it is closed. Undefined: there can be no second connection anyway. */
+  readonly lock: Database.Database | undefined;
+}
+
+/** After a huge commit, such as a restore, SQLite shortens the write-ahead log to this. */
+export const logBytesMax = 64 * 1024 * 1024;
 
 /** Version of the tables below. An older database is migrated, a newer one refused. */
 export const schemaVersion = 3;
@@ -85,33 +96,50 @@ export class UnusableDatabaseError extends Error {
  * Opens or creates the database, checks that it is Grapevine's and undamaged, and migrates its tables.
  * @throws UnusableDatabaseError for any reason that makes it unusable
  */
-export function openDatabase(options: SqliteOptions): Database.Database {
+export function openDatabase(options: SqliteOptions): OpenDatabase {
   const { file } = options;
   let db: Database.Database | undefined;
+  let lock: Database.Database | undefined;
+  const isShared = options.isArchive !== true && file !== ':memory:';
   try {
     expectWritable(file);
     createPrivate(file);
-    db = withUris(() => new Database(file, { timeout: 0 }));
-    // Only one process may use a data directory. The lock lasts until the process ends, however it ends.
-    db.pragma('locking_mode = EXCLUSIVE');
+    db = withUris(() => new Database(isShared ? sharedName(file) : file, { timeout: 0 }));
+    if (!isShared) db.pragma('locking_mode = EXCLUSIVE');
     // Checked before anything is set: the journal mode is stored in the file, which may be another program's.
     const version = readVersion(db, file);
+    if (isShared) {
+      // Only one gateway may use a data directory. The lock lasts until the process ends, however it ends.
+      createPrivate(`${file}.lock`);
+      lock = new Database(`${file}.lock`, { timeout: 0 });
+      lock.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE');
+    }
     db.pragma('journal_mode = WAL');
     db.pragma(options.isArchive === true ? 'synchronous = OFF' : 'synchronous = FULL');
     db.pragma('foreign_keys = ON');
     db.pragma('cache_size = -16000');
-    // After a huge commit, such as a restore, SQLite shortens the write-ahead log to this.
-    db.pragma('journal_size_limit = 67108864');
+    db.pragma(`journal_size_limit = ${logBytesMax}`);
     if (options.isArchive !== true) expectWhole(db, file);
     migrate(db, version);
-    return db;
+    // A checkpoint on the other thread may take the lock of writers for a moment.
+    db.pragma('busy_timeout = 5000');
+    return { file, db, lock };
   } catch (error) {
     db?.close();
+    lock?.close();
     throw unusable(error, file) ?? error;
   }
 }
 
-/** `SqliteFile` needs names that are URIs. better-sqlite3 reads this variable once, with the first database of a process. */
+/**
+ * The name under which the threads of this process share a database. With `unix-excl` SQLite keeps all other processes out, and
+ * so needs no system call to lock a transaction.
+ */
+function sharedName(file: string): string {
+  return process.platform === 'win32' ? file : `${pathToFileURL(file).href}?vfs=unix-excl`;
+}
+
+/** Allows names that are URIs. better-sqlite3 reads this variable once, with the first database of a process. */
 function withUris(open: () => Database.Database): Database.Database {
   if (process.env['SQLITE_USE_URI'] !== undefined) return open();
   process.env['SQLITE_USE_URI'] = '1';

@@ -1,4 +1,4 @@
-import type Database from 'better-sqlite3';
+import type { Statement } from './sql.ts';
 import type { Kind } from '../state/kinds.ts';
 import type { KeyRow, ScannedRow } from '../state/store.ts';
 
@@ -39,10 +39,10 @@ export class Pace {
  * times as long.
  */
 export class SqlitePages {
-  readonly #statement: (sql: string) => Database.Statement;
+  readonly #statement: (sql: string) => Statement;
   readonly #rowsPerPage: number;
 
-  constructor(statement: (sql: string) => Database.Statement, rowsPerPage = 250) {
+  constructor(statement: (sql: string) => Statement, rowsPerPage = 250) {
     this.#statement = statement;
     this.#rowsPerPage = rowsPerPage;
   }

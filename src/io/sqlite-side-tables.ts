@@ -1,4 +1,4 @@
-import type Database from 'better-sqlite3';
+import type { Statement } from './sql.ts';
 import type { OriginId } from '../crdt/log-entry.ts';
 import { parseRanges, rangesText } from '../crdt/seq-ranges.ts';
 import {
@@ -10,7 +10,7 @@ import {
   type SetAsideTable,
 } from '../state/store.ts';
 
-type Prepare = (sql: string) => Database.Statement;
+type Prepare = (sql: string) => Statement;
 
 const columns =
   'id, why, at AS atUs, zone, zone_term AS zoneTerm, origin, seq, kind, key, term, timeline, stamp, born, ix, value, replayed';

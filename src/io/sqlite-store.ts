@@ -1,4 +1,3 @@
-import type Database from 'better-sqlite3';
 import { assert } from '../kernel/assert.ts';
 import { Kind } from '../state/kinds.ts';
 import type { OriginId } from '../crdt/log-entry.ts';
@@ -18,9 +17,11 @@ import type {
 import { KeyRecorders } from './key-recorders.ts';
 import { keyRowOf } from './range-scan.ts';
 import { RegisterMap } from './register-map.ts';
+import type { Sql, Statement } from './sql.ts';
 import { SqliteConnection } from './sqlite-connection.ts';
 import { SqliteFile } from './sqlite-file.ts';
 import { SqliteSideTables } from './sqlite-side-tables.ts';
+import { SqliteSliced } from './sqlite-sliced.ts';
 import { openDatabase, type SqliteOptions } from './sqlite-open.ts';
 
 const columns =
@@ -28,8 +29,6 @@ const columns =
 
 /** Left to itself, SQLite prefers the primary key, and reads all rows of the kind. */
 const byIx = 'registers INDEXED BY registers_by_ix';
-
-type Statement = Database.Statement;
 
 /** More than one log entry has, whose rows may be put twice. */
 const unwrittenMax = 256;
@@ -42,14 +41,22 @@ const putSql = `INSERT INTO registers (kind, key, term, timeline, stamp, born, o
   origin = excluded.origin, seq = excluded.seq, beside = excluded.beside, ix = excluded.ix,
   create_index = excluded.create_index, modify_index = excluded.modify_index, value = excluded.value`;
 
+function putParameters(row: Row, value: Uint8Array | null): unknown[] {
+  const { kind, key, term, timeline, stamp, born, origin, seq, beside, ix, createIndex, modifyIndex } = row;
+  return [kind, key, term, timeline, stamp, born, origin, seq, beside, ix, createIndex, modifyIndex, value];
+}
+
 /**
  * The store in a SQLite database. With `synchronous=FULL`, a transaction is on disk when `transact` returns. Errors of
  * the disk (full, read-only, corrupt) are thrown as SQLite reports them: see `fatalDatabaseError`.
  */
 export class SqliteStore implements Store {
+  readonly #db: Sql;
   readonly #file: SqliteFile;
   /** Between the slices of a sliced transaction: one that shows the state before it. */
   #connection: SqliteConnection;
+  /** Set while a slice runs. */
+  #sliced: SqliteSliced | undefined;
   /** Set during a sliced transaction: has it finished at once. */
   #hurry: (() => void) | undefined;
   /** Rows that were put in the present transaction, and that SQLite gets before it is asked for anything but one key. */
@@ -58,15 +65,18 @@ export class SqliteStore implements Store {
   readonly #recorders = new KeyRecorders();
 
   constructor(options: SqliteOptions) {
-    const db = openDatabase(options);
-    this.#file = new SqliteFile(db);
-    this.#connection = new SqliteConnection(db, options.rowsPerPage);
+    const open = openDatabase(options);
+    this.#db = open.db;
+    this.#file = new SqliteFile(open);
+    this.#connection = new SqliteConnection(open.db, options.rowsPerPage);
   }
 
   get(kind: Kind, key: string): Row | undefined {
     const held = this.#unwritten.get(kind, key) ?? this.#connection.cache.get(kind, key);
     if (held !== undefined) return held ?? undefined;
-    const row = this.#statement(getSql).get(kind, key) as Row | undefined;
+    const row = (this.#snapshotFrom(kind, key) ?? this.#connection).statement(getSql).get(kind, key) as
+      | Row
+      | undefined;
     if (row === undefined) this.#connection.cache.setMissing(kind, key);
     else this.#connection.cache.set(row);
     return row;
@@ -187,29 +197,28 @@ export class SqliteStore implements Store {
   }
 
   beginSliced(hurry: () => void): SlicedTransaction | undefined {
-    const frozen = this.#file.openFrozen();
-    if (frozen === undefined) return undefined;
-    const reader = this.#connection;
-    const writer = (this.#connection = reader.stayAt(frozen.db));
-    this.#connection.begin();
-    this.#connection = reader;
+    const connections = this.#file.openSliced();
+    if (connections === undefined) return undefined;
+    const sliced = new SqliteSliced(this.#connection, this.#db, connections);
     this.#hurry = hurry;
     return (work) => {
-      this.#connection = writer;
+      this.#sliced = sliced;
+      this.#connection = sliced.writer;
       try {
-        const isLast = work();
-        this.#write();
-        if (isLast) writer.commit();
-        else this.#connection = reader;
-        return isLast;
+        sliced.slice(() => {
+          const isLast = work();
+          this.#write();
+          return isLast;
+        });
+        return sliced.hasEnded;
       } catch (error) {
+        sliced.abort();
         this.#rollBack();
         throw error;
       } finally {
-        if (this.#connection === writer) {
-          this.#hurry = undefined;
-          frozen.closeOnce(() => !reader.scans.areOpen);
-        }
+        this.#sliced = undefined;
+        if (sliced.hasEnded) this.#hurry = undefined;
+        else this.#connection = sliced.reader;
       }
     };
   }
@@ -220,16 +229,22 @@ export class SqliteStore implements Store {
   }
 
   attempt<T>(work: () => { readonly keep: boolean; readonly value: T }): T {
-    assert(this.#connection.inTransaction, 'attempt needs a transaction');
-    const tableIndexes = this.#connection.tableIndexes.slice();
-    this.#write();
-    this.#statement('SAVEPOINT attempt').run();
+    const end = this.savepoint();
     let keep = false;
     try {
       const outcome = work();
       keep = outcome.keep;
       return outcome.value;
     } finally {
+      end(keep);
+    }
+  }
+
+  savepoint(): (keep: boolean) => void {
+    assert(this.#connection.inTransaction, 'attempt needs a transaction');
+    const tableIndexes = this.#connection.tableIndexes.slice();
+    this.#afterWrites('SAVEPOINT attempt').run();
+    return (keep) => {
       // On a full or failing disk SQLite has already rolled back the whole transaction, and its error must be thrown
       // on.
       if (!keep) {
@@ -243,13 +258,14 @@ export class SqliteStore implements Store {
         }
         this.#statement('RELEASE attempt').run();
       }
-    }
+    };
   }
 
   put(row: Row): void {
     assert(this.#connection.inTransaction, 'writes need a transaction');
     this.#recorders.written(row.kind, row.key);
     this.#connection.scans.keep(row.kind, row.key, () => this.get(row.kind, row.key));
+    this.#sliced?.written(row.kind, row.key);
     this.#unwritten.set(row.kind, row.key, row);
     if (this.#unwritten.size >= unwrittenMax) this.#write();
     this.#connection.cache.set(row);
@@ -265,6 +281,7 @@ export class SqliteStore implements Store {
     this.setMeta(`table-index:${kind}`, String(this.tableIndex(kind)));
     const origin = this.get(kind, key)?.origin ?? 0;
     if (origin > 0) this.setMeta(`head-seq:${origin}`, String(this.headSeq(origin)));
+    this.#sliced?.written(kind, key);
     this.#afterWrites('DELETE FROM registers WHERE kind = ? AND key = ?').run(kind, key);
     this.#connection.cache.setMissing(kind, key);
   }
@@ -324,24 +341,14 @@ export class SqliteStore implements Store {
   #write(): void {
     if (this.#unwritten.size === 0) return;
     assert(!this.#connection.isAborted, 'writes need a transaction');
-    const put = this.#statement(putSql);
-    this.#unwritten.forEach((row) => {
-      put.run(
-        row.kind,
-        row.key,
-        row.term,
-        row.timeline,
-        row.stamp,
-        row.born,
-        row.origin,
-        row.seq,
-        row.beside,
-        row.ix,
-        row.createIndex,
-        row.modifyIndex,
-        row.value && offHeap(row.value),
-      );
-    });
+    if (this.#sliced === undefined) {
+      const put = this.#statement(putSql);
+      this.#unwritten.forEach((row) => put.run(...putParameters(row, row.value && offHeap(row.value))));
+    } else {
+      const calls: unknown[][] = [];
+      this.#unwritten.forEach((row) => calls.push(putParameters(row, row.value)));
+      this.#sliced.runEach(putSql, calls);
+    }
     this.#unwritten = new RegisterMap();
   }
 
@@ -352,7 +359,12 @@ export class SqliteStore implements Store {
     const parameters: unknown[] = [kind, from];
     if (to !== undefined) parameters.push(to);
     if (limit !== undefined) parameters.push(limit);
-    return this.#afterWrites(sql).all(...parameters);
+    return (this.#snapshotFrom(kind, from)?.statement(sql) ?? this.#afterWrites(sql)).all(...parameters);
+  }
+
+  /** In a slice: the snapshot, if nothing was written from this key on. */
+  #snapshotFrom(kind: Kind, key: string): SqliteConnection | undefined {
+    return this.#sliced?.isUnwrittenFrom(kind, key) === true ? this.#sliced.reader : undefined;
   }
 
   #statement(sql: string): Statement {

@@ -30,7 +30,7 @@ export function decide(core: ReplicaCore, scope: WriteScope, command: Command): 
     case 'kv-delete-tree':
       return deleteKv(scope, command);
     case 'txn':
-      return applyTxn(scope, command);
+      return atOnce(applyTxn(scope, command));
     case 'session-create':
       return createSession(scope, command);
     case 'session-destroy':
@@ -93,6 +93,7 @@ export function* decideInSteps(
   scope: WriteScope,
   command: Command,
 ): Steps<CommandOutcome> {
+  if (command.kind === 'txn') return yield* applyTxn(scope, command);
   if (command.kind === 'restore') return yield* applyRestore(scope, command);
   if (command.kind === 'kv-delete-tree') return yield* deleteTree(scope, command.prefix);
   return decide(core, scope, command);

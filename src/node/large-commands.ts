@@ -1,8 +1,10 @@
+import { must } from '../kernel/assert.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { Steps } from '../kernel/steps.ts';
 import { prefixEnd } from '../kernel/utf8-order.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import { Kind } from '../state/kinds.ts';
+import type { ManyKeys } from '../state/many-keys.ts';
 import type { ReadView } from '../state/store.ts';
 import type { Effect, Input, Pool } from './machine-port.ts';
 import type { Replica } from './replica.ts';
@@ -43,11 +45,14 @@ export class LargeCommands {
     return true;
   }
 
-  /** The machine must get no input until these steps have ended. */
-  *decideNext(now: Instant): Steps<void> {
-    const next = this.#waiting.shift();
+  /** The machine must get no input until these steps have ended, and listeners have all keys that they answer. */
+  *decideNext(now: Instant): Steps<ManyKeys | undefined> {
+    const { command, done } = must(this.#waiting.shift());
     const { replica, refusal } = this.#options;
-    next?.done(refusal(next.command) ?? (yield* replica.stepWithPauses(next.command, now)));
+    const refused = refusal(command);
+    const { outcome, keys } = refused ? { outcome: refused } : yield* replica.stepWithPauses(command, now);
+    done(outcome);
+    return keys;
   }
 
   /** Answers to the probes in an input that has to wait, so that no member takes this one for failed. Changes nothing. */
@@ -65,13 +70,22 @@ export class LargeCommands {
 }
 
 function isLarge(view: ReadView, command: Command): boolean {
-  if (command.kind !== 'kv-delete-tree') return command.kind === 'restore';
-  const scan = view.scanKeys(Kind.kv, command.prefix, prefixEnd(command.prefix));
-  for (let keys = 0; keys < largeTreeKeys;) {
-    const page = scan.next();
-    if (page === undefined) return false;
-    keys += page.length;
-  }
-  scan.close();
-  return true;
+  if (command.kind === 'kv-delete-tree') return haveManyKeys(view, [command.prefix]);
+  if (command.kind !== 'txn') return command.kind === 'restore';
+  const trees = command.ops.flatMap((op) => (op.kind === 'kv' && op.verb === 'delete-tree' ? [op.key] : []));
+  return haveManyKeys(view, trees);
+}
+
+function haveManyKeys(view: ReadView, prefixes: readonly string[]): boolean {
+  let keys = 0;
+  return prefixes.some((prefix) => {
+    const scan = view.scanKeys(Kind.kv, prefix, prefixEnd(prefix));
+    while (keys < largeTreeKeys) {
+      const page = scan.next();
+      if (page === undefined) return false;
+      keys += page.length;
+    }
+    scan.close();
+    return true;
+  });
 }

@@ -6,6 +6,7 @@ import type { Steps } from '../kernel/steps.ts';
 import type { Cursor, MergeResult, OriginLog, Page, ReplicatedLog } from '../replication/log.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import { Kind } from '../state/kinds.ts';
+import { ManyKeys } from '../state/many-keys.ts';
 import { releaseHoldings } from '../state/session-end.ts';
 import { sessionValue } from '../state/session-health.ts';
 import { sourceIndexOf } from '../state/source-index.ts';
@@ -119,13 +120,17 @@ export class Replica implements ReplicatedLog {
   }
 
   /** As `step`, for `LargeCommands`. Nothing else may change the replica in a pause. */
-  *stepWithPauses(command: Command, now: Instant): Steps<CommandOutcome> {
+  *stepWithPauses(command: Command, now: Instant): Steps<{ outcome: CommandOutcome; keys?: ManyKeys }> {
     const core = this.#core;
-    const scope = core.scope(now);
-    const outcome = ownershipRefusal(core, command) ?? (yield* decideInSteps(core, scope, command));
+    const refusal = ownershipRefusal(core, command);
+    if (refusal !== undefined) return { outcome: refusal };
+    const scope = core.scope(now, highestOfKeys(this.#store, command) + versionSpacing - 1);
+    const [steps, keys] = [decideInSteps(core, scope, command), new ManyKeys()];
+    let step = steps.next();
+    for (; step.done !== true; step = steps.next()) yield scope.moveKeysTo(keys);
     core.finish(scope);
     if (core.hasFollowUps) this.#merging.runFollowUps(now);
-    return outcome;
+    return { outcome: step.value, ...(scope.changed && { keys }) };
   }
 
   /**

@@ -3,13 +3,16 @@ import type { Instant } from '../kernel/instant.ts';
 import type { LargeCommands } from '../node/large-commands.ts';
 import type { Effect, Input } from '../node/machine-port.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
+import type { ManyKeys } from '../state/many-keys.ts';
 import type { Store } from '../state/store.ts';
 import type { LoopHolds } from './loop-holds.ts';
 
 /**
  * Called once for each commit, when it is durable and its writers were answered. `touched`: the topics that changed.
+ * Where `topic.keysBelow` is among them, further calls name the single keys (`isLate`). They come before that commit's writer is
+ * answered, and before the next commit.
  */
-export type CommitListener = (touched: ReadonlySet<string>) => void;
+export type CommitListener = (touched: ReadonlySet<string>, isLate?: boolean) => void;
 
 /** The machine that the loop drives: `GatewayMachine`. */
 export interface DriveMachine {
@@ -53,6 +56,9 @@ type WithoutToken<T> = T extends unknown ? Omit<T, 'token'> : never;
 
 /** A batch takes no more inputs once it has run for so long: clients that only read are served before the next one. */
 const batchMsMax = 4;
+
+/** A step of a large command may take as long again. */
+const sliceMsMax = 2;
 
 /** Longest delay of a timer. A later time is reached in several steps. */
 const tickMsMax = 60_000;
@@ -185,10 +191,14 @@ export class DriveLoop {
     // Not the same map for ever: V8 links each table that a map has outgrown to the next one, so that an old table keeps alive
     // what was in later ones, which is everything that belongs to a request.
     if (this.#waiting.size === 0) this.#waiting = new Map();
-    const touched = machine.takeTouched();
-    if (touched.size > 0) for (const listener of this.#listeners) this.#isolated(() => listener(touched));
+    this.#notify(machine.takeTouched(), false);
     onBatch?.();
     this.#arm();
+  }
+
+  #notify(touched: ReadonlySet<string>, isLate: boolean): void {
+    if (touched.size === 0) return;
+    for (const listener of this.#listeners) this.#isolated(() => listener(touched, isLate));
   }
 
   #answer(effect: Answer): void {
@@ -242,18 +252,28 @@ export class DriveLoop {
   #beginLarge(): () => boolean {
     const { machine, store, now } = this.#options;
     const steps = must(machine.large).decideNext(now());
+    let keys: ManyKeys | undefined;
+    let isCommitted = false;
     const workFor = (ms: number): boolean => {
       const endMs = now().monoMs + ms;
-      while (steps.next().done !== true) if (now().monoMs >= endMs) return false;
+      let step = steps.next();
+      for (; step.done !== true; step = steps.next()) if (now().monoMs >= endMs) return false;
+      keys = step.value;
       machine.endBatch(now());
       return true;
     };
     const slice = store.beginSliced?.(() => {
       while (this.#nextSlice !== undefined && !this.#stopped) this.#drain();
     });
-    if (slice === undefined) return () => store.transact(() => workFor(Infinity));
     for (const input of this.#queue) this.#answerProbes(input);
-    return () => slice(() => workFor(batchMsMax));
+    return () => {
+      if (isCommitted) this.#notify(must(keys).nextPart(), true);
+      else {
+        isCommitted = slice?.(() => workFor(sliceMsMax)) ?? store.transact(() => workFor(Infinity));
+        if (isCommitted && keys?.isEmpty === false) this.#notify(machine.takeTouched(), false);
+      }
+      return isCommitted && keys?.isEmpty !== false;
+    };
   }
 
   #answerProbes(input: Input): void {

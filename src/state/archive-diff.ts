@@ -12,7 +12,8 @@ import { decodeKv } from './values.ts';
 export class ArchiveDiff {
   readonly #archive: ReadView;
   readonly #sides: readonly [Side, Side];
-  readonly #different = new Set<string>();
+  /** In order. A set of a million would hold the event loop when it grows. */
+  readonly #different: string[] = [];
   readonly #changed: KeyRecorder;
   /** Of what is not a key. */
   readonly #others: Scan<ScannedRow>[];
@@ -46,7 +47,7 @@ export class ArchiveDiff {
       if (order === 0 && a?.value && b?.value && isSame(a.value, b.value)) {
         this.#same += 1;
       } else if ((order <= 0 && a?.value) || (order >= 0 && b?.value)) {
-        this.#different.add((order <= 0 ? a : b)?.key ?? '');
+        this.#different.push((order <= 0 ? a : b)?.key ?? '');
       }
       if (order <= 0) archived.next();
       if (order >= 0) held.next();
@@ -55,15 +56,13 @@ export class ArchiveDiff {
   }
 
   /** The keys that may differ, and how many others are the same on both sides. To be called once, at the moment of the restore. */
-  result(): { readonly keys: ReadonlySet<string>; readonly same: number } {
+  result(): { readonly keys: readonly string[]; readonly same: number } {
     this.#changed.close();
     const keys = this.#different;
-    let same = this.#same;
-    for (const key of this.#changed.keys) {
-      // What was not different before was the same, or on neither side.
-      if (!keys.has(key) && this.#archive.get(Kind.kv, key)?.value) same -= 1;
-      keys.add(key);
-    }
+    const more = [...this.#changed.keys].filter((key) => !includes(keys, key));
+    // What was not different before was the same, or on neither side.
+    const same = this.#same - more.filter((key) => this.#archive.get(Kind.kv, key)?.value).length;
+    for (const key of more) keys.push(key);
     return { keys, same };
   }
 
@@ -74,6 +73,16 @@ export class ArchiveDiff {
 }
 
 const rowsPerStep = 250;
+
+function includes(sorted: readonly string[], key: string): boolean {
+  let [low, high] = [0, sorted.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (compareUtf8(sorted[middle] as string, key) < 0) low = middle + 1;
+    else high = middle;
+  }
+  return sorted[low] === key;
+}
 
 /** A locked key is looked at anyway: its session may not come back. */
 function isSame(a: Uint8Array, b: Uint8Array): boolean {

@@ -163,7 +163,10 @@ export interface KeyRow {
   readonly modifyIndex: number;
 }
 
-/** Runs a slice of a transaction. When `work` answers true that was the last one, and all of them are committed. */
+/**
+ * Runs a slice of a transaction, unless the store is still busy with earlier ones. When `work` answers true that was the last one.
+ * Call it until it answers true: then all slices are committed.
+ */
 export type SlicedTransaction = (work: () => boolean) => boolean;
 
 /**
@@ -180,6 +183,8 @@ export interface Store extends ReadView {
   beginSliced?(hurry: () => void): SlicedTransaction | undefined;
   /** A part of a transaction (a savepoint). It is undone when `work` answers `keep: false` or throws. */
   attempt<T>(work: () => { readonly keep: boolean; readonly value: T }): T;
+  /** As `attempt`, for a part that spans slices. Answers how to end it. */
+  savepoint?(): (keep: boolean) => void;
   put(row: Row): void;
   /** Removes a row without leaving a tombstone. */
   remove(kind: Kind, key: string): void;

@@ -11,6 +11,8 @@ import { keySeparator } from './catalog-key.ts';
 export const topic = {
   key: (key: string) => `k/${key}`,
   keyPrefix: (prefix: string) => `K/${prefix}`,
+  /** Touched by a large command: any key with this prefix may have changed. See `ManyKeys`. */
+  keysBelow: (prefix: string) => `*/${prefix}`,
   /** The set of nodes and their own fields. */
   nodes: 'nodes',
   /** One node with its services and its checks. */
@@ -46,6 +48,13 @@ const keyTopic = topic.key('');
 /** The key that a topic is about. Undefined: it is about something else. */
 export function keyOfTopic(name: string): string | undefined {
   return name.startsWith(keyTopic) ? name.slice(keyTopic.length) : undefined;
+}
+
+const keysBelowTopic = topic.keysBelow('');
+
+/** The prefix of a `topic.keysBelow`. Undefined: it is another topic. */
+export function prefixOfManyKeys(name: string): string | undefined {
+  return name.startsWith(keysBelowTopic) ? name.slice(keysBelowTopic.length) : undefined;
 }
 
 /** Adds the topics that replacing `before` by `after` touches. */

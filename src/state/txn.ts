@@ -13,7 +13,8 @@ import {
   nodeValue,
 } from './catalog.ts';
 import { Kind } from './kinds.ts';
-import { deleteKv, getKv, matchesIndex, putKv } from './kv.ts';
+import type { Steps } from '../kernel/steps.ts';
+import { deleteKv, deleteTree, getKv, matchesIndex, putKv } from './kv.ts';
 import { lockDelayLeftMs } from './lock-delays.ts';
 import { decodeKv, type CheckValue, type NodeValue, type ServiceValue } from './values.ts';
 import type { Refusal } from './refusal.ts';
@@ -110,19 +111,25 @@ export function treeOf(op: TxnOp): string | undefined {
 /** The results of one operation, or what was wrong with it. */
 type OpOutcome = readonly TxnResult[] | string;
 
-export function applyTxn(scope: WriteScope, { ops }: Txn): TxnOutcome {
+export function* applyTxn(scope: WriteScope, { ops }: Txn): Steps<TxnOutcome> {
   const invalid = errorsOf(ops.map((op) => problemOf(op) ?? lockDelayOf(scope, op)));
   if (invalid.length > 0) return { kind: 'txn', results: [], errors: invalid };
-  return scope.attempt(() => {
-    const room = { ...treesMax };
-    const outcomes = ops.map((op) => {
-      const prefix = treeOf(op);
-      return prefix === undefined ? applyOp(scope, op) : readTree(scope.view, prefix, room);
-    });
-    const errors = errorsOf(outcomes);
-    const keep = errors.length === 0;
-    return { keep, value: { kind: 'txn', results: keep ? outcomes.flatMap(resultsOf) : [], errors } };
-  });
+  return yield* scope.attemptInSteps(applyOps(scope, ops));
+}
+
+function* applyOps(scope: WriteScope, ops: readonly TxnOp[]): Steps<{ keep: boolean; value: TxnOutcome }> {
+  const room = { ...treesMax };
+  const outcomes: OpOutcome[] = [];
+  for (const op of ops) {
+    const prefix = treeOf(op);
+    if (op.kind === 'kv' && op.verb === 'delete-tree') {
+      yield* deleteTree(scope, op.key);
+      outcomes.push([]);
+    } else outcomes.push(prefix === undefined ? applyOp(scope, op) : readTree(scope.view, prefix, room));
+  }
+  const errors = errorsOf(outcomes);
+  const keep = errors.length === 0;
+  return { keep, value: { kind: 'txn', results: keep ? outcomes.flatMap(resultsOf) : [], errors } };
 }
 
 /** Decides a transaction that only reads. `results` has a list for each operation, an empty one for a tree: the caller reads those. */
@@ -248,9 +255,6 @@ function applyKvOp(scope: WriteScope, op: KvOp): OpOutcome {
       const applied = outcome.kind === 'kv' && outcome.applied;
       return applied ? [] : `failed to delete key ${quoted(key)}, index is stale`;
     }
-    case 'delete-tree':
-      deleteKv(scope, { kind: 'kv-delete-tree', prefix: key });
-      return [];
     default:
       return readOp(scope.view, op);
   }

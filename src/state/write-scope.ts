@@ -2,9 +2,11 @@ import { assert } from '../kernel/assert.ts';
 import { bytesEqual } from '../kernel/codec.ts';
 import type { Instant } from '../kernel/instant.ts';
 import { indexFor, nextStamp, type GatewayIndex, type Stamp } from '../kernel/stamp.ts';
+import { atOnce, type Steps } from '../kernel/steps.ts';
 import { compareVersions, type Version } from '../crdt/version.ts';
 import { registersPerEntryMax, type ReplicatedRecord } from '../crdt/log-entry.ts';
 import { deletionsWin, isCatalog, isReplicated, ownNodeTerm, type Kind } from './kinds.ts';
+import type { ManyKeys } from './many-keys.ts';
 import type { ReadView, Row, Store } from './store.ts';
 import { touchedTopics } from './topics.ts';
 
@@ -77,8 +79,8 @@ export class WriteScope {
   readonly #touched = new Set<string>();
   /** Number of replicated writes of this gateway. */
   #written = 0;
-  /** The same writes, one by one. */
-  readonly #own: Pick<Row, 'kind' | 'key' | 'seq'>[] = [];
+  /** Those of the log entry that is not full yet. */
+  #own: Pick<Row, 'kind' | 'key' | 'seq'>[] = [];
   /** Number of writes that are not logged here: local registers, and records of other gateways. */
   #otherWritten = 0;
   readonly stamp: Stamp;
@@ -250,8 +252,7 @@ export class WriteScope {
    * the rest of an entry later can then see that it is not complete. Call it once, after all writes.
    */
   recordEntrySizes(): void {
-    const rest = this.#own.length % registersPerEntryMax;
-    if (rest > 1) this.#recordSize(this.#own.slice(-rest));
+    if (this.#own.length > 1) this.#recordSize(this.#own);
   }
 
   /** Notes in the rows of a log entry how many others it has, and answers that. */
@@ -269,20 +270,41 @@ export class WriteScope {
 
   /** Runs a part of the writes, which is undone when it answers `keep: false`. */
   attempt<T>(work: () => { readonly keep: boolean; readonly value: T }): T {
-    const touched = new Set(this.#touched);
-    const written = this.#written;
-    const otherWritten = this.#otherWritten;
+    const undo = this.#undoing();
     return this.#context.store.attempt(() => {
       const outcome = work();
-      if (!outcome.keep) {
-        this.#touched.clear();
-        for (const name of touched) this.#touched.add(name);
-        this.#written = written;
-        this.#own.length = written;
-        this.#otherWritten = otherWritten;
-      }
+      if (!outcome.keep) undo();
       return outcome;
     });
+  }
+
+  /** As `attempt`, with pauses where the store allows them. What the steps throw has to end the transaction. */
+  *attemptInSteps<T>(steps: Steps<{ readonly keep: boolean; readonly value: T }>): Steps<T> {
+    const end = this.#context.store.savepoint?.();
+    if (end === undefined) return this.attempt(() => atOnce(steps));
+    const undo = this.#undoing();
+    const { keep, value } = yield* steps;
+    if (!keep) undo();
+    end(keep);
+    return value;
+  }
+
+  /** Keeps `touched` small. */
+  moveKeysTo(many: ManyKeys): void {
+    many.takeFrom(this.#touched);
+  }
+
+  /** Answers how to forget the writes that follow. */
+  #undoing(): () => void {
+    const [touched, own] = [[...this.#touched], [...this.#own]];
+    const [written, otherWritten] = [this.#written, this.#otherWritten];
+    return () => {
+      this.#touched.clear();
+      for (const name of touched) this.#touched.add(name);
+      this.#written = written;
+      this.#own = own;
+      this.#otherWritten = otherWritten;
+    };
   }
 
   /**
@@ -357,7 +379,7 @@ export class WriteScope {
       this.#own.push({ kind, key, seq: row.seq });
       // Before its last row is put, while the store has the others at hand.
       if (this.#written % registersPerEntryMax === 0) {
-        row = { ...row, beside: this.#recordSize(this.#own.slice(-registersPerEntryMax)) };
+        row = { ...row, beside: this.#recordSize(this.#own.splice(0)) };
       }
     } else {
       this.#otherWritten += 1;

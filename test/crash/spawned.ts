@@ -5,6 +5,7 @@ import type { PortBlock } from '../support/port-block.ts';
 /** A gateway that is expected to end by itself, or is killed before it serves. */
 export interface Spawned {
   readonly url: string;
+  readonly pid: number | undefined;
   output(): string;
   /** The exit code; -1 for a signal. */
   readonly exited: Promise<number>;
@@ -66,6 +67,7 @@ export function spawnGateway({ dataDir, ports, wrapper = [], args = [] }: SpawnO
   });
   return {
     url: `http://127.0.0.1:${ports.port(0)}`,
+    pid: child.pid,
     output: () => output,
     exited,
     kill: async () => {

@@ -1,5 +1,7 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync, statSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SqliteStore } from '../../src/io/sqlite-store.ts';
@@ -28,7 +30,13 @@ function write(keys: string, modifyIndex: number): void {
 
 /** A transaction that has written b and d. */
 function begun(): SlicedTransaction {
-  const slice: SlicedTransaction = must(store.beginSliced(() => slice(() => true)));
+  const attempt = must(store.beginSliced(() => slice(() => true)));
+  // Waits for the store, until the slice has run and, if it was the last one, is committed.
+  const slice: SlicedTransaction = (work) => {
+    let isLast = true;
+    while (!attempt(() => (isLast = work()))) if (!isLast) return false;
+    return true;
+  };
   slice(() => {
     write('bd', 2);
     return false;
@@ -88,11 +96,87 @@ test('a recorder of keys misses none of its writes: an earlier one hears of them
 test('a backup has it, also while a scan still reads the state before', async () => {
   const scan = store.scan(Kind.kv, '', undefined);
   begun()(() => true);
-  expect(store.beginSliced(() => undefined)).toBeUndefined();
   const saved = store.backup(join(dir, 'copy'));
   scan.close();
   await saved;
   const copy = new SqliteStore({ file: join(dir, 'copy') });
   expect(shown(copy.scan(Kind.kv, '', undefined))).toBe('a1 b2 c1 d2');
   copy.close();
+});
+
+test('a slice reads what earlier ones wrote, by key, by range and by dots', () => {
+  const slice = begun();
+  slice(() => {
+    // Too large for the cache of rows.
+    const value = new Uint8Array(3000);
+    for (let seq = 1; seq <= 400; seq++) store.put(rowOf({ key: `a${seq}`, origin: 2, seq, value }));
+    store.remove(Kind.kv, 'c');
+    return false;
+  });
+  slice(() => {
+    expect(store.get(Kind.kv, 'a7')?.seq).toBe(7);
+    expect([...store.range(Kind.kv, 'b', undefined)].map(({ key }) => key)).toEqual(['b', 'd']);
+    expect([...store.byDots(2, 1, 400)].map(({ seq }) => 400 - seq)).toEqual([...Array(400).keys()]);
+    return true;
+  });
+});
+
+test('a row that SQLite refuses undoes all slices, though the commit was on its way already', () => {
+  const slice = begun();
+  const refused = (): boolean => {
+    write('e', 2.5);
+    return true;
+  };
+  expect(() => slice(refused)).toThrow(expect.objectContaining({ code: 'SQLITE_CONSTRAINT_DATATYPE' }));
+  expect(shown()).toBe('a1 b1 c1');
+});
+
+test('it is carried out without a second thread where that has failed', () => {
+  // The scan keeps the store from starting another thread.
+  const scan = store.scan(Kind.kv, '', undefined);
+  expect(() => begun()(() => must<boolean>(undefined, 'broken'))).toThrow('broken');
+  const slice = begun();
+  expect(shown()).toBe('a1 b1 c1');
+  slice(() => true);
+  expect([shown(), shown(scan)]).toEqual(['a1 b2 c1 d2', 'a1 b1 c1']);
+});
+
+test('it can begin while a backup is made, which has nothing of it', async () => {
+  const saved = store.backup(join(dir, 'copy'));
+  begun()(() => true);
+  await saved;
+  const copy = new SqliteStore({ file: join(dir, 'copy') });
+  expect(shown(copy.scan(Kind.kv, '', undefined))).toBe('a1 b1 c1');
+  copy.close();
+});
+
+test('other processes stay out of the database when its further connections are closed', async () => {
+  begun()(() => true);
+  await store.backup(join(dir, 'copy'));
+  const read = "require('better-sqlite3')(process.argv[1], { timeout: 0 }).pragma('user_version')";
+  expect(String(spawnSync(process.execPath, ['-e', read, join(dir, 'db')]).stderr)).toContain('SQLITE_BUSY');
+});
+
+test('writes go on during the checkpoint of a huge one, and the log gets short again', async () => {
+  const mib = 1024 * 1024;
+  const logBytes = (): number => statSync(join(dir, 'db-wal')).size;
+  begun()(() => {
+    for (let i = 0; i < 132; i++) store.put(rowOf({ key: `huge${i}`, value: new Uint8Array(mib / 2) }));
+    return true;
+  });
+  expect(logBytes()).toBeGreaterThan(66 * mib);
+  let index = 2;
+  while (logBytes() > 64 * mib) {
+    store.transact(() =>
+      store.put(rowOf({ key: 'z', modifyIndex: ++index, value: Buffer.alloc(100_000, index) })),
+    );
+    await sleep(10);
+  }
+  store.close();
+  store = new SqliteStore({ file: join(dir, 'db') });
+  expect(
+    shown(store.scanKeys(Kind.kv, 'huge', undefined))
+      .split(' ')
+      .slice(132),
+  ).toEqual([`z${index}`]);
 });

@@ -11,13 +11,16 @@ import { protocolMax, protocolMin } from '../../src/node/protocol.ts';
 import { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import type { ReadView, Store } from '../../src/state/store.ts';
+import type { KeyRecorder, ReadView, Store } from '../../src/state/store.ts';
+import { topic } from '../../src/state/topics.ts';
 import { lanProfile } from '../../src/swim/profile.ts';
 import { Gateway, originOf } from '../node/fleet.ts';
 import { put } from '../node/machine.ts';
 
 const keys = 3000;
 const deleteTree = { kind: 'kv-delete-tree', prefix: 'tree/' } as const;
+const op = { kind: 'kv', value: new Uint8Array(), flags: 0n, index: 0n, session: '' } as const;
+const txn = { kind: 'txn', ops: [{ ...op, verb: 'delete-tree', key: 'tree/' }] } as const;
 const restore: Command = { kind: 'restore', archive: new MemoryStore(), ownNode: 'a', archiveNode: 'a' };
 
 /** A gateway with a large tree. Each look at its clock takes a millisecond. */
@@ -87,11 +90,13 @@ class Driven {
 let dir: string;
 let store: SqliteStore;
 let driven: Driven;
+let written: KeyRecorder;
 
 beforeEach(() => {
   dir = mkdtempSync(join(tmpdir(), 'grapevine-test-large-'));
   store = new SqliteStore({ file: join(dir, 'db') });
   driven = new Driven(store);
+  written = store.recordKeys(Kind.kv);
 });
 afterEach(() => {
   driven.loop.stop();
@@ -104,23 +109,40 @@ function count(view: ReadView = store): number {
 }
 
 async function someSlices(): Promise<void> {
-  for (let i = 0; i < 4; i++) await turn();
+  while (written.keys.size < 500) await turn();
 }
 
-test.each([deleteTree, restore])(
-  'during a large $kind readers see the old tree, writes wait, and watchers are woken once',
+test.each([deleteTree, restore, txn])(
+  'during a large $kind readers see the old tree, writes wait, and listeners hear of the tree at once and of its keys in parts',
   async (command) => {
     const { loop } = driven;
     const events: string[] = [];
-    loop.onCommit((touched) => events.push(`${touched.size} touched`));
+    const parts: string[][] = [];
+    loop.onCommit((touched, isLate) => {
+      parts.push([...touched]);
+      if (isLate !== true) events.push(touched.has(topic.keysBelow('tree/')) ? 'the tree' : 'a key');
+    });
     loop.propose(command, () => events.push(`done, ${count()} left`));
     await someSlices();
     expect([count(), events]).toEqual([keys, []]);
     await new Promise((resolve) => loop.propose(put('tree/999', 'later'), resolve));
-    expect(events).toEqual(['done, 0 left', `${keys} touched`, '1 touched']);
+    expect(events).toEqual(['the tree', 'done, 0 left', 'a key']);
+    expect(new Set(parts.flat()).size).toBe(keys + 1);
+    expect(Math.max(...parts.map(({ length }) => length))).toBeLessThan(keys / 2);
     expect(count()).toBe(1);
   },
 );
+
+test('a transaction that fails after it has deleted a large tree changes nothing and wakes nobody', async () => {
+  const { loop, gateway } = driven;
+  const { headSeq } = gateway.replica;
+  const heard: unknown[] = [];
+  loop.onCommit((touched) => heard.push(touched));
+  const ops = [...txn.ops, { ...op, verb: 'get', key: 'tree/1' }] as const;
+  const outcome = await new Promise((resolve) => loop.propose({ kind: 'txn', ops }, resolve));
+  expect(outcome).toMatchObject({ errors: [{ opIndex: 1 }] });
+  expect([count(), gateway.replica.headSeq, heard]).toEqual([keys, headSeq, []]);
+});
 
 test('probes are answered meanwhile', async () => {
   driven.loop.propose(deleteTree, () => undefined);
@@ -164,8 +186,7 @@ test('the files that a crash in the middle leaves have the whole tree', async ()
 test('a gateway with its state in memory deletes the tree at once', async () => {
   const inMemory = new SqliteStore({ file: ':memory:' });
   const { loop } = new Driven(inMemory);
-  loop.propose(deleteTree, () => undefined);
-  await someSlices();
+  await new Promise((resolve) => loop.propose(deleteTree, resolve));
   expect(count(inMemory)).toBe(0);
   loop.stop();
   inMemory.close();

@@ -1,0 +1,55 @@
+import { workerData, type MessagePort } from 'node:worker_threads';
+import Database from 'better-sqlite3';
+
+// The program of a `SqliteThread`. It imports nothing of the project, so that Node can run it without a build.
+
+export interface ThreadData {
+  /** Of the database, as SQLite is to open it. */
+  readonly name: string;
+  readonly port: MessagePort;
+  /** Counts the replies. The first one says that the database is open. */
+  readonly replied: Int32Array;
+}
+
+export interface ThreadRequest {
+  readonly sql: string;
+  readonly shape: 'pluck' | 'raw' | undefined;
+  readonly method: 'run' | 'get' | 'all';
+  /** The parameters of each call. The reply has the result of the last one. */
+  readonly calls: readonly (readonly unknown[])[];
+}
+
+export type ThreadReply = { readonly result: unknown } | { readonly message: string; readonly code: unknown };
+
+const { name, port, replied } = workerData as ThreadData;
+const statements = new Map<string, Database.Statement>();
+let db: Database.Database | undefined;
+
+function reply(work: () => unknown): void {
+  try {
+    port.postMessage({ result: work() } satisfies ThreadReply);
+  } catch (error) {
+    // Closing rolls back. Statements that are already on their way must not run outside the transaction, or commit the rest.
+    db?.close();
+    const { message, code } = error as NodeJS.ErrnoException;
+    port.postMessage({ message, code } satisfies ThreadReply);
+  }
+  Atomics.add(replied, 0, 1);
+  Atomics.notify(replied, 0);
+}
+
+function carryOut({ sql, shape, method, calls }: ThreadRequest): unknown {
+  const statement = statements.get(sql) ?? (db as Database.Database).prepare(sql);
+  statements.set(sql, statement);
+  if (shape !== undefined) statement[shape]();
+  return calls.map((parameters) => statement[method](...parameters)).at(-1);
+}
+
+reply(() => {
+  db = new Database(name, { fileMustExist: true });
+  db.pragma('synchronous = FULL');
+  db.pragma('wal_autocheckpoint = 0');
+});
+port.on('message', (request: ThreadRequest | 'close') =>
+  reply(() => (request === 'close' ? void db?.close() : carryOut(request))),
+);
