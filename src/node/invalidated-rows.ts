@@ -39,6 +39,15 @@ export function invalidatedRows(core: ReplicaCore, before: Zones): readonly Inva
   return [...search.found.values()];
 }
 
+/** Notes that rows of a term are held without its grant, as whole state may bring them. */
+export function noteUngranted({ store }: ReplicaCore, term: number): void {
+  store.setMeta(ungranted(term), '1');
+}
+
+function ungranted(term: number): string {
+  return `ungranted-term:${term}`;
+}
+
 /** Collects the conflicts among the rows that it is given. */
 class Search {
   readonly found = new Map<string, InvalidatedRow>();
@@ -120,10 +129,14 @@ function searchUnawareGrants(search: Search, core: ReplicaCore, zone: Zone, befo
     hasSameKeys &&
     before.get(prefix)?.chain.every((grant) => grant.term !== term) === true &&
     before.judge(Kind.kv, prefix, term, { origin: '' as OriginId, seq: 0, nodeId: ownerId }).kind === 'over';
+  // Entries wait for their grant. So nothing here has the term of a new one, unless it came with whole state.
+  const termsBefore = new Set(before.grantsOver(prefix).map(({ term }) => term));
+  const isUnused = ({ term }: ZoneValue): boolean =>
+    hasSameKeys && !termsBefore.has(term) && core.store.getMeta(ungranted(term)) === undefined;
   const terms = new Set(
     core.zones
       .unawareGrants(zone)
-      .filter((grant) => !wasOver(grant))
+      .filter((grant) => !wasOver(grant) && !isUnused(grant))
       .map(({ term }) => term),
   );
   if (terms.size === 0) return;

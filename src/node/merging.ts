@@ -17,7 +17,7 @@ import type { Origin } from './origins.ts';
 import { FollowUpWrites } from './follow-up-writes.ts';
 import { recordOf } from './log-reader.ts';
 import type { ReplicaCore } from './replica-core.ts';
-import { invalidatedRows } from './invalidated-rows.ts';
+import { invalidatedRows, noteUngranted } from './invalidated-rows.ts';
 
 /**
  * How far a stamp may be ahead of this gateway's clock. Merging a later one would move the clocks of all gateways
@@ -93,6 +93,7 @@ export class Merging {
     const stamp = rows.reduce((highest, row) => Math.max(highest, row.stamp), 0);
     const scope = core.mergeScope(stamp, now);
     let joined = 0;
+    const ungranted = new Set<number>();
     for (const row of rows) {
       const origin = must(core.origins.get(row.origin), 'a row of an origin that was not introduced');
       const problem = recordProblem(row);
@@ -102,7 +103,9 @@ export class Merging {
       }
       const verdict = core.zones.judge(row.kind, row.key, row.term, { ...row, nodeId: origin.nodeId });
       if (this.#record(scope, origin, row, row, verdict, now)) joined += 1;
+      if (verdict.kind === 'unknown') ungranted.add(row.term);
     }
+    for (const term of ungranted) noteUngranted(core, term);
     for (const held of missing) this.#drop(scope, held);
     for (const row of conflicts) {
       const origin = must(core.origins.get(row.origin), 'a row of an origin that was not introduced');

@@ -96,11 +96,22 @@ describe('a zone that is lent to the source', () => {
   test('is taken back and lent again without a search of its keys, also below a zone that was lent later', () => {
     const [p] = fleet('p') as [Gateway];
     walk(p, 'local-reads', [p]);
-    walk(p, 'mirror', [p], { prefix: '' });
     const range = jest.spyOn(p.store, 'range');
+    walk(p, 'mirror', [p], { prefix: '' });
     walk(p, 'cutover', [p]);
     walk(p, 'local-reads', [p]);
     expect(range.mock.calls.filter(([kind]) => kind === Kind.kv)).toEqual([]);
+  });
+
+  test('is searched when a grant comes whose rows came before it, with whole state', () => {
+    const [p, q] = fleet('p', 'q') as [Gateway, Gateway];
+    q.do({ kind: 'zone-takeover', prefix: 'a/', reason: 'test' });
+    walk(p, 'mirror', [p], { prefix: '' });
+    relay(p, record('a/x', 3, 'source'));
+    const r = new Gateway('r');
+    r.pull(q);
+    r.join(p, 1);
+    expect(conflictsOf(r)).toEqual(['a/x']);
   });
 
   test('gives relayed values a version above earlier ones; outside of the zone they have term 0', () => {
