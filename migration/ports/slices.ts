@@ -1,3 +1,5 @@
+import type { Scan } from '../../src/state/store.ts';
+
 // Work on many keys is done in slices of about a millisecond, so that clients are served in between. Slices are counted and not
 // timed: a seed of the simulator then runs the same way on every machine.
 
@@ -5,6 +7,8 @@
 export const entriesAtOnce = 128;
 /** How many names are compared or filtered in one slice. */
 export const namesAtOnce = 2048;
+/** How many bytes are copied in one slice. */
+const bytesAtOnce = 1024 * 1024;
 
 /** Slices that run in one turn of the event loop, however many works are under way. */
 const slicesPerTurn = 2;
@@ -34,6 +38,33 @@ export async function mapInSlices<T, U>(items: readonly T[], map: (item: T) => U
   const mapped: U[] = [];
   for await (const slice of inSlices(items)) mapped.push(...slice.map(map));
   return mapped;
+}
+
+/** The pages of a scan, one in each turn of the event loop. The scan is closed when the loop over them ends. */
+export async function* pagesInTurns<T>(scan: Scan<T>): AsyncGenerator<readonly T[]> {
+  try {
+    for (let page = scan.next(), pages = 1; page !== undefined; page = scan.next(), pages++) {
+      yield page;
+      // The first page is small, and mostly the only one.
+      if (pages > 1) await nextTurn();
+    }
+  } finally {
+    scan.close();
+  }
+}
+
+/** As `Buffer.concat`. */
+export async function concatInSlices(chunks: readonly Uint8Array[]): Promise<Buffer> {
+  const whole = Buffer.allocUnsafe(chunks.reduce((sum, { length }) => sum + length, 0));
+  let [at, pausedAt] = [0, 0];
+  for (const chunk of chunks) {
+    whole.set(chunk, at);
+    at += chunk.length;
+    if (at - pausedAt < bytesAtOnce) continue;
+    pausedAt = at;
+    await nextTurn();
+  }
+  return whole;
 }
 
 export async function filterNames(

@@ -4,6 +4,7 @@ import { readerOf, type PhaseRule } from '../../../src/state/migration-phases.ts
 import type { Zones } from '../../../src/state/zones.ts';
 import { OwnWrites } from '../../measure/bypass/own-writes.ts';
 import type { PartContext } from '../../ports/parts.ts';
+import { inSlices, namesAtOnce } from '../../ports/slices.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
 import { ClusterCheck } from '../../source/cluster/same-cluster.ts';
 import { TermKeys } from '../../source/write/term-keys.ts';
@@ -228,12 +229,18 @@ export class DualWriter {
   }
 
   /** Stores here what the source has. */
-  async #store(plan: WritePlan, { records, unclear }: Written): Promise<void> {
+  async #store(plan: WritePlan, written: Written): Promise<void> {
     const { gateway, phases, evidence } = this.#context;
     const sourceMs = gateway.monoMs();
-    for (const { key, stamp, value } of records) {
-      this.#source.sawIndex(stamp);
-      this.ownWrites.note(key, { index: stamp, deleted: value === null });
+    const { unclear, ofTrees } = written;
+    let { records } = written;
+    this.#noteOwn(records);
+    if (ofTrees !== undefined) {
+      // The database may be closed before a large tree is read.
+      const deleted = await ofTrees().catch(() => undefined);
+      if (deleted === undefined) return this.#intents.addRepairs(plan.targets, 'relay');
+      for await (const slice of inSlices(deleted, namesAtOnce)) this.#noteOwn(slice);
+      records = deleted.concat(records);
     }
     if (unclear.length > 0) this.#intents.addRepairs(unclear, 'unknown');
     // Later phases compare what is here with the source.
@@ -255,6 +262,13 @@ export class DualWriter {
         ...{ key, index: stamp, deleted: value === null, sourceMs, hereMs },
         ...{ request: plan.request, startedMs: plan.startedMs },
       });
+    }
+  }
+
+  #noteOwn(records: Written['records']): void {
+    for (const { key, stamp, value } of records) {
+      this.#source.sawIndex(stamp);
+      this.ownWrites.note(key, { index: stamp, deleted: value === null });
     }
   }
 

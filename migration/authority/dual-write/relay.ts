@@ -4,6 +4,7 @@ import type { PhaseRule } from '../../../src/state/migration-phases.ts';
 import type { MirrorRecord } from '../../../src/state/mirror.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { Phases } from '../../ports/parts.ts';
+import { pagesInTurns } from '../../ports/slices.ts';
 import { kvAbsence } from '../../source/rules/kv-record.ts';
 
 /** Registers in one command at most. */
@@ -53,15 +54,15 @@ function hasMoved(now: PhaseRule | undefined, asked: readonly PhaseRule[]): bool
 }
 
 /** Deletions, at an index of the source, of the keys that are here below a prefix, but for those to `keep`. */
-export function absentBelow(
+export async function absentBelow(
   gateway: GatewayPort,
   prefix: string,
   index: number,
   keep: (key: string) => boolean,
-): readonly MirrorRecord[] {
+): Promise<readonly MirrorRecord[]> {
   const records: MirrorRecord[] = [];
-  for (const row of gateway.view.rangeKeys(Kind.kv, prefix, prefixEnd(prefix))) {
-    if (row.live && !keep(row.key)) records.push(kvAbsence(row.key, index));
+  for await (const page of pagesInTurns(gateway.view.scanKeys(Kind.kv, prefix, prefixEnd(prefix)))) {
+    for (const row of page) if (row.live && !keep(row.key)) records.push(kvAbsence(row.key, index));
   }
   return records;
 }

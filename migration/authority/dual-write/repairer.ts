@@ -4,6 +4,7 @@ import type { MirrorRecord } from '../../../src/state/mirror.ts';
 import type { OwnWrites } from '../../measure/bypass/own-writes.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { Phases } from '../../ports/parts.ts';
+import { inSlices, mapInSlices } from '../../ports/slices.ts';
 import type { SourceAsker } from '../../source/proxy/source-proxy.ts';
 import { readKey, readNames } from '../../source/read/read-key.ts';
 import { isGatewayKey } from '../../source/rules/gateway-keys.ts';
@@ -175,12 +176,15 @@ export class Repairer {
     const there = await readNames(source, token, prefix);
     if (there === undefined) return 'the names below a prefix could not be read';
     const isKept = (key: string): boolean => there.names.has(key) || !this.#isSources(key);
-    const absent = absentBelow(gateway, prefix, there.index, isKept);
-    if (isOwn) for (const record of absent) this.#noteOwn(record);
+    const absent = await absentBelow(gateway, prefix, there.index, isKept);
+    if (isOwn) await mapInSlices(absent, (record) => this.#noteOwn(record));
     const problem = await relay(gateway, phases, absent, rules);
     if (problem !== undefined) return problem;
     // The index of the list may be older than what is here: such keys are looked up one by one.
-    const left = absent.filter(({ key }) => isLive(gateway, key)).map(({ key }) => keyTarget(key));
+    const left: WriteTarget[] = [];
+    for await (const slice of inSlices(absent)) {
+      for (const { key } of slice) if (isLive(gateway, key)) left.push(keyTarget(key));
+    }
     if (left.length > 0) intents.addRepairs(left, intents.repairs.get(target)?.cause ?? 'asked');
     return undefined;
   }

@@ -65,6 +65,8 @@ export interface WritePlan extends TxnPlan {
 export interface Written {
   readonly reply: Reply;
   readonly records: readonly MirrorRecord[];
+  /** Finds the further records, those of deleted trees. */
+  readonly ofTrees?: () => Promise<readonly MirrorRecord[]>;
   /** Targets of which the answer does not tell how they stand now. */
   readonly unclear: readonly WriteTarget[];
 }
@@ -139,9 +141,8 @@ function planDelete(
     deletes: true,
     done: (_, deletedIndex) => ({
       reply: json(true, pretty),
-      records: tree
-        ? absentRecords(context, command.prefix, deletedIndex, noKeys)
-        : [kvAbsence(command.key, deletedIndex)],
+      records: tree ? [] : [kvAbsence(command.key, deletedIndex)],
+      ...ofTrees(context, tree ? [command.prefix] : [], deletedIndex, noKeys),
       unclear: [],
     }),
     failed: (errors) => singleFailure(errors, pretty),
@@ -171,8 +172,8 @@ function planTxn(
       const set = new Set(effects.entries.map(({ key }) => key));
       return {
         reply: txnReply(results, pretty),
+        ...ofTrees(context, treesOf(targets), deletedIndex, set),
         records: [
-          ...treesOf(targets).flatMap((prefix) => absentRecords(context, prefix, deletedIndex, set)),
           ...effects.deleted.map((key) => kvAbsence(key, deletedIndex)),
           ...effects.entries.map(kvRecord),
         ],
@@ -188,19 +189,23 @@ function planTxn(
   };
 }
 
-/** Deletions of all keys below a prefix but those that the same transaction has `set`. */
-function absentRecords(
-  context: PlanContext,
-  prefix: string,
+/** Deletions of all keys below these prefixes but those that the same transaction has `set`. */
+function ofTrees(
+  { gateway, phases }: PlanContext,
+  prefixes: readonly string[],
   index: number,
   set: ReadonlySet<string>,
-): readonly MirrorRecord[] {
-  return absentBelow(
-    context.gateway,
-    prefix,
-    index,
-    (key) => set.has(key) || isGatewayKey(key) || context.phases.ofKey(key) === undefined,
-  );
+): Pick<Written, 'ofTrees'> {
+  if (prefixes.length === 0) return {};
+  const keep = (key: string): boolean => set.has(key) || isGatewayKey(key) || phases.ofKey(key) === undefined;
+  return {
+    ofTrees: async () => {
+      let records: readonly MirrorRecord[] = [];
+      for (const prefix of prefixes)
+        records = records.concat(await absentBelow(gateway, prefix, index, keep));
+      return records;
+    },
+  };
 }
 
 /** The source's ModifyIndex of a key where this gateway showed `index` for it; any other index as it is. */

@@ -13,7 +13,7 @@ export interface KeyRouting {
 /** Keys that no rule is about are this fleet's. */
 const withoutRule: KeyRouting = { rules: [], authority: 'here', reader: 'here' };
 
-export function routingOfKey(phases: Phases, key: string): KeyRouting {
+export function routingOfKey(phases: Pick<Phases, 'ofKey'>, key: string): KeyRouting {
   const rule = phases.ofKey(key);
   if (rule === undefined) return withoutRule;
   return { rules: [rule], authority: authorityOf(rule.phase), reader: readerOf(rule.phase) };

@@ -1,31 +1,16 @@
 import { refusalOf, renewed } from '../../../compat/routes/rights.ts';
-import { isGatewayKey } from '../../source/rules/gateway-keys.ts';
-import { indentJson } from '../../../compat/wire/go-indent.ts';
-import { isJsonObject, parseJson, renderJson, renderJsonString } from '../../../compat/wire/go-json.ts';
-import { jsonType, type ApiRequest, type Reply } from '../../../compat/wire/http.ts';
-import { renderKvEntry } from '../../../compat/wire/kv-json.ts';
-import { compareUtf8, prefixEnd } from '../../../src/kernel/utf8-order.ts';
+import { failure, jsonType, type ApiRequest, type Reply } from '../../../compat/wire/http.ts';
+import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../src/state/kinds.ts';
+import { PhaseTable } from '../../../src/state/migration-rules.ts';
 import { keyOfTopic } from '../../../src/state/topics.ts';
 import type { PartContext } from '../../ports/parts.ts';
-import { unreachable } from '../../source/proxy/replies.ts';
+import { pagesInTurns } from '../../ports/slices.ts';
+import { tooLarge, unreachable } from '../../source/proxy/replies.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
 import { upstreamRequest, without, type UpstreamRequest } from '../../source/proxy/upstream-request.ts';
 import { routingBelow, routingOfKey } from './key-routing.ts';
-
-/** An entry of a list: its key, and the JSON of its entry or its name. */
-interface Entry {
-  readonly key: string;
-  readonly json: string;
-}
-
-/** The entries of a list that one side answers for, and that side's index. */
-interface SideList {
-  readonly entries: readonly Entry[];
-  readonly index: number;
-  /** Whether entries are left out that the client may not see. */
-  readonly hides: boolean;
-}
+import { mergeList } from './merge-list.ts';
 
 /** An index that clients were shown of a list, with the indexes of the two sides at that time. */
 interface ListIndex {
@@ -36,6 +21,9 @@ interface ListIndex {
 
 /** List indexes that are remembered. A query with a forgotten one is answered at once. Guess. */
 const rememberedMax = 10_000;
+
+/** The source's list is held in memory, as is the merged one. */
+const sourceMibMax = 512;
 
 /** Whether a read of `/v1/kv/` is of a list. */
 export function isListing({ query }: ApiRequest): boolean {
@@ -69,26 +57,27 @@ export class MergedLists {
     const request = known === undefined ? asked : await renewed(asked);
     const lost = refusalOf(request.caller);
     if (lost !== undefined) return lost;
-    const source = await this.#fromSource(request, signal);
-    if ('kind' in source) return source;
-    const here = this.#fromHere(request);
-    const index = this.#newIndex(name, source.index, here.index);
-    const merged = [...source.entries, ...here.entries].toSorted((a, b) => compareUtf8(a.key, b.key));
-    const items = query.has('keys') ? namesOf(merged, prefix, request) : merged.map(({ json }) => json);
+    const source = await this.#proxy.passWhole(sourceRequest(request), signal, sourceMibMax * 1024 * 1024);
+    if (source.kind !== 'answer') return source.why === tooLarge ? tooLong(prefix) : unreachable(source.why);
+    const { status, body } = source;
+    const sourceIndex = Number(source.header('x-consul-index') ?? 0);
+    const asItCame: Reply = { kind: 'reply', status, body, contentType: source.header('content-type') };
+    if (status !== 200 && !(status === 404 && sourceIndex > 0)) return asItCame;
+    const sides = { source: status === 200 ? body : Buffer.from('[]'), here: this.#context.gateway.view };
+    const merged = await mergeList(request, sides, this.#keysHere(request));
+    if (merged === undefined) return asItCame;
+    const index = this.#newIndex(name, sourceIndex, merged.indexHere);
+    const hides = merged.hidesHere || source.header('x-consul-results-filtered-by-acls') === 'true';
     const headers = {
       'X-Consul-Index': String(index),
       'X-Consul-Knownleader': 'true',
       'X-Consul-Lastcontact': '0',
-      ...((source.hides || here.hides) && request.caller.accessorId !== ''
-        ? { 'X-Consul-Results-Filtered-By-ACLs': 'true' }
-        : {}),
+      ...(hides && request.caller.accessorId !== '' ? { 'X-Consul-Results-Filtered-By-ACLs': 'true' } : {}),
     };
-    if (items.length === 0) {
+    if (merged.body.length === 0) {
       return { kind: 'reply', status: 404, body: '', contentType: undefined, headers };
     }
-    const body = `[${items.join(',')}]`;
-    const shown = query.has('pretty') ? indentJson(body) : body;
-    return { kind: 'reply', status: 200, body: shown, contentType: jsonType, headers };
+    return { kind: 'reply', status: 200, body: merged.body, contentType: jsonType, headers };
   }
 
   /** Resolves when one of the sides has something newer, or the client's wait is over. */
@@ -98,12 +87,21 @@ export class MergedLists {
     signal.addEventListener('abort', stop, { once: true });
     const prefix = request.rest;
     let unsubscribe = (): void => undefined;
-    const here = new Promise<void>((resolve) => {
-      const look = (): void => {
-        if (this.#fromHere(request).index > known.here) resolve();
+    const { gateway } = this.#context;
+    const isHere = this.#keysHere(request);
+    const here = new Promise<void>((resolve, reject) => {
+      const look = async (): Promise<void> => {
+        for await (const page of pagesInTurns(gateway.view.scanKeys(Kind.kv, prefix, prefixEnd(prefix)))) {
+          if (done.signal.aborted) return;
+          if (page.some(({ key, modifyIndex }) => modifyIndex > known.here && isHere(key))) return resolve();
+        }
       };
-      const offCommit = this.#context.gateway.onCommit((touched) => {
-        for (const each of touched) if (keyOfTopic(each)?.startsWith(prefix) === true) return look();
+      const offCommit = gateway.onCommit((touched) => {
+        for (const each of touched) {
+          const key = keyOfTopic(each);
+          if (key === undefined || !key.startsWith(prefix) || !isHere(key)) continue;
+          if ((gateway.view.get(Kind.kv, key)?.modifyIndex ?? 0) > known.here) return resolve();
+        }
       });
       // Another side may answer for some of the keys.
       const offPhases = this.#context.phases.onChange(() => resolve());
@@ -111,7 +109,7 @@ export class MergedLists {
         offCommit();
         offPhases();
       };
-      look();
+      look().catch(reject);
     });
     // The read that follows meets trouble with the source again.
     const source = this.#proxy.pass(sourceRequest(request, known.source), done.signal);
@@ -124,50 +122,6 @@ export class MergedLists {
     }
   }
 
-  async #fromSource(request: ApiRequest, signal: AbortSignal): Promise<SideList | Reply> {
-    const answer = await this.#proxy.passWhole(sourceRequest(request), signal);
-    if (answer.kind !== 'answer') return unreachable(answer.why);
-    const body = answer.body.toString();
-    const index = Number(answer.header('x-consul-index') ?? 0);
-    const hides = answer.header('x-consul-results-filtered-by-acls') === 'true';
-    if (answer.status === 404 && index > 0) return { entries: [], index, hides };
-    const parsed = answer.status === 200 ? parseJson(body) : undefined;
-    if (parsed?.ok !== true || !Array.isArray(parsed.value)) {
-      return { kind: 'reply', status: answer.status, body, contentType: answer.header('content-type') };
-    }
-    const entries: Entry[] = [];
-    const isHere = this.#keysHere(request);
-    for (const item of parsed.value) {
-      const key = typeof item === 'string' ? item : isJsonObject(item) ? item['Key'] : undefined;
-      if (typeof key !== 'string' || isGatewayKey(key) || isHere(key)) continue;
-      entries.push({ key, json: renderJson(item) });
-    }
-    return { entries, index, hides };
-  }
-
-  #fromHere(request: ApiRequest): SideList {
-    const { view } = this.#context.gateway;
-    const { rest: prefix, query } = request;
-    const entries: Entry[] = [];
-    let index = 0;
-    const asKeys = query.has('keys');
-    let hides = false;
-    const isHere = this.#keysHere(request);
-    for (const row of view.rangeKeys(Kind.kv, prefix, prefixEnd(prefix))) {
-      if (!isHere(row.key)) continue;
-      if (row.modifyIndex > index) index = row.modifyIndex;
-      if (!row.live) continue;
-      if (!request.caller.rights.allows('key', row.key, 'read')) {
-        hides = true;
-        continue;
-      }
-      const held = asKeys ? undefined : view.get(Kind.kv, row.key);
-      const json = asKeys ? renderJsonString(row.key) : held?.value ? renderKvEntry(held) : undefined;
-      if (json !== undefined) entries.push({ key: row.key, json });
-    }
-    return { entries, index, hides };
-  }
-
   /**
    * Tells of each key of a list whether this gateway answers for it. Keys in local-reads are the source's in a consistent list,
    * and in one that is merged only because the source may have something newer of them.
@@ -176,7 +130,9 @@ export class MergedLists {
     const { phases } = this.#context;
     const side =
       query.has('consistent') || routingBelow(phases, prefix).reader === 'here' ? 'authority' : 'reader';
-    return (key) => routingOfKey(phases, key)[side] === 'here';
+    // A step that is made while a list is merged must not show a key twice, or not at all.
+    const table = new PhaseTable(phases.rules);
+    return (key) => routingOfKey(table, key)[side] === 'here';
   }
 
   /** The index to show of a list: it grows whenever the index of one of the sides does. */
@@ -208,14 +164,10 @@ function sourceRequest(request: ApiRequest, index?: number): UpstreamRequest {
   return { ...upstream, path, ...(index === undefined ? { blocksMs: undefined } : {}) };
 }
 
-/** JSON texts of the names below a prefix, as `?keys` shows them: cut after the separator, each once. */
-function namesOf(entries: readonly Entry[], prefix: string, { query }: ApiRequest): readonly string[] {
-  // Consul takes both spellings.
-  const separator = query.get('separator') || query.get('seperator');
-  const names = new Set<string>();
-  for (const { key } of entries) {
-    const cut = separator === '' ? -1 : key.indexOf(separator, prefix.length);
-    names.add(cut < 0 ? key : key.slice(0, cut + separator.length));
-  }
-  return [...names].map(renderJsonString);
+function tooLong(prefix: string): Reply {
+  return failure(
+    500,
+    `the keys below ${JSON.stringify(prefix)} are in several phases of the migration, and the source's list of them has more ` +
+      `than ${sourceMibMax} MiB: read each prefix by itself`,
+  );
 }

@@ -1,6 +1,7 @@
 import type { Readable } from 'node:stream';
 import type { ProxiedReply } from '../../../compat/http/interceptor.ts';
 import { failure, type Reply } from '../../../compat/wire/http.ts';
+import { concatInSlices } from '../../ports/slices.ts';
 
 /** Headers of this gateway's connection to the source, which mean nothing on the client's. */
 const hopByHop: ReadonlySet<string> = new Set([
@@ -71,5 +72,5 @@ export async function wholeBody(stream: Readable, bytesMax: number): Promise<Buf
     if (bytes > bytesMax) throw new Error(tooLarge);
     chunks.push(chunk);
   }
-  return chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks);
+  return chunks.length === 1 ? (chunks[0] as Buffer) : concatInSlices(chunks);
 }

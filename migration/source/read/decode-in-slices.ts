@@ -15,12 +15,25 @@ export async function decodeInSlices<T>(
   decode: (text: string) => Result<readonly T[], string>,
 ): Promise<Result<readonly T[], string>> {
   const items: T[] = [];
+  for await (const slice of decodedSlices(body, between, decode)) {
+    if (!slice.ok) return slice;
+    for (const item of slice.value) items.push(item);
+  }
+  return ok(items);
+}
+
+/** The slices of `decodeInSlices`. An error is the last one. */
+export async function* decodedSlices<T>(
+  body: Buffer,
+  between: Buffer,
+  decode: (text: string) => Result<readonly T[], string>,
+): AsyncGenerator<Result<readonly T[], string>> {
   for (let from = 0, bytes = bytesAtOnce; ;) {
     const cut = body.indexOf(between, from + bytes);
     const text = cut < 0 ? body.toString('utf8', from) : `${body.toString('utf8', from, cut + 1)}]`;
     const slice = decode(from === 0 ? text : `[${text}`);
-    if (slice.ok) for (const item of slice.value) items.push(item);
-    if (cut < 0) return slice.ok ? ok(items) : slice;
+    if (slice.ok || cut < 0) yield slice;
+    if (cut < 0) return;
     // A cut inside a string leaves no JSON. A longer slice is tried then.
     [from, bytes] = slice.ok ? [cut + 2, bytesAtOnce] : [from, 2 * bytes];
     await nextTurn();

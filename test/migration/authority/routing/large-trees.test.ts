@@ -1,0 +1,87 @@
+import { expect, test } from '@jest/globals';
+import { kvRoutes } from '../../../../compat/routes/kv.ts';
+import { absentBelow } from '../../../../migration/authority/dual-write/relay.ts';
+import { mergeList } from '../../../../migration/authority/routing/merge-list.ts';
+import { concatInSlices } from '../../../../migration/ports/slices.ts';
+import { put } from '../../../node/machine.ts';
+import { LiveGateway } from '../../../support/live-gateway.ts';
+import { apiRequest, StateFixture } from '../../../support/state.ts';
+
+const keys = Array.from({ length: 4000 }, (_, nth) => `t/${nth % 5}/${'long-name-'.repeat(8)}${nth}`);
+const isHere = (key: string): boolean => /^t\/[14]|^t\/2.*7$/.test(key);
+
+function filled(valueOf: (key: string) => string, state = new StateFixture()): StateFixture {
+  for (const key of keys) state.step(put(key, valueOf(key)));
+  return state;
+}
+
+/** Runs a work that calls `count` for each key, and `between` in each turn of the event loop. */
+async function inTurns<T>(
+  work: (count: () => void) => Promise<T>,
+  between: (turn: number) => void,
+): Promise<{ readonly result: T; readonly mostInATurn: number }> {
+  const counts: number[] = [];
+  let count = 0;
+  let next = setImmediate(function turn() {
+    between(counts.push(count));
+    count = 0;
+    next = setImmediate(turn);
+  });
+  const result = await work(() => (count += 1)).finally(() => clearImmediate(next));
+  return { result, mostInATurn: Math.max(count, ...counts) };
+}
+
+test.each(['recurse', 'recurse&pretty', 'keys', 'keys&separator=/'])(
+  '?%s over both sides is merged in slices, and is the list of one store with those keys',
+  async (query) => {
+    const url = `/v1/kv/t/?${query}`;
+    const here = filled(() => 'here');
+    const source = Buffer.from(filled(() => 'source').evaluate(kvRoutes, url.replace(/&.*/, '')).body);
+    const expected = filled((key) => (isHere(key) ? 'here' : 'source')).evaluate(kvRoutes, url);
+    const { result, mostInATurn } = await inTurns(
+      (count) =>
+        mergeList({ ...apiRequest('GET', url), rest: 't/' }, { source, here: here.store }, (key) => {
+          count();
+          return isHere(key);
+        }),
+      (turn) => here.step(put(`t/4/later-${turn}`, 'later')),
+    );
+    expect(String(result?.body) === expected.body).toBe(true);
+    expect(result?.indexHere).toBe(here.evaluate(kvRoutes, `/v1/kv/${keys.at(-1)}`).index);
+    expect(mostInATurn).toBeLessThan(800);
+  },
+);
+
+test('a list of the source that breaks off is not merged', async () => {
+  const state = filled(() => 'x');
+  const url = '/v1/kv/?recurse';
+  const source = Buffer.from(state.evaluate(kvRoutes, url).body.slice(0, -1));
+  const request = { ...apiRequest('GET', url), rest: '' };
+  expect(await mergeList(request, { source, here: state.store }, isHere)).toBeUndefined();
+});
+
+test('the keys of a deleted tree are found page by page, without those that are written later', async () => {
+  const gateway = new LiveGateway();
+  filled(() => 'x', gateway.state);
+  const { result, mostInATurn } = await inTurns(
+    (count) =>
+      absentBelow(gateway, 't/', 7, (key) => {
+        count();
+        return isHere(key);
+      }),
+    (turn) => gateway.state.step(put(`t/9/${turn}`, 'later')),
+  );
+  expect(result.map(({ key }) => key)).toEqual(keys.filter((key) => !isHere(key)).toSorted());
+  expect(mostInATurn).toBeLessThanOrEqual(500);
+});
+
+test('a long body is put together a megabyte in a turn', async () => {
+  const chunks = Array.from({ length: 64 }, (_, nth) => Buffer.alloc(64 * 1024, nth));
+  let turns = 0;
+  const { result } = await inTurns(
+    () => concatInSlices(chunks),
+    (turn) => (turns = turn),
+  );
+  expect(result.equals(Buffer.concat(chunks))).toBe(true);
+  expect(turns).toBe(4);
+});
