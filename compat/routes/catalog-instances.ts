@@ -1,6 +1,8 @@
+import { atOnce } from '../../src/kernel/steps.ts';
 import { compareUtf8 } from '../../src/kernel/utf8-order.ts';
 import { allServiceTags, instancesOf, type ServiceTags } from '../../src/state/catalog-reads.ts';
 import { Kind } from '../../src/state/kinds.ts';
+import { rowsOf } from '../../src/state/scan-rows.ts';
 import { topic } from '../../src/state/topics.ts';
 
 interface MeshFields {
@@ -22,7 +24,8 @@ const proxiesOf: typeof instancesOf = (view, dependencies, index, service) => {
   dependencies.add(topic.services);
   index.raise(view.tableIndex(Kind.service));
   const serves = (instance: ServiceTags): boolean => destinationOf(instance) === service.toLowerCase();
-  const names = new Set([...allServiceTags(view)].filter(serves).map((each) => each.service.toLowerCase()));
+  const all = atOnce(allServiceTags(view, rowsOf(view.scan(Kind.service, '', undefined))));
+  const names = new Set([...all].filter(serves).map((each) => each.service.toLowerCase()));
   return [...names]
     .flatMap((name) => instancesOf(view, dependencies, index, name))
     .filter(({ value }) => serves(value))

@@ -4,22 +4,23 @@ import {
   IndexMax,
   servicesOn,
   tableIndex,
-  type FoundNode,
   type Instance,
   type ServiceTags,
 } from '../../src/state/catalog-reads.ts';
-import { getNode, nodeValue, serviceValue } from '../../src/state/catalog.ts';
+import { nodeValue, serviceValue } from '../../src/state/catalog.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
 import { catalogKey } from '../../src/state/catalog-key.ts';
+import type { Steps } from '../../src/kernel/steps.ts';
 import { compareUtf8 } from '../../src/kernel/utf8-order.ts';
 import { knownDatacenters } from '../fleet/datacenters.ts';
 import { nodeServiceShape, nodeShape, serviceNodeShape } from '../filter/endpoint-shapes.ts';
 import { renderNode, renderNodeService, renderServiceNode } from '../wire/catalog-json.ts';
 import { renderJsonString } from '../wire/go-json.ts';
 import { failure, json, type Answer, type ApiRequest, type Read, type RouteResult } from '../wire/http.ts';
+import { each, eachLive, enclosed, readInSteps, type OpenRows } from '../wire/stepped-answer.ts';
 import { deregisterRoute, registerRoute } from './catalog-write.ts';
 import {
   jsonAnswer,
@@ -35,6 +36,7 @@ import { lookups, type Lookup } from './catalog-instances.ts';
 import type { RouteContext } from './context.ts';
 import { Visible } from './rights.ts';
 import type { Route } from './route.ts';
+import { nodesByKey, selectedInSteps } from './whole-catalog.ts';
 
 const missingService = failure(400, 'Missing service name');
 const missingNode = failure(400, 'Missing node name');
@@ -61,19 +63,21 @@ function nodesRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const selection = parsed.value;
   const { datacenter } = context.gateway;
   const { caller } = request;
-  return read(`nodes:${caller.shares}:${selection.key}`, (view, dependencies) => {
+  const key = `nodes:${caller.shares}:${selection.key}`;
+  const nodes = readInSteps(key, selection.pretty, function* (view, dependencies, open) {
     dependencies.add(topic.nodes);
+    if (selection.near !== '') dependencies.add(topic.coordinates);
+    const index = tableIndex(view, Kind.node);
     const visible = new Visible(caller);
-    const rows: Rendered[] = [];
-    for (const row of view.range(Kind.node, '', undefined)) {
-      if (row.value === null) continue;
+    const rows = eachLive(open(Kind.node), (row) => {
       const node = nodeValue(row);
-      if (!visible.sees('node', node.node) || !matchesMeta(selection, node.meta)) continue;
-      rows.push({ node: node.node, json: renderNode(node, datacenter, row) });
-    }
-    const shown = selected(view, dependencies, selection, rows);
-    return { ...listAnswer(shown, selection, tableIndex(view, Kind.node)), ...visible.headers };
+      if (!visible.sees('node', node.node) || !matchesMeta(selection, node.meta)) return undefined;
+      return { node: node.node, json: renderNode(node, datacenter, row) };
+    });
+    yield* enclosed('[]', selectedInSteps(view, selection, rows));
+    return { index, ...visible.headers };
   });
+  return { ...nodes, effectiveConsistency: true };
 }
 
 /** GET /v1/catalog/services — tags by service name. As since Consul 1.14, a filter is applied to instances. */
@@ -82,58 +86,58 @@ function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult 
   if (!parsed.ok) return parsed.error;
   const selection = parsed.value;
   const { caller } = request;
-  const instances = instanceFilter(selection, context.gateway.datacenter);
-  return read(`services:${caller.shares}:${selection.key}`, (view, dependencies) => {
+  const key = `services:${caller.shares}:${selection.key}`;
+  const services = readInSteps(key, selection.pretty, function* (view, dependencies, open) {
     dependencies.add(topic.services);
     const visible = new Visible(caller);
     const { keep, nodeMeta } = selection;
     const needsNodes = keep !== undefined || nodeMeta.size > 0;
     if (needsNodes) dependencies.add(topic.nodes);
+    const index = needsNodes ? tableIndex(view, Kind.service, Kind.node) : tableIndex(view, Kind.service);
+    const instances = yield* needsNodes
+      ? selectedInstances(open, visible, selection, context.gateway.datacenter)
+      : allServiceTags(view, open(Kind.service));
     const tagsOf = new Map<string, Set<string>>();
-    for (const { service, tags } of needsNodes ? instances(view, visible) : allServiceTags(view)) {
-      if (!visible.sees('service', service)) continue;
+    yield* each(instances, ({ service, tags }) => {
+      if (!visible.sees('service', service)) return;
       const held = tagsOf.get(service);
       if (held === undefined) tagsOf.set(service, new Set(tags));
       else for (const tag of tags) held.add(tag);
-    }
-    const index = needsNodes ? tableIndex(view, Kind.service, Kind.node) : tableIndex(view, Kind.service);
-    return { ...jsonAnswer(renderTags(tagsOf), selection.pretty, index), ...visible.headers };
+    });
+    yield* enclosed('{}', renderTags(tagsOf));
+    return { index, ...visible.headers };
   });
+  return { ...services, effectiveConsistency: true };
 }
 
 /** The instances that a filter and their nodes' metadata leave. */
-function instanceFilter(
+function* selectedInstances(
+  open: OpenRows,
+  visible: Visible,
   { keep, nodeMeta }: Selection,
   datacenter: string,
-): (view: ReadView, visible: Visible) => Generator<ServiceTags> {
-  return function* instances(view, visible) {
-    const nodes = new Map<string, FoundNode | undefined>();
-    for (const row of view.range(Kind.service, '', undefined)) {
-      if (row.value === null) continue;
-      const service = serviceValue(row);
-      // A filter must not tell of what is hidden.
-      if (!visible.sees('service', service.service)) continue;
-      const key = catalogKey(service.node);
-      if (!nodes.has(key)) {
-        const found = getNode(view, service.node);
-        nodes.set(key, found && { row: found, value: nodeValue(found) });
-      }
-      const node = nodes.get(key);
-      if (node === undefined || !matchesMeta({ nodeMeta }, node.value.meta)) continue;
-      if (keep?.(JSON.parse(renderServiceNode(service, node.value, datacenter, row))) === false) continue;
-      yield service;
-    }
-  };
+): Steps<Iterable<ServiceTags>> {
+  const rows = open(Kind.service);
+  const nodes = yield* nodesByKey(open(Kind.node));
+  const instances: ServiceTags[] = [];
+  yield* eachLive(rows, (row) => {
+    const service = serviceValue(row);
+    // A filter must not tell of what is hidden.
+    if (!visible.sees('service', service.service)) return;
+    const node = nodes.get(catalogKey(service.node));
+    if (node === undefined || !matchesMeta({ nodeMeta }, node.value.meta)) return;
+    if (keep?.(JSON.parse(renderServiceNode(service, node.value, datacenter, row))) === false) return;
+    instances.push(service);
+  });
+  return instances;
 }
 
 /** The names are sorted, as Go renders maps. Consul's order of tags is random; here it is that of the instances. */
-function renderTags(tagsOf: ReadonlyMap<string, ReadonlySet<string>>): string {
-  const names = [...tagsOf.keys()].toSorted(compareUtf8);
-  const entries = names.map((name) => {
+function renderTags(tagsOf: ReadonlyMap<string, ReadonlySet<string>>): Iterable<string> {
+  return each([...tagsOf.keys()].toSorted(compareUtf8), (name) => {
     const tags = [...(tagsOf.get(name) ?? [])].map(renderJsonString);
     return `${renderJsonString(name)}:[${tags.join(',')}]`;
   });
-  return `{${entries.join(',')}}`;
 }
 
 /** GET /v1/catalog/service/:service */

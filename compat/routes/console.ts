@@ -1,52 +1,49 @@
-import {
-  allChecks,
-  allChecksOfNode,
-  findNode,
-  IndexMax,
-  liveChecks,
-  servicesOn,
-  tableIndex,
-  type FoundCheck,
-  type FoundNode,
-  type FoundService,
-} from '../../src/state/catalog-reads.ts';
-import { getNode, nodeValue, serviceValue } from '../../src/state/catalog.ts';
+import { allChecksOfNode, findNode, IndexMax, tableIndex } from '../../src/state/catalog-reads.ts';
+import { checkValue, nodeValue, servicesOfNode, serviceValue } from '../../src/state/catalog.ts';
 import { sessionValue } from '../../src/state/session-health.ts';
-import { catalogKey } from '../../src/state/catalog-key.ts';
+import { catalogKey, keySeparator } from '../../src/state/catalog-key.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import type { ReadView } from '../../src/state/store.ts';
+import type { ReadView, ScannedRow } from '../../src/state/store.ts';
 import { topic, type Dependencies } from '../../src/state/topics.ts';
-import type { ServiceValue } from '../../src/state/values.ts';
+import type { NodeValue, ServiceValue } from '../../src/state/values.ts';
 import { compareUtf8 } from '../../src/kernel/utf8-order.ts';
 import { checkServiceNodeShape } from '../filter/endpoint-shapes.ts';
 import { renderCheck, renderNode, renderNodeService } from '../wire/catalog-json.ts';
 import { failure, json, type Answer, type ApiRequest, type RouteResult } from '../wire/http.ts';
+import {
+  each,
+  eachLive,
+  enclosed,
+  readInSteps,
+  type JsonSteps,
+  type OpenRows,
+} from '../wire/stepped-answer.ts';
 import { jsonAnswer, parseSelection } from './catalog-selection.ts';
 import type { RouteContext } from './context.ts';
 import { Visible } from './rights.ts';
 import type { Route } from './route.ts';
+import { grouped, nodesByKey, openChecks, type Scanned } from './whole-catalog.ts';
 
 // What the pages of a gateway show, and Consul's own console: many services or nodes in one answer.
 
-type Evaluate = (view: ReadView, dependencies: Dependencies, visible: Visible) => Answer;
-
-function read({ caller, query }: ApiRequest, key: string, evaluate: Evaluate): RouteResult {
-  return {
-    kind: 'read',
-    key: `console-${key}:${caller.shares}:${query.has('pretty') ? 'pretty' : ''}`,
-    evaluate: (view, dependencies) => {
-      const visible = new Visible(caller);
-      const answer = evaluate(view, dependencies, visible);
-      return { ...answer, ...visible.headers };
-    },
-  };
+function keyOf({ caller, query }: ApiRequest, name: string): string {
+  return `console-${name}:${caller.shares}:${query.has('pretty') ? 'pretty' : ''}`;
 }
 
-function dependOnAll(dependencies: Dependencies): void {
-  for (const each of [topic.nodes, topic.services, topic.checks]) dependencies.add(each);
+/** A read that depends on all of the catalog. */
+function wholeRead(
+  request: ApiRequest,
+  name: string,
+  body: (open: OpenRows, visible: Visible) => JsonSteps,
+): RouteResult {
+  return readInSteps(keyOf(request, name), request.query.has('pretty'), function* (view, dependencies, open) {
+    for (const table of [topic.nodes, topic.services, topic.checks]) dependencies.add(table);
+    const index = tableIndex(view, Kind.node, Kind.service, Kind.check, Kind.memberHealth);
+    const visible = new Visible(request.caller);
+    yield* body(open, visible);
+    return { index, ...visible.headers };
+  });
 }
-
-const allKinds = [Kind.node, Kind.service, Kind.check, Kind.memberHealth] as const;
 
 /**
  * GET /v1/internal/ui/services — each service, with counts of its instances and of their checks by status. A filter is
@@ -55,63 +52,51 @@ const allKinds = [Kind.node, Kind.service, Kind.check, Kind.memberHealth] as con
 function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const parsed = parseSelection(request, context, checkServiceNodeShape);
   if (!parsed.ok) return parsed.error;
-  const { keep, key, pretty } = parsed.value;
+  const { keep, key } = parsed.value;
   const { datacenter } = context.gateway;
-  return read(request, `services:${key}`, (view, dependencies, visible) => {
-    dependOnAll(dependencies);
-    const checks = new ChecksByInstance(view, dependencies);
+  return wholeRead(request, `services:${key}`, function* (open, visible) {
+    const [serviceRows, checkRows] = [open(Kind.service), openChecks(open)];
+    const nodes = yield* nodesByKey(keep === undefined ? [] : open(Kind.node));
+    // Those of a node itself are under an empty service.
+    const checks = yield* grouped(checkRows, (row) => catalogKey(nodeKeyOf(row), checkValue(row).serviceId));
     const summaries = new Map<string, Summary>();
-    for (const row of view.range(Kind.service, '', undefined)) {
-      if (row.value === null) continue;
+    yield* eachLive(serviceRows, (row) => {
       const value = serviceValue(row);
-      if (!visible.seesInstance(value.service, value.node)) continue;
-      const found = checks.of(value);
-      if (keep?.(wholeInstance(view, { row, value }, found, datacenter)) === false) continue;
+      if (!visible.seesInstance(value.service, value.node)) return;
+      const found = ['', value.id].flatMap((id) => checks.get(catalogKey(value.node, id)) ?? []);
+      if (keep?.(wholeInstance(nodes.get(nodeKeyOf(row)), { row, value }, found, datacenter)) === false)
+        return;
       const summary = summaries.get(value.service) ?? new Summary(value.service);
       summaries.set(value.service, summary);
       summary.add(
         value,
-        found.map((check) => check.value.status),
+        found.map((check) => checkValue(check).status),
       );
-    }
+    });
     const sorted = [...summaries.values()].toSorted((a, b) => compareUtf8(a.name, b.name));
-    const body = JSON.stringify(sorted.map((summary) => summary.toJson()));
-    return jsonAnswer(body, pretty, tableIndex(view, ...allKinds));
+    yield* enclosed(
+      '[]',
+      each(sorted, (summary) => JSON.stringify(summary.toJson())),
+    );
   });
 }
 
-function wholeInstance(
-  view: ReadView,
-  { row, value }: FoundService,
-  checks: readonly FoundCheck[],
-  datacenter: string,
-): object {
-  const node = getNode(view, value.node);
-  return {
-    Node: node === undefined ? {} : JSON.parse(renderNode(nodeValue(node), datacenter, node)),
-    Service: JSON.parse(renderNodeService(value, row)),
-    Checks: checks.map((check) => JSON.parse(renderCheck(check.value, check.row))),
-  };
+/** The key of the node that a service or a check is on. */
+function nodeKeyOf({ key }: ScannedRow): string {
+  return key.slice(0, key.indexOf(keySeparator));
 }
 
-class ChecksByInstance {
-  /** By node and service; those of a node itself under an empty service. */
-  readonly #checks = new Map<string, FoundCheck[]>();
-
-  constructor(view: ReadView, dependencies: Dependencies) {
-    for (const check of liveChecks(allChecks(view, dependencies), () => true)) {
-      const key = catalogKey(check.value.node, check.value.serviceId);
-      const held = this.#checks.get(key);
-      if (held === undefined) this.#checks.set(key, [check]);
-      else held.push(check);
-    }
-  }
-
-  /** The checks of an instance, and of its node. */
-  of({ node, id }: ServiceValue): readonly FoundCheck[] {
-    const ofNode = this.#checks.get(catalogKey(node, '')) ?? [];
-    return [...ofNode, ...(this.#checks.get(catalogKey(node, id)) ?? [])];
-  }
+function wholeInstance(
+  node: Scanned<NodeValue> | undefined,
+  { row, value }: Scanned<ServiceValue>,
+  checks: readonly ScannedRow[],
+  datacenter: string,
+): object {
+  return {
+    Node: node === undefined ? {} : JSON.parse(renderNode(node.value, datacenter, node.row)),
+    Service: JSON.parse(renderNodeService(value, row)),
+    Checks: checks.map((check) => JSON.parse(renderCheck(checkValue(check), check))),
+  };
 }
 
 class Summary {
@@ -158,15 +143,17 @@ function listOrNull(values: ReadonlySet<string>): readonly string[] | null {
 
 /** GET /v1/internal/ui/nodes — every node with its services and checks. */
 function nodesRoute(request: ApiRequest, context: RouteContext): RouteResult {
-  return read(request, 'nodes', (view, dependencies, visible) => {
-    dependOnAll(dependencies);
-    const nodes: string[] = [];
-    for (const row of view.range(Kind.node, '', undefined)) {
-      if (row.value === null) continue;
-      const node = { row, value: nodeValue(row) };
-      if (visible.sees('node', node.value.node)) nodes.push(renderWhole(view, visible, node, context));
-    }
-    return jsonAnswer(`[${nodes.join(',')}]`, request.query.has('pretty'), tableIndex(view, ...allKinds));
+  return wholeRead(request, 'nodes', function* (open, visible) {
+    const [nodeRows, serviceRows, checkRows] = [open(Kind.node), open(Kind.service), openChecks(open)];
+    const services = yield* grouped(serviceRows, nodeKeyOf);
+    const checks = yield* grouped(checkRows, nodeKeyOf);
+    const nodes = eachLive(nodeRows, (row) => {
+      const value = nodeValue(row);
+      if (!visible.sees('node', value.node)) return undefined;
+      const node = { row, value, services: services.get(row.key) ?? [], checks: checks.get(row.key) ?? [] };
+      return renderWhole(node, visible, context);
+    });
+    yield* enclosed('[]', nodes);
   });
 }
 
@@ -174,30 +161,45 @@ function nodesRoute(request: ApiRequest, context: RouteContext): RouteResult {
 function nodeRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const name = request.rest;
   if (name === '') return failure(400, 'Missing node name');
-  return read(request, `node:${name.toLowerCase()}`, (view, dependencies, visible) => {
-    dependencies.add(topic.node(name));
+  const evaluate = (view: ReadView, dependencies: Dependencies): Answer => {
+    const visible = new Visible(request.caller);
     const index = new IndexMax();
     const node = findNode(view, dependencies, index, name);
     if (node === undefined || !visible.sees('node', node.value.node)) {
-      return { status: 404, body: '', contentType: undefined, index: index.orTableIndex(view, Kind.node) };
+      const nothing = { status: 404, body: '', contentType: undefined };
+      return { ...nothing, index: index.orTableIndex(view, Kind.node), ...visible.headers };
     }
-    for (const row of allChecksOfNode(view, node.value.node)) index.add(row);
-    servicesOn(view, index, node.value.node);
-    const body = renderWhole(view, visible, node, context);
-    return jsonAnswer(body, request.query.has('pretty'), index.orTableIndex(view, Kind.node));
-  });
+    const services = [...servicesOfNode(view, node.value.node)];
+    const checks = allChecksOfNode(view, node.value.node);
+    for (const row of [...services, ...checks]) index.add(row);
+    const body = [...renderWhole({ ...node, services, checks }, visible, context)].join('');
+    return {
+      ...jsonAnswer(body, request.query.has('pretty'), index.orTableIndex(view, Kind.node)),
+      ...visible.headers,
+    };
+  };
+  return { kind: 'read', key: keyOf(request, `node:${name.toLowerCase()}`), evaluate };
 }
 
-function renderWhole(view: ReadView, visible: Visible, node: FoundNode, { gateway }: RouteContext): string {
-  const { node: name } = node.value;
-  const services = servicesOn(view, new IndexMax(), name)
-    .filter(({ value }) => visible.sees('service', value.service))
-    .map(({ row, value }) => renderNodeService(value, row));
-  const checks = liveChecks(allChecksOfNode(view, name), ({ serviceName }) =>
-    visible.seesCheck(serviceName, name),
-  ).map(({ row, value }) => renderCheck(value, row));
-  const ownFields = renderNode(node.value, gateway.datacenter, node.row);
-  return `${ownFields.slice(0, -1)},"Services":[${services.join(',')}],"Checks":[${checks.join(',')}]}`;
+interface WholeNode extends Scanned<NodeValue> {
+  readonly services: readonly ScannedRow[];
+  readonly checks: readonly ScannedRow[];
+}
+
+function* renderWhole(node: WholeNode, visible: Visible, { gateway }: RouteContext): JsonSteps {
+  const services = eachLive(node.services, (row) => {
+    const service = serviceValue(row);
+    return visible.sees('service', service.service) ? renderNodeService(service, row) : undefined;
+  });
+  const checks = eachLive(node.checks, (row) => {
+    const check = checkValue(row);
+    return visible.seesCheck(check.serviceName, node.value.node) ? renderCheck(check, row) : undefined;
+  });
+  yield `${renderNode(node.value, gateway.datacenter, node.row).slice(0, -1)},"Services":`;
+  yield* enclosed('[]', services);
+  yield ',"Checks":';
+  yield* enclosed('[]', checks);
+  yield '}';
 }
 
 /** GET /v1/grapevine/locks — every live session, with the keys that it holds. */

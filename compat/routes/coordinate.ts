@@ -18,6 +18,7 @@ import type { GoFields } from '../wire/go-json.ts';
 import { empty, failure, jsonType, type ApiRequest, type Reply, type RouteResult } from '../wire/http.ts';
 import type { Query } from '../wire/query.ts';
 import { refusalReply } from '../wire/refusal-reply.ts';
+import { eachLive, enclosed, readInSteps } from '../wire/stepped-answer.ts';
 import { jsonAnswer } from './catalog-selection.ts';
 import { decodeBody, undecodable } from './catalog-write.ts';
 import type { RouteContext } from './context.ts';
@@ -68,25 +69,20 @@ function nodesRoute(request: ApiRequest): RouteResult {
   const { query, caller } = request;
   const pretty = query.has('pretty');
   const wanted = inSegment(query);
-  return {
-    kind: 'read',
-    key: `coordinates:${caller.shares}:${pretty}:${segmentKey(query)}`,
-    evaluate: (view, dependencies) => {
-      const visible = new Visible(caller);
-      dependencies.add(topic.coordinates);
-      const shown: string[] = [];
-      for (const row of view.range(Kind.coordinate, '', undefined)) {
-        if (row.value === null) continue;
-        const value = coordinateValue(row);
-        if (wanted(value) && visible.sees('node', value.node))
-          shown.push(renderCoordinate(value.node, value));
-      }
-      return {
-        ...jsonAnswer(`[${shown.join(',')}]`, pretty, view.tableIndex(Kind.coordinate)),
-        ...visible.headers,
-      };
-    },
-  };
+  const key = `coordinates:${caller.shares}:${pretty}:${segmentKey(query)}`;
+  return readInSteps(key, pretty, function* (view, dependencies, open) {
+    dependencies.add(topic.coordinates);
+    const index = view.tableIndex(Kind.coordinate);
+    const visible = new Visible(caller);
+    const shown = eachLive(open(Kind.coordinate), (row) => {
+      const value = coordinateValue(row);
+      return wanted(value) && visible.sees('node', value.node)
+        ? renderCoordinate(value.node, value)
+        : undefined;
+    });
+    yield* enclosed('[]', shown);
+    return { index, ...visible.headers };
+  });
 }
 
 /** GET /v1/coordinate/node/:node — 404 for an unknown coordinate. Shows the node's name as the client wrote it. */

@@ -1,5 +1,4 @@
 import {
-  allChecks,
   allChecksOfNode,
   checksForService,
   IndexMax,
@@ -9,7 +8,8 @@ import {
   type Instance,
   type NodeChecks,
 } from '../../src/state/catalog-reads.ts';
-import { getService, nodeFloorKey } from '../../src/state/catalog.ts';
+import { catalogKey } from '../../src/state/catalog-key.ts';
+import { checkValue, getService, nodeFloorKey } from '../../src/state/catalog.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { ReadView } from '../../src/state/store.ts';
@@ -18,6 +18,7 @@ import { checkServiceNodeShape, healthCheckShape } from '../filter/endpoint-shap
 import { renderCheck, renderNode, renderNodeService } from '../wire/catalog-json.ts';
 import { parseGoBool } from '../wire/go-numbers.ts';
 import { failure, type Answer, type ApiRequest, type Read, type RouteResult } from '../wire/http.ts';
+import { eachLive, enclosed, readInSteps } from '../wire/stepped-answer.ts';
 import { meshRoute } from './catalog.ts';
 import {
   listAnswer,
@@ -33,6 +34,7 @@ import { lookups, type Lookup } from './catalog-instances.ts';
 import type { RouteContext } from './context.ts';
 import { lacks, Visible } from './rights.ts';
 import type { Route } from './route.ts';
+import { nodesByKey, openChecks, selectedInSteps } from './whole-catalog.ts';
 
 // Reads of checks wake also when a service is registered with other values, as in Consul. Clients such as fabio wait for
 // the checks alone, and then ask for the addresses and ports of the services.
@@ -80,14 +82,39 @@ function checksRoute(request: ApiRequest, context: RouteContext): RouteResult {
 function stateRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const state = request.rest;
   if (state === '') return failure(400, 'Missing check state');
-  return checksRead(request, context, `health-state:${state}`, (view, dependencies, index, selection) => {
+  const parsed = parseSelection(request, context, healthCheckShape);
+  if (!parsed.ok) return parsed.error;
+  const selection = parsed.value;
+  const key = `health-state:${state}:${request.caller.shares}:${selection.key}`;
+  const checks = readInSteps(key, selection.pretty, function* (view, dependencies, open) {
+    const needsNodes = selection.nodeMeta.size > 0;
     dependencies.add(state === 'any' ? topic.checks : topic.checksInState(state));
+    dependencies.add(topic.memberChecks);
     dependencies.add(topic.services);
-    index.raise(tableIndex(view, Kind.service, Kind.check, Kind.memberHealth));
-    const onNode = nodeMatcher(view, dependencies, index, selection);
-    const matches = (status: string): boolean => state === 'any' || status === state;
-    return liveChecks(allChecks(view, dependencies), (check) => matches(check.status) && onNode(check.node));
+    if (needsNodes) dependencies.add(topic.nodes);
+    if (selection.near !== '') dependencies.add(topic.coordinates);
+    const index = tableIndex(
+      view,
+      Kind.service,
+      Kind.check,
+      Kind.memberHealth,
+      ...(needsNodes ? [Kind.node] : []),
+    );
+    const visible = new Visible(request.caller);
+    const all = openChecks(open);
+    const nodes = yield* nodesByKey(needsNodes ? open(Kind.node) : []);
+    const rows = eachLive(all, (row) => {
+      const check = checkValue(row);
+      const isShown =
+        (state === 'any' || check.status === state) &&
+        matchesMeta(selection, nodes.get(catalogKey(check.node))?.value.meta ?? null) &&
+        visible.seesCheck(check.serviceName, check.node);
+      return isShown ? { node: check.node, json: renderCheck(check, row) } : undefined;
+    });
+    yield* enclosed('[]', selectedInSteps(view, selection, rows));
+    return { index, ...visible.headers };
   });
+  return { ...checks, effectiveConsistency: true };
 }
 
 function checksRead(

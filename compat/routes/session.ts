@@ -4,7 +4,7 @@ import { Kind } from '../../src/state/kinds.ts';
 import { canonicalSessionId, sessionIdProblem } from '../../src/state/session-id.ts';
 import { sessionValue } from '../../src/state/session-health.ts';
 import { getSession } from '../../src/state/sessions.ts';
-import type { ReadView, Row } from '../../src/state/store.ts';
+import type { ReadView, Row, ScannedRow } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
 import type { Caller } from '../acl/access-control.ts';
 import { indentJson } from '../wire/go-indent.ts';
@@ -13,6 +13,7 @@ import { failure, json, jsonType } from '../wire/http.ts';
 import type { ApiRequest, DeferredReply, Read, Reply, RouteResult } from '../wire/http.ts';
 import { refusalReply } from '../wire/refusal-reply.ts';
 import { deferredReply, failedRead } from './deferred-reply.ts';
+import { eachLive, enclosed, readInSteps } from '../wire/stepped-answer.ts';
 import type { RouteContext } from './context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from './datacenter.ts';
 import { lacks, Visible } from './rights.ts';
@@ -20,7 +21,7 @@ import type { Route } from './route.ts';
 import { decodeSession, sessionTtlMs } from './session-decode.ts';
 
 /** The node by which rights on a session go: of one that came from the source of a migration, its node there. */
-function nodeOfRights(row: Row): string {
+function nodeOfRights(row: ScannedRow): string {
   const { sourceNode, node } = sessionValue(row);
   return sourceNode ?? node;
 }
@@ -116,10 +117,22 @@ function nodeRoute({ rest: node, query, caller }: ApiRequest): RouteResult {
 }
 
 function listRoute({ query, caller }: ApiRequest): RouteResult {
-  return read(caller, 'list', query.has('pretty'), (view, dependencies) => {
-    dependencies.add(topic.sessions);
-    return { rows: [...view.range(Kind.session, '', undefined)], index: view.tableIndex(Kind.session) };
-  });
+  const pretty = query.has('pretty');
+  const all = readInSteps(
+    `sessions:${pretty}:${caller.shares}`,
+    pretty,
+    function* (view, dependencies, open) {
+      dependencies.add(topic.sessions);
+      const index = view.tableIndex(Kind.session);
+      const visible = new Visible(caller);
+      const shown = eachLive(open(Kind.session), (row) =>
+        visible.sees('session', nodeOfRights(row)) ? renderSession(row) : undefined,
+      );
+      yield* enclosed('[]', shown);
+      return { index, ...visible.headers };
+    },
+  );
+  return { ...all, scope: { kind: 'sessions' } };
 }
 
 interface Found {
@@ -152,7 +165,7 @@ function list(rows: readonly Row[], pretty: boolean): string {
   return pretty ? indentJson(body) : body;
 }
 
-function renderSession(row: Row): string {
+function renderSession(row: ScannedRow): string {
   const session = sessionValue(row);
   return renderJson({
     ID: session.id,

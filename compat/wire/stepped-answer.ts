@@ -58,12 +58,17 @@ export function readInSteps(
   };
 }
 
-/** An array of these items, or an object of these members. */
-export function* enclosed(brackets: '[]' | '{}', items: Iterable<string | void>): JsonSteps {
+/** An array of these items, or an object of these members. An item may take steps of its own. */
+export function* enclosed(brackets: '[]' | '{}', items: Iterable<string | JsonSteps | void>): JsonSteps {
   let before = brackets.charAt(0);
   for (const item of items) {
-    yield item === undefined ? undefined : before + item;
-    if (item !== undefined) before = ',';
+    if (item === undefined) {
+      yield;
+      continue;
+    }
+    yield typeof item === 'string' ? before + item : before;
+    if (typeof item !== 'string') yield* item;
+    before = ',';
   }
   yield before === ',' ? brackets.charAt(1) : brackets;
 }

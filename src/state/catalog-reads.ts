@@ -1,10 +1,11 @@
+import type { Steps } from '../kernel/steps.ts';
 import { compareUtf8 } from '../kernel/utf8-order.ts';
 import { checksOfNode, getNode, nodeFloorKey, nodeValue, serviceValue, servicesOfNode } from './catalog.ts';
 import type { Dependencies } from './topics.ts';
 import { Kind } from './kinds.ts';
-import type { ReadView, Row } from './store.ts';
+import type { ReadView, Row, ScannedRow } from './store.ts';
 import { topic } from './topics.ts';
-import { catalogKey, keySeparator } from './catalog-key.ts';
+import { catalogKey } from './catalog-key.ts';
 import { decodeValue, type CheckValue, type NodeValue, type ServiceValue } from './values.ts';
 
 // Reads of the catalog. Each collects the index of its answer: the highest modify index of the rows that the
@@ -124,21 +125,6 @@ export function allChecksOfNode(view: ReadView, node: string): readonly Row[] {
   return member === undefined ? rows : mergeByKey(rows, [member]);
 }
 
-/** All check rows, tombstones included, ordered by node and id. */
-export function allChecks(view: ReadView, dependencies: Dependencies): readonly Row[] {
-  const rows = [...view.range(Kind.check, '', undefined)];
-  for (const { key, value } of rows) {
-    // Membership may replace this check or stop doing so, which changes the answer without changing this row.
-    if (value !== null && key.endsWith(serfHealthSuffix)) {
-      dependencies.add(topic.nodeLevel(key.slice(0, -serfHealthSuffix.length)));
-    }
-  }
-  const members = [...view.range(Kind.memberHealth, '', undefined)];
-  return members.length === 0 ? rows : mergeByKey(rows, members);
-}
-
-const serfHealthSuffix = `${keySeparator}serfhealth`;
-
 /**
  * Merges two lists that are ordered by key. Where both have a live row, that of `members` counts. The other one is
  * shown as deleted and not left out, so that the answer's index does not fall.
@@ -199,19 +185,20 @@ const knownTags = new WeakMap<ReadView, ReadonlyMap<string, KnownTags>>();
 /**
  * Name and tags of every live instance, ordered by node and id. The list of services has many watchers and changes
  * with every write to any service, so values that were decoded for the last call are kept for the next one.
+ * `rows`: those of all services.
  */
-export function allServiceTags(view: ReadView): Iterable<ServiceTags> {
+export function* allServiceTags(view: ReadView, rows: Iterable<ScannedRow>): Steps<Iterable<ServiceTags>> {
   const before = knownTags.get(view);
   const now = new Map<string, KnownTags>();
-  for (const { key, live, modifyIndex } of view.rangeKeys(Kind.service, '', undefined)) {
-    if (!live) continue;
+  for (const row of rows) {
+    yield;
+    const { key, value, modifyIndex } = row;
+    if (value === null) continue;
     const known = before?.get(key);
     if (known?.modifyIndex === modifyIndex) {
       now.set(key, known);
       continue;
     }
-    const row = view.get(Kind.service, key);
-    if (!row?.value) continue;
     const { service, tags, extra } = serviceValue(row);
     now.set(key, { service, tags, extra, modifyIndex });
   }

@@ -107,7 +107,7 @@ export function getNode(view: ReadView, node: string): Row | undefined {
   return row?.value ? row : undefined;
 }
 
-export function nodeValue(row: Row): NodeValue {
+export function nodeValue(row: Pick<Row, 'value'>): NodeValue {
   return decodeValue<NodeValue>(row.value as Uint8Array);
 }
 
@@ -122,7 +122,7 @@ export function getService(view: ReadView, node: string, id: string): Row | unde
   return row?.value ? row : undefined;
 }
 
-export function serviceValue(row: Row): ServiceValue {
+export function serviceValue(row: Pick<Row, 'value'>): ServiceValue {
   return decodeValue<ServiceValue>(row.value as Uint8Array);
 }
 
@@ -131,7 +131,7 @@ export function getCheck(view: ReadView, node: string, checkId: string): Row | u
   return row?.value ? row : undefined;
 }
 
-export function checkValue(row: Row): CheckValue {
+export function checkValue(row: Pick<Row, 'value'>): CheckValue {
   return decodeValue<CheckValue>(row.value as Uint8Array);
 }
 

@@ -17,7 +17,7 @@ export const coordinateOrigin = {
 
 export type Coordinate = Pick<CoordinateValue, 'vec' | 'error' | 'adjustment' | 'height'>;
 
-export function coordinateValue(row: Row): CoordinateValue {
+export function coordinateValue(row: Pick<Row, 'value'>): CoordinateValue {
   return decodeValue<CoordinateValue>(row.value as Uint8Array);
 }
 
@@ -78,10 +78,17 @@ export function sortedByDistance<T>(
   items: readonly T[],
   nodeOf: (item: T) => string,
 ): readonly T[] {
+  const distanceOf = distancesFrom(view, from);
+  if (distanceOf === undefined) return items;
+  return nearestFirst(items.map((item) => ({ item, distance: distanceOf(nodeOf(item)) })));
+}
+
+/** Tells the distance of a node from this one. Undefined: its coordinate is unknown. */
+export function distancesFrom(view: ReadView, from: string): ((node: string) => number) | undefined {
   const source = coordinateSet(view, from);
-  if (source.size === 0) return items;
+  if (source.size === 0) return undefined;
   const distances = new Map<string, number>();
-  const distanceOf = (node: string): number => {
+  return (node) => {
     const key = catalogKey(node);
     let distance = distances.get(key);
     if (distance === undefined) {
@@ -90,8 +97,12 @@ export function sortedByDistance<T>(
     }
     return distance;
   };
-  return items
-    .map((item) => ({ item, distance: distanceOf(nodeOf(item)) }))
+}
+
+export function nearestFirst<T>(
+  measured: readonly { readonly item: T; readonly distance: number }[],
+): readonly T[] {
+  return measured
     .toSorted((a, b) => (a.distance === b.distance ? 0 : a.distance - b.distance))
     .map(({ item }) => item);
 }

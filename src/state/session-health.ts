@@ -4,7 +4,7 @@ import { decodeValue, type SessionValue } from './values.ts';
 import type { WriteScope } from './write-scope.ts';
 import { serfHealth } from './find-check.ts';
 
-export function sessionValue(row: Row): SessionValue {
+export function sessionValue(row: Pick<Row, 'value'>): SessionValue {
   return decodeValue<SessionValue>(row.value as Uint8Array);
 }
 

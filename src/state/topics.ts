@@ -27,6 +27,8 @@ export const topic = {
   checks: 'checks',
   /** Checks that have or had this status. */
   checksInState: (status: string) => `checks/${status}`,
+  /** Which nodes have a serfHealth from membership. It hides a registered one, of any status. */
+  memberChecks: 'member-checks',
   sessions: 'sessions',
   session: (id: string) => `session/${id}`,
   sessionsOfNode: (node: string) => `sessions-of/${node.toLowerCase()}`,
@@ -79,6 +81,7 @@ export function touchedTopics(before: Row | undefined, after: Row, into: Set<str
     case Kind.check:
     case Kind.memberHealth:
       into.add(topic.checks).add(topic.node(node));
+      if (after.kind === Kind.memberHealth && !(before?.value && after.value)) into.add(topic.memberChecks);
       for (const row of [before, after]) {
         if (row === undefined) continue;
         into.add(row.ix ? topic.service(row.ix) : topic.nodeLevel(node));
