@@ -227,6 +227,6 @@ export const plantedFaults: readonly PlantedFault[] = [
     name: 'a way back copies nothing under its hold',
     file: move,
     change: ['await copyBack(leftMs(), true);', ';'],
-    caughtBy: ['migration/proof/cutovers', ''],
+    caughtBy: 'simulator',
   },
 ];
