@@ -9,8 +9,8 @@ import { PlainResponse, type AnswerBytes, type AnswerSink } from './plain-respon
 
 export interface PlainOptions {
   readonly serve: (request: PlainRequest, response: PlainResponse) => void;
-  /** Whether plain requests may be answered here now. */
-  readonly isOpen: () => boolean;
+  /** Whether a plain request for this URL may be answered here now. */
+  readonly isOpen: (url: string) => boolean;
 }
 
 /** The connections of a server that have sent nothing but plain requests. */
@@ -144,7 +144,7 @@ class PlainConnection implements AnswerSink, Unsent {
     this.#isServing = true;
     this.#batch.begin();
     while (!this.#isBusy && this.#unread !== undefined && !this.#isClosing) {
-      const request = this.#options.isOpen() ? this.#take(this.#unread) : undefined;
+      const request = this.#take(this.#unread);
       if (request === undefined) {
         this.#handOver();
         break;
@@ -162,7 +162,7 @@ class PlainConnection implements AnswerSink, Unsent {
     const end = unread.indexOf(headEnd);
     if (end < 0 || end > headBytesMax) return undefined;
     const head = parsePlainHead(unread.toString('latin1', 0, end));
-    if (head === undefined) return undefined;
+    if (head === undefined || !this.#options.isOpen(head.url)) return undefined;
     const next = end + headEnd.length + head.bodyBytes;
     if (unread.length < next) return undefined;
     this.#unread = unread.length === next ? undefined : unread.subarray(next);

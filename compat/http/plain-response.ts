@@ -1,6 +1,8 @@
 import { EventEmitter } from 'node:events';
 import { STATUS_CODES } from 'node:http';
-import type { FlatHeaders } from './reply-writer.ts';
+
+/** Names and values in turn. */
+type FlatHeaders = readonly string[];
 
 /** An answer as it is sent. */
 export interface AnswerBytes {

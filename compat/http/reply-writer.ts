@@ -1,8 +1,10 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { pipeline, Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { gzip } from 'node:zlib';
 import type { Reply, StoredBody } from '../wire/http.ts';
 import type { ProxiedReply } from './interceptor.ts';
+import { PlainResponse } from './plain-response.ts';
 import type { SharedAnswer } from '../watch/live-queries.ts';
 
 /** Smaller bodies are not compressed (as in Consul since 1.9). */
@@ -112,6 +114,14 @@ export function writeProxied(res: ServerResponse, passed: ProxiedReply): void {
   const { status, headers, body } = passed;
   if (res.destroyed || res.headersSent) {
     if (body instanceof Readable) body.destroy();
+    return;
+  }
+  if (res instanceof PlainResponse) {
+    const own = new Set(['date', 'content-length']);
+    const others = headers.filter((_, at) => !own.has(headers[at - (at % 2)]?.toLowerCase() ?? ''));
+    const sendWhole = (whole: Uint8Array): void => send(res, status, others, whole, whole.length);
+    if (body instanceof Uint8Array) sendWhole(body);
+    else buffer(body).then(sendWhole, () => res.destroy());
     return;
   }
   res.sendDate = !headers.some((name, at) => at % 2 === 0 && name.toLowerCase() === 'date');

@@ -88,7 +88,9 @@ export class HttpServer {
   constructor(options: HttpServerOptions) {
     this.#options = options;
     this.#plain = new PlainConnections({
-      isOpen: () => options.dispatcher.answersAll && options.requestLog?.wanted() !== true,
+      // Of what a source Consul answers, only single keys are surely short.
+      isOpen: (url) =>
+        (options.dispatcher.answersAll || url.startsWith('/v1/kv/')) && options.requestLog?.wanted() !== true,
       serve: (request, response) => {
         // They have all that an answer needs which is not a stream.
         const req = request as unknown as IncomingMessage;

@@ -1,3 +1,4 @@
+import { IncomingMessage } from 'node:http';
 import type { Readable } from 'node:stream';
 import type { ProxiedReply } from '../../../compat/http/interceptor.ts';
 import { failure, type Reply } from '../../../compat/wire/http.ts';
@@ -40,11 +41,23 @@ export function passedHeaders(raw: readonly string[]): readonly string[] {
   return kept;
 }
 
+/** The body if all of it has arrived, as most have with their headers. Iterating over a stream takes much longer. */
+function arrived(stream: Readable, bytesMax: number): Buffer | undefined {
+  if (!(stream instanceof IncomingMessage) || !stream.complete || stream.destroyed) return undefined;
+  if (stream.readableLength > bytesMax) return undefined;
+  const body = stream.read(stream.readableLength) as Buffer | null;
+  // Its end frees the connection.
+  stream.resume();
+  return body ?? Buffer.alloc(0);
+}
+
 /** The body in one piece, or as a stream where it is longer than `bytesMax`. */
 export async function beginning(
   stream: Readable,
   bytesMax: number,
 ): Promise<Buffer | AsyncIterable<Uint8Array>> {
+  const whole = arrived(stream, bytesMax);
+  if (whole !== undefined) return whole;
   const chunks: Buffer[] = [];
   let bytes = 0;
   const rest = (stream as AsyncIterable<Buffer>)[Symbol.asyncIterator]();
@@ -65,6 +78,8 @@ export const tooLarge = 'the answer is too large';
 
 /** Rejects with `tooLarge` where the body is longer than that. */
 export async function wholeBody(stream: Readable, bytesMax: number): Promise<Buffer> {
+  const whole = arrived(stream, bytesMax);
+  if (whole !== undefined) return whole;
   const chunks: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of stream as AsyncIterable<Buffer>) {

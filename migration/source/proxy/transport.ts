@@ -28,6 +28,7 @@ const neverConnected: ReadonlySet<string> = new Set([
 /** The most that an answer to a probe may have. */
 const probeBytesMax = 4096;
 
+const aborted = 'ABORT_ERR';
 const tooLate = 'no answer in time';
 const movedOn = 'another address is asked';
 
@@ -141,15 +142,16 @@ export class Transport {
 
   async #once(at: number, request: UpstreamRequest, signal: AbortSignal): Promise<Sent> {
     const target = this.#targets[at] as Target;
-    const control = new AbortController();
-    const abort = (): void => control.abort();
+    // A signal of its own would cost each request much time. No error is given: Node throws one that reaches a freed connection.
+    let underWay: { destroy(): void } | undefined;
+    const abort = (): void => endWith(aborted);
     let why: string | undefined;
     let isSent = false;
     const { blocksMs } = request;
     const limitMs = blocksMs === undefined ? this.#settings.timeoutMs : blocksMs + blockSlackMs;
     const endWith = (code: string): void => {
-      why = code;
-      control.abort();
+      why ??= code;
+      underWay?.destroy();
     };
     const timer = setTimeout(() => endWith(tooLate), limitMs);
     const watched = this.#health.watch(at, blocksMs !== undefined);
@@ -160,14 +162,15 @@ export class Transport {
     watched.signal?.addEventListener('abort', giveUp, { once: true });
     signal.addEventListener('abort', abort, { once: true });
     this.#stopping.addEventListener('abort', abort, { once: true });
-    if (signal.aborted || this.#stopping.aborted) abort();
     const done = (): void => {
       signal.removeEventListener('abort', abort);
       this.#stopping.removeEventListener('abort', abort);
     };
     try {
-      const stream = await answered(target, request, control.signal, () => (isSent = true));
-      stream.once('close', done);
+      if (signal.aborted || this.#stopping.aborted) throw new Error(aborted);
+      const sent = (underWay = begin(target, request));
+      const stream = await answered(sent, request.body, () => (isSent = true));
+      underWay = stream.once('close', done);
       this.#health.heard(at);
       this.#onIndex(stream.headers['x-consul-index']);
       return { kind: 'response', response: { status: stream.statusCode ?? 0, stream } };
@@ -193,11 +196,8 @@ export class Transport {
     } as const;
     // On a new connection, since the kept ones may be what is wrong.
     const target = { ...(this.#targets[at] as Target) };
-    const stream = await answered(
-      { ...target, options: { ...target.options, agent: false } },
-      request,
-      signal,
-    );
+    const options = { ...target.options, agent: false, signal };
+    const stream = await answered(begin({ ...target, options }, request), undefined);
     return isServing(stream.statusCode ?? 0, (await wholeBody(stream, probeBytesMax)).toString());
   }
 
@@ -231,27 +231,27 @@ export class Transport {
 }
 
 /**
- * Sends one request. It uses `node:http` alone: a library would add a third to the time that passing a request takes here,
+ * Begins one request. It uses `node:http` alone: a library would add a third to the time that passing a request takes here,
  * and headers that the client did not send.
  */
-function answered(
+function begin(
   { options, request, basePath }: Target,
   { method, path, headers, body }: UpstreamRequest,
-  signal: AbortSignal,
+): http.ClientRequest {
+  const sized =
+    body instanceof Uint8Array && !('content-length' in headers) && !('Content-Length' in headers);
+  const length = sized ? { 'Content-Length': body.length } : {};
+  return request({ ...options, method, path: `${basePath}${path}`, headers: { ...headers, ...length } });
+}
+
+/** Sends the body, and resolves with the beginning of the answer. */
+function answered(
+  sent: http.ClientRequest,
+  body: UpstreamRequest['body'],
   /** Called when the connection is made: from then on the source may see the request. */
   onConnected: () => void = () => {},
 ): Promise<http.IncomingMessage> {
   return new Promise((resolve, reject) => {
-    const sized =
-      body instanceof Uint8Array && !('content-length' in headers) && !('Content-Length' in headers);
-    const length = sized ? { 'Content-Length': body.length } : {};
-    const sent = request({
-      ...options,
-      method,
-      path: `${basePath}${path}`,
-      headers: { ...headers, ...length },
-      signal,
-    });
     sent.once('socket', (socket) => {
       if (!socket.connecting && !isHandshaking(socket)) onConnected();
       else socket.once(socket instanceof TLSSocket ? 'secureConnect' : 'connect', onConnected);
