@@ -3,6 +3,7 @@ import { decode, encode } from '@msgpack/msgpack';
 import type { Metrics } from '../compat/agent/metrics.ts';
 import { isLive } from '../compat/fleet/member-status.ts';
 import type { GatewayFacts, RouteContext } from '../compat/routes/context.ts';
+import { notOwnedText } from '../compat/wire/refusal-reply.ts';
 import type { MigrationSettings } from '../migration/ports/parts.ts';
 import { systemClock } from '../migration/ports/clock.ts';
 import { openMigrator, type Migrator } from '../migration/authority/migrator.ts';
@@ -124,6 +125,10 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
     ownerOf: (prefix) => zoneOfKey(replica.zones, prefix)?.ownerId,
     ownHead: () => ({ origin: replica.origin, seq: replica.headSeq }),
     untilSeen: (origin, seq, waitMs) => untilSeen(parts, origin as OriginId, seq, waitMs),
+    confirmKeys: async (prefix) => {
+      const answer = await port.confirm({ kind: 'prefix', prefix });
+      return answer.kind === 'confirmed' ? undefined : notOwnedText({ ...answer, kind: 'not-owned' });
+    },
     backlog: () => {
       const now = { wallUs: Date.now() * 1000, monoMs: performance.now() };
       const { unacked, queues } = fleet.machine.replication.status(now);

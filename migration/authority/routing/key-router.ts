@@ -225,17 +225,23 @@ export class KeyRouter {
     return { kind: 'deferred', reply, cancel: () => gone.abort() };
   }
 
-  /** A consistent list counts only if the source still decided its part when it answered. After a step it is read again. */
+  /**
+   * A consistent list asks the owners first, and counts only if the source still decided its part when it answered. After a
+   * step it is read again.
+   */
   async #checkedList(merged: MergedLists, request: ApiRequest, signal: AbortSignal): Promise<Reply> {
     const rules = (): readonly PhaseRule[] => this.rulesOfRead(request);
-    const end = this.#parts.underWay.begin(isBlocking(request) ? [] : rules());
-    const reply = await merged.list(request, signal).finally(end);
-    if (!request.query.has('consistent') || !showsState(reply)) return reply;
+    const isConsistent = request.query.has('consistent');
+    const problem = isConsistent ? await this.#context.gateway.confirmKeys?.(request.rest) : undefined;
+    if (problem !== undefined) return failure(500, problem);
     const terms = (): string =>
       rules()
         .map(({ term }) => term)
         .join();
     const before = terms();
+    const end = this.#parts.underWay.begin(isBlocking(request) ? [] : rules());
+    const reply = await merged.list(request, signal).finally(end);
+    if (!isConsistent || !showsState(reply)) return reply;
     const refusal = await missedStepAfterHold(this.#stepCheck([request.rest], rules));
     return terms() === before ? (refusal ?? reply) : this.#checkedList(merged, request, signal);
   }

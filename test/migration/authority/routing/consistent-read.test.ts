@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { put } from '../../../node/machine.ts';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
 import { FakeSource } from '../fake-source.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
@@ -75,6 +76,17 @@ describe('a consistent list over both sides', () => {
 
   test('is refused by a gateway that missed a cutover', async () => {
     expect(await list()).toMatchObject({ status: 500, text: expect.stringContaining('moved on') });
+  });
+
+  test('shows what the owners had, and is refused where one cannot be asked', async () => {
+    source.set('_gw/term/app/', '1');
+    const { gateway } = migrating;
+    Object.assign(gateway, {
+      confirmKeys: async () => void (await gateway.propose(put('app/moved/late', '1'))),
+    });
+    expect((await list()).text).toContain('app/moved/late');
+    Object.assign(gateway, { confirmKeys: () => Promise.resolve('No cluster leader') });
+    expect(await list()).toMatchObject({ status: 500, text: 'No cluster leader' });
   });
 
   test('shows nothing of the source once the step is made', async () => {
