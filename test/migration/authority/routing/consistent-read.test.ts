@@ -82,7 +82,7 @@ describe('a consistent list over both sides', () => {
     source.set('_gw/term/app/', '1');
     const { gateway } = migrating;
     Object.assign(gateway, {
-      confirmKeys: async () => void (await gateway.propose(put('app/moved/late', '1'))),
+      confirmKeys: () => gateway.propose(put('app/moved/late', '1')).then(() => undefined),
     });
     expect((await list()).text).toContain('app/moved/late');
     Object.assign(gateway, { confirmKeys: () => Promise.resolve('No cluster leader') });
