@@ -18,11 +18,13 @@ const idleMax = 0.05;
  * with the next collection, for which an idle gateway has no reason. Answers how to stop.
  */
 export function saveMemory(intervalMs = 30_000): () => void {
+  let mayGrow = true;
   const growth = new PerformanceObserver(() => {
     const space = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space');
-    if ((space?.space_size ?? 0) < newSpaceBytesMax) return;
-    setFlagsFromString('--semi-space-growth-factor=1');
-    growth.disconnect();
+    // V8 shrinks the space when the process rests. It has to grow again with the next load.
+    const isSmall = (space?.space_size ?? 0) < newSpaceBytesMax;
+    if (isSmall !== mayGrow) setFlagsFromString(`--semi-space-growth-factor=${isSmall ? 2 : 1}`);
+    mayGrow = isSmall;
   });
   // Whoever starts Node with a size of their own is meant.
   if (!/semi-space/.test(`${process.execArgv.join(' ')} ${process.env['NODE_OPTIONS'] ?? ''}`)) {

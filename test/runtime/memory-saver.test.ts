@@ -10,21 +10,30 @@ if (process.argv.includes('saving')) saveMemory(200);
 const turn = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 const mib = (bytes) => Math.round(bytes / 1024 / 1024);
 const recent = [];
-for (let i = 0; i < 400; i++) {
-  recent[i % 100] = Array.from({ length: 5000 }, (_, n) => ({ n }));
-  await turn(0);
+const size = () => mib(getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size);
+async function load() {
+  for (let i = 0; i < 400; i++) {
+    recent[i % 100] = Array.from({ length: 5000 }, (_, n) => ({ n }));
+    await turn(0);
+  }
+  recent.length = 0;
+  return size();
 }
-const newSpace = getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size;
-recent.length = 0;
+const newSpace = await load();
 await turn(1500);
-console.log(JSON.stringify({ newSpace: mib(newSpace), left: mib(process.memoryUsage().heapUsed) }));
+const left = mib(process.memoryUsage().heapUsed);
+// As V8 does by itself after half a minute of rest.
+gc({ type: 'major', execution: 'sync', flavor: 'last-resort' });
+console.log(JSON.stringify({ newSpace, left, shrunk: size(), again: await load() }));
 `;
 
-async function measure(...args: readonly string[]): Promise<{ newSpace: number; left: number }> {
-  const flags = ['--import', 'tsx', '--input-type=module', '-e', loadAndRest];
+type Measured = Record<'newSpace' | 'left' | 'shrunk' | 'again', number>;
+
+async function measure(...args: readonly string[]): Promise<Measured> {
+  const flags = ['--expose-gc', '--import', 'tsx', '--input-type=module', '-e', loadAndRest];
   const ran = await runCommand(process.execPath, [...flags, ...args], { cwd: projectRoot() });
   if (ran.code !== 0) throw new Error(ran.stderr);
-  return JSON.parse(ran.stdout) as { newSpace: number; left: number };
+  return JSON.parse(ran.stdout) as Measured;
 }
 
 test('a process takes less for new objects, and gives up what it does not need once it rests', async () => {
@@ -32,4 +41,10 @@ test('a process takes less for new objects, and gives up what it does not need o
   expect(plain.newSpace).toBeGreaterThan(16);
   expect(saving.newSpace).toBeLessThan(plain.newSpace);
   expect(saving.left).toBeLessThan(plain.left / 2);
+});
+
+test('the space for new objects grows again after V8 has shrunk it', async () => {
+  const { newSpace, shrunk, again } = await measure('saving');
+  expect(shrunk).toBeLessThan(newSpace / 2);
+  expect(again).toBeGreaterThanOrEqual(16);
 });
