@@ -5,6 +5,7 @@ import type { GaugeValue, Metrics } from './metrics.ts';
 
 /** Adds the metrics of the fleet (docs/metrics.md). An origin has metrics only while its gateway logs under it. */
 export function addFleetMetrics(metrics: Metrics, fleet: FleetPort): void {
+  const counters = sharedCounters(fleet);
   metrics.gauges('grapevine.members', () => membersByState(fleet));
   metrics.gauges('grapevine.origin.missing', () => ofOrigins(fleet, ({ missing }) => missing));
   metrics.gauges('grapevine.origin.head', () => ofOrigins(fleet, ({ headKnown }) => headKnown));
@@ -13,23 +14,23 @@ export function addFleetMetrics(metrics: Metrics, fleet: FleetPort): void {
     { labels: {}, value: fleet.zones().filter(({ reachable, ready }) => !reachable || !ready).length },
   ]);
   metrics.gauges('grapevine.gossip.queue_length', () =>
-    fleet.counters().queues.map(({ name, length }) => ({ labels: { queue: name }, value: length })),
+    counters().queues.map(({ name, length }) => ({ labels: { queue: name }, value: length })),
   );
-  for (const { name: queue } of fleet.counters().queues) {
-    const dropped = (): number => fleet.counters().queues.find(({ name }) => name === queue)?.dropped ?? 0;
+  for (const { name: queue } of counters().queues) {
+    const dropped = (): number => counters().queues.find(({ name }) => name === queue)?.dropped ?? 0;
     metrics.follow('grapevine.gossip.queue_dropped', dropped, { queue });
   }
-  metrics.gauge('grapevine.gossip.health_score', () => fleet.counters().healthScore);
-  metrics.gauge('memberlist.health.score', () => fleet.counters().healthScore);
+  metrics.gauge('grapevine.gossip.health_score', () => counters().healthScore);
+  metrics.gauge('memberlist.health.score', () => counters().healthScore);
   metrics.gauge('autopilot.healthy', () => Number(isHealthy(fleet)));
   countMemberChanges(metrics, fleet);
-  metrics.gauge('grapevine.conflicts', () => fleet.counters().conflicts);
-  metrics.follow('grapevine.quarantined', () => fleet.counters().quarantined);
-  metrics.follow('grapevine.divergence.found', () => fleet.counters().divergence.found);
-  metrics.follow('grapevine.divergence.repaired', () => fleet.counters().divergence.repaired);
-  for (const total of Object.keys(fleet.counters().totals)) {
+  metrics.gauge('grapevine.conflicts', () => counters().conflicts);
+  metrics.follow('grapevine.quarantined', () => counters().quarantined);
+  metrics.follow('grapevine.divergence.found', () => counters().divergence.found);
+  metrics.follow('grapevine.divergence.repaired', () => counters().divergence.repaired);
+  for (const total of Object.keys(counters().totals)) {
     const name = `grapevine.gossip.${total}`;
-    const read = (): number => fleet.counters().totals[total] ?? 0;
+    const read = (): number => counters().totals[total] ?? 0;
     // Some of them are levels, such as open connections.
     if (metricText(name)?.kind === 'gauge') metrics.gauge(name, read);
     else metrics.follow(name, read);
@@ -86,4 +87,13 @@ function ofOrigins(
     const value = origin.active ? read(origin) : undefined;
     return value === undefined ? [] : [{ labels: { node: origin.node || origin.nodeId }, value }];
   });
+}
+
+/** Reads the counters once for all metrics that are read together: there are about a hundred of each. */
+function sharedCounters(fleet: FleetPort): FleetPort['counters'] {
+  let held: ReturnType<FleetPort['counters']> | undefined;
+  return () => {
+    if (held === undefined) queueMicrotask(() => (held = undefined));
+    return (held ??= fleet.counters());
+  };
 }
