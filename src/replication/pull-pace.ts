@@ -24,6 +24,7 @@ export class PullPace {
       seqs += countSeqs(superseded) + dots.length;
       for (const entry of dots) records += entry.records.length;
     }
-    if (seqs > 0) this.seqs = Math.min(Math.ceil((recordsPerStep * seqs) / records), seqsMax);
+    // It grows slowly: a few superseded entries say little about those that follow.
+    if (seqs > 0) this.seqs = Math.min(Math.ceil((recordsPerStep * seqs) / records), 2 * this.seqs, seqsMax);
   }
 }
