@@ -1,3 +1,4 @@
+import type { Answer, LongAnswer } from '../../compat/wire/http.ts';
 import type { Scan } from '../../src/state/store.ts';
 
 // Work on many keys is done in slices of about a millisecond, so that clients are served in between. Slices are counted and not
@@ -50,6 +51,23 @@ export async function* pagesInTurns<T>(scan: Scan<T>): AsyncGenerator<readonly T
     }
   } finally {
     scan.close();
+  }
+}
+
+/** Makes one piece in each turn of the event loop. It stops once the body has more than `bytesMax`. */
+export async function inPieces(answer: LongAnswer, bytesMax = Infinity): Promise<Answer> {
+  const pieces: Uint8Array[] = [];
+  try {
+    for (let bytes = 0; bytes <= bytesMax;) {
+      const piece = answer.next();
+      if (piece === undefined) break;
+      pieces.push(piece.text);
+      bytes += piece.text.length;
+      await nextTurn();
+    }
+    return { ...answer.end(), body: await concatInSlices(pieces) };
+  } finally {
+    answer.close();
   }
 }
 

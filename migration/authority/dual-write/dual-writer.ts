@@ -12,7 +12,7 @@ import type { IntentLog } from './intent-log.ts';
 import { KeyMutexes } from './key-mutexes.ts';
 import { LeasedWrites } from './leased-writes.ts';
 import { refuseMissedSteps } from './missed-step.ts';
-import { relay } from './relay.ts';
+import { askedBelow, relay } from './relay.ts';
 import { Repairer } from './repairer.ts';
 import { SharedCommits } from './shared-commits.ts';
 import { TermCheckedTxns, type NotAcknowledged } from './term-checked-txns.ts';
@@ -246,7 +246,9 @@ export class DualWriter {
     // Later phases compare what is here with the source.
     const isUnread = plan.rules.every(({ phase }) => phase === 'dual');
     if (isUnread && !this.#mutexes.isAwaited(plan.targets)) await this.#commits.next();
-    const relayed = relay(gateway, phases, records, plan.rules);
+    const asked =
+      ofTrees === undefined ? plan.rules : askedBelow(phases, plan.targets.map(pathOf), plan.rules);
+    const relayed = relay(gateway, phases, records, asked);
     // Proposed at once, so that the intents end in the commit that has the records.
     this.#intents.resolve(plan.targets.filter((target) => !unclear.includes(target)));
     const problem = await relayed;

@@ -48,6 +48,17 @@ export async function relay(
   return (await Promise.all(stored)).find((problem) => problem !== undefined);
 }
 
+/** What `relay` takes for `asked`. Where nothing has moved below these paths, it then need not look at each record of a tree. */
+export function askedBelow(
+  phases: Phases,
+  paths: readonly string[],
+  asked: readonly PhaseRule[],
+): readonly PhaseRule[] {
+  return paths.some((path) => phases.under(path).some((rule) => hasMoved(rule, asked)))
+    ? asked
+    : phases.rules;
+}
+
 function hasMoved(now: PhaseRule | undefined, asked: readonly PhaseRule[]): boolean {
   const then = asked.find(({ of, prefix }) => of === now?.of && prefix === now.prefix);
   return now !== undefined && then?.term !== now.term;

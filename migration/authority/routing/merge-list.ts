@@ -51,11 +51,8 @@ export async function mergeList(
     const rows = rowsOf<KeyRow | ScannedRow>(scan);
     let next = rows.next();
     const addHereBefore = async (key: string | undefined): Promise<void> => {
-      for (
-        ;
-        next.done !== true && (key === undefined || compareUtf8(next.value.key, key) < 0);
-        next = rows.next()
-      ) {
+      for (; next.done !== true; next = rows.next()) {
+        if (key !== undefined && compareUtf8(next.value.key, key) >= 0) return;
         if (isHere(next.value.key)) addHere(next.value);
         if (list.endsSlice()) await nextTurn();
       }

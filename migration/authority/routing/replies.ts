@@ -1,7 +1,9 @@
 import { Readable } from 'node:stream';
 import type { ProxiedReply } from '../../../compat/http/interceptor.ts';
+import { beginAlone } from '../../../compat/routes/begin-alone.ts';
 import { failure, type Reply, type RouteResult } from '../../../compat/wire/http.ts';
 import type { ReadView } from '../../../src/state/store.ts';
+import { inPieces } from '../../ports/slices.ts';
 import { ownReply } from '../../source/proxy/replies.ts';
 
 /** Refuses a request that the source would answer, at a gateway that has no source. `what`: names the request. */
@@ -37,10 +39,11 @@ async function bytesOf(stream: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
 }
 
 /** What a read of this gateway's own route shows now, in place of an answer of the source. */
-export function ownReplyOf(result: RouteResult, view: ReadView): ProxiedReply {
+export async function ownReplyOf(result: RouteResult, view: ReadView): Promise<ProxiedReply> {
   if (result.kind === 'reply') return ownReply(result);
   if (result.kind !== 'read') return ownReply(failure(500, `unexpected result ${result.kind}`));
-  const { status, body, contentType, index, headers } = result.evaluate(view, new Set<string>());
+  const begun = beginAlone(result, view);
+  const { status, body, contentType, index, headers } = 'kind' in begun ? await inPieces(begun) : begun;
   const consul = {
     'X-Consul-Index': index > 0 ? String(index) : '1',
     'X-Consul-Knownleader': 'true',

@@ -3,13 +3,13 @@ import { answerHere } from '../../../../compat/routes/answer-here.ts';
 import { Router } from '../../../../compat/http/router.ts';
 import type { RouteContext } from '../../../../compat/routes/context.ts';
 import type { Route } from '../../../../compat/routes/route.ts';
-import type { Answer, ApiRequest, LongAnswer, Method, RouteResult } from '../../../../compat/wire/http.ts';
+import type { ApiRequest, Method, RouteResult } from '../../../../compat/wire/http.ts';
 import { Query } from '../../../../compat/wire/query.ts';
 import type { Requester, WireAnswer, WireRequest } from '../../../source/http/connection.ts';
 import type { GatewayPort } from '../../../ports/gateway-port.ts';
 import type { SideAnswer } from './normalize.ts';
 import { beginAlone } from '../../../../compat/routes/begin-alone.ts';
-import { nextTurn } from '../../../ports/slices.ts';
+import { inPieces } from '../../../ports/slices.ts';
 
 /** How this gateway would answer, asked inside the process: its own routes over its own state. */
 export interface GatewayReader {
@@ -90,23 +90,6 @@ export function openGatewayReader({ gateway, routes, context }: GatewayReaderOpt
       },
     },
   };
-}
-
-/** Makes one piece in each turn of the event loop. It stops once the body has more than `bytesMax`. */
-async function inPieces(answer: LongAnswer, bytesMax: number): Promise<Answer> {
-  const pieces: Uint8Array[] = [];
-  try {
-    for (let bytes = 0; bytes <= bytesMax;) {
-      const piece = answer.next();
-      if (piece === undefined) break;
-      pieces.push(piece.text);
-      bytes += piece.text.length;
-      await nextTurn();
-    }
-    return { ...answer.end(), body: Buffer.concat(pieces) };
-  } finally {
-    answer.close();
-  }
 }
 
 function sideAnswer(

@@ -1,10 +1,13 @@
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
+import { unrestricted } from '../../../../compat/acl/access-control.ts';
+import { readTree } from '../../../../compat/routes/kv-lists.ts';
 import { kvRoutes } from '../../../../compat/routes/kv.ts';
-import { absentBelow } from '../../../../migration/authority/dual-write/relay.ts';
+import { absentBelow, askedBelow, relay } from '../../../../migration/authority/dual-write/relay.ts';
 import { mergeList } from '../../../../migration/authority/routing/merge-list.ts';
+import { ownReplyOf } from '../../../../migration/authority/routing/replies.ts';
 import { concatInSlices } from '../../../../migration/ports/slices.ts';
 import { put } from '../../../node/machine.ts';
-import { LiveGateway } from '../../../support/live-gateway.ts';
+import { FakePhases, LiveGateway, ruleOf } from '../../../support/live-gateway.ts';
 import { apiRequest, StateFixture } from '../../../support/state.ts';
 
 const keys = Array.from({ length: 4000 }, (_, nth) => `t/${nth % 5}/${'long-name-'.repeat(8)}${nth}`);
@@ -73,6 +76,31 @@ test('the keys of a deleted tree are found page by page, without those that are 
   );
   expect(result.map(({ key }) => key)).toEqual(keys.filter((key) => !isHere(key)).toSorted());
   expect(mostInATurn).toBeLessThanOrEqual(500);
+});
+
+test('the deletion of a tree is relayed without a look at each key, and not at all after a move below it', async () => {
+  const gateway = new LiveGateway();
+  filled(() => 'x', gateway.state);
+  const asked = [ruleOf('kv', 't/', 'dual')];
+  const phases = new FakePhases(ruleOf('kv', '', 'passthrough'), ...asked);
+  const records = await absentBelow(gateway, 't/', 7, () => false);
+  const [ofKey, propose] = [jest.spyOn(phases, 'ofKey'), jest.spyOn(gateway, 'propose')];
+  await relay(gateway, phases, records, askedBelow(phases, ['t/'], asked));
+  expect([ofKey.mock.calls.length, propose.mock.calls.length]).toEqual([1, 16]);
+  phases.set(...phases.rules, ruleOf('kv', 't/4/', 'dual', { term: 9 }));
+  expect(await relay(gateway, phases, records, askedBelow(phases, ['t/'], asked))).toContain('moved on');
+});
+
+test('a list that waited at the source is answered here in pieces', async () => {
+  const state = filled(() => 'x');
+  const { body } = state.evaluate(kvRoutes, '/v1/kv/t/?recurse');
+  const read = readTree({ caller: unrestricted, prefix: 't/', pretty: false });
+  const { result } = await inTurns(
+    () => ownReplyOf(read, state.store),
+    (turn) => state.step(put(`t/9/${turn}`, 'later')),
+  );
+  expect((result.body as Buffer).toString() === body).toBe(true);
+  expect(state.evaluate(kvRoutes, '/v1/kv/t/9/16').status).toBe(200);
 });
 
 test('a long body is put together a megabyte in a turn', async () => {
