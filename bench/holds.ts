@@ -6,18 +6,19 @@ import { startJoining, untilHasAll } from './joining.ts';
 import { forgetPeak, residentMib } from './memory.ts';
 import { measureBackfill, untilCopied } from './migration/backfill.ts';
 import { fill, keyAt, prefix } from './migration/keys.ts';
-import { startMigratingGateway, step } from './migration/migrating-gateway.ts';
+import { startMigratingGateway, step, until } from './migration/migrating-gateway.ts';
 import { Others } from './others.ts';
 
 // Everything that a gateway does with a whole tree, once for each number of keys among the arguments: how long it takes, and
 // for how long it holds the event loop at most. The slowest GET of another client shows that, whatever the cause.
 //
-//   GRAPEVINE_BENCH_HOLDS  `serving` or `moving` alone
+//   GRAPEVINE_BENCH_HOLDS  `serving`, `collecting`, `catalog` or `moving` alone
 //   GRAPEVINE_BENCH_WRITES writes a second during a cutover and a way back (10)
 
 const only = process.env['GRAPEVINE_BENCH_HOLDS'];
 const writesPerSecond = Number(process.env['GRAPEVINE_BENCH_WRITES'] ?? 10);
 const tree = `/v1/kv/${prefix}`;
+const getTree = JSON.stringify([{ KV: { Verb: 'get-tree', Key: prefix } }]);
 const migration = '/v1/grapevine/migration';
 
 /** The time of each work with the first number of keys. */
@@ -29,8 +30,9 @@ for (const keys of process.argv.slice(2).map(Number)) {
   console.log();
   printLine([`${keys.toLocaleString('en')} keys`, 'takes', 'times as long', 'slowest GET', 'peak memory']);
   printLine(Array.from({ length: 5 }, () => '---'));
-  if (only !== 'moving') await serving(keys);
-  if (only !== 'serving') await moving(keys);
+  for (const [name, part] of Object.entries({ serving, collecting, catalog, moving })) {
+    if (only === undefined || only === name) await part(keys);
+  }
 }
 
 async function serving(keys: number): Promise<void> {
@@ -42,6 +44,7 @@ async function serving(keys: number): Promise<void> {
     '?keys': () => ask(gateway, 'GET', `${tree}?keys`),
     'one level': () => ask(gateway, 'GET', `${tree}?keys&separator=/`),
     'a part of 1,000': () => ask(gateway, 'GET', `${tree}?recurse&limit=1000`),
+    'get-tree in a transaction': () => ask(gateway, 'PUT', '/v1/txn', getTree),
     'saving a snapshot': async () => (archive = (await ask(gateway, 'GET', '/v1/snapshot')).body),
     'restoring it, few keys differ': () => ask(gateway, 'PUT', '/v1/snapshot', archive),
   });
@@ -54,6 +57,59 @@ async function serving(keys: number): Promise<void> {
     'restoring it, all keys differ': () => ask(gateway, 'PUT', '/v1/snapshot', archive),
   });
   await Promise.all([gateway.stop(), joined.stop()]);
+}
+
+async function collecting(keys: number): Promise<void> {
+  const clock = new URL('holds-clock.mjs', import.meta.url).href;
+  const nodeOptions = process.env['NODE_OPTIONS'] ?? '';
+  process.env['NODE_OPTIONS'] = `${nodeOptions} --import=${clock}`;
+  const gateway = await startGateway({ args: ['-log-level=warn'] });
+  process.env['NODE_OPTIONS'] = nodeOptions;
+  await fill(gateway.url, keys);
+  await ask(gateway, 'DELETE', `${tree}?recurse`);
+  // The newest tombstone goes last. Until then a list of it has its index.
+  for (const method of ['PUT', 'DELETE']) await ask(gateway, method, '/v1/kv/last');
+  const indexOfLast = async (): Promise<string | null> =>
+    (await fetch(`${gateway.url}/v1/kv/last?keys&separator=${performance.now()}`)).headers.get(
+      'x-consul-index',
+    );
+  const deletedAt = await indexOfLast();
+  await measure(gateway, {
+    'collecting their tombstones': () => {
+      process.kill(gateway.pid, 'SIGWINCH');
+      return until('the tombstones are gone', 300, async () => (await indexOfLast()) !== deletedAt);
+    },
+  });
+  await gateway.stop();
+}
+
+/** One instance with a check for every 20 keys, five on a node and ten of a service. */
+async function catalog(keys: number): Promise<void> {
+  const gateway = await startGateway({ args: ['-log-level=warn'] });
+  for (let node = 0; node < keys / 100; node++) {
+    const Node = `node-${node}`;
+    const instances = Array.from({ length: 5 }, (_, nth) => {
+      const ID = `service-${Math.floor(node / 10)}-${nth}`;
+      return [
+        { Service: { Verb: 'set', Node, Service: { ID, Service: ID, Tags: ['a', 'b'], Port: 80 } } },
+        { Check: { Verb: 'set', Check: { Node, CheckID: ID, Name: ID, ServiceID: ID, Status: 'passing' } } },
+      ];
+    });
+    const ops = [{ Node: { Verb: 'set', Node: { Node, Address: '127.0.0.1' } } }, ...instances.flat()];
+    await ask(gateway, 'PUT', '/v1/txn', JSON.stringify(ops));
+  }
+  const paths = [
+    'catalog/nodes',
+    'catalog/services',
+    'health/state/any',
+    'internal/ui/nodes',
+    'internal/ui/services',
+  ];
+  await measure(
+    gateway,
+    Object.fromEntries(paths.map((path) => [`/v1/${path}`, () => ask(gateway, 'GET', `/v1/${path}`)])),
+  );
+  await gateway.stop();
 }
 
 async function moving(keys: number): Promise<void> {
@@ -81,10 +137,16 @@ async function moving(keys: number): Promise<void> {
     'a move: copying': () => measureBackfill(migrating, keys),
     'a move: comparing': () => ask(gateway, 'PUT', `${migration}/verify`, JSON.stringify({ prefix })),
     'a move: three steps': () => walk(prefix, ['dual', 'shadow', 'local-reads']),
+    'a move: a list that spans phases': () => ask(gateway, 'GET', '/v1/kv/?recurse'),
     'a move: the report': () => ask(gateway, 'GET', `${migration}/report`),
     'a move: the cutover': () => move('cutover'),
     'a move: the way back': () => move('local-reads'),
     'a move: copying after it': () => untilCopied(migrating, keys),
+    'a move: deleting the tree': async () => {
+      await ask(gateway, 'DELETE', `${tree}?recurse`);
+      // This write waits until the deletion is stored at the gateway, too.
+      await ask(gateway, 'DELETE', `${tree}?recurse`);
+    },
   });
   console.log(`\nBeside ${writesPerSecond} writes a second all over the tree, ${held.join('; ')}.`);
   await Promise.all([migrating.stop(), source.stop()]);
