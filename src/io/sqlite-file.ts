@@ -1,8 +1,9 @@
-import { closeSync, openSync, read, statSync } from 'node:fs';
+import { closeSync, fstatSync, openSync, read, statSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import Database from 'better-sqlite3';
+import { must } from '../kernel/assert.ts';
 import type { Sql } from './sql.ts';
 import { logBytesMax, type OpenDatabase } from './sqlite-open.ts';
 import { SqliteThread } from './sqlite-thread.ts';
@@ -49,6 +50,7 @@ export class SqliteFile {
 
   constructor(open: OpenDatabase) {
     this.#open = open;
+    if (open.file !== ':memory:') this.#descriptor = openSync(open.file, 'r+');
   }
 
   /** Undefined: the state is in memory, or the file cannot be opened now. */
@@ -97,6 +99,8 @@ export class SqliteFile {
     if (this.#open.lock === undefined) return undefined;
     let snapshot: Database.Database | undefined;
     try {
+      // Somebody has replaced the file, and the gateway will stop for it. The other file must not get this one's log.
+      if (statSync(this.#open.file).ino !== fstatSync(must(this.#descriptor)).ino) return undefined;
       // Not read-only: such a connection would give up the lock that the process has on the file.
       snapshot = new Database(this.#open.db.name, { fileMustExist: true });
       return snapshot.exec('PRAGMA cache_size = -4000; BEGIN; SELECT 1 FROM meta LIMIT 1');
@@ -115,8 +119,7 @@ export class SqliteFile {
   #endUse(): void {
     this.#users -= 1;
     if (this.#users > 0 || !this.#open.db.open) return;
-    // The second one takes what was committed during the first.
-    this.#thread?.start('PRAGMA wal_checkpoint(PASSIVE)', [[], []]);
+    this.#thread?.startCheckpoint(must(this.#descriptor));
     this.#afterCheckpoint();
   }
 
@@ -140,11 +143,10 @@ export class SqliteFile {
 
   /** Each chunk is overwritten by the next one. */
   async *#chunks(): AsyncIterable<Uint8Array> {
-    const { db, file } = this.#open;
+    const { db } = this.#open;
     const chunk = Buffer.allocUnsafe(copyBytes);
     for (let at = 0; db.open;) {
-      this.#descriptor ??= openSync(file, 'r');
-      const { bytesRead } = await promisify(read)(this.#descriptor, chunk, 0, copyBytes, at);
+      const { bytesRead } = await promisify(read)(must(this.#descriptor), chunk, 0, copyBytes, at);
       if (bytesRead === 0 && db.open) return;
       at += bytesRead;
       yield chunk.subarray(0, bytesRead);

@@ -1,3 +1,4 @@
+import { fsyncSync } from 'node:fs';
 import { workerData, type MessagePort } from 'node:worker_threads';
 import Database from 'better-sqlite3';
 
@@ -11,13 +12,19 @@ export interface ThreadData {
   readonly replied: Int32Array;
 }
 
-export interface ThreadRequest {
+export interface StatementRequest {
+  readonly kind: 'statement';
   readonly sql: string;
   readonly shape: 'pluck' | 'raw' | undefined;
   readonly method: 'run' | 'get' | 'all';
   /** The parameters of each call. The reply has the result of the last one. */
   readonly calls: readonly (readonly unknown[])[];
 }
+
+export type ThreadRequest =
+  | StatementRequest
+  | { readonly kind: 'checkpoint'; readonly descriptor: number }
+  | { readonly kind: 'close' };
 
 export type ThreadReply = { readonly result: unknown } | { readonly message: string; readonly code: unknown };
 
@@ -38,11 +45,20 @@ function reply(work: () => unknown): void {
   Atomics.notify(replied, 0);
 }
 
-function carryOut({ sql, shape, method, calls }: ThreadRequest): unknown {
+function carryOut({ sql, shape, method, calls }: StatementRequest): unknown {
   const statement = statements.get(sql) ?? (db as Database.Database).prepare(sql);
   statements.set(sql, statement);
   if (shape !== undefined) statement[shape]();
   return calls.map((parameters) => statement[method](...parameters)).at(-1);
+}
+
+/** The second round takes what was committed during the first. */
+function checkpoint(descriptor: number): void {
+  for (let round = 0; round < 2; round++) {
+    db?.pragma('wal_checkpoint(PASSIVE)');
+    // After a commit in between, SQLite leaves this to the next checkpoint, which would hold the event loop.
+    fsyncSync(descriptor);
+  }
 }
 
 reply(() => {
@@ -50,6 +66,9 @@ reply(() => {
   db.pragma('synchronous = FULL');
   db.pragma('wal_autocheckpoint = 0');
 });
-port.on('message', (request: ThreadRequest | 'close') =>
-  reply(() => (request === 'close' ? void db?.close() : carryOut(request))),
+port.on('message', (request: ThreadRequest) =>
+  reply(() => {
+    if (request.kind === 'statement') return carryOut(request);
+    return request.kind === 'checkpoint' ? checkpoint(request.descriptor) : void db?.close();
+  }),
 );

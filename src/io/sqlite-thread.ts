@@ -1,7 +1,7 @@
 import { extname } from 'node:path';
 import { MessageChannel, receiveMessageOnPort, Worker, type MessagePort } from 'node:worker_threads';
 import type { Sql, Statement } from './sql.ts';
-import type { ThreadData, ThreadReply, ThreadRequest } from './sqlite-thread-main.ts';
+import type { StatementRequest, ThreadData, ThreadReply, ThreadRequest } from './sqlite-thread-main.ts';
 
 /** A thread that does not reply for so long is taken for dead: to its start, and to a statement. */
 const [startMsMax, replyMsMax] = [20_000, 600_000];
@@ -38,9 +38,9 @@ export class SqliteThread implements Sql {
   }
 
   /** Its statements wait for their results. */
-  prepare(sql: string, shape?: ThreadRequest['shape']): Statement {
-    const call = (method: ThreadRequest['method'], parameters: readonly unknown[]): unknown => {
-      this.#request({ sql, shape, method, calls: [parameters] });
+  prepare(sql: string, shape?: StatementRequest['shape']): Statement {
+    const call = (method: StatementRequest['method'], parameters: readonly unknown[]): unknown => {
+      this.#request({ kind: 'statement', sql, shape, method, calls: [parameters] });
       this.isDone(Infinity);
       return this.#result;
     };
@@ -55,7 +55,11 @@ export class SqliteThread implements Sql {
   }
 
   /** Most callers stop after the first rows. */
-  *#iterate(sql: string, shape: ThreadRequest['shape'], parameters: readonly unknown[]): Iterable<unknown> {
+  *#iterate(
+    sql: string,
+    shape: StatementRequest['shape'],
+    parameters: readonly unknown[],
+  ): Iterable<unknown> {
     const page = this.prepare(`${sql} LIMIT ? OFFSET ?`, shape);
     for (let offset = 0; ; offset += rowsPerPage) {
       const rows = page.all(...parameters, rowsPerPage, offset);
@@ -65,8 +69,13 @@ export class SqliteThread implements Sql {
   }
 
   /** Has a statement run with each list of parameters, and does not wait for that. */
-  start(sql: string, calls: ThreadRequest['calls'] = [[]]): void {
-    this.#request({ sql, shape: undefined, method: 'run', calls });
+  start(sql: string, calls: StatementRequest['calls'] = [[]]): void {
+    this.#request({ kind: 'statement', sql, shape: undefined, method: 'run', calls });
+  }
+
+  /** Has SQLite's log moved into the file of the database, of which this is a descriptor. */
+  startCheckpoint(descriptor: number): void {
+    this.#request({ kind: 'checkpoint', descriptor });
   }
 
   /** Whether all that was started has ended. Waits for `waitMs` at most. @throws what a statement threw */
@@ -83,13 +92,13 @@ export class SqliteThread implements Sql {
 
   /** Waits for what was started. An open transaction is rolled back. */
   close(): void {
-    this.#request('close');
+    this.#request({ kind: 'close' });
     this.#wait(Infinity);
     this.#port.close();
     this.#ended(new Error('the database is closed'));
   }
 
-  #request(request: ThreadRequest | 'close'): void {
+  #request(request: ThreadRequest): void {
     this.#port.postMessage(request, []);
     this.#requests += 1;
     this.#askedMs = performance.now();

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, statSync } from 'node:fs';
+import { mkdtempSync, renameSync, rmSync, statSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -179,4 +179,10 @@ test('writes go on during the checkpoint of a huge one, and the log gets short a
       .split(' ')
       .slice(132),
   ).toEqual([`z${index}`]);
+});
+
+test('no further connection is made to a file that has replaced the database', async () => {
+  await store.backup(join(dir, 'copy'));
+  renameSync(join(dir, 'copy'), join(dir, 'db'));
+  expect(store.beginSliced(() => undefined)).toBeUndefined();
 });
