@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http';
 import type { Route } from '../routes/route.ts';
-import type { ApiRequest } from '../wire/http.ts';
+import type { ApiRequest, StoredBody } from '../wire/http.ts';
 import type { AnsweredRequest, Interceptor } from './interceptor.ts';
 
 type Observed = Pick<AnsweredRequest, 'status' | 'index' | 'body'>;
@@ -22,7 +22,20 @@ export class AnswerObservers {
     });
   }
 
-  answered(res: ServerResponse, status: number, index: Observed['index'], body: Observed['body']): void {
-    this.#observers.get(res)?.({ status, index, body });
+  answered(
+    res: ServerResponse,
+    status: number,
+    index: Observed['index'],
+    body: string | Uint8Array,
+    stored?: StoredBody,
+  ): void {
+    this.#observers.get(res)?.({ status, index, body: stored === undefined ? body : bytesOf(stored) });
   }
+}
+
+/** Shadow reads compare no longer answer. */
+const observedBytesMax = 512 * 1024;
+
+function bytesOf(stored: StoredBody): Uint8Array | null {
+  return stored.bytes > observedBytesMax ? null : (stored.whole() ?? null);
 }

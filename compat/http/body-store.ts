@@ -169,6 +169,10 @@ class Body implements StoredBody {
     if (this.#file !== undefined) yield* this.#store.readFile(this.#file);
   }
 
+  whole(): Uint8Array | undefined {
+    return this.#file === undefined ? Buffer.concat(this.#inMemory) : undefined;
+  }
+
   gzipped(): Promise<Body> {
     this.#gzipped ??= this.#compress();
     return this.#gzipped;

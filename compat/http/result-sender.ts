@@ -296,7 +296,7 @@ export class ResultSender {
     const { status, index, body } = shared.answer;
     headers.push('X-Consul-Index', index > 0 ? String(index) : '1');
     pushConsistency(headers, this.#options, read, options, provenance);
-    this.observers.answered(res, status, index, shared.stored === undefined ? body : null);
+    this.observers.answered(res, status, index, body, shared.stored);
     writeShared(req, res, shared, headers);
   }
 }

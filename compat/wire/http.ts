@@ -100,6 +100,8 @@ export interface Piece {
 export interface StoredBody {
   readonly bytes: number;
   chunks(): AsyncIterable<Uint8Array>;
+  /** All of it in one piece. Undefined: a part is in a file. */
+  whole(): Uint8Array | undefined;
   /** The same body, compressed with gzip. */
   gzipped(): Promise<StoredBody>;
   /** Keeps the body until as many calls of `release`. Whoever is given one holds it before the call returns, or not at all. */

@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
+import type { AnsweredRequest } from '../../../compat/http/interceptor.ts';
 import { Router } from '../../../compat/http/router.ts';
 import { beginAlone } from '../../../compat/routes/begin-alone.ts';
 import { routeTable } from '../../../compat/routes/table.ts';
@@ -10,7 +11,9 @@ import { get, HttpFixture } from './http-fixture.ts';
 
 const nodes = 1000;
 const router = new Router(routeTable);
-const fixture = new HttpFixture({ routes: routeTable });
+let observer: ((answered: AnsweredRequest) => void) | undefined;
+const interceptor = { isIdle: true, intercept: () => undefined, observerOf: () => observer };
+const fixture = new HttpFixture({ routes: routeTable, dispatcher: { interceptor } });
 const { store } = fixture.machine;
 let registrations = 0;
 
@@ -101,3 +104,9 @@ test.each(['catalog/nodes', 'catalog/%6eodes', 'catalog/services', 'health/state
     register(7);
   },
 );
+
+test('shadow reads get the body of an answer that was made in steps', async () => {
+  const observed = new Promise<AnsweredRequest>((resolve) => (observer = resolve));
+  const { text } = await fixture.request('/v1/catalog/services');
+  expect(String((await observed).body)).toBe(text);
+});

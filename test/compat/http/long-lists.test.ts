@@ -136,6 +136,7 @@ describe('a long list', () => {
         throw new Error('the disk failed');
       },
       gzipped: () => Promise.reject(new Error('not asked for')),
+      whole: () => undefined,
       hold: () => undefined,
       release: () => undefined,
     };

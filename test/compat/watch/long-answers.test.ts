@@ -26,6 +26,10 @@ class TestBody implements StoredBody {
     yield Buffer.from(this.text);
   }
 
+  whole(): undefined {
+    return undefined;
+  }
+
   async gzipped(): Promise<StoredBody> {
     return this;
   }
