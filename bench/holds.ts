@@ -2,6 +2,7 @@ import type { AgentProcess } from '../test/support/agent-process.ts';
 import { startGateway } from '../test/support/gateway-process.ts';
 import { startRealConsul } from '../test/support/real-consul.ts';
 import { ask } from './ask.ts';
+import { longestHoldMs } from './held.ts';
 import { startJoining, untilHasAll } from './joining.ts';
 import { forgetPeak, residentMib } from './memory.ts';
 import { measureBackfill, untilCopied } from './migration/backfill.ts';
@@ -165,7 +166,9 @@ async function measure(
     const beganMs = sinceMs ?? performance.now();
     await work();
     const ms = performance.now() - beganMs;
-    const { slowestGetMs } = await others.noticed();
+    // Of the time before the other client began, only the gateway's own metric tells.
+    const earlierMs = sinceMs === undefined ? 0 : await longestHoldMs(gateway);
+    const slowestGetMs = Math.max((await others.noticed()).slowestGetMs, earlierMs);
     const first = firstMs.get(name);
     firstMs.set(name, first ?? ms);
     const growth = first === undefined ? '' : (ms / first).toFixed(1);

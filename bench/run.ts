@@ -42,6 +42,8 @@ interface Scenario {
   readonly name: string;
   readonly unit: Row['unit'];
   readonly goal: Goal;
+  /** Rounds that do not count: Node compiles what runs often during its first seconds. Default: none. */
+  readonly warmUps?: number;
   measure(agent: AgentProcess): Promise<number>;
 }
 
@@ -60,6 +62,7 @@ function load(
     name,
     unit: '/s',
     goal: { timesConsul },
+    warmUps: Math.ceil(3 / seconds),
     measure: async ({ url }) => {
       const options = { url: `${url}${path}`, connections, seconds };
       return (await wrk(script === undefined ? options : { ...options, script })).perSecond;
@@ -90,6 +93,9 @@ async function compare(scenario: Scenario, gateway: Target, consul: Target): Pro
   const { name, unit, goal } = scenario;
   const measured = { gateway: [] as number[], consul: [] as number[] };
   await untilNothingHeld(gateway.agent);
+  for (let round = 0; round < (scenario.warmUps ?? 0); round++) {
+    for (const { agent } of [gateway, consul]) await scenario.measure(agent);
+  }
   let heldMs = 0;
   for (let round = 0; round < rounds; round++) {
     for (const target of round % 2 === 0 ? [gateway, consul] : [consul, gateway]) {
