@@ -125,8 +125,8 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
     ownerOf: (prefix) => zoneOfKey(replica.zones, prefix)?.ownerId,
     ownHead: () => ({ origin: replica.origin, seq: replica.headSeq }),
     untilSeen: (origin, seq, waitMs) => untilSeen(parts, origin as OriginId, seq, waitMs),
-    confirmKeys: async (prefix) => {
-      const answer = await port.confirm({ kind: 'prefix', prefix });
+    confirm: async (scope) => {
+      const answer = await port.confirm(scope);
       return answer.kind === 'confirmed' ? undefined : notOwnedText({ ...answer, kind: 'not-owned' });
     },
     backlog: () => {

@@ -1,3 +1,4 @@
+import type { ReadScope } from '../../compat/fleet/fleet-port.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { Clock } from './clock.ts';
@@ -30,8 +31,8 @@ export interface GatewayPort {
   ownHead(): { readonly origin: string; readonly seq: number };
   /** Resolves once this replica has a log up to `seq`; rejects after `waitMs`. */
   untilSeen(origin: string, seq: number, waitMs: number): Promise<void>;
-  /** Resolves once this replica has all that the owners of keys below a prefix had, or to why not. Left out: it has. */
-  readonly confirmKeys?: (prefix: string) => Promise<string | undefined>;
+  /** Resolves once this replica has all that the owners of a scope had, or to why not. Left out: it has. */
+  readonly confirm?: (scope: ReadScope) => Promise<string | undefined>;
   /** What other gateways have not acknowledged yet of this gateway's log. Left out: nothing. */
   readonly backlog?: () => { readonly messages: number; readonly bytes: number };
   readonly clock: Clock;

@@ -1,5 +1,7 @@
+import type { ReadScope } from '../../../compat/fleet/fleet-port.ts';
 import type { ProxiedReply, ProxiedRequest } from '../../../compat/http/interceptor.ts';
-import type { Reply } from '../../../compat/wire/http.ts';
+import { failure, type Reply } from '../../../compat/wire/http.ts';
+import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { ownReply } from '../../source/proxy/replies.ts';
 
 export interface StepCheck {
@@ -17,6 +19,16 @@ export interface ConsistentRead extends StepCheck {
 /** Whether an answer says something about keys. 409: an operation of a transaction failed. */
 export function showsState({ status }: { readonly status: number }): boolean {
   return status === 200 || status === 404 || status === 409;
+}
+
+/** Waits until this replica has all that the owners had. Answers the refusal if one of them cannot be asked. */
+export async function askOwners(
+  { confirm }: GatewayPort,
+  scopes: readonly ReadScope[],
+): Promise<Reply | undefined> {
+  const problems = await Promise.all(scopes.map(async (scope) => confirm?.(scope)));
+  const problem = problems.find((each) => each !== undefined);
+  return problem === undefined ? undefined : failure(500, problem);
 }
 
 /** Under a hold the term key says nothing: the cutover for which it was raised may be called off. */

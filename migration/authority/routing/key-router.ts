@@ -20,7 +20,13 @@ import { isGuarded } from '../dual-write/missed-step.ts';
 import { catalogTarget, keyTarget, treeTarget } from '../dual-write/write-target.ts';
 import { answerHere, type Asked } from '../../../compat/routes/answer-here.ts';
 import { hasKnownRights, isBlocking, type Routed } from './asked.ts';
-import { missedStepAfterHold, showsState, whileSourceDecides, type StepCheck } from './consistent-read.ts';
+import {
+  askOwners,
+  missedStepAfterHold,
+  showsState,
+  whileSourceDecides,
+  type StepCheck,
+} from './consistent-read.ts';
 import { joinRoutings, routingBelow, routingOfKey, type KeyRouting } from './key-routing.ts';
 import { LentLockDelays } from './lent-lock-delays.ts';
 import { LockedKeys } from './locked-keys.ts';
@@ -137,7 +143,10 @@ export class KeyRouter {
           const side = joinRoutings(routingsNow()).authority;
           if (side === 'source') return undefined;
           if (side === undefined) return Promise.resolve(ownReply(mixedTxn(ops, routingsNow())));
-          return this.#context.gateway.propose(own.command).then((outcome) => ownReply(own.reply(outcome)));
+          const { gateway } = this.#context;
+          return askOwners(gateway, own.scopes ?? []).then(async (refusal) =>
+            ownReply(refusal ?? own.reply(await gateway.propose(own.command))),
+          );
         },
       });
     }
@@ -232,13 +241,15 @@ export class KeyRouter {
   async #checkedList(merged: MergedLists, request: ApiRequest, signal: AbortSignal): Promise<Reply> {
     const rules = (): readonly PhaseRule[] => this.rulesOfRead(request);
     const isConsistent = request.query.has('consistent');
-    const problem = isConsistent ? await this.#context.gateway.confirmKeys?.(request.rest) : undefined;
-    if (problem !== undefined) return failure(500, problem);
     const terms = (): string =>
       rules()
         .map(({ term }) => term)
         .join();
     const before = terms();
+    if (isConsistent) {
+      const unconfirmed = await askOwners(this.#context.gateway, [{ kind: 'prefix', prefix: request.rest }]);
+      if (unconfirmed !== undefined) return unconfirmed;
+    }
     const end = this.#parts.underWay.begin(isBlocking(request) ? [] : rules());
     const reply = await merged.list(request, signal).finally(end);
     if (!isConsistent || !showsState(reply)) return reply;

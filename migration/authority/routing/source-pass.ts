@@ -1,3 +1,4 @@
+import { readScopes } from '../../../compat/http/consistency.ts';
 import type { ProxiedRequest, ProxiedReply } from '../../../compat/http/interceptor.ts';
 import type { Reply } from '../../../compat/wire/http.ts';
 import { authorityOf, isCompared, type PhaseRule } from '../../../src/state/migration-phases.ts';
@@ -6,6 +7,7 @@ import { upstreamRequest } from '../../source/proxy/upstream-request.ts';
 import { answerHere, type Asked } from '../../../compat/routes/answer-here.ts';
 import { renewed } from '../../../compat/routes/rights.ts';
 import { type Routed } from './asked.ts';
+import { askOwners } from './consistent-read.ts';
 import { noSource, ownReplyOf } from './replies.ts';
 import { SourceReplyObserver } from './source-reply-observer.ts';
 import type { RequestsUnderWay } from './under-way.ts';
@@ -82,7 +84,10 @@ export class SourcePass {
   /** Answers a read here, by the rights that the client's token has by now: it may have waited for minutes. */
   async answerAfterWait(asked: Asked): Promise<ProxiedReply> {
     const request = await renewed(asked.request);
-    return ownReplyOf(answerHere({ ...asked, request }), this.#context.gateway.view);
+    const { gateway } = this.#context;
+    const own = answerHere({ ...asked, request });
+    const scopes = own.kind === 'read' && request.query.has('consistent') ? readScopes(own) : [];
+    return ownReplyOf((await askOwners(gateway, scopes)) ?? own, gateway.view);
   }
 
   #untilHere(

@@ -2,6 +2,7 @@ import { makeMigration, type RunningMigration } from '../../../bin/run-migration
 import { unrestricted } from '../../../compat/acl/access-control.ts';
 import { defaultAclSettings } from '../../../compat/acl/acl-settings.ts';
 import { Metrics } from '../../../compat/agent/metrics.ts';
+import type { Confirmation } from '../../../compat/fleet/fleet-port.ts';
 import { Router } from '../../../compat/http/router.ts';
 import { answerHere } from '../../../compat/routes/answer-here.ts';
 import type { RouteContext } from '../../../compat/routes/context.ts';
@@ -170,8 +171,8 @@ export class MigrationProcess {
       }
       case 'read': {
         if (request.query.has('consistent')) {
-          const isConfirmed = await this.#confirm({ kind: 'key', key: match.rest });
-          if (!isConfirmed) return { status: 500, text: 'No cluster leader' };
+          const { kind } = await this.#confirm({ kind: 'key', key: match.rest });
+          if (kind !== 'confirmed') return { status: 500, text: 'No cluster leader' };
         }
         return answerOf(result.evaluate(this.#gateway.store, new Set()));
       }
@@ -186,15 +187,15 @@ export class MigrationProcess {
     });
   }
 
-  #confirm(scope: ConfirmScope): Promise<boolean> {
+  #confirm(scope: ConfirmScope): Promise<Confirmation> {
     return new Promise((resolve) => {
       if (this.isOver) return;
       this.#options.clients.ask(
         this.#gateway,
         (token) => ({ kind: 'confirm', token, scope }),
-        this.#later((answer) =>
-          resolve(answer.kind === 'confirmed' && answer.confirmation.kind === 'confirmed'),
-        ),
+        this.#later((answer) => {
+          if (answer.kind === 'confirmed') resolve(answer.confirmation);
+        }),
       );
     });
   }
@@ -215,6 +216,7 @@ export class MigrationProcess {
         },
       },
       port: {
+        confirm: (scope: ConfirmScope) => this.#confirm(scope),
         members: () => machine.swim.members().map((member) => ({ ...member, leaving: false })),
         onMembersChanged: (listener: () => void) => {
           this.#onMembers.add(listener);

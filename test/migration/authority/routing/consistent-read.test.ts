@@ -82,10 +82,10 @@ describe('a consistent list over both sides', () => {
     source.set('_gw/term/app/', '1');
     const { gateway } = migrating;
     Object.assign(gateway, {
-      confirmKeys: () => gateway.propose(put('app/moved/late', '1')).then(() => undefined),
+      confirm: () => gateway.propose(put('app/moved/late', '1')).then(() => undefined),
     });
     expect((await list()).text).toContain('app/moved/late');
-    Object.assign(gateway, { confirmKeys: () => Promise.resolve('No cluster leader') });
+    Object.assign(gateway, { confirm: () => Promise.resolve('No cluster leader') });
     expect(await list()).toMatchObject({ status: 500, text: 'No cluster leader' });
   });
 
@@ -94,3 +94,51 @@ describe('a consistent list over both sides', () => {
     expect((await list()).status).toBe(404);
   });
 });
+
+describe.each([
+  ['a key', '/v1/kv/app/a?consistent', { kind: 'key', key: 'app/a' }],
+  ['a list', '/v1/kv/app/?recurse&consistent', { kind: 'prefix', prefix: 'app/' }],
+  ['a transaction', '/v1/txn?consistent', { kind: 'key', key: 'app/a' }],
+])('a consistent read of %s that a cutover overtakes', (_, path, scope) => {
+  const body = JSON.stringify([{ KV: { Verb: 'get', Key: 'app/a' } }]);
+  const ask = () => migrating.http.request(path, path.includes('txn') ? { method: 'PUT', body } : {});
+  beforeEach(() =>
+    holdUntil(() => migrating.phases.set(ruleOf('kv', 'app/', 'cutover', { term: 2, step: 2 }))),
+  );
+
+  test('shows what the owner had', async () => {
+    const { gateway } = migrating;
+    const asked: unknown[] = [];
+    const confirm = async (each: unknown): Promise<void> => {
+      asked.push(each);
+      await gateway.propose(put('app/a', 'late'));
+    };
+    Object.assign(gateway, { confirm });
+    expect((await ask()).text).toContain(btoa('late'));
+    expect(asked).toEqual([scope]);
+  });
+
+  test('is refused where the owner cannot be asked', async () => {
+    Object.assign(migrating.gateway, { confirm: () => Promise.resolve('No cluster leader') });
+    expect(await ask()).toMatchObject({ status: 500, text: 'No cluster leader' });
+  });
+});
+
+test.each([
+  ['kv', 'app/', '/v1/kv/app/a'],
+  ['catalog', '', '/v1/catalog/nodes'],
+] as const)(
+  'a consistent query of %s that waits at the source asks the owners after a cutover',
+  async (of, prefix, path) => {
+    // A query waits only for an index that the source has shown.
+    await read();
+    migrating.phases.set(ruleOf(of, prefix, 'local-reads', { term: 1 }));
+    Object.assign(migrating.gateway, { confirm: () => Promise.resolve('No cluster leader') });
+    source.bend = () => {
+      migrating.phases.set(ruleOf(of, prefix, 'cutover', { term: 2, step: 2 }));
+      return { status: 200, body: '[]' };
+    };
+    const answer = await migrating.http.request(`${path}?consistent&index=1`);
+    expect(answer).toMatchObject({ status: 500, text: 'No cluster leader' });
+  },
+);
