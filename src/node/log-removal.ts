@@ -31,7 +31,8 @@ export interface LogRemovalOptions {
  * only when no database can bring such a register any more:
  *
  * 1. The owner of the root zone *announces* a list of empty logs.
- * 2. Each gateway *agrees* once it has seen their entries and holds no record of them.
+ * 2. Each gateway *agrees* once it has seen their entries and holds no record of them. A newcomer holds none, and agrees
+ *    if the gateway that it joins has.
  * 3. A month after all members have agreed, each gateway removes the logs. From then on it refuses every message of a
  *    gateway that has not agreed.
  */
@@ -39,12 +40,16 @@ export class LogRemoval {
   readonly #options: LogRemovalOptions;
   /** Ids of the last removal that was done here (0: none) and, once this gateway has agreed to it, of the next one. */
   #removals: readonly number[];
+  /** The removal of whose logs this replica was found to be rid. */
+  #ridOf: number | undefined;
+  #waitedMs: number;
   #lastMs: number | undefined;
   #noticeAtMs = -Infinity;
 
   constructor(options: LogRemovalOptions) {
     this.#options = options;
     this.#removals = parsed(options.replica.getMeta(name));
+    this.#waitedMs = Number(options.replica.getMeta(waitedName) ?? 0);
   }
 
   get #done(): number {
@@ -66,7 +71,7 @@ export class LogRemoval {
     const done = this.#done;
     if (announced?.id === done) this.#remove(announced, inUse, now);
     if (announced?.after === done) {
-      if (announced.id !== next && unneededLogs.isRidOf(announced)) this.#set([done, announced.id]);
+      if (announced.id !== next && this.#isRidOf(announced.id)) this.#set([done, announced.id]);
     } else if (
       replica.zoneReady({ prefix: '' }) &&
       others.every((member) => removalsOf(member)[0] === done)
@@ -90,14 +95,18 @@ export class LogRemoval {
   admits(from: Endpoint, cluster: string, { body, removals = none }: Message, now: Instant): boolean {
     const { swim, emit } = this.#options;
     if (cluster === '' || body.kind === 'refusal') return true;
-    // A newcomer holds no record of any log.
-    if (swim.cluster() === '' && removals[0] !== this.#done) this.#set([removals[0] ?? 0]);
-    if (cluster !== swim.cluster() || removals.some((id) => this.#removals.includes(id))) return true;
+    if (swim.cluster() === '' && 'facts' in body && body.facts.datacenter === swim.self.facts.datacenter)
+      this.#set(removals);
+    if (cluster !== swim.cluster()) return true;
+    if (removals.some((id) => this.#removals.includes(id))) {
+      this.#heardFrom(removals);
+      return true;
+    }
     const older =
       (removals[0] ?? 0) < this.#done ? `the gateway at ${endpointText(from)}` : swim.self.facts.name;
     const text =
       `${older} has missed the removal of old logs, and could bring deleted keys back: ` +
-      'start it with the present release and an empty data directory';
+      'start it with the present release and, if it is still refused, with an empty data directory';
     if (body.kind === 'push-pull') {
       const refusal = { kind: 'refusal', seq: body.seq, cluster, reason: 'protocol', text } as const;
       const message = { family: 'swim', body: refusal } as const;
@@ -118,6 +127,25 @@ export class LogRemoval {
     if (message.kind === 'sync-vector')
       return { ...message, seen: message.seen.filter(({ origin, seen }) => !this.#isRemoved(origin, seen)) };
     return message;
+  }
+
+  /**
+   * A sender that has not agreed has a database that would be refused, so the wait begins again. It may also send deleted
+   * registers. A newcomer that cannot tell them from new ones yet takes its agreement back first.
+   */
+  #heardFrom(removals: readonly number[]): void {
+    const next = this.#removals[1];
+    if (next === undefined || removals.includes(next)) return;
+    if (this.#isRidOf(next)) this.#setWaited(0);
+    else this.#set([this.#done]);
+  }
+
+  #isRidOf(id: number): boolean {
+    if (this.#ridOf === id) return true;
+    const { unneededLogs } = this.#options.replica;
+    const { announced } = unneededLogs;
+    if (announced?.id === id && unneededLogs.isRidOf(announced)) this.#ridOf = id;
+    return this.#ridOf === id;
   }
 
   #isRemoved(origin: OriginId, told: SeqRanges): boolean {
@@ -142,9 +170,9 @@ export class LogRemoval {
     if (others.some((member) => removalsOf(member)[0] === id)) return !lagging.some(isLive);
     // A forgotten owner may be cut off and take writes. It must be able to bring them.
     const hasAll = lagging.length === 0 && replica.zones.every(({ ownerId }) => swim.memberById(ownerId));
-    const beforeMs = Number(replica.getMeta(waitedName) ?? 0);
+    const beforeMs = this.#waitedMs;
     if (beforeMs === 0 && !hasAll) return false;
-    replica.setMeta(waitedName, String(beforeMs + passedMs));
+    this.#setWaited(beforeMs + passedMs);
     return hasAll && beforeMs >= waitMs;
   }
 
@@ -165,7 +193,12 @@ export class LogRemoval {
   #set(removals: readonly number[]): void {
     this.#removals = removals;
     this.#options.replica.setMeta(name, removals.join());
-    this.#options.replica.setMeta(waitedName, '0');
+    this.#setWaited(0);
+  }
+
+  #setWaited(ms: number): void {
+    if (ms !== this.#waitedMs) this.#options.replica.setMeta(waitedName, String(ms));
+    this.#waitedMs = ms;
   }
 }
 

@@ -213,6 +213,88 @@ test('a backup from the time of the wait is taken in after the removal', () => {
   expect([world.knowing, world.hasRefused]).toEqual([[], false]);
 });
 
+test('a newcomer that stops while it joins, just before the removal, is taken in after it', () => {
+  const world = new World();
+  const { fleet } = world;
+  world.emptyLog();
+  world.run(waitS - 15);
+  const newcomer = fleet.addGateway();
+  while (machine(newcomer).cluster === '') fleet.queue.runUntil(fleet.nowMs + 1);
+  world.forget(newcomer);
+  world.run(10);
+  expect(world.knowing).toEqual([]);
+  fleet.restart(newcomer);
+  world.run(10);
+  expect(world.hasRefused).toBe(false);
+  world.expectOneFleet();
+});
+
+test('a newcomer takes no removal from a gateway of another datacenter', () => {
+  const { fleet, owner } = new World();
+  const newcomer = fleet.addGateway();
+  fleet.network.cut(() => true);
+  const { cluster, swim } = machine(owner);
+  const removalsAfter = (datacenter: string): string | undefined => {
+    const facts = { ...swim.self.facts, datacenter };
+    const body = {
+      ...swim.self,
+      kind: 'push-pull-reply',
+      seq: 999,
+      run: 1,
+      cluster,
+      facts,
+      digest: 0,
+      members: 1,
+    };
+    newcomer.receive(owner.endpoint, { cluster, messages: [{ family: 'swim', body, removals: [7] }] });
+    fleet.queue.runUntil(fleet.nowMs + 100);
+    return newcomer.store.getMeta('log_removals');
+  };
+  expect([removalsAfter('dc2'), removalsAfter('dc1')]).toEqual([undefined, '7']);
+});
+
+test('a newcomer that got its state from an old database revives nothing', () => {
+  const world = new World();
+  const { fleet, gone } = world;
+  world.emptyLog();
+  world.run(5);
+  const newcomer = fleet.addGateway();
+  while (machine(newcomer).cluster === '') fleet.queue.runUntil(fleet.nowMs + 1);
+  const apart = new Set<unknown>([gone, newcomer]);
+  const heal = fleet.network.cut((a, b) => apart.has(a) !== apart.has(b));
+  fleet.restart(gone);
+  newcomer.propose({ kind: 'join', pool: 'lan', token: 0, endpoints: [gone.endpoint] });
+  world.run(60);
+  expect(world.having('copied')).toEqual(['g3', 'g4']);
+  gone.crash('for good');
+  world.forget(newcomer);
+  heal();
+  // The first removal is the only one: a second one would refuse the newcomer anyway.
+  for (let s = 0; s < 2 * waitS && world.knowing.length > 0; s++) world.run(1);
+  expect(world.knowing).toEqual([]);
+  world.idle.add(world.owner);
+  fleet.restart(newcomer);
+  world.run(60);
+  expect([world.having('copied'), world.hasRefused]).toEqual([['g4'], true]);
+});
+
+test('the wait begins again after a gateway that had not agreed, so its backup of that time is taken in', () => {
+  const world = new World();
+  const rollBack = world.backUp(world.away);
+  world.emptyLog();
+  world.run(10);
+  world.idle.add(world.away);
+  rollBack();
+  world.run(waitS);
+  const restore = world.backUp(world.away);
+  world.idle.clear();
+  world.run(10);
+  restore();
+  world.run(2 * waitS);
+  expect([world.knowing, world.hasRefused]).toEqual([[], false]);
+  world.expectOneFleet();
+});
+
 test.each(['gone', 'away'] as const)(
   'an older database of %s revives nothing, and an empty one is taken in',
   (who) => {
