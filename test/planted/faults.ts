@@ -11,6 +11,7 @@ export interface PlantedFault {
 const move = 'migration/authority/steps/authority-move.ts';
 const keyRouter = 'migration/authority/routing/key-router.ts';
 const agreement = 'migration/copy/tail/source-agreement.ts';
+const scenarios = 'sim/scenarios';
 const bypassTest = 'migration/measure/bypass/bypass';
 const tailTest = 'migration/copy/tail/keys/key-tail';
 
@@ -56,7 +57,7 @@ export const plantedFaults: readonly PlantedFault[] = [
     name: 'a move does not wait for open writes',
     file: 'migration/authority/routing/phase-interceptor.ts',
     change: ['this.#underWay.writes(of, prefix) + unstored', '0'],
-    caughtBy: ['migration/authority/dual-write/shared-commits', 'under way for a hold'],
+    caughtBy: [scenarios, 'on its way to the source'],
   },
   {
     name: 'nobody proves its hold',
@@ -74,7 +75,7 @@ export const plantedFaults: readonly PlantedFault[] = [
     name: 'a restart forgets a panic',
     file: 'migration/authority/fleet/panicked-rules.ts',
     change: ['schema.parse(decode(value))', '{}'],
-    caughtBy: ['migration/authority/operators/panic', 'after a restart'],
+    caughtBy: [scenarios, 'a panic'],
   },
   {
     name: 'a gateway that missed a cutover reads consistently at the source',
@@ -92,7 +93,7 @@ export const plantedFaults: readonly PlantedFault[] = [
     name: 'the locks of a failed gateway are released at once',
     file: 'src/node/lost-sessions.ts',
     change: ['sinceMs + renewalMsMax + sessionTtlMultiplier * this.#ttlMsOf(ttl)', 'sinceMs'],
-    caughtBy: ['node/fleet-locks', 'of a failed gateway'],
+    caughtBy: [scenarios, 'a lock'],
   },
   {
     name: 'a renewal does not ask the owners of its locks',
@@ -158,7 +159,7 @@ export const plantedFaults: readonly PlantedFault[] = [
     name: 'the hold ends before all gateways know the step',
     file: move,
     change: ['await untilAllSee([outcome.head], learnMs).catch(() => {});', ''],
-    caughtBy: ['migration/authority/steps/authority-move', 'has heard of the step'],
+    caughtBy: [scenarios, 'hears late'],
   },
   {
     name: 'a context names 256 logs at most',
@@ -171,6 +172,12 @@ export const plantedFaults: readonly PlantedFault[] = [
     file: 'src/node/log-removal.ts',
     change: ['removals.some((id) => this.#removals.includes(id))', 'true'],
     caughtBy: ['sim/log-removal', 'an older database'],
+  },
+  {
+    name: 'a newcomer keeps its agreement beside an old database',
+    file: 'src/node/log-removal.ts',
+    change: ['else this.#set([this.#done]);', ''],
+    caughtBy: ['sim/log-removal', 'its state from an old database'],
   },
   {
     name: 'peers undo a removal of logs',
@@ -206,7 +213,7 @@ export const plantedFaults: readonly PlantedFault[] = [
     name: 'a restarted gateway writes before it has asked for its log',
     file: 'src/node/startup-check.ts',
     change: ['this.#isOver = options.alone;', 'this.#isOver = true;'],
-    caughtBy: ['node/startup-check', 'writes nothing before'],
+    caughtBy: [scenarios, 'a backup'],
   },
   {
     name: 'a database that is put back at the start goes unnoticed',

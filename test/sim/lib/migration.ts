@@ -40,6 +40,8 @@ export class Migration {
   readonly clients: MigrationClients;
   /** How often each kind of thing happened. */
   readonly counts = new Map<string, number>();
+  /** Is told when a stage of a move begins. */
+  onStage: (coordinator: SimGateway, begun: StageBegun) => void = () => {};
   readonly #fleet: Fleet;
   readonly #rng: Rng;
   readonly #moves: Moves;
@@ -94,7 +96,7 @@ export class Migration {
     const { clients } = this.#fleet;
     const log = (fields: object, text: string): void => {
       this.#fleet.log(`${gateway.name} says: ${text} ${JSON.stringify(fields)}`);
-      if (text === 'the authority moves' && this.#isRunning) this.#moves.begun(gateway, fields as StageBegun);
+      if (text === 'the authority moves') this.onStage(gateway, fields as StageBegun);
     };
     this.#processes.set(gateway, new MigrationProcess({ life, time: this.time, clients, log, holdMsMax }));
   }
@@ -125,7 +127,7 @@ export class Migration {
       const [gateway] = this.#fleet.up;
       const prefix = this.prefixes.find((each) => gateway && this.phaseOf(gateway, each) !== 'local-reads');
       if (this.#isRunning || gateway === undefined || prefix === undefined) return;
-      this.#step(gateway, prefix, () => this.#fleet.queue.after(rng.exponential(stepEveryMs), walk));
+      this.step(gateway, prefix, () => this.#fleet.queue.after(rng.exponential(stepEveryMs), walk));
     };
     walk();
   }
@@ -133,6 +135,7 @@ export class Migration {
   begin(): void {
     if (!this.isOn) return;
     this.#isRunning = true;
+    this.onStage = (coordinator, begun) => this.#moves.begun(coordinator, begun);
     this.clients.begin();
     const rng = this.#rng;
     this.#operate(rng.split('operator'));
@@ -148,6 +151,7 @@ export class Migration {
   /** Nothing new is started. */
   stop(): void {
     this.#isRunning = false;
+    this.onStage = () => {};
     this.clients.stop();
     this.links.heal();
   }
@@ -239,7 +243,7 @@ export class Migration {
     }
     const isOver = authorityOf(this.phaseOf(asked, prefix)) === 'here';
     if (isOver && rng.chance(0.2)) this.#delegateBelow(prefix, rng.pick(this.#fleet.gateways));
-    return this.#step(asked, prefix, next);
+    return this.step(asked, prefix, next);
   }
 
   /** Gives some keys of a prefix to a gateway. */
@@ -264,7 +268,7 @@ export class Migration {
   }
 
   /** Orders the next step of a prefix, if its gates are green. */
-  #step(asked: SimGateway, prefix: string, next: () => void): void {
+  step(asked: SimGateway, prefix: string, next: () => void): void {
     const process = this.process(asked);
     const from = this.phaseOf(asked, prefix);
     const phase = from === 'cutover' ? 'local-reads' : (phases[phases.indexOf(from) + 1] as Phase);

@@ -10,7 +10,12 @@ export interface RunOptions {
   readonly mutation?: Mutation;
   readonly verbose?: boolean;
   readonly freeze?: boolean;
+  /** Takes the place of the random faults, and of the migration's operator and clients. */
+  readonly script?: Script;
 }
+
+/** `pass` lets virtual milliseconds go by. */
+type Script = (fleet: Fleet, pass: (ms: number) => Promise<void>) => Promise<void>;
 
 export interface RunResult {
   readonly seed: string;
@@ -57,7 +62,7 @@ export async function runSeed(seed: string, options: RunOptions = {}): Promise<R
   const nemesis = new Nemesis(fleet, rng.split('nemesis'));
   const restore = fleet.migration.install();
   try {
-    settledMs = await live(fleet, nemesis);
+    settledMs = await live(fleet, nemesis, options.script);
   } catch (error) {
     // A machine that throws has a defect. The final checks would say nothing after that.
     crashed = error instanceof Error ? (error.stack ?? error.message) : String(error);
@@ -82,7 +87,7 @@ export async function runSeed(seed: string, options: RunOptions = {}): Promise<R
   };
 }
 
-async function live(fleet: Fleet, nemesis: Nemesis): Promise<number | undefined> {
+async function live(fleet: Fleet, nemesis: Nemesis, script?: Script): Promise<number | undefined> {
   const { plan, queue, migration } = fleet;
   // A migration is made of promises. Machines alone are not, and need no turns of the event loop.
   const runUntil = async (untilMs: number): Promise<void> => {
@@ -102,9 +107,11 @@ async function live(fleet: Fleet, nemesis: Nemesis): Promise<number | undefined>
   while (!isReady());
   const startMs = queue.nowMs;
   Object.assign(fleet.network.faults, plan.links);
-  nemesis.begin();
-  migration.begin();
-  await runUntil(startMs - 1000 + plan.activeMs);
+  if (script === undefined) {
+    nemesis.begin();
+    migration.begin();
+    await runUntil(startMs - 1000 + plan.activeMs);
+  } else await script(fleet, (ms) => runUntil(queue.nowMs + ms));
   nemesis.stop();
   fleet.clients.stop();
   migration.stop();

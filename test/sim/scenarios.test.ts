@@ -1,0 +1,178 @@
+import { expect, test } from '@jest/globals';
+import { must } from '../../src/kernel/assert.ts';
+import type { Message } from '../../src/node/message.ts';
+import { bytes } from '../node/machine.ts';
+import type { Fleet } from './lib/fleet.ts';
+import type { SimGateway } from './lib/gateway.ts';
+import { Rng } from './lib/rng.ts';
+import { runSeed } from './lib/run-seed.ts';
+
+// Orders of events that random faults hardly ever hit. They run in the simulator's world, and its final checks judge them.
+
+const prefix = 'lent-0/';
+const ttlMs = 60_000;
+
+interface Scene {
+  readonly fleet: Fleet;
+  /** Owns the prefix, and coordinates its steps. */
+  readonly owner: SimGateway;
+  readonly other: SimGateway;
+  readonly pass: (ms: number) => Promise<void>;
+  readonly cutOver: () => Promise<void>;
+}
+
+/** Plays a script with three gateways and a prefix in `local-reads`. Answers how often each kind of thing happened. */
+async function play(script: (scene: Scene) => Promise<void>): Promise<Readonly<Record<string, number>>> {
+  const { problems, migration } = await runSeed('1', {
+    limits: { moves: true, gatewaysMax: 3, faults: ['restore-backup'] },
+    mutation: {
+      name: 'one region, and sessions with a TTL',
+      plan: { regions: 1, skewMs: 0, settleMs: 60_000 },
+      options: (options) => ({ ...options, ttlMsOf: () => ttlMs }),
+    },
+    script: async (fleet, pass) => {
+      const [owner, other] = [must(fleet.gateways[0]), must(fleet.gateways[2])];
+      const cutOver = async (): Promise<void> => {
+        fleet.migration.step(owner, prefix, () => {});
+        await pass(5000);
+        expect(fleet.migration.phaseOf(other, prefix)).toBe('cutover');
+      };
+      await pass(3000);
+      await script({ fleet, owner, other, pass, cutOver });
+    },
+  });
+  expect(problems).toEqual([]);
+  return migration;
+}
+
+function cutOff({ network }: Fleet, gateway: SimGateway): void {
+  network.cut((a, b) => (a === gateway) !== (b === gateway));
+}
+
+/** For `forMs`, log entries are lost on their way to a gateway. Probes and calls arrive. */
+function loseEntries({ queue }: Fleet, gateway: SimGateway, forMs: number): void {
+  const receive = gateway.receive.bind(gateway);
+  gateway.receive = (from, payload) => {
+    const parcel = payload as { readonly messages: readonly Message[] };
+    receive(from, { ...parcel, messages: parcel.messages.filter(({ family }) => family !== 'replication') });
+  };
+  queue.after(forMs, () => Object.assign(gateway, { receive }));
+}
+
+test('a cutover keeps a write that is on its way to the source when the hold begins', async () => {
+  const counts = await play(async ({ fleet, owner, other, cutOver }) => {
+    const { migration } = fleet;
+    migration.onStage = (_, { stage }) => {
+      if (stage === 'hold') {
+        migration.links.cut(other, 400);
+        migration.clients.writeOnce(other, prefix);
+      }
+      if (stage !== 'fence') return;
+      // The write arrives before the term key rises, and its log entry after the step.
+      migration.links.cut(owner, 600);
+      loseEntries(fleet, owner, 800);
+      // The copier is busy with another change, and does not find it in time.
+      migration.source.put(`${prefix}by/0`, 'past');
+    };
+    await cutOver();
+  });
+  expect(counts['write 200']).toBe(1);
+});
+
+test('a held write succeeds at a gateway that hears late of the cutover', async () => {
+  const counts = await play(async ({ fleet, other, cutOver }) => {
+    fleet.migration.onStage = (_, { stage }) => {
+      if (stage !== 'step') return;
+      loseEntries(fleet, other, 200);
+      fleet.migration.clients.writeOnce(other, prefix);
+    };
+    await cutOver();
+  });
+  expect(counts['write 200']).toBe(1);
+});
+
+test('a lock whose holder is cut off goes to another session only after its TTL', async () => {
+  const holders = new Set<string>();
+  await play(async ({ fleet, owner, other, pass, cutOver }) => {
+    const { clients, queue } = fleet;
+    const key = `${prefix}lock/0`;
+    // Each gateway has one session, with its own id.
+    const acquire = (gateway: SimGateway): void => {
+      const mode = { kind: 'acquire', session: gateway.nodeId } as const;
+      const id = clients.locks.invoke(gateway.name, key, mode, fleet.nowMs);
+      clients.command(gateway, { kind: 'kv-put', key, flags: 0n, value: bytes('x'), mode }, (outcome) => {
+        if (outcome.kind !== 'kv') return;
+        clients.locks.complete(id, { applied: outcome.applied }, fleet.nowMs);
+        if (outcome.applied) holders.add(gateway.name);
+      });
+    };
+    await cutOver();
+    for (const gateway of [owner, other]) {
+      const session = {
+        ...{ id: gateway.nodeId, name: '', node: gateway.name, lockDelayNs: 0, ttl: `${ttlMs}ms` },
+        ...({ behavior: 'release', nodeChecks: ['serfHealth'], serviceChecks: [] } as const),
+      };
+      clients.command(gateway, { kind: 'session-create', session }, () => {});
+    }
+    await pass(500);
+    acquire(other);
+    await pass(500);
+    cutOff(fleet, other);
+    for (let ms = 0; ms < 3 * ttlMs; ms += 5000) queue.after(ms, () => acquire(owner));
+    await pass(ttlMs);
+    clients.locks.invoke(
+      'owner',
+      key,
+      { kind: 'invalidate', session: other.nodeId, final: false },
+      fleet.nowMs,
+    );
+    await pass(2 * ttlMs);
+  });
+  expect([...holders]).toEqual(['g2', 'g0']);
+});
+
+test('a gateway that starts from a backup loses no write in a zone that it has given away since', async () => {
+  const counts = await play(async ({ fleet, owner, other, pass, cutOver }) => {
+    await cutOver();
+    // A restore takes one of the last four backups.
+    for (let i = 0; i < 4; i++) fleet.backUp();
+    fleet.clients.command(owner, { kind: 'zone-delegate', prefix, toNodeId: other.nodeId }, () => {});
+    await pass(200);
+    owner.crash('to be restored');
+    fleet.restoreBackup(owner, new Rng('1'));
+    fleet.restart(owner);
+    loseEntries(fleet, owner, 300);
+    for (let ms = 100; ms <= 500; ms += 100)
+      fleet.queue.after(ms, () => fleet.migration.clients.writeOnce(owner, prefix));
+    await pass(10_000);
+    // The others had its whole log, so no loss is excused.
+    fleet.excuses.restored.clear();
+  });
+  expect(counts['write 200']).toBe(5);
+});
+
+test('after a panic, a gateway that is cut off and restarts shows what the source has', async () => {
+  const statuses: number[] = [];
+  await play(async ({ fleet, other, pass }) => {
+    const { migration, clients } = fleet;
+    const key = `${prefix}reg/0`;
+    cutOff(fleet, other);
+    migration.process(other)?.order('panic', { prefix, reason: 'cut off' }, () => {});
+    await pass(1000);
+    other.crash('killed');
+    fleet.restart(other);
+    // It first waits for news of the migration.
+    await pass(6000);
+    const write = clients.registers.invoke('source', key, { kind: 'write', value: 'new' }, fleet.nowMs);
+    migration.source.put(key, 'new');
+    clients.registers.complete(write, { applied: true }, fleet.nowMs);
+    await pass(1);
+    const read = clients.registers.invoke(other.name, key, { kind: 'read' }, fleet.nowMs);
+    migration.process(other)?.request('GET', `/v1/kv/${key}?raw`, undefined, ({ status, text }) => {
+      statuses.push(status);
+      clients.registers.complete(read, { value: status === 404 ? null : text }, fleet.nowMs);
+    });
+    await pass(1000);
+  });
+  expect(statuses).toEqual([200]);
+});
