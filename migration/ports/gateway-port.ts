@@ -1,10 +1,12 @@
-import type { ReadScope } from '../../compat/fleet/fleet-port.ts';
+import type { Read } from '../../compat/wire/http.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { Clock } from './clock.ts';
 import type { TlsSettings } from '../source/http/address.ts';
 
 // The gateway around a migration, and the source that it has configured.
+
+export type ReadScope = NonNullable<Read['scope']>;
 
 /** The gateway that a migration runs in. */
 export interface GatewayPort {

@@ -1,7 +1,6 @@
-import type { ReadScope } from '../../../compat/fleet/fleet-port.ts';
 import type { ProxiedReply, ProxiedRequest } from '../../../compat/http/interceptor.ts';
 import { failure, type Reply } from '../../../compat/wire/http.ts';
-import type { GatewayPort } from '../../ports/gateway-port.ts';
+import type { GatewayPort, ReadScope } from '../../ports/gateway-port.ts';
 import { ownReply } from '../../source/proxy/replies.ts';
 
 export interface StepCheck {
