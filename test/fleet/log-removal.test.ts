@@ -88,7 +88,7 @@ test('processes remove the log of a gateway that is gone, refuse its old databas
   await g2.kill();
   const monthMs = 30 * 24 * 3_600_000;
   inDatabase(g2, (db) =>
-    db.exec(`UPDATE meta SET value = '${monthMs}' WHERE name = 'log_removal_waited_ms'`),
+    db.exec(`REPLACE INTO meta (name, value) VALUES ('log_removal_waited_ms', '${monthMs}')`),
   );
   await g2.restart();
   await fleet.until(

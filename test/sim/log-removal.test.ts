@@ -177,6 +177,15 @@ test('a log stays while a member has not agreed, and the whole wait follows', ()
   expect(world.knowing).toEqual([]);
 });
 
+test('a log stays while a member that has not agreed is down', () => {
+  const world = new World();
+  world.idle.add(world.other);
+  world.emptyLog();
+  world.other.crash('for long');
+  world.run(2 * waitS);
+  expect(world.knowing).toEqual(['g0', 'g2']);
+});
+
 test('a log stays while the owner of a zone is forgotten, so that it can come back', () => {
   const world = new World();
   world.do(world.owner, { kind: 'zone-delegate', prefix: 'far/', toNodeId: world.away.nodeId });
