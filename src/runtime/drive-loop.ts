@@ -57,6 +57,9 @@ type WithoutToken<T> = T extends unknown ? Omit<T, 'token'> : never;
 /** A batch takes no more inputs once it has run for so long: clients that only read are served before the next one. */
 const batchMsMax = 4;
 
+/** The inputs that a round must bring for a batch to wait for another, and the rounds of a batch at most. */
+const [gatheredMin, roundsMax] = [4, 4];
+
 /** A step of a large command may take as long again. */
 const sliceMsMax = 2;
 
@@ -146,7 +149,16 @@ export class DriveLoop {
     if (this.#scheduled) return;
     this.#scheduled = true;
     // After this round of I/O callbacks, so that every request that was read in it joins the same commit.
-    setImmediate(() => this.#drain());
+    const before = this.#queue.length;
+    setImmediate(() => this.#gather(before, 1));
+  }
+
+  /** Reads another round while rounds bring many inputs: a commit costs as much as a dozen writes. */
+  #gather(before: number, round: number): void {
+    const queued = this.#queue.length;
+    if (queued >= before + gatheredMin && round < roundsMax)
+      setImmediate(() => this.#gather(queued, round + 1));
+    else this.#drain();
   }
 
   #drain(): void {

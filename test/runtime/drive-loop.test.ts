@@ -60,7 +60,7 @@ describe('the drive loop', () => {
     const { loop, store } = setUp({ now: () => ({ wallUs: 1, monoMs: (monoMs += 2) }) });
     const answered: string[] = [];
     for (const key of 'abcde') loop.propose(put(key, '1'), () => answered.push(`${key}${store.commits}`));
-    await turns();
+    await turns(4);
     expect(answered).toEqual(['a1', 'b1', 'c2', 'd2', 'e3']);
   });
 
@@ -75,6 +75,18 @@ describe('the drive loop', () => {
     expect(loop.stats).toEqual({ commits: 1, commands: 100, queued: 0 });
     expect(answered).toEqual(Array.from({ length: 100 }, (_, i) => `k${i}`));
     expect(textOf(machine.kv('k99'))).toBe('99');
+  });
+
+  test.each([
+    [1, 1],
+    [10, 4],
+  ])('where each round brings %d proposals, a commit takes those of %d', async (proposals, rounds) => {
+    const { loop, store } = setUp();
+    while (store.commits === 0) {
+      for (let i = 0; i < proposals; i++) loop.propose(put('k', String(i)), () => undefined);
+      await turns(1);
+    }
+    expect(loop.stats.commands).toBe(proposals * rounds);
   });
 
   test('answers come after the commit, and listeners are called after the answers, once per commit', async () => {
