@@ -23,6 +23,9 @@ interface Gap {
   readonly sinceMs: number;
   dueMs: number;
   attempts: number;
+  /** What the last attempt asked for, and how many answers in a row brought only a part of what was asked. */
+  asked: SeqRanges;
+  partialAnswers: number;
   /** The peer that sent an entry from behind the gap. It most likely has the missing ones. */
   source: Endpoint | undefined;
 }
@@ -40,6 +43,8 @@ const frequentAttempts = 20;
 const wantSeqsMax = 256;
 /** The same limit while bridges fetch what was missed during a partition. */
 const wantSeqsMaxAfterPartition = 16;
+/** After so many partial answers the entries are taken to be large, and are fetched by a sync, too. */
+const partialAnswersMax = 3;
 /** How long another member of the region has to fetch many missing entries from afar, before this one does. */
 const neighbourFetchMs = 700;
 const gapsPerTickMax = 64;
@@ -113,7 +118,10 @@ export class GapRepair {
     if (origins.originAt(row) === log.origin) return;
     if (gap === undefined) {
       const waitMs = source === undefined ? broadcastMs + this.#waitForRootMs(row) : reorderMs;
-      this.#arm({ row, sinceMs: nowMs, dueMs: 0, attempts: 0, source }, nowMs + waitMs);
+      this.#arm(
+        { row, sinceMs: nowMs, dueMs: 0, attempts: 0, asked: [], partialAnswers: 0, source },
+        nowMs + waitMs,
+      );
       return;
     }
     if (source === undefined) return;
@@ -210,7 +218,10 @@ export class GapRepair {
     const waitMs = Math.min(capMs, (rttMs * 1.2 + 40) * backoff * (0.9 + 0.2 * random()));
     gap.attempts += 1;
     const seqsMax = nowMs < this.#bridgesFetchUntilMs ? wantSeqsMaxAfterPartition : wantSeqsMax;
-    if (countSeqs(missing) > seqsMax) {
+    const arrived = countSeqs(missingRanges(gap.asked, missing));
+    if (arrived > 0) gap.partialAnswers = arrived < countSeqs(gap.asked) ? gap.partialAnswers + 1 : 0;
+    gap.asked = missing;
+    if (countSeqs(missing) > seqsMax || (arrived > 0 && gap.partialAnswers >= partialAnswersMax)) {
       const waits = this.#isLeftToNeighbours(gap, origin, nowMs);
       const peerId = waits ? topology.randomMember(topology.self.region, random) : id;
       requestSync(peerId, nowMs + (waits ? neighbourFetchMs : 0));

@@ -236,3 +236,14 @@ describe('a restored backup', () => {
     expect(machine.behind).toEqual([machine.log.origin]);
   });
 });
+
+test('a gap of few entries with many bytes is closed within two seconds of virtual time', () => {
+  const world = new World({ seed: 1, regions: [2], encode: true });
+  world.run(3000);
+  const writer = world.at(0);
+  // As after a large command, of which only the newest entries are broadcast.
+  for (let i = 0; i < 150; i++)
+    writer.log.write([{ key: `k${i}`, value: value(i, 10_000) }], world.now(writer));
+  world.write(writer, 'last', value(1));
+  expect(world.runUntil(() => world.alike(), 60_000, 200)).toBeLessThan(2000);
+});
