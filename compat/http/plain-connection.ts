@@ -55,6 +55,7 @@ const headBytesMax = 8 * 1024;
 /** A client that sends so much before it has its answer is not read any further. */
 const aheadBytesMax = 64 * 1024;
 
+const noBody = Buffer.alloc(0);
 const headEnd = Buffer.from('\r\n\r\n');
 
 /**
@@ -166,7 +167,8 @@ class PlainConnection implements AnswerSink, Unsent {
     const next = end + headEnd.length + head.bodyBytes;
     if (unread.length < next) return undefined;
     this.#unread = unread.length === next ? undefined : unread.subarray(next);
-    return new PlainRequest(head, this.#socket, unread.subarray(next - head.bodyBytes, next));
+    const body = head.bodyBytes === 0 ? noBody : unread.subarray(next - head.bodyBytes, next);
+    return new PlainRequest(head, this.#socket, body);
   }
 
   /** After an answer. */

@@ -292,8 +292,7 @@ export class LiveQueries {
       if (blocked.since > changes) continue;
       if (made instanceof Error || shared.answer.index > blocked.index) woken.push(blocked);
     }
-    for (const blocked of woken) entry.waiters.delete(blocked);
-    this.#waiting -= woken.length;
+    this.#remove(entry, woken);
     if (entry.waiters.size > 0 && entry.changes > changes) {
       this.#refresh(entry, (blocked, next) => handOver(blocked, next, errors), errors);
     }
@@ -321,16 +320,22 @@ export class LiveQueries {
       return;
     }
     const { index } = shared.answer;
-    for (const blocked of [...entry.waiters]) {
+    const woken: Blocked[] = [];
+    for (const blocked of entry.waiters) {
       // oxlint-disable-next-line eqeqeq -- number and bigint indexes compare by value
       const wakes = entry.read.wakesOn === 'difference' ? index != blocked.index : index > blocked.index;
-      if (!wakes && !failed) continue;
-      entry.waiters.delete(blocked);
-      this.#waiting -= 1;
-      wake(blocked, shared);
+      if (wakes || failed) woken.push(blocked);
     }
+    this.#remove(entry, woken);
+    for (const blocked of woken) wake(blocked, shared);
     if (failed) this.#drop(entry);
     else this.#file(entry);
+  }
+
+  #remove({ waiters }: Entry, woken: readonly Blocked[]): void {
+    if (woken.length === waiters.size) waiters.clear();
+    else for (const blocked of woken) waiters.delete(blocked);
+    this.#waiting -= woken.length;
   }
 
   #leave(entry: Entry, blocked: Blocked): void {

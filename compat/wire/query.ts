@@ -11,9 +11,13 @@ export class Query {
 
   static readonly empty = new Query('', new Map());
 
+  /** Thousands of clients that watch the same thing send the same query, and keep it while they wait. */
+  static #latest = Query.empty;
+
   /** Returns undefined for a malformed escape; Consul answers such a request with an empty 500. */
   static parse(raw: string): Query | undefined {
     if (raw === '') return Query.empty;
+    if (raw === Query.#latest.raw) return Query.#latest;
     const values = new Map<string, string[]>();
     for (const pair of raw.split('&')) {
       if (pair === '') continue;
@@ -25,7 +29,7 @@ export class Query {
       if (held === undefined) values.set(name, [value]);
       else held.push(value);
     }
-    return new Query(raw, values);
+    return (Query.#latest = new Query(raw, values));
   }
 
   has(name: string): boolean {
