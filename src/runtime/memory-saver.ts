@@ -1,5 +1,5 @@
-import { performance, PerformanceObserver } from 'node:perf_hooks';
-import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
+import { constants, performance, PerformanceObserver } from 'node:perf_hooks';
+import { getHeapSpaceStatistics, setFlagsFromString, type HeapSpaceInfo } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 /**
@@ -7,6 +7,11 @@ import { runInNewContext } from 'node:vm';
  * nothing of a request outlives it.
  */
 const newSpaceBytesMax = 16 * 1024 * 1024;
+/**
+ * By how much old objects may grow between two full collections. Left to itself, V8 collects a small heap with each wave of
+ * clients, and lets a large one grow fourfold.
+ */
+const [smallHeapBytesMax, smallGrowthPercent, largeGrowthPercent] = [80 * 1024 * 1024, 200, 80];
 /** A collection takes about a millisecond for each of these; more than some dozens would be felt by clients. */
 const heapMibMax = 128;
 /** Shares of time that the event loop is busy. Guesses. */
@@ -18,16 +23,19 @@ const idleMax = 0.05;
  * with the next collection, for which an idle gateway has no reason. Answers how to stop.
  */
 export function saveMemory(intervalMs = 30_000): () => void {
-  let mayGrow = true;
-  const growth = new PerformanceObserver(() => {
-    const space = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space');
+  const [setNewGrowth, setOldGrowth] = [flag('semi-space-growth-factor', 2), flag('heap-growing-percent', 0)];
+  const growth = new PerformanceObserver((list) => {
+    const spaces = getHeapSpaceStatistics();
+    const space = (name: string): HeapSpaceInfo | undefined =>
+      spaces.find((each) => each.space_name === name);
     // V8 shrinks the space when the process rests. It has to grow again with the next load.
-    const isSmall = (space?.space_size ?? 0) < newSpaceBytesMax;
-    if (isSmall !== mayGrow) setFlagsFromString(`--semi-space-growth-factor=${isSmall ? 2 : 1}`);
-    mayGrow = isSmall;
+    setNewGrowth((space('new_space')?.space_size ?? 0) < newSpaceBytesMax ? 2 : 1);
+    if (!list.getEntries().some(isFullCollection)) return;
+    const isSmall = (space('old_space')?.space_used_size ?? 0) < smallHeapBytesMax;
+    setOldGrowth(isSmall ? smallGrowthPercent : largeGrowthPercent);
   });
   // Whoever starts Node with a size of their own is meant.
-  if (!/semi-space/.test(`${process.execArgv.join(' ')} ${process.env['NODE_OPTIONS'] ?? ''}`)) {
+  if (!/semi-space|heap-growing/.test(`${process.execArgv.join(' ')} ${process.env['NODE_OPTIONS'] ?? ''}`)) {
     growth.observe({ entryTypes: ['gc'] });
   }
   let last = performance.eventLoopUtilization();
@@ -49,4 +57,17 @@ export function saveMemory(intervalMs = 30_000): () => void {
     clearInterval(timer);
     growth.disconnect();
   };
+}
+
+/** Answers how to set a flag of V8 that has this value now. */
+function flag(name: string, initial: number): (value: number) => void {
+  let present = initial;
+  return (value) => {
+    if (value !== present) setFlagsFromString(`--${name}=${value}`);
+    present = value;
+  };
+}
+
+function isFullCollection(entry: object): boolean {
+  return (entry as { detail?: { kind?: number } }).detail?.kind === constants.NODE_PERFORMANCE_GC_MAJOR;
 }
