@@ -11,7 +11,9 @@ export interface DualWrites {
   readonly direct: Percentiles;
   /** Through a proxy that does nothing but pass requests on. */
   readonly bare: Percentiles;
-  /** How many times as long as through that proxy a PUT through the gateway takes: the median over the rounds, of p50. */
+  /** Through such a proxy that makes a transaction of each write. */
+  readonly txn: Percentiles;
+  /** How many times as long as through the first proxy a PUT through the gateway takes: the median over the rounds, of p50. */
   readonly ratio: number;
 }
 
@@ -25,23 +27,23 @@ export async function measureDualWrites(
   prefix: string,
   { clients, rounds, roundMs }: Readonly<Record<'clients' | 'rounds' | 'roundMs', number>>,
 ): Promise<DualWrites> {
-  const proxy = fork(fileURLToPath(new URL('./bare-proxy.ts', import.meta.url)), [String(source.port)]);
-  const [port] = (await once(proxy, 'message')) as [number];
+  const [proxy, txnProxy] = [await startProxy(source), await startProxy(source, 'txn')];
   const ways = {
     through: await Clients.open(gateway, clients),
     direct: await Clients.open(source, clients),
-    bare: await Clients.open({ host: '127.0.0.1', port }, clients),
+    bare: await Clients.open(proxy, clients),
+    txn: await Clients.open(txnProxy, clients),
   };
   const round = (way: keyof typeof ways, ms: number): Promise<Round> =>
     ways[way].round(ms, (wire, n) => wire.put(`/v1/kv/${prefix}${way}-${n % 1000}`, valueOf(`write ${n} `)));
-  const took = { through: [] as number[][], direct: [] as number[][], bare: [] as number[][] };
-  const names = ['through', 'direct', 'bare'] as const;
+  const took: Record<keyof typeof ways, number[][]> = { through: [], direct: [], txn: [], bare: [] };
+  const names = ['through', 'direct', 'txn', 'bare'] as const;
   for (const name of names) await round(name, warmMs);
   for (let n = 0; n < rounds; n++) {
     for (const name of names) took[name].push([...(await round(name, roundMs)).tookMs]);
   }
   for (const name of names) ways[name].close();
-  proxy.disconnect();
+  for (const { stop } of [proxy, txnProxy]) stop();
   const ratios = took.through.map(
     (each, n) => percentilesOf(each).p50 / percentilesOf(took.bare[n] ?? []).p50,
   );
@@ -49,6 +51,19 @@ export async function measureDualWrites(
     through: percentilesOf(took.through.flat()),
     direct: percentilesOf(took.direct.flat()),
     bare: percentilesOf(took.bare.flat()),
+    txn: percentilesOf(took.txn.flat()),
     ratio: median(ratios),
   };
+}
+
+async function startProxy(
+  source: Server,
+  ...args: readonly string[]
+): Promise<Server & { readonly stop: () => void }> {
+  const proxy = fork(fileURLToPath(new URL('./bare-proxy.ts', import.meta.url)), [
+    String(source.port),
+    ...args,
+  ]);
+  const [port] = (await once(proxy, 'message')) as [number];
+  return { host: '127.0.0.1', port, stop: () => proxy.disconnect() };
 }

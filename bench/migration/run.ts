@@ -126,7 +126,7 @@ async function serving(): Promise<void> {
     await migrating.walk(prefix, ['mirror', 'dual']);
     printHead('PUT in phase dual, three servers', 'through the gateway', 'through a bare proxy');
     for (const clients of [1, 16]) {
-      const { through, direct, bare, ratio } = await measureDualWrites(
+      const { through, direct, bare, txn, ratio } = await measureDualWrites(
         serverOf(migrating.gateway),
         serverOf(leader.agent),
         prefix,
@@ -136,6 +136,7 @@ async function serving(): Promise<void> {
       printRow('    times as long, p50, median of the rounds', ratio.toFixed(2), '', {
         ...{ text: 'at most 1.15', value: ratio, max: 1.15 },
       });
+      printRow('    as a transaction, as the gateway sends it', '', times(txn));
       printRow('    straight at Consul', '', times(direct));
     }
     await migrating.stop();
