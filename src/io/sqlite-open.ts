@@ -110,8 +110,8 @@ export function openDatabase(options: SqliteOptions): OpenDatabase {
     const version = readVersion(db, file);
     if (isShared) {
       // Only one gateway may use a data directory. The lock lasts until the process ends, however it ends.
-      createPrivate(`${file}.lock`);
-      lock = new Database(`${file}.lock`, { timeout: 0 });
+      createPrivate(`${file}-lock`);
+      lock = new Database(`${file}-lock`, { timeout: 0 });
       lock.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE');
     }
     db.pragma('journal_mode = WAL');
