@@ -49,7 +49,9 @@ test('the deletion of a large tree wakes the watchers of a key in it, of a branc
     waiting.push(ask(`kv/${path}index=${first.headers.get('x-consul-index')}`));
   }
   await deleteTree();
-  expect((await Promise.all(waiting)).map(({ status }) => status).slice(0, 3)).toEqual([404, 404, 404]);
+  const answers = await Promise.all(waiting);
+  expect(answers.map(({ status }) => status)).toEqual([404, 404, 404, 200]);
+  expect(await answers[3]?.json()).toEqual([]);
 });
 
 test('a gateway that is killed in a deletion or a restore has all of it or nothing, and all that it acknowledged', async () => {
