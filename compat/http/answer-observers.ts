@@ -33,7 +33,7 @@ export class AnswerObservers {
   }
 }
 
-/** Shadow reads compare no longer answer. */
+/** The longest answer that shadow reads compare. */
 const observedBytesMax = 512 * 1024;
 
 function bytesOf(stored: StoredBody): Uint8Array | null {

@@ -60,7 +60,7 @@ const batchMsMax = 4;
 /** The inputs that a round must bring for a batch to wait for another, and the rounds of a batch at most. */
 const [gatheredMin, roundsMax] = [4, 4];
 
-/** A step of a large command may take as long again. */
+/** A slice of a large command begins no further step after so long. */
 const sliceMsMax = 2;
 
 /** Longest delay of a timer. A later time is reached in several steps. */
