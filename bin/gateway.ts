@@ -115,12 +115,13 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     });
   }
   const turns = new Turns(monoMs, holds);
+  const bodies = new BodyStore({ directory: listDirectory(config), turns });
   const live = new LiveQueries({
     view: store,
     memoBytesMax,
     pagesBytesMax,
     inTurn: (work) => turns.run('waking blocking queries', work),
-    storeBody: new BodyStore({ directory: listDirectory(config), turns }).store,
+    storeBody: bodies.store,
     onDefect: defect,
   });
   const keyChanges = new KeyChanges({
@@ -223,6 +224,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   const migration = openMigration({
     ...{ settings: settingsOfMigration, gateway, replica, fleet, log },
     metrics: agent.metrics,
+    keepBody: bodies.keep,
     routeContext: () => context,
     dataDir: config.stateInMemory ? undefined : config.dataDir,
     onFatal: options.onFatal,

@@ -24,6 +24,7 @@ export interface MigrationParts {
   readonly fleet: Fleet;
   readonly metrics: Metrics;
   readonly log: Log;
+  readonly keepBody: GatewayPort['keepBody'];
   /** What routes are called with; undefined while the gateway is not put together yet. */
   readonly routeContext: () => RouteContext | undefined;
   /** Undefined: the state is in memory, and so is evidence. */
@@ -93,6 +94,7 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
     nodeName: gateway.nodeName,
     datacenter: gateway.datacenter,
     view: replica.view,
+    keepBody: parts.keepBody,
     propose: (command) => new Promise((resolve) => loop.propose(command, resolve)),
     onCommit: (listener) => loop.onCommit(listener),
     gateways: () =>

@@ -2,6 +2,7 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setImmediate as nextRound } from 'node:timers/promises';
 import { createGzip } from 'node:zlib';
+import { err, ok, type Result } from '../../src/kernel/result.ts';
 import type { Turns } from '../../src/runtime/turns.ts';
 import type { StoreBody } from '../watch/live-queries.ts';
 import type { LongAnswer, Piece, StoredBody } from '../wire/http.ts';
@@ -14,6 +15,15 @@ export interface BodyStoreOptions {
   /** What all bodies together take of memory. Default: 16 MB. */
   readonly memoryBytesMax?: number;
 }
+
+/** A body of any length, as a `Reply` has it. */
+export interface KeptBody {
+  readonly body: Buffer;
+  readonly stored?: StoredBody;
+}
+
+/** Reads a body to its end. Answers why there is no room for it, and rejects if reading it fails. */
+export type KeepBody = (chunks: AsyncIterable<Uint8Array>) => Promise<Result<KeptBody, string>>;
 
 /** What all readers of files together hold in memory, in bytes: thousands of clients may be slow at the same time. */
 const readBytesMax = 16 * 1024 * 1024;
@@ -43,6 +53,30 @@ export class BodyStore {
     return () => {
       stopped = true;
     };
+  };
+
+  readonly keep: KeepBody = async (chunks) => {
+    const stored = new Body(this);
+    const waiting: Uint8Array[] = [];
+    let bytes = 0;
+    try {
+      for await (const chunk of chunks) {
+        waiting.push(chunk);
+        bytes += chunk.length;
+        if (bytes <= roundBytesMax) continue;
+        const problem = await problemOf(
+          stored.append({ text: Buffer.concat(waiting.splice(0)), isShared: false }),
+        );
+        if (problem !== undefined) return err(problem);
+      }
+      if (bytes <= roundBytesMax) return ok({ body: Buffer.concat(waiting) });
+      const problem = await problemOf(stored.end());
+      if (problem !== undefined) return err(problem);
+      stored.hold();
+      return ok({ body: Buffer.alloc(0), stored });
+    } finally {
+      stored.release();
+    }
   };
 
   async #make(
@@ -115,6 +149,13 @@ export class BodyStore {
       this.#fileReaders -= 1;
     }
   }
+}
+
+async function problemOf(written: Promise<void> | undefined): Promise<string | undefined> {
+  return written?.then(
+    () => undefined,
+    (error: Error) => error.message,
+  );
 }
 
 class Body implements StoredBody {

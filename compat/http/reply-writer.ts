@@ -32,7 +32,10 @@ export function writeReply(
 ): void {
   if (reply.contentType !== undefined) headers.push('Content-Type', reply.contentType);
   pushHeaders(headers, reply.headers);
-  if (reply.body.length >= gzipBytesMin && acceptsGzip(req))
+  if (reply.stored !== undefined) {
+    sendStored(req, res, reply.status, headers, reply.stored);
+    reply.stored.release();
+  } else if (reply.body.length >= gzipBytesMin && acceptsGzip(req))
     sendCompressed(res, reply.status, headers, reply.body);
   else send(res, reply.status, headers, reply.body, byteLength(reply.body));
 }

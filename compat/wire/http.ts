@@ -36,6 +36,8 @@ export interface Reply {
   readonly kind: 'reply';
   readonly status: number;
   readonly body: string | Uint8Array;
+  /** The body where it is long; `body` is then empty. Whoever sends or drops the reply releases it. */
+  readonly stored?: StoredBody;
   /** `undefined`: no Content-Type header and no body. */
   readonly contentType: string | undefined;
   readonly headers?: Readonly<Record<string, string>>;

@@ -1,3 +1,4 @@
+import type { KeepBody } from '../../compat/http/body-store.ts';
 import type { Read } from '../../compat/wire/http.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import type { ReadView } from '../../src/state/store.ts';
@@ -37,6 +38,8 @@ export interface GatewayPort {
   readonly confirm?: (scope: ReadScope) => Promise<string | undefined>;
   /** What other gateways have not acknowledged yet of this gateway's log. Left out: nothing. */
   readonly backlog?: () => { readonly messages: number; readonly bytes: number };
+  /** Keeps the body of an answer, in a file where memory has no room. */
+  readonly keepBody: KeepBody;
   readonly clock: Clock;
   /** Monotonic milliseconds. */
   readonly monoMs: () => number;

@@ -54,16 +54,23 @@ export async function* pagesInTurns<T>(scan: Scan<T>): AsyncGenerator<readonly T
   }
 }
 
-/** Makes one piece in each turn of the event loop. It stops once the body has more than `bytesMax`. */
-export async function inPieces(answer: LongAnswer, bytesMax = Infinity): Promise<Answer> {
+/** Makes one piece of the body in each turn of the event loop. */
+export async function* piecesInTurns(answer: LongAnswer): AsyncGenerator<Uint8Array> {
+  for (let piece = answer.next(); piece !== undefined; piece = answer.next()) {
+    yield piece.text;
+    await nextTurn();
+  }
+}
+
+/** Makes an answer piece by piece. It stops once the body has more than `bytesMax`. */
+export async function inPieces(answer: LongAnswer, bytesMax: number): Promise<Answer> {
   const pieces: Uint8Array[] = [];
+  let bytes = 0;
   try {
-    for (let bytes = 0; bytes <= bytesMax;) {
-      const piece = answer.next();
-      if (piece === undefined) break;
-      pieces.push(piece.text);
-      bytes += piece.text.length;
-      await nextTurn();
+    for await (const piece of piecesInTurns(answer)) {
+      pieces.push(piece);
+      bytes += piece.length;
+      if (bytes > bytesMax) break;
     }
     return { ...answer.end(), body: await concatInSlices(pieces) };
   } finally {

@@ -32,6 +32,7 @@ import { apiRequest } from '../support/state.ts';
 import { ModelConsul } from './model-consul.ts';
 import { currentZones } from '../../migration/authority/fleet/current-zones.ts';
 import type { SmallFleet } from './small-fleet.ts';
+import { keepBody } from '../support/keep-body.ts';
 
 /** One way between a gateway and the source, in ms. */
 const sourceMs = 2;
@@ -189,6 +190,7 @@ type Handler = (body: unknown, from: string) => Promise<unknown>;
 
 /** A simulated gateway as its migration sees it. Calls of other gateways go over the virtual network. */
 class ScenarioGateway implements GatewayPort {
+  readonly keepBody = keepBody;
   readonly nodeId: string;
   readonly nodeName: string;
   readonly datacenter = 'dc1';

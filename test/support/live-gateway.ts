@@ -6,6 +6,7 @@ import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import type { MigrationKind, Phase, PhaseRule } from '../../src/state/migration-phases.ts';
 import { readGrants, Zones } from '../../src/state/zones.ts';
 import { StateFixture } from './state.ts';
+import { keepBody } from './keep-body.ts';
 
 /** A rule as tests need it: what they do not say is as at its first step. */
 export function ruleOf(
@@ -64,6 +65,7 @@ export class FakePhases implements Phases {
 
 /** One gateway on a memory store, as the parts of a migration see it: no processes, no network of its own. */
 export class LiveGateway implements GatewayPort {
+  readonly keepBody = keepBody;
   readonly state = new StateFixture();
   readonly nodeId = 'gateway-id';
   readonly nodeName = 'gateway';

@@ -1,3 +1,4 @@
+import { Readable } from 'node:stream';
 import type { ProxiedReply, ProxiedRequest } from '../../../compat/http/interceptor.ts';
 import { failure, type Reply } from '../../../compat/wire/http.ts';
 import type { GatewayPort, ReadScope } from '../../ports/gateway-port.ts';
@@ -51,6 +52,7 @@ export function whileSourceDecides(passed: ProxiedRequest, read: ConsistentRead)
     const instead = read.here() ?? (refusal && ownReply(refusal));
     if (instead === undefined) return reply;
     passed.cancel();
+    if (reply.body instanceof Readable) reply.body.destroy();
     return instead;
   };
   return { ...passed, reply: passed.reply.then(checked) };

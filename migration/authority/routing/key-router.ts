@@ -32,7 +32,7 @@ import { LentLockDelays } from './lent-lock-delays.ts';
 import { LockedKeys } from './locked-keys.ts';
 import { isListing, MergedLists } from './merged-lists.ts';
 import { mixedTree, mixedTxn } from './mixed-authority.ts';
-import { noSource } from './replies.ts';
+import { noSource, ownReplyOf } from './replies.ts';
 import type { SourcePass } from './source-pass.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 import type { WriteAdmission } from './write-admission.ts';
@@ -144,9 +144,7 @@ export class KeyRouter {
           if (side === 'source') return undefined;
           if (side === undefined) return Promise.resolve(ownReply(mixedTxn(ops, routingsNow())));
           const { gateway } = this.#context;
-          return askOwners(gateway, own.scopes ?? []).then(async (refusal) =>
-            ownReply(refusal ?? own.reply(await gateway.propose(own.command))),
-          );
+          return askOwners(gateway, own.scopes ?? []).then((refusal) => ownReplyOf(refusal ?? own, gateway));
         },
       });
     }
@@ -254,7 +252,9 @@ export class KeyRouter {
     const reply = await merged.list(request, signal).finally(end);
     if (!isConsistent || !showsState(reply)) return reply;
     const refusal = await missedStepAfterHold(this.#stepCheck([request.rest], rules));
-    return terms() === before ? (refusal ?? reply) : this.#checkedList(merged, request, signal);
+    const instead = terms() === before ? refusal : this.#checkedList(merged, request, signal);
+    if (instead !== undefined) reply.stored?.release();
+    return instead ?? reply;
   }
 
   /**

@@ -13,66 +13,82 @@ import { compareUtf8, prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { rowsOf } from '../../../src/state/scan-rows.ts';
 import type { KeyRow, ReadView, ScannedRow } from '../../../src/state/store.ts';
-import { concatInSlices, entriesAtOnce, nextTurn } from '../../ports/slices.ts';
-import { betweenEntries, betweenNames, decodedSlices } from '../../source/read/decode-in-slices.ts';
+import { entriesAtOnce, nextTurn } from '../../ports/slices.ts';
+import { decodedSlices } from '../../source/read/decode-in-slices.ts';
 import { isGatewayKey } from '../../source/rules/gateway-keys.ts';
 
-export interface MergedList {
-  /** Empty: there are no keys. */
-  readonly body: Uint8Array;
+/** Merges the source's list with the keys here. Both are in the order of their keys, so only a slice of each is in memory. */
+export class ListMerge {
   /** The highest index of the keys that this gateway answers for. */
-  readonly indexHere: number;
+  indexHere = 0;
   /** Whether some of those are left out, since the client may not see them. */
-  readonly hidesHere: boolean;
-}
+  hidesHere = false;
+  /** False: the body ended early, since the source's is no list or the client is gone. */
+  isWhole = false;
+  readonly #request: ApiRequest;
+  readonly #isHere: (key: string) => boolean;
+  readonly #list: ListBody;
 
-/**
- * Merges the source's list with the keys here as they are now, a slice in each turn of the event loop. Both are in the order of
- * their keys. Undefined: the source's body is no list.
- */
-export async function mergeList(
-  request: ApiRequest,
-  { source, here }: { readonly source: Buffer; readonly here: ReadView },
-  isHere: (key: string) => boolean,
-): Promise<MergedList | undefined> {
-  const { rest: prefix, query, caller } = request;
-  const asKeys = query.has('keys');
-  const scan = here[asKeys ? 'scanKeys' : 'scan'](Kind.kv, prefix, prefixEnd(prefix));
-  const list = new ListBody(request);
-  const found = { indexHere: 0, hidesHere: false };
-  const addHere = (row: KeyRow | ScannedRow): void => {
-    found.indexHere = Math.max(found.indexHere, row.modifyIndex);
-    if ('live' in row ? !row.live : row.value === null) return;
-    if (!caller.rights.allows('key', row.key, 'read')) found.hidesHere = true;
-    else if ('live' in row) list.addName(row.key);
-    else list.add(renderKvEntry(row));
-  };
-  try {
-    const rows = rowsOf<KeyRow | ScannedRow>(scan);
-    let next = rows.next();
-    const addHereBefore = async (key: string | undefined): Promise<void> => {
-      for (; next.done !== true; next = rows.next()) {
-        if (key !== undefined && compareUtf8(next.value.key, key) >= 0) return;
-        if (isHere(next.value.key)) addHere(next.value);
-        if (list.endsSlice()) await nextTurn();
-      }
-    };
-    for await (const slice of decodedSlices(source, asKeys ? betweenNames : betweenEntries, decodeItems)) {
-      if (!slice.ok) return undefined;
-      for (const item of slice.value) {
-        const key = isJsonObject(item) ? item['Key'] : item;
-        if (typeof key !== 'string' || isGatewayKey(key) || isHere(key)) continue;
-        await addHereBefore(key);
-        if (asKeys) list.addName(key);
-        else list.add(renderJson(item));
-        if (list.endsSlice()) await nextTurn();
-      }
-    }
-    await addHereBefore(undefined);
-  } finally {
-    scan.close();
+  constructor(request: ApiRequest, isHere: (key: string) => boolean) {
+    this.#request = request;
+    this.#isHere = isHere;
+    this.#list = new ListBody(request);
   }
-  return { ...found, body: await list.end() };
+
+  /** A slice in each turn of the event loop, with the keys here as they were at the first. Empty: there are no keys. */
+  async *body(
+    source: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+    here: ReadView,
+    signal: AbortSignal,
+  ): AsyncGenerator<Uint8Array> {
+    const { rest: prefix, query } = this.#request;
+    const list = this.#list;
+    const scan = here[query.has('keys') ? 'scanKeys' : 'scan'](Kind.kv, prefix, prefixEnd(prefix));
+    try {
+      const rows = rowsOf<KeyRow | ScannedRow>(scan);
+      let next = rows.next();
+      /** Adds the keys here that come before a key of the source, or all. True: a slice is full first. */
+      const fillsSlice = (before?: string): boolean => {
+        for (; next.done !== true && !list.isSliceFull; next = rows.next()) {
+          if (before !== undefined && compareUtf8(next.value.key, before) >= 0) break;
+          this.#addHere(next.value);
+          list.passed += 1;
+        }
+        return list.isSliceFull;
+      };
+      for await (const slice of decodedSlices(source, decodeItems)) {
+        if (!slice.ok || signal.aborted) return;
+        for (const item of slice.value) {
+          const key = this.#keyThere(item);
+          if (key === undefined) continue;
+          while (fillsSlice(key)) yield* list.endSlice();
+          if (query.has('keys')) list.addName(key);
+          else list.add(renderJson(item));
+          list.passed += 1;
+        }
+      }
+      while (!signal.aborted && fillsSlice()) yield* list.endSlice();
+    } finally {
+      scan.close();
+    }
+    yield* list.end();
+    this.isWhole = !signal.aborted;
+  }
+
+  /** The key of an item of the source. Undefined: the list does not show the item. */
+  #keyThere(item: JsonValue): string | undefined {
+    const key = isJsonObject(item) ? item['Key'] : item;
+    return typeof key !== 'string' || isGatewayKey(key) || this.#isHere(key) ? undefined : key;
+  }
+
+  #addHere(row: KeyRow | ScannedRow): void {
+    if (!this.#isHere(row.key)) return;
+    this.indexHere = Math.max(this.indexHere, row.modifyIndex);
+    if ('live' in row ? !row.live : row.value === null) return;
+    if (!this.#request.caller.rights.allows('key', row.key, 'read')) this.hidesHere = true;
+    else if ('live' in row) this.#list.addName(row.key);
+    else this.#list.add(renderKvEntry(row));
+  }
 }
 
 function decodeItems(text: string): Result<readonly JsonValue[], string> {
@@ -89,10 +105,10 @@ class ListBody {
   readonly #separator: string;
   readonly #pretty: boolean;
   readonly #array: ArrayBody;
-  readonly #pieces: Piece[] = [];
   /** The items of the present slice. */
   #items = '';
-  #passed = 0;
+  /** Its keys, shown or not. */
+  passed = 0;
   #lastName: string | undefined;
 
   constructor({ rest, query }: ApiRequest) {
@@ -115,20 +131,23 @@ class ListBody {
     this.#lastName = name;
   }
 
-  /** Call it after each key, shown or not. Answers whether others are to be served now. */
-  endsSlice(): boolean {
-    if (++this.#passed < entriesAtOnce && this.#items.length < sliceLength) return false;
-    this.#endSlice();
-    return true;
+  get isSliceFull(): boolean {
+    return this.passed >= entriesAtOnce || this.#items.length >= sliceLength;
   }
 
-  end(): Promise<Buffer> {
-    this.#endSlice();
-    return concatInSlices([...this.#pieces, ...this.#array.end()].map(({ text }) => text));
+  /** The text of the present slice. Others are served after it. */
+  async *endSlice(): AsyncGenerator<Uint8Array> {
+    for (const { text } of this.#takeSlice()) yield text;
+    await nextTurn();
   }
 
-  #endSlice(): void {
-    this.#pieces.push(...this.#array.add({ text: arrayPart(this.#items, this.#pretty), isShared: false }));
-    [this.#items, this.#passed] = ['', 0];
+  end(): readonly Uint8Array[] {
+    return [...this.#takeSlice(), ...this.#array.end()].map(({ text }) => text);
+  }
+
+  #takeSlice(): readonly Piece[] {
+    const text = arrayPart(this.#items, this.#pretty);
+    [this.#items, this.passed] = ['', 0];
+    return this.#array.add({ text, isShared: false });
   }
 }

@@ -1,16 +1,18 @@
+import type { KeptBody } from '../../../compat/http/body-store.ts';
 import { refusalOf, renewed } from '../../../compat/routes/rights.ts';
-import { failure, jsonType, type ApiRequest, type Reply } from '../../../compat/wire/http.ts';
+import { jsonType, type ApiRequest, type Reply } from '../../../compat/wire/http.ts';
 import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { PhaseTable } from '../../../src/state/migration-rules.ts';
 import { keyOfTopic } from '../../../src/state/topics.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { pagesInTurns } from '../../ports/slices.ts';
-import { tooLarge, unreachable } from '../../source/proxy/replies.ts';
-import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
+import { unreachable } from '../../source/proxy/replies.ts';
+import type { SourceAnswer, SourceProxy } from '../../source/proxy/source-proxy.ts';
 import { upstreamRequest, without, type UpstreamRequest } from '../../source/proxy/upstream-request.ts';
 import { routingBelow, routingOfKey } from './key-routing.ts';
-import { mergeList } from './merge-list.ts';
+import { ListMerge } from './merge-list.ts';
+import { noRoom } from './replies.ts';
 
 /** An index that clients were shown of a list, with the indexes of the two sides at that time. */
 interface ListIndex {
@@ -21,9 +23,6 @@ interface ListIndex {
 
 /** List indexes that are remembered. A query with a forgotten one is answered at once. Guess. */
 const rememberedMax = 10_000;
-
-/** The source's list is held in memory, as is the merged one. */
-const sourceMibMax = 512;
 
 /** Whether a read of `/v1/kv/` is of a list. */
 export function isListing({ query }: ApiRequest): boolean {
@@ -57,15 +56,39 @@ export class MergedLists {
     const request = known === undefined ? asked : await renewed(asked);
     const lost = refusalOf(request.caller);
     if (lost !== undefined) return lost;
-    const source = await this.#proxy.passWhole(sourceRequest(request), signal, sourceMibMax * 1024 * 1024);
-    if (source.kind !== 'answer') return source.why === tooLarge ? tooLong(prefix) : unreachable(source.why);
-    const { status, body } = source;
+    // The source's list is kept before it is merged: Consul cuts off an answer that is read slowly.
+    const source = await this.#proxy.passAndRead<KeptBody & { readonly refusal?: Reply }>(
+      sourceRequest(request),
+      signal,
+      async (stream) => {
+        const kept = await this.#context.gateway.keepBody(stream);
+        return kept.ok ? kept.value : { body: Buffer.alloc(0), refusal: noRoom(kept.error) };
+      },
+    );
+    if (source.kind !== 'answer') return unreachable(source.why);
+    return (
+      source.refusal ?? this.#merge(request, name, source, signal).finally(() => source.stored?.release())
+    );
+  }
+
+  async #merge(
+    request: ApiRequest,
+    name: string,
+    source: SourceAnswer & KeptBody,
+    signal: AbortSignal,
+  ): Promise<Reply> {
+    const { view, keepBody } = this.#context.gateway;
+    const { status, body, stored } = source;
     const sourceIndex = Number(source.header('x-consul-index') ?? 0);
-    const asItCame: Reply = { kind: 'reply', status, body, contentType: source.header('content-type') };
-    if (status !== 200 && !(status === 404 && sourceIndex > 0)) return asItCame;
-    const sides = { source: status === 200 ? body : Buffer.from('[]'), here: this.#context.gateway.view };
-    const merged = await mergeList(request, sides, this.#keysHere(request));
-    if (merged === undefined) return asItCame;
+    if (status !== 200 && !(status === 404 && sourceIndex > 0)) return asItCame(source);
+    const merged = new ListMerge(request, this.#keysHere(request));
+    const there = status === 200 ? (stored?.chunks() ?? [body]) : [Buffer.from('[]')];
+    const kept = await keepBody(merged.body(there, view, signal));
+    if (!kept.ok) return noRoom(kept.error);
+    if (!merged.isWhole) {
+      kept.value.stored?.release();
+      return signal.aborted ? unreachable('nobody waits for it') : asItCame(source);
+    }
     const index = this.#newIndex(name, sourceIndex, merged.indexHere);
     const hides = merged.hidesHere || source.header('x-consul-results-filtered-by-acls') === 'true';
     const headers = {
@@ -74,10 +97,10 @@ export class MergedLists {
       'X-Consul-Lastcontact': '0',
       ...(hides && request.caller.accessorId !== '' ? { 'X-Consul-Results-Filtered-By-ACLs': 'true' } : {}),
     };
-    if (merged.body.length === 0) {
+    if (kept.value.stored === undefined && kept.value.body.length === 0) {
       return { kind: 'reply', status: 404, body: '', contentType: undefined, headers };
     }
-    return { kind: 'reply', status: 200, body: merged.body, contentType: jsonType, headers };
+    return { kind: 'reply', status: 200, ...kept.value, contentType: jsonType, headers };
   }
 
   /** Resolves when one of the sides has something newer, or the client's wait is over. */
@@ -147,6 +170,11 @@ export class MergedLists {
   }
 }
 
+function asItCame({ status, body, stored, header }: SourceAnswer & KeptBody): Reply {
+  stored?.hold();
+  return { kind: 'reply', status, body, ...(stored && { stored }), contentType: header('content-type') };
+}
+
 function remember(map: Map<string, ListIndex>, name: string, index: ListIndex): void {
   map.delete(name);
   map.set(name, index);
@@ -162,12 +190,4 @@ function sourceRequest(request: ApiRequest, index?: number): UpstreamRequest {
   const upstream = upstreamRequest(request, Infinity);
   const path = `${upstream.path.split('?', 1)[0]}?${raw}`;
   return { ...upstream, path, ...(index === undefined ? { blocksMs: undefined } : {}) };
-}
-
-function tooLong(prefix: string): Reply {
-  return failure(
-    500,
-    `the keys below ${JSON.stringify(prefix)} are in several phases of the migration, and the source's list of them has more ` +
-      `than ${sourceMibMax} MiB: read each prefix by itself`,
-  );
 }

@@ -1,9 +1,15 @@
 import { Readable } from 'node:stream';
 import type { ProxiedReply } from '../../../compat/http/interceptor.ts';
 import { beginAlone } from '../../../compat/routes/begin-alone.ts';
-import { failure, type Reply, type RouteResult } from '../../../compat/wire/http.ts';
-import type { ReadView } from '../../../src/state/store.ts';
-import { inPieces } from '../../ports/slices.ts';
+import {
+  failure,
+  type Answer,
+  type LongAnswer,
+  type Reply,
+  type RouteResult,
+} from '../../../compat/wire/http.ts';
+import type { GatewayPort } from '../../ports/gateway-port.ts';
+import { piecesInTurns } from '../../ports/slices.ts';
 import { ownReply } from '../../source/proxy/replies.ts';
 
 /** Refuses a request that the source would answer, at a gateway that has no source. `what`: names the request. */
@@ -38,16 +44,37 @@ async function bytesOf(stream: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
   return Buffer.concat(chunks);
 }
 
-/** What a read of this gateway's own route shows now, in place of an answer of the source. */
-export async function ownReplyOf(result: RouteResult, view: ReadView): Promise<ProxiedReply> {
+/** Refuses a list that fits neither into memory nor onto the disk. */
+export function noRoom(why: string): Reply {
+  return failure(500, `this gateway cannot keep the list while it is sent: ${why}`);
+}
+
+/** What a read of this gateway's own route shows now, in place of an answer of the source. It may be a transaction. */
+export async function ownReplyOf(result: RouteResult, gateway: GatewayPort): Promise<ProxiedReply> {
   if (result.kind === 'reply') return ownReply(result);
+  if (result.kind === 'write') {
+    const begun = result.begin?.() ?? result.reply(await gateway.propose(result.command));
+    return ownReply(await finished(begun, gateway));
+  }
   if (result.kind !== 'read') return ownReply(failure(500, `unexpected result ${result.kind}`));
-  const begun = beginAlone(result, view);
-  const { status, body, contentType, index, headers } = 'kind' in begun ? await inPieces(begun) : begun;
+  const { index = 0, ...reply } = await finished(beginAlone(result, gateway.view), gateway);
   const consul = {
     'X-Consul-Index': index > 0 ? String(index) : '1',
     'X-Consul-Knownleader': 'true',
     'X-Consul-Lastcontact': '0',
   };
-  return ownReply({ kind: 'reply', status, body, contentType, headers: { ...headers, ...consul } });
+  return ownReply({ ...reply, headers: { ...reply.headers, ...consul } });
+}
+
+async function finished(
+  begun: Reply | Answer | LongAnswer,
+  { keepBody }: GatewayPort,
+): Promise<Reply & Partial<Answer>> {
+  if ('body' in begun) return { ...begun, kind: 'reply' };
+  try {
+    const kept = await keepBody(piecesInTurns(begun));
+    return kept.ok ? { ...begun.end(), ...kept.value, kind: 'reply' } : noRoom(kept.error);
+  } finally {
+    begun.close();
+  }
 }

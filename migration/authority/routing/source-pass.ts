@@ -87,7 +87,7 @@ export class SourcePass {
     const { gateway } = this.#context;
     const own = answerHere({ ...asked, request });
     const scopes = own.kind === 'read' && request.query.has('consistent') ? readScopes(own) : [];
-    return ownReplyOf((await askOwners(gateway, scopes)) ?? own, gateway.view);
+    return ownReplyOf((await askOwners(gateway, scopes)) ?? own, gateway);
   }
 
   #untilHere(

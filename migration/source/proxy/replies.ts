@@ -1,5 +1,5 @@
 import { IncomingMessage } from 'node:http';
-import type { Readable } from 'node:stream';
+import { Readable } from 'node:stream';
 import type { ProxiedReply } from '../../../compat/http/interceptor.ts';
 import { failure, type Reply } from '../../../compat/wire/http.ts';
 import { concatInSlices } from '../../ports/slices.ts';
@@ -27,8 +27,11 @@ export function ownReply(reply: Reply): ProxiedReply {
   const headers = ['Vary', 'Accept-Encoding'];
   if (reply.contentType !== undefined) headers.push('Content-Type', reply.contentType);
   for (const [name, value] of Object.entries(reply.headers ?? {})) headers.push(name, value);
-  headers.push('Content-Length', String(body.length));
-  return { status: reply.status, headers, body };
+  const { status, stored } = reply;
+  headers.push('Content-Length', String(stored?.bytes ?? body.length));
+  if (stored === undefined) return { status, headers, body };
+  const stream = Readable.from(stored.chunks(), { objectMode: false });
+  return { status, headers, body: stream.once('close', () => stored.release()) };
 }
 
 /** The source's headers that go on to the client, as pairs in one list. */

@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events';
+import type { Readable } from 'node:stream';
 import type { ProxiedReply } from '../../../compat/http/interceptor.ts';
 import { failure, type Method } from '../../../compat/wire/http.ts';
 import type { GatewayPort, SourceSettings } from '../../ports/gateway-port.ts';
@@ -202,15 +203,24 @@ export class SourceProxy {
    * Passes a client's request on, and answers what the source said to this gateway. One that the source refuses for its rate is sent
    * again after a pause. Never rejects.
    */
-  async passWhole(
+  passWhole(
     request: UpstreamRequest,
     signal = this.#stopping.signal,
     bytesMax = answerBytesMax,
   ): Promise<SourceAnswer | NoAnswer> {
+    return this.passAndRead(request, signal, async (stream) => ({ body: await wholeBody(stream, bytesMax) }));
+  }
+
+  /** As `passWhole`, for a caller that reads the body itself. */
+  async passAndRead<T extends Pick<SourceAnswer, 'body'>>(
+    request: UpstreamRequest,
+    signal: AbortSignal,
+    read: (stream: Readable) => Promise<T>,
+  ): Promise<(SourceAnswer & T) | NoAnswer> {
     const isRepeatable = request.body === undefined || request.body instanceof Uint8Array;
     for (let attempt = 0; ; attempt += 1) {
       // oxlint-disable-next-line no-await-in-loop -- one attempt after the other
-      const answer = await this.#passOnce(request, signal, bytesMax);
+      const answer = await this.#passOnce(request, signal, read);
       const isOver = attempt + 1 >= limitedAttempts || !isRepeatable || signal.aborted;
       if (
         answer.kind !== 'answer' ||
@@ -224,11 +234,11 @@ export class SourceProxy {
     }
   }
 
-  async #passOnce(
+  async #passOnce<T extends Pick<SourceAnswer, 'body'>>(
     request: UpstreamRequest,
     signal: AbortSignal,
-    bytesMax: number,
-  ): Promise<SourceAnswer | NoAnswer> {
+    read: (stream: Readable) => Promise<T>,
+  ): Promise<(SourceAnswer & T) | NoAnswer> {
     // This gateway reads the body, and does not unpack it.
     const headers = { ...request.headers, 'accept-encoding': 'identity' };
     const sent = await this.#send({ ...request, headers }, signal);
@@ -237,12 +247,12 @@ export class SourceProxy {
     if (sent.kind === 'failed') return { kind: sent.unsent ? 'unsent' : 'unknown', why: sent.code };
     const { status, stream } = sent.response;
     try {
-      const whole = await wholeBody(stream, bytesMax);
+      const whole = await read(stream);
       const header = (name: string): string | undefined => {
         const value = stream.headers[name];
         return Array.isArray(value) ? value[0] : value;
       };
-      return { kind: 'answer', status, header, body: whole };
+      return { kind: 'answer', status, header, ...whole };
     } catch (error) {
       return { kind: 'unknown', why: codeOf(error) };
     } finally {

@@ -18,7 +18,7 @@ import type {
 import { decodeKvEntries } from './decode-kv.ts';
 import { isNameRefusal, UrlNames } from './url-names.ts';
 import { decodeCatalogEntry, decodeNames, decodeObject, decodeObjects, stringOf } from './decode.ts';
-import { betweenEntries, betweenNames, decodeInSlices } from './decode-in-slices.ts';
+import { decodeInSlices } from './decode-in-slices.ts';
 
 /** Bounds of one answer, in bytes. */
 export type AnswerBounds = {
@@ -67,7 +67,7 @@ export class HttpConsulReader implements ConsulReader {
     if (isConsul404(answer)) return { kind: 'keys', meta: metaOf(answer), names: [] };
     if (this.#isRefused(prefix, answer)) return this.keys(prefix, separator, options);
     this.#requests.expect200(answer, path);
-    const names = this.#requests.decode(await decodeInSlices(answer.body, betweenNames, decodeNames), path);
+    const names = this.#requests.decode(await decodeInSlices(answer.body, decodeNames), path);
     return { kind: 'keys', meta: metaOf(answer), names };
   };
 
@@ -85,9 +85,7 @@ export class HttpConsulReader implements ConsulReader {
     if (isConsul404(answer)) return { ...shared, entries: [] };
     if (this.#isRefused(prefix, answer)) return this.#txnTree(prefix);
     this.#requests.expect200(answer, path);
-    const entries = await decodeInSlices(answer.body, betweenEntries, (text) =>
-      decodeKvEntries(text, 'list'),
-    );
+    const entries = await decodeInSlices(answer.body, (text) => decodeKvEntries(text, 'list'));
     return { ...shared, entries: this.#requests.decode(entries, path) };
   };
 

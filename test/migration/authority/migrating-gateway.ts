@@ -9,9 +9,11 @@ import type { Store } from '../../../src/state/store.ts';
 import { readGrants, Zones } from '../../../src/state/zones.ts';
 import { HttpFixture } from '../../compat/http/http-fixture.ts';
 import { FakePhases, LiveGateway, partContext, sourceSettings } from '../../support/live-gateway.ts';
+import { keepBody } from '../../support/keep-body.ts';
 
 /** A gateway port on the state machine behind an HTTP server. */
 class StateGateway implements GatewayPort {
+  keepBody = keepBody;
   readonly http: HttpFixture;
   readonly base = new LiveGateway();
   readonly nodeId = this.base.nodeId;

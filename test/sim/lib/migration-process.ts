@@ -16,6 +16,7 @@ import type { Clients } from './clients.ts';
 import type { SimGateway } from './gateway.ts';
 import { sourceAddress } from './source-links.ts';
 import type { Life, VirtualTime } from './virtual-time.ts';
+import { keepBody } from '../../support/keep-body.ts';
 
 export interface MigrationProcessOptions {
   readonly life: Life;
@@ -52,6 +53,7 @@ export class MigrationProcess {
     this.#enter(() => {
       migration = makeMigration(
         {
+          keepBody,
           settings: {
             source: {
               ...{ addresses: [sourceAddress(gateway)], token: '', tls: {} },

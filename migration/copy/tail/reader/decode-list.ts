@@ -1,7 +1,7 @@
 import { compareUtf8 } from '../../../../src/kernel/utf8-order.ts';
 import { err, ok, type Result } from '../../../../src/kernel/result.ts';
 import { decodeEncodedEntries, type EncodedEntry } from '../../../source/read/decode-kv.ts';
-import { betweenEntries as between, decodeInSlices } from '../../../source/read/decode-in-slices.ts';
+import { decodeInSlices } from '../../../source/read/decode-in-slices.ts';
 import { entriesAtOnce, nextTurn } from '../../../ports/slices.ts';
 
 /** A list of keys with the bytes that it was decoded from. Of the next answer only what differs is decoded. */
@@ -21,6 +21,8 @@ export interface ListedEntries {
   readonly decoded?: DecodedList;
 }
 
+/** What stands between two entries. It stands nowhere else, since quotes inside a string are escaped. */
+const between = Buffer.from('},{"LockIndex":');
 const [comma, bracketOpen, bracketClose, braceOpen] = [0x2c, 0x5b, 0x5d, 0x7b];
 
 /** Entries that are compared at once. */
@@ -38,7 +40,7 @@ export function decodeList(
 }
 
 async function decodeWhole(body: Buffer): Promise<Result<ListedEntries, string>> {
-  const decoded = await decodeInSlices(body, between, (text) => decodeEncodedEntries(text, 'list'));
+  const decoded = await decodeInSlices(body, (text) => decodeEncodedEntries(text, 'list'));
   if (!decoded.ok) return decoded;
   const entries = decoded.value;
   if (!isArray(body)) return ok({ entries });

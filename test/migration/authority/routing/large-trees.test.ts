@@ -1,9 +1,10 @@
+import { text } from 'node:stream/consumers';
 import { expect, jest, test } from '@jest/globals';
 import { unrestricted } from '../../../../compat/acl/access-control.ts';
 import { readTree } from '../../../../compat/routes/kv-lists.ts';
 import { kvRoutes } from '../../../../compat/routes/kv.ts';
 import { absentBelow, askedBelow, relay } from '../../../../migration/authority/dual-write/relay.ts';
-import { mergeList } from '../../../../migration/authority/routing/merge-list.ts';
+import { ListMerge } from '../../../../migration/authority/routing/merge-list.ts';
 import { ownReplyOf } from '../../../../migration/authority/routing/replies.ts';
 import { concatInSlices } from '../../../../migration/ports/slices.ts';
 import { put } from '../../../node/machine.ts';
@@ -42,26 +43,21 @@ test.each(['recurse', 'recurse&pretty', 'keys', 'keys&separator=/'])(
     const source = Buffer.from(filled(() => 'source').evaluate(kvRoutes, url.replace(/&.*/, '')).body);
     const expected = filled((key) => (isHere(key) ? 'here' : 'source')).evaluate(kvRoutes, url);
     const { result, mostInATurn } = await inTurns(
-      (count) =>
-        mergeList({ ...apiRequest('GET', url), rest: 't/' }, { source, here: here.store }, (key) => {
+      async (count) => {
+        const merge = new ListMerge({ ...apiRequest('GET', url), rest: 't/' }, (key) => {
           count();
           return isHere(key);
-        }),
+        });
+        const body = await text(merge.body([source], here.store, new AbortController().signal));
+        return { body, indexHere: merge.indexHere };
+      },
       (turn) => here.step(put(`t/4/later-${turn}`, 'later')),
     );
-    expect(String(result?.body) === expected.body).toBe(true);
-    expect(result?.indexHere).toBe(here.evaluate(kvRoutes, `/v1/kv/${keys.at(-1)}`).index);
+    expect(result.body === expected.body).toBe(true);
+    expect(result.indexHere).toBe(here.evaluate(kvRoutes, `/v1/kv/${keys.at(-1)}`).index);
     expect(mostInATurn).toBeLessThan(800);
   },
 );
-
-test('a list of the source that breaks off is not merged', async () => {
-  const state = filled(() => 'x');
-  const url = '/v1/kv/?recurse';
-  const source = Buffer.from(state.evaluate(kvRoutes, url).body.slice(0, -1));
-  const request = { ...apiRequest('GET', url), rest: '' };
-  expect(await mergeList(request, { source, here: state.store }, isHere)).toBeUndefined();
-});
 
 test('the keys of a deleted tree are found page by page, without those that are written later', async () => {
   const gateway = new LiveGateway();
@@ -92,14 +88,15 @@ test('the deletion of a tree is relayed without a look at each key, and not at a
 });
 
 test('a list that waited at the source is answered here in pieces', async () => {
-  const state = filled(() => 'x');
+  const gateway = new LiveGateway();
+  const state = filled(() => 'x', gateway.state);
   const { body } = state.evaluate(kvRoutes, '/v1/kv/t/?recurse');
   const read = readTree({ caller: unrestricted, prefix: 't/', pretty: false });
   const { result } = await inTurns(
-    () => ownReplyOf(read, state.store),
+    () => ownReplyOf(read, gateway),
     (turn) => state.step(put(`t/9/${turn}`, 'later')),
   );
-  expect((result.body as Buffer).toString() === body).toBe(true);
+  expect((await text(result.body as AsyncIterable<Uint8Array>)) === body).toBe(true);
   expect(state.evaluate(kvRoutes, '/v1/kv/t/9/16').status).toBe(200);
 });
 

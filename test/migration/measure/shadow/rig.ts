@@ -24,6 +24,7 @@ import {
 import { apiRequest } from '../../../support/state.ts';
 import { FakeTime } from './fake-time.ts';
 import { SourceDouble } from './source-double.ts';
+import { keepBody } from '../../../support/keep-body.ts';
 
 export const rigRoutes = [...kvRoutes, ...catalogRoutes, ...healthRoutes, ...txnRoutes];
 
@@ -38,6 +39,7 @@ export class FakeFleet {
 
 /** A gateway of a fake fleet, with a clock that tests move. */
 export class NamedGateway implements GatewayPort {
+  readonly keepBody = keepBody;
   readonly base = new LiveGateway();
   readonly nodeId: string;
   readonly nodeName: string;

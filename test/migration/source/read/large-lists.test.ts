@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { routeTable } from '../../../../compat/routes/table.ts';
 import { namesHere } from '../../../../migration/ports/names-here.ts';
-import { betweenNames, decodeInSlices } from '../../../../migration/source/read/decode-in-slices.ts';
+import { decodedSlices, decodeInSlices } from '../../../../migration/source/read/decode-in-slices.ts';
 import { decodeNames } from '../../../../migration/source/read/decode.ts';
 import { mergeNames } from '../../../../migration/source/read/plan-leaves.ts';
 import { sortedUnique } from '../../../../src/kernel/utf8-order.ts';
@@ -16,7 +16,7 @@ describe('a long list', () => {
   test('is decoded in slices, with other work between them', async () => {
     const order: string[] = [];
     setImmediate(() => order.push('other'));
-    const decoded = await decodeInSlices(bodyOf(names), betweenNames, (text) => {
+    const decoded = await decodeInSlices(bodyOf(names), (text) => {
       order.push('slice');
       return decodeNames(text);
     });
@@ -26,11 +26,21 @@ describe('a long list', () => {
 
   test('keeps names whole that end like the gap between two names', async () => {
     const odd = names.map((name, n) => [name, `${name}",`, ','][n % 3] ?? '');
-    expect(await decodeInSlices(bodyOf(odd), betweenNames, decodeNames)).toEqual({ ok: true, value: odd });
+    expect(await decodeInSlices(bodyOf(odd), decodeNames)).toEqual({ ok: true, value: odd });
+  });
+
+  test.each([0, 4])('is sliced wherever its chunks end, with an indentation of %i', async (indent) => {
+    const odd = Array.from({ length: 12_000 }, (_, n) => `${n}${['\\', '",[', '\\"}', '🍇', '{,'][n % 5]}`);
+    const body = Buffer.from(JSON.stringify(odd, null, indent));
+    const chunks = Array.from({ length: body.length / 7 + 1 }, (_, n) => body.subarray(7 * n, 7 * n + 7));
+    const slices: (readonly string[])[] = [];
+    for await (const slice of decodedSlices(chunks, decodeNames)) slices.push(slice.ok ? slice.value : []);
+    expect(slices.flat()).toEqual(odd);
+    expect(slices.length).toBeGreaterThan(2);
   });
 
   test('is refused where its end is missing', async () => {
-    expect((await decodeInSlices(bodyOf(names).subarray(0, -1), betweenNames, decodeNames)).ok).toBe(false);
+    expect((await decodeInSlices(bodyOf(names).subarray(0, -1), decodeNames)).ok).toBe(false);
   });
 });
 
