@@ -4,7 +4,6 @@ import { readerOf, type PhaseRule } from '../../../src/state/migration-phases.ts
 import type { Zones } from '../../../src/state/zones.ts';
 import { OwnWrites } from '../../measure/bypass/own-writes.ts';
 import type { PartContext } from '../../ports/parts.ts';
-import { inSlices, namesAtOnce } from '../../ports/slices.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
 import { ClusterCheck } from '../../source/cluster/same-cluster.ts';
 import { TermKeys } from '../../source/write/term-keys.ts';
@@ -12,7 +11,7 @@ import type { IntentLog } from './intent-log.ts';
 import { KeyMutexes } from './key-mutexes.ts';
 import { LeasedWrites } from './leased-writes.ts';
 import { refuseMissedSteps } from './missed-step.ts';
-import { askedBelow, relay } from './relay.ts';
+import { deleteInParts, relay } from './relay.ts';
 import { Repairer } from './repairer.ts';
 import { SharedCommits } from './shared-commits.ts';
 import { TermCheckedTxns, type NotAcknowledged } from './term-checked-txns.ts';
@@ -232,32 +231,29 @@ export class DualWriter {
   async #store(plan: WritePlan, written: Written): Promise<void> {
     const { gateway, phases, evidence } = this.#context;
     const sourceMs = gateway.monoMs();
-    const { unclear, ofTrees } = written;
+    const { unclear, trees } = written;
     let { records } = written;
     this.#noteOwn(records);
-    if (ofTrees !== undefined) {
+    if (trees !== undefined) {
+      this.#source.sawIndex(trees.index);
+      const deleting = deleteInParts(this.#context, trees, (part) =>
+        relay(gateway, phases, part, plan.rules),
+      );
       // The database may be closed before a large tree is read.
-      const deleted = await ofTrees().catch(() => undefined);
-      if (deleted === undefined) return this.#intents.addRepairs(plan.targets, 'relay');
-      for await (const slice of inSlices(deleted, namesAtOnce)) this.#noteOwn(slice);
-      records = deleted.concat(records);
+      const deleted = await deleting.catch(() => undefined);
+      if (deleted === undefined || deleted.problem !== undefined)
+        return this.#notStored(plan, deleted?.problem);
+      records = deleted.last.concat(records);
     }
     if (unclear.length > 0) this.#intents.addRepairs(unclear, 'unknown');
     // Later phases compare what is here with the source.
     const isUnread = plan.rules.every(({ phase }) => phase === 'dual');
     if (isUnread && !this.#mutexes.isAwaited(plan.targets)) await this.#commits.next();
-    const asked =
-      ofTrees === undefined ? plan.rules : askedBelow(phases, plan.targets.map(pathOf), plan.rules);
-    const relayed = relay(gateway, phases, records, asked);
+    const relayed = relay(gateway, phases, records, plan.rules);
     // Proposed at once, so that the intents end in the commit that has the records.
     this.#intents.resolve(plan.targets.filter((target) => !unclear.includes(target)));
     const problem = await relayed;
-    if (problem !== undefined) {
-      this.#count.notStored();
-      gateway.log.debug({ why: problem }, 'a write that the source has was not stored here');
-      this.#intents.addRepairs(plan.targets, 'relay');
-      return;
-    }
+    if (problem !== undefined) return this.#notStored(plan, problem);
     const hereMs = gateway.monoMs();
     for (const { key, stamp, value } of records.slice(0, acknowledgedMax)) {
       evidence.acknowledged({
@@ -265,6 +261,12 @@ export class DualWriter {
         ...{ request: plan.request, startedMs: plan.startedMs },
       });
     }
+  }
+
+  #notStored({ targets }: WritePlan, why: string | undefined): void {
+    this.#count.notStored();
+    this.#context.gateway.log.debug({ why }, 'a write that the source has was not stored here');
+    this.#intents.addRepairs(targets, 'relay');
   }
 
   #noteOwn(records: Written['records']): void {

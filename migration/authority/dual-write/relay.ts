@@ -3,15 +3,17 @@ import { Kind } from '../../../src/state/kinds.ts';
 import type { PhaseRule } from '../../../src/state/migration-phases.ts';
 import type { MirrorRecord } from '../../../src/state/mirror.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
-import type { Phases } from '../../ports/parts.ts';
+import type { PartContext, Phases } from '../../ports/parts.ts';
 import { pagesInTurns } from '../../ports/slices.ts';
 import { kvAbsence } from '../../source/rules/kv-record.ts';
 
-/** Registers in one command at most. */
-const recordsMax = 256;
+/** Deletions of up to so many keys are stored in one command, so that no reader sees half of them. */
+const togetherMax = 256;
+/** The keys of a larger tree in one command. */
+const partMax = 64;
 
 /**
- * Stores here what the source decided. Answers why it could not; undefined: all of it is durable.
+ * Stores in one command what the source decided. Answers why it could not; undefined: all of it is durable.
  *
  * `asked`: the rules when the source was asked. If authority went away and came back since, the answer is out of date, and
  * would count as the newest under the later term: it is not stored.
@@ -27,36 +29,19 @@ export async function relay(
   if (phases.rules !== asked && records.some(({ key }) => hasMoved(phases.ofKey(key), asked))) {
     return 'the migration moved on while the source was asked';
   }
-  const store = async (part: readonly MirrorRecord[]): Promise<string | undefined> => {
-    try {
-      const outcome = await gateway.propose({
-        ...{ kind: 'mirror-apply', source: source.id, timeline: source.timeline, cursors: {} },
-        records: part,
-      });
-      if (outcome.kind === 'refused') return outcome.message;
-      if (outcome.kind !== 'mirror') return `unexpected outcome ${outcome.kind}`;
-      const [conflict] = outcome.conflicts;
-      return conflict && `${conflict.key} was written here under a higher term`;
-    } catch (error) {
-      return error instanceof Error ? error.message : String(error);
-    }
-  };
-  const stored: Promise<string | undefined>[] = [];
-  for (let at = 0; at < records.length; at += recordsMax) {
-    stored.push(store(records.slice(at, at + recordsMax)));
+  if (records.length === 0) return undefined;
+  try {
+    const outcome = await gateway.propose({
+      ...{ kind: 'mirror-apply', source: source.id, timeline: source.timeline, cursors: {} },
+      records,
+    });
+    if (outcome.kind === 'refused') return outcome.message;
+    if (outcome.kind !== 'mirror') return `unexpected outcome ${outcome.kind}`;
+    const [conflict] = outcome.conflicts;
+    return conflict && `${conflict.key} was written here under a higher term`;
+  } catch (error) {
+    return error instanceof Error ? error.message : String(error);
   }
-  return (await Promise.all(stored)).find((problem) => problem !== undefined);
-}
-
-/** What `relay` takes for `asked`. Where nothing has moved below these paths, it then need not look at each record of a tree. */
-export function askedBelow(
-  phases: Phases,
-  paths: readonly string[],
-  asked: readonly PhaseRule[],
-): readonly PhaseRule[] {
-  return paths.some((path) => phases.under(path).some((rule) => hasMoved(rule, asked)))
-    ? asked
-    : phases.rules;
 }
 
 function hasMoved(now: PhaseRule | undefined, asked: readonly PhaseRule[]): boolean {
@@ -64,16 +49,36 @@ function hasMoved(now: PhaseRule | undefined, asked: readonly PhaseRule[]): bool
   return now !== undefined && then?.term !== now.term;
 }
 
-/** Deletions, at an index of the source, of the keys that are here below a prefix, but for those to `keep`. */
-export async function absentBelow(
-  gateway: GatewayPort,
-  prefix: string,
-  index: number,
-  keep: (key: string) => boolean,
-): Promise<readonly MirrorRecord[]> {
-  const records: MirrorRecord[] = [];
-  for await (const page of pagesInTurns(gateway.view.scanKeys(Kind.kv, prefix, prefixEnd(prefix)))) {
-    for (const row of page) if (row.live && !keep(row.key)) records.push(kvAbsence(row.key, index));
+/** At `index` the source had no keys below these prefixes but those to `keep`. */
+export interface DeletedTrees {
+  readonly prefixes: readonly string[];
+  readonly index: number;
+  readonly keep: (key: string) => boolean;
+}
+
+/**
+ * Has `store` delete the keys that are here of these trees, one part after the other: other writes wait for one part at most.
+ * Answers the last part, which is left to the caller, and the first problem that `store` answered.
+ */
+export async function deleteInParts(
+  { gateway, phases }: Pick<PartContext, 'gateway' | 'phases'>,
+  { prefixes, index, keep }: DeletedTrees,
+  store: (part: readonly MirrorRecord[]) => Promise<string | undefined>,
+): Promise<{ readonly last: readonly MirrorRecord[]; readonly problem: string | undefined }> {
+  const timeline = phases.source?.timeline;
+  const last: MirrorRecord[] = [];
+  let problem: string | undefined;
+  for (const prefix of prefixes) {
+    for await (const page of pagesInTurns(gateway.view.scanKeys(Kind.kv, prefix, prefixEnd(prefix)))) {
+      for (const row of page) if (row.live && !keep(row.key)) last.push(kvAbsence(row.key, index));
+      while (last.length > togetherMax && phases.source?.timeline === timeline) {
+        const found = await store(last.splice(0, partMax));
+        problem ??= found;
+      }
+      // The index means nothing in another history.
+      if (phases.source?.timeline !== timeline)
+        return { last: [], problem: 'the source was restored or replaced' };
+    }
   }
-  return records;
+  return { last, problem };
 }

@@ -4,7 +4,6 @@ import type { MirrorRecord } from '../../../src/state/mirror.ts';
 import type { OwnWrites } from '../../measure/bypass/own-writes.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { Phases } from '../../ports/parts.ts';
-import { inSlices, mapInSlices } from '../../ports/slices.ts';
 import type { SourceAsker } from '../../source/proxy/source-proxy.ts';
 import { readKey, readNames } from '../../source/read/read-key.ts';
 import { isGatewayKey } from '../../source/rules/gateway-keys.ts';
@@ -12,7 +11,7 @@ import { kvAbsence, kvRecord } from '../../source/rules/kv-record.ts';
 import { takeToken, fullBucket, type TokenBucket } from '../../source/http/token-bucket.ts';
 import { repairCauses, type IntentLog, type RepairCause } from './intent-log.ts';
 import type { KeyMutexes } from './key-mutexes.ts';
-import { absentBelow, relay } from './relay.ts';
+import { deleteInParts, relay } from './relay.ts';
 import { isTree, keyTarget, pathOf, type WriteTarget } from './write-target.ts';
 
 export interface RepairerOptions {
@@ -175,18 +174,22 @@ export class Repairer {
     const { rules } = phases;
     const there = await readNames(source, token, prefix);
     if (there === undefined) return 'the names below a prefix could not be read';
-    const isKept = (key: string): boolean => there.names.has(key) || !this.#isSources(key);
-    const absent = await absentBelow(gateway, prefix, there.index, isKept);
-    if (isOwn) await mapInSlices(absent, (record) => this.#noteOwn(record));
-    const problem = await relay(gateway, phases, absent, rules);
-    if (problem !== undefined) return problem;
-    // The index of the list may be older than what is here: such keys are looked up one by one.
-    const left: WriteTarget[] = [];
-    for await (const slice of inSlices(absent)) {
-      for (const { key } of slice) if (isLive(gateway, key)) left.push(keyTarget(key));
-    }
-    if (left.length > 0) intents.addRepairs(left, intents.repairs.get(target)?.cause ?? 'asked');
-    return undefined;
+    const keep = (key: string): boolean => there.names.has(key) || !this.#isSources(key);
+    const store = async (part: readonly MirrorRecord[]): Promise<string | undefined> => {
+      if (isOwn) for (const record of part) this.#noteOwn(record);
+      const problem = await relay(gateway, phases, part, rules);
+      if (problem !== undefined) return problem;
+      // The index of the list may be older than what is here: such keys are looked up one by one.
+      const left = part.filter(({ key }) => isLive(gateway, key)).map(({ key }) => keyTarget(key));
+      if (left.length > 0) intents.addRepairs(left, intents.repairs.get(target)?.cause ?? 'asked');
+      return undefined;
+    };
+    const deleted = await deleteInParts(
+      this.#options,
+      { prefixes: [prefix], index: there.index, keep },
+      store,
+    );
+    return deleted.problem ?? store(deleted.last);
   }
 
   /** Whether the source decides the key, and it is a key of clients. */

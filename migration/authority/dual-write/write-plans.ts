@@ -22,7 +22,7 @@ import {
   type TxnError,
 } from '../../source/write/consul-txn.ts';
 import { changesOf, effectsOf, txnFailure, txnReply, withSourceIndexes } from './client-txn.ts';
-import { absentBelow } from './relay.ts';
+import type { DeletedTrees } from './relay.ts';
 import { keyTarget, treesOf, treeTarget, type WriteTarget } from './write-target.ts';
 
 // What the source is asked for a write, and what its answer means for the client and for what is stored here.
@@ -65,8 +65,7 @@ export interface WritePlan extends TxnPlan {
 export interface Written {
   readonly reply: Reply;
   readonly records: readonly MirrorRecord[];
-  /** Finds the further records, those of deleted trees. */
-  readonly ofTrees?: () => Promise<readonly MirrorRecord[]>;
+  readonly trees?: DeletedTrees;
   /** Targets of which the answer does not tell how they stand now. */
   readonly unclear: readonly WriteTarget[];
 }
@@ -191,21 +190,14 @@ function planTxn(
 
 /** Deletions of all keys below these prefixes but those that the same transaction has `set`. */
 function ofTrees(
-  { gateway, phases }: PlanContext,
+  { phases }: PlanContext,
   prefixes: readonly string[],
   index: number,
   set: ReadonlySet<string>,
-): Pick<Written, 'ofTrees'> {
+): Pick<Written, 'trees'> {
   if (prefixes.length === 0) return {};
   const keep = (key: string): boolean => set.has(key) || isGatewayKey(key) || phases.ofKey(key) === undefined;
-  return {
-    ofTrees: async () => {
-      let records: readonly MirrorRecord[] = [];
-      for (const prefix of prefixes)
-        records = records.concat(await absentBelow(gateway, prefix, index, keep));
-      return records;
-    },
-  };
+  return { trees: { prefixes, index, keep } };
 }
 
 /** The source's ModifyIndex of a key where this gateway showed `index` for it; any other index as it is. */

@@ -1,12 +1,14 @@
 import { text } from 'node:stream/consumers';
-import { expect, jest, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { unrestricted } from '../../../../compat/acl/access-control.ts';
 import { readTree } from '../../../../compat/routes/kv-lists.ts';
 import { kvRoutes } from '../../../../compat/routes/kv.ts';
-import { absentBelow, askedBelow, relay } from '../../../../migration/authority/dual-write/relay.ts';
+import { deleteInParts, relay } from '../../../../migration/authority/dual-write/relay.ts';
 import { ListMerge } from '../../../../migration/authority/routing/merge-list.ts';
 import { ownReplyOf } from '../../../../migration/authority/routing/replies.ts';
 import { concatInSlices } from '../../../../migration/ports/slices.ts';
+import { namesHere } from '../../../../migration/ports/names-here.ts';
+import { kvRecord } from '../../../../migration/source/rules/kv-record.ts';
 import { put } from '../../../node/machine.ts';
 import { FakePhases, LiveGateway, ruleOf } from '../../../support/live-gateway.ts';
 import { apiRequest, StateFixture } from '../../../support/state.ts';
@@ -59,32 +61,53 @@ test.each(['recurse', 'recurse&pretty', 'keys', 'keys&separator=/'])(
   },
 );
 
-test('the keys of a deleted tree are found page by page, without those that are written later', async () => {
+test('a deleted tree is stored in small parts while it is read, without the keys that are written later', async () => {
   const gateway = new LiveGateway();
   filled(() => 'x', gateway.state);
-  const { result, mostInATurn } = await inTurns(
-    (count) =>
-      absentBelow(gateway, 't/', 7, (key) => {
-        count();
-        return isHere(key);
-      }),
-    (turn) => gateway.state.step(put(`t/9/${turn}`, 'later')),
-  );
-  expect(result.map(({ key }) => key)).toEqual(keys.filter((key) => !isHere(key)).toSorted());
-  expect(mostInATurn).toBeLessThanOrEqual(500);
+  const deleted: string[] = [];
+  let found = 0;
+  const keep = (key: string): boolean => {
+    if (!isHere(key)) found += 1;
+    return isHere(key);
+  };
+  const context = { gateway, phases: new FakePhases() };
+  const { last } = await deleteInParts(context, { prefixes: ['t/'], index: 7, keep }, async (part) => {
+    expect(part).toHaveLength(64);
+    expect(found - deleted.length).toBeLessThan(800);
+    await gateway.propose(put(`t/9/${found}`, 'later'));
+    deleted.push(...part.map(({ key }) => key));
+    return undefined;
+  });
+  expect([...deleted, ...last.map(({ key }) => key)]).toEqual(keys.filter((key) => !isHere(key)).toSorted());
 });
 
-test('the deletion of a tree is relayed without a look at each key, and not at all after a move below it', async () => {
+test.each([
+  ['moved on', (phases: FakePhases) => phases.set(ruleOf('kv', 't/', 'dual', { term: 9 }))],
+  ['restored', (phases: FakePhases) => Object.assign(phases, { source: { ...phases.source, timeline: 1 } })],
+])('no further part of a deleted tree is stored after "%s"', async (why, happen) => {
   const gateway = new LiveGateway();
-  filled(() => 'x', gateway.state);
-  const asked = [ruleOf('kv', 't/', 'dual')];
-  const phases = new FakePhases(ruleOf('kv', '', 'passthrough'), ...asked);
-  const records = await absentBelow(gateway, 't/', 7, () => false);
-  const [ofKey, propose] = [jest.spyOn(phases, 'ofKey'), jest.spyOn(gateway, 'propose')];
-  await relay(gateway, phases, records, askedBelow(phases, ['t/'], asked));
-  expect([ofKey.mock.calls.length, propose.mock.calls.length]).toEqual([1, 16]);
-  phases.set(...phases.rules, ruleOf('kv', 't/4/', 'dual', { term: 9 }));
-  expect(await relay(gateway, phases, records, askedBelow(phases, ['t/'], asked))).toContain('moved on');
+  const phases = new FakePhases(ruleOf('kv', 't/', 'dual'));
+  const asked = [...phases.rules];
+  const entry = {
+    value: Buffer.from('x'),
+    flags: 0n,
+    session: '',
+    lockIndex: 0,
+    createIndex: 1,
+    modifyIndex: 1,
+  };
+  await relay(
+    gateway,
+    phases,
+    keys.map((key) => kvRecord({ ...entry, key })),
+    asked,
+  );
+  const trees = { prefixes: ['t/'], index: 7, keep: () => false };
+  const { problem } = await deleteInParts({ gateway, phases }, trees, (part) =>
+    relay(gateway, phases, part, asked).finally(() => happen(phases)),
+  );
+  expect(problem).toContain(why);
+  expect(await namesHere(gateway.view, 't/')).toHaveLength(keys.length - 64);
 });
 
 test('a list that waited at the source is answered here in pieces', async () => {
