@@ -1,7 +1,7 @@
 import type { ServerResponse } from 'node:http';
 import type { Route } from '../routes/route.ts';
 import type { ApiRequest, StoredBody } from '../wire/http.ts';
-import type { AnsweredRequest, Interceptor } from './interceptor.ts';
+import { observedBytesMax, type AnsweredRequest, type Interceptor } from './interceptor.ts';
 
 type Observed = Pick<AnsweredRequest, 'status' | 'index' | 'body'>;
 
@@ -32,9 +32,6 @@ export class AnswerObservers {
     this.#observers.get(res)?.({ status, index, body: stored === undefined ? body : bytesOf(stored) });
   }
 }
-
-/** The longest answer that shadow reads compare. */
-const observedBytesMax = 512 * 1024;
 
 function bytesOf(stored: StoredBody): Uint8Array | null {
   return stored.bytes > observedBytesMax ? null : (stored.whole() ?? null);

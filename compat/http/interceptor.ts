@@ -21,6 +21,9 @@ export interface ProxiedRequest {
   readonly cancel: () => void;
 }
 
+/** The longest answer that shadow reads compare, of either side and after unpacking. */
+export const observedBytesMax = 512 * 1024;
+
 /** How this gateway answered a request. */
 export interface AnsweredRequest {
   readonly status: number;

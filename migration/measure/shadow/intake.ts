@@ -1,8 +1,10 @@
 import { gunzip, gunzipSync } from 'node:zlib';
+import { observedBytesMax } from '../../../compat/http/interceptor.ts';
 import type { ApiRequest } from '../../../compat/wire/http.ts';
 import { authorityOf, isCompared, isDual, type PhaseRule } from '../../../src/state/migration-phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { AcknowledgedWrite, ObservedRead, Phases } from '../../ports/parts.ts';
+import { codeOf } from '../../source/proxy/transport.ts';
 import type { Evidence } from '../evidence/evidence.ts';
 import type { CellKey } from '../evidence/snapshot.ts';
 import type { Redactor } from '../rules/redactor.ts';
@@ -10,7 +12,6 @@ import { normalizeAnswer, type NormalizedAnswer } from './answers/normalize.ts';
 import { asQuestion, readKindOf, type Question, type ReadKind } from './answers/question.ts';
 import type { Comparisons } from './comparisons.ts';
 import type { ClientGuarantees } from './guarantees/client-guarantees.ts';
-import { shadowLimits } from './limits.ts';
 import type { AdaptiveRate } from './load/adaptive-rate.ts';
 import type { BackgroundQueue } from './load/background-queue.ts';
 import { ReadCounts, type EndpointCounts } from './load/read-counts.ts';
@@ -42,8 +43,6 @@ export interface IntakeOptions {
 /** Bounds of the answers that wait to be taken apart. Guesses. */
 const waitingMax = 4_096;
 const waitingBytesMax = 32 * 1024 * 1024;
-/** Of an answer after unpacking. */
-const plainBytesMax = 16 * 1024 * 1024;
 /** How many answers are taken apart in one turn of the event loop, and for how long at most. */
 const turnMax = 64;
 const turnMs = 1;
@@ -186,8 +185,8 @@ export class Intake {
       const { body, encoding } = read;
       const question = body === null ? undefined : asQuestion(request, kind);
       if (body === null || question === undefined) return undefined;
-      const plain = encoding === undefined ? body : gunzipSync(body, { maxOutputLength: plainBytesMax });
-      return this.#normalize(read, question, plain);
+      const plain = encoding === undefined ? body : unpacked(body);
+      return plain === undefined ? undefined : this.#normalize(read, question, plain);
     };
     guarantees.read({ request, kind, counts, answeredBy, status, index, version, startMs, endMs, answer });
   }
@@ -195,7 +194,7 @@ export class Intake {
   #hasRoom({ body, encoding }: ObservedRead): boolean {
     if (this.waiting >= waitingMax || this.#waitingBytes >= waitingBytesMax || this.#options.queue.isFull)
       return false;
-    if (body === null || body.length > shadowLimits.answerBytesMax) return false;
+    if (body === null || body.length > observedBytesMax) return false;
     return encoding === undefined || encoding === 'gzip';
   }
 
@@ -231,9 +230,12 @@ export class Intake {
       return;
     }
     this.#unpacking += 1;
-    gunzip(answer.body, { maxOutputLength: plainBytesMax }, (error, plain) => {
+    gunzip(answer.body, { maxOutputLength: observedBytesMax }, (error, plain) => {
       this.#unpacking -= 1;
-      this.guarded(() => this.#compare(answer, error === null ? plain : undefined));
+      if (error !== null && codeOf(error) === 'ERR_BUFFER_TOO_LARGE') {
+        this.#countDropped();
+        this.#options.evidence.dropped(answer.at, this.#options.gateway.clock.now());
+      } else this.guarded(() => this.#compare(answer, error === null ? plain : undefined));
       this.#tellIdle();
     });
   }
@@ -304,6 +306,15 @@ export function ruleOfRead(phases: Phases, { of, key, subject }: ReadKind): Phas
   if (key !== undefined) return phases.ofKey(key);
   const rules = phases.under(subject);
   return rules.every(({ phase }) => phase === rules[0]?.phase) ? rules[0] : undefined;
+}
+
+/** Undefined: it is too long, or no gzip. */
+function unpacked(body: Uint8Array | string): Uint8Array | undefined {
+  try {
+    return gunzipSync(body, { maxOutputLength: observedBytesMax });
+  } catch {
+    return undefined;
+  }
 }
 
 /** A gateway sends 1 where it has no index, as Consul does. */

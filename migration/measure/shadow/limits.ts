@@ -10,8 +10,6 @@ export const shadowLimits = {
   linearizablePercent: 1,
   concurrencyMax: 4,
   queueMax: 1_000,
-  /** Longer answers are dropped. */
-  answerBytesMax: 512 * 1024,
   /** Differences that are looked at again at a time. Others are indeterminate at once. */
   openMax: 1_000,
   /** Persistent differences that are looked at once more after 1, 5 and 10 minutes. */

@@ -9,7 +9,7 @@ import type { GatewayVersions } from '../versions/gateway-versions.ts';
 import type { SourceVersions, Staleness } from '../versions/source-versions.ts';
 import { compareAnswers, differs, type Difference, type Verdict } from './compare-answers.ts';
 import type { GatewayReader } from './gateway-reader.ts';
-import { normalizeAnswer, type NormalizedAnswer } from './normalize.ts';
+import { normalizeAnswer, type NormalizedAnswer, type SideAnswer } from './normalize.ts';
 import type { Question } from './question.ts';
 import { readSource } from './source-reader.ts';
 
@@ -41,7 +41,7 @@ export interface Look {
 
 /**
  * Asks both sides a client's question again and compares their answers. What the answers tell beside their content is
- * counted, too: latencies, errors, and which versions the source has. Undefined: a side did not answer.
+ * counted, too: latencies, errors, and which versions the source has. Undefined: a side did not answer, or at too great a length.
  */
 export class BothSides {
   readonly #options: BothSidesOptions;
@@ -60,6 +60,7 @@ export class BothSides {
       signal: queue.signal,
     });
     const endMs = monoMs();
+    if (answer === 'too-large') return this.#drop(at);
     const normalized = answer && normalizeAnswer(question, answer, { gatewayNodes: gatewayNodes() });
     if (normalized === undefined) {
       if (!queue.signal.aborted) evidence.failed(at, 'source', clock.now());
@@ -75,18 +76,29 @@ export class BothSides {
     return normalized;
   }
 
-  readGateway(question: Question, at: CellKey, caller: Caller): NormalizedAnswer | undefined {
-    const { evidence, clock, monoMs } = this.#options;
+  async #readGateway(question: Question, at: CellKey, caller: Caller): Promise<NormalizedAnswer | undefined> {
+    const { evidence, clock, monoMs, gatewayReader } = this.#options;
     const startMs = monoMs();
-    const normalized = this.#shownHere(question, caller);
+    const answer = await gatewayReader.read(question.path, caller);
+    if (answer === 'too-large') return this.#drop(at);
+    const normalized = this.#normalizedHere(question, answer);
     if (normalized === undefined) evidence.failed(at, 'here', clock.now());
     else evidence.latency(at, 'here', monoMs() - startMs);
     return normalized;
   }
 
-  #shownHere(question: Question, caller: Caller): NormalizedAnswer | undefined {
-    const { gatewayReader, gatewayVersions, gatewayNodes } = this.#options;
-    const answer = gatewayReader.read(question.path, caller);
+  #drop(at: CellKey): undefined {
+    this.#options.evidence.dropped(at, this.#options.clock.now());
+  }
+
+  /** What this gateway has, whatever the client may see of it. */
+  async #allHere(question: Question): Promise<NormalizedAnswer | undefined> {
+    const answer = await this.#options.gatewayReader.read(question.path, unrestricted);
+    return answer === 'too-large' ? undefined : this.#normalizedHere(question, answer);
+  }
+
+  #normalizedHere(question: Question, answer: SideAnswer | undefined): NormalizedAnswer | undefined {
+    const { gatewayVersions, gatewayNodes } = this.#options;
     return (
       answer &&
       normalizeAnswer(question, answer, {
@@ -101,6 +113,7 @@ export class BothSides {
     const { queue, source, ownToken, gatewayNodes } = this.#options;
     await queue.untilAllowed();
     const answer = await readSource(source, { path: question.path, token: ownToken, signal: queue.signal });
+    if (answer === 'too-large') return undefined;
     return answer && normalizeAnswer(question, answer, { gatewayNodes: gatewayNodes() });
   }
 
@@ -111,7 +124,7 @@ export class BothSides {
     const mayHideHere = kinds.has('missing') && caller.shares !== '';
     const mayHideThere = kinds.has('extra') && question.token !== this.#options.ownToken;
     if (!mayHideHere && !mayHideThere) return verdict;
-    const here = mayHideHere ? this.#shownHere(question, unrestricted) : undefined;
+    const here = mayHideHere ? await this.#allHere(question) : undefined;
     const there = mayHideThere ? await this.#allAtSource(question) : undefined;
     const isHidden = (id: string, { kind }: Difference): boolean =>
       (kind === 'missing' && here?.entries.has(id) === true) ||
@@ -132,9 +145,9 @@ export class BothSides {
     const caller = await this.#options.callerOf(question.token);
     // Nobody knows now what the client may see.
     if (caller.refusal?.status === 500) return undefined;
-    const here = first && this.readGateway(question, at, caller);
-    if (first === undefined || here === undefined) return undefined;
     const atMs = this.#options.monoMs();
+    const here = first && (await this.#readGateway(question, at, caller));
+    if (first === undefined || here === undefined) return undefined;
     const verdict = compareAnswers(first, here, first);
     if (!needsAnotherLook(verdict)) return { source: first, here, verdict, atMs };
     const after = await this.readSource(question, at);
@@ -170,7 +183,7 @@ export class BothSides {
     const startMs = monoMs();
     const path = `/v1/kv/${gatewayKeys}absent?consistent`;
     const answer = await readSource(source, { path, token: ownToken, signal: queue.signal });
-    if (answer?.status === 404) this.#noteSourceIndex(answer.index, startMs);
+    if (answer !== 'too-large' && answer?.status === 404) this.#noteSourceIndex(answer.index, startMs);
   }
 
   #noteSourceIndex(index: number, startMs: number): void {

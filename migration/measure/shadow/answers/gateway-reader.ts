@@ -1,5 +1,6 @@
 import { unrestricted, type Caller } from '../../../../compat/acl/access-control.ts';
 import { answerHere } from '../../../../compat/routes/answer-here.ts';
+import { observedBytesMax } from '../../../../compat/http/interceptor.ts';
 import { Router } from '../../../../compat/http/router.ts';
 import type { RouteContext } from '../../../../compat/routes/context.ts';
 import type { Route } from '../../../../compat/routes/route.ts';
@@ -17,7 +18,7 @@ export interface GatewayReader {
    * Answers a GET out of one consistent state. `path`: percent-encoded, with its query. Undefined: no endpoint that
    * reads, or the gateway does not answer yet. The answer shows what `caller` may see.
    */
-  read(path: string, caller: Caller): SideAnswer | undefined;
+  read(path: string, caller: Caller): Promise<SideAnswer | 'too-large' | undefined>;
   /** The gateway as a connection, which readers of Consul's whole API take. It shows everything. */
   readonly connection: Requester;
 }
@@ -50,16 +51,12 @@ export function openGatewayReader({ gateway, routes, context }: GatewayReaderOpt
     return answerHere({ request, route: match.route, context: ports });
   };
 
-  const read = (path: string, caller: Caller): SideAnswer | undefined => {
-    const result = handle('GET', path, new Uint8Array(), caller);
-    if (result?.kind === 'reply') return sideAnswer(result, 0);
-    if (result?.kind !== 'read') return undefined;
-    const answer = result.evaluate(gateway.view, { add: () => undefined });
-    return sideAnswer(answer, Math.max(1, Number(answer.index)));
-  };
-
-  const request = async ({ method, path, body, bytesMax }: WireRequest): Promise<SideAnswer | undefined> => {
-    const result = handle(method, path, Buffer.from(body ?? ''), unrestricted);
+  /** Makes little more of a body than `bytesMax`. */
+  const request = async (
+    { method, path, body, bytesMax }: Pick<WireRequest, 'method' | 'path' | 'body' | 'bytesMax'>,
+    caller: Caller,
+  ): Promise<SideAnswer | undefined> => {
+    const result = handle(method, path, Buffer.from(body ?? ''), caller);
     if (result?.kind === 'read') {
       const begun = beginAlone(result, gateway.view);
       const answer = 'kind' in begun ? await inPieces(begun, bytesMax) : begun;
@@ -74,13 +71,16 @@ export function openGatewayReader({ gateway, routes, context }: GatewayReaderOpt
   };
 
   return {
-    read,
+    read: async (path, caller) => {
+      const answer = await request({ method: 'GET', path, bytesMax: observedBytesMax }, caller);
+      return answer !== undefined && answer.body.length > observedBytesMax ? 'too-large' : answer;
+    },
     connection: {
       address: 'this gateway',
       request: async (asked): Promise<WireAnswer> => {
-        const answer = await request(asked);
+        const answer = await request(asked, unrestricted);
         if (answer === undefined) throw new Error(`${asked.path}: this gateway does not answer it`);
-        const body = Buffer.from(answer.body);
+        const body = Buffer.isBuffer(answer.body) ? answer.body : Buffer.from(answer.body);
         if (body.length > asked.bytesMax) return { kind: 'too-large' };
         const headers: Readonly<Record<string, string>> = {
           'x-consul-index': String(answer.index),

@@ -1,3 +1,5 @@
+import { observedBytesMax } from '../../../../compat/http/interceptor.ts';
+import { tooLarge } from '../../../source/proxy/replies.ts';
 import type { Requester } from '../../../source/http/connection.ts';
 import type { SourceAnswer, SourceAsker, SourceQuestion } from '../../../source/proxy/source-proxy.ts';
 import { sharedRequester } from '../../../source/read/shared-reader.ts';
@@ -7,8 +9,9 @@ import type { SideAnswer } from './normalize.ts';
 export async function readSource(
   source: SourceAsker,
   question: Pick<SourceQuestion, 'path' | 'token' | 'signal'>,
-): Promise<SideAnswer | undefined> {
-  const answer = await source.ask({ method: 'GET', ...question });
+): Promise<SideAnswer | 'too-large' | undefined> {
+  const answer = await source.ask({ method: 'GET', bytesMax: observedBytesMax, ...question });
+  if (answer.kind !== 'answer' && answer.why === tooLarge) return 'too-large';
   if (answer.kind !== 'answer' || answer.status >= 500 || answer.status === 429) return undefined;
   const contentType = answer.header('content-type');
   return { status: answer.status, index: indexOf(answer), body: answer.body, contentType };

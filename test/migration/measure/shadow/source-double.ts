@@ -1,3 +1,4 @@
+import { tooLarge } from '../../../../migration/source/proxy/replies.ts';
 import type {
   NoAnswer,
   SourceAnswer,
@@ -46,11 +47,12 @@ export class SourceDouble implements SourceAsker {
     return this.index;
   }
 
-  async ask({ path }: SourceQuestion): Promise<SourceAnswer | NoAnswer> {
+  async ask({ path, bytesMax = Infinity }: SourceQuestion): Promise<SourceAnswer | NoAnswer> {
     this.asked.push(path);
     await this.before(path);
     const answer = this.answer(path);
     if ('kind' in answer) return answer;
+    if (answer.body.length > bytesMax) return { kind: 'unknown', why: tooLarge };
     const headers: Readonly<Record<string, string>> = {
       'content-type': answer.contentType,
       'x-consul-index': answer.index === 0 ? '' : String(answer.index),

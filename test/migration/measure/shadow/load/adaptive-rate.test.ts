@@ -138,6 +138,29 @@ test('an answer with gzip is compared by its content, and one that came in piece
   await rig.stop();
 });
 
+test.each(['the gateway', 'the source', 'a client with gzip'])(
+  'a read is dropped where only the answer of %s is long',
+  async (side) => {
+    const rig = await new Rig({ phases: new FakePhases(ruleOf('kv', '', 'shadow')) }).start();
+    const url = '/v1/kv/t/?recurse';
+    const entry = rig.put('t/0', 'x'.repeat(1000));
+    for (let nth = 1; nth < 2000; nth++) {
+      if (side === 'the gateway') rig.copy({ ...entry, key: `t/${nth}` });
+      if (side === 'the source') rig.source.put(`t/${nth}`, 'x'.repeat(1000));
+    }
+    if (side === 'a client with gzip')
+      rig.read(url, { body: gzipSync(`[${' '.repeat(600_000)}]`), encoding: 'gzip' });
+    else rig.read(url, { answeredBy: side === 'the source' ? 'here' : 'source' });
+    await rig.idle();
+    expect(sumCells(rig.shadow.ownEvidence().cells).counts).toMatchObject({
+      compared: 0,
+      dropped: 1,
+      sourceErrors: 0,
+    });
+    await rig.stop();
+  },
+);
+
 test('an LRU map forgets what was used least recently, and never what is in constant use', () => {
   const forgotten: number[] = [];
   const map = new LruMap<number>(100, (value) => forgotten.push(value));
