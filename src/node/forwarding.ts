@@ -8,7 +8,7 @@ import { rowOfOp } from '../state/txn.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import type { AppliedWaiters } from './applied-waiters.ts';
 import { isForwardable, type ForwardedCommand } from './command-schema.ts';
-import type { LargeCommands } from './large-commands.ts';
+import type { Decided, LargeCommands } from './large-commands.ts';
 import { ownerProblem, type Owner } from './owner.ts';
 import { protocolOf } from './protocol.ts';
 import type { Forward, ForwardReply, LogPosition, RpcMessage } from './rpc-messages.ts';
@@ -62,7 +62,7 @@ interface Retry {
 interface Held {
   readonly command: Command;
   readonly dueMs: number;
-  readonly done: (outcome: CommandOutcome, now: Instant) => void;
+  readonly done: Decided;
 }
 
 /**
@@ -118,12 +118,10 @@ export class Forwarding {
     const held = this.#held;
     this.#held = [];
     for (const each of held) {
-      const outcome = this.#options.decide(each.command);
-      if (outcome.kind === 'not-owned' && outcome.owner === this.#options.nodeId && now.monoMs < each.dueMs) {
-        this.#held.push(each);
-      } else {
-        each.done(outcome, now);
-      }
+      this.#decide(each.command, now, (outcome, at) => {
+        if (this.#isNotReady(outcome) && at.monoMs < each.dueMs) this.#held.push(each);
+        else each.done(outcome, at);
+      });
     }
   }
 
@@ -173,7 +171,7 @@ export class Forwarding {
 
   /** Carries out a command that another gateway forwarded. */
   #serve(from: Endpoint, { id, after, waitMs, command }: Forward, now: Instant): void {
-    const { waiters, decide, postpone, send, position, holdMs, nodeId } = this.#options;
+    const { waiters, send, position, holdMs, nodeId } = this.#options;
     this.counts.received += 1;
     const dueMs = now.monoMs + Math.min(waitMs, holdMs);
     const reply = (outcome: CommandOutcome): void =>
@@ -183,11 +181,7 @@ export class Forwarding {
         const reason = 'the owner has not seen all that the asking gateway wrote before';
         return reply({ kind: 'not-owned', zone: '', owner: nodeId, reason });
       }
-      const decided = (outcome: CommandOutcome): void => {
-        if (outcome.kind !== 'not-owned' || outcome.owner !== nodeId) reply(outcome);
-        else this.#hold({ command, dueMs, done: reply }, outcome, now);
-      };
-      return postpone?.(command, decided) === true ? undefined : decided(decide(command));
+      return this.#decideOrHold({ command, dueMs, done: reply }, now);
     });
   }
 
@@ -228,7 +222,7 @@ export class Forwarding {
 
   /** Sends the command to its owner, or carries it out where that is this gateway. */
   #toOwner(pending: Pending, now: Instant): void {
-    const { nodeId, decide, answer } = this.#options;
+    const { nodeId, answer } = this.#options;
     if (pending.refusal.owner !== nodeId) return this.#send(pending, now);
     const { token, command, dueMs } = pending;
     const done = (outcome: CommandOutcome, at: Instant): void => {
@@ -236,12 +230,27 @@ export class Forwarding {
       // The zone was granted on meanwhile, or its grant to this gateway has not arrived.
       return this.#toNamedOwner(pending, outcome, at);
     };
-    const outcome = decide(command);
-    const waits = outcome.kind === 'not-owned' && outcome.owner === nodeId;
-    return waits ? this.#hold({ command, dueMs, done }, outcome, now) : done(outcome, now);
+    return this.#decideOrHold({ command, dueMs, done }, now);
   }
 
-  #hold(held: Held, refusal: NotOwned, now: Instant): void {
+  #decideOrHold(held: Held, now: Instant): void {
+    this.#decide(held.command, now, (outcome, at) =>
+      this.#isNotReady(outcome) ? this.#hold(held, outcome, at) : held.done(outcome, at),
+    );
+  }
+
+  /** Decides the command now or, if it is large, in a transaction of its own. */
+  #decide(command: Command, now: Instant, done: Decided): void {
+    const { decide, postpone } = this.#options;
+    if (postpone?.(command, done) !== true) done(decide(command), now);
+  }
+
+  /** Whether this gateway is the owner, and cannot write yet. */
+  #isNotReady(outcome: CommandOutcome): boolean {
+    return outcome.kind === 'not-owned' && outcome.owner === this.#options.nodeId;
+  }
+
+  #hold(held: Held, refusal: CommandOutcome, now: Instant): void {
     if (this.#held.length >= pendingMax) return held.done(refusal, now);
     this.counts.held += 1;
     this.#held.push(held);

@@ -13,6 +13,8 @@ import type { Swim } from '../swim/swim.ts';
 /** Deleting a tree of so many keys takes about 10 ms. */
 const largeTreeKeys = 500;
 
+export type Decided = (outcome: CommandOutcome, now: Instant) => void;
+
 export interface LargeCommandsOptions {
   readonly replica: Replica;
   /** Why the gateway cannot decide a command now, whoever owns its keys. */
@@ -28,7 +30,7 @@ export interface LargeCommandsOptions {
  */
 export class LargeCommands {
   readonly #options: LargeCommandsOptions;
-  readonly #waiting: { readonly command: Command; readonly done: (outcome: CommandOutcome) => void }[] = [];
+  readonly #waiting: { readonly command: Command; readonly done: Decided }[] = [];
 
   constructor(options: LargeCommandsOptions) {
     this.#options = options;
@@ -38,9 +40,14 @@ export class LargeCommands {
     return this.#waiting.length > 0;
   }
 
-  /** Keeps the command for `decideNext` if it is large, and answers whether it is. */
-  postpone(command: Command, done: (outcome: CommandOutcome) => void): boolean {
-    if (!isLarge(this.#options.replica.view, command)) return false;
+  /** Keeps the command for `decideNext` if it is large and would not be refused now. Answers whether it keeps it. */
+  postpone(command: Command, done: Decided): boolean {
+    const { replica, refusal } = this.#options;
+    const trees = deletedTrees(command);
+    const isRestore = command.kind === 'restore';
+    if (!isRestore && trees.length === 0) return false;
+    if (refusal(command) !== undefined || !replica.owns(command)) return false;
+    if (!isRestore && !haveManyKeys(replica.view, trees)) return false;
     this.#waiting.push({ command, done });
     return true;
   }
@@ -51,7 +58,7 @@ export class LargeCommands {
     const { replica, refusal } = this.#options;
     const refused = refusal(command);
     const { outcome, keys } = refused ? { outcome: refused } : yield* replica.stepWithPauses(command, now);
-    done(outcome);
+    done(outcome, now);
     return keys;
   }
 
@@ -69,11 +76,10 @@ export class LargeCommands {
   }
 }
 
-function isLarge(view: ReadView, command: Command): boolean {
-  if (command.kind === 'kv-delete-tree') return haveManyKeys(view, [command.prefix]);
-  if (command.kind !== 'txn') return command.kind === 'restore';
-  const trees = command.ops.flatMap((op) => (op.kind === 'kv' && op.verb === 'delete-tree' ? [op.key] : []));
-  return haveManyKeys(view, trees);
+function deletedTrees(command: Command): readonly string[] {
+  if (command.kind === 'kv-delete-tree') return [command.prefix];
+  if (command.kind !== 'txn') return [];
+  return command.ops.flatMap((op) => (op.kind === 'kv' && op.verb === 'delete-tree' ? [op.key] : []));
 }
 
 function haveManyKeys(view: ReadView, prefixes: readonly string[]): boolean {

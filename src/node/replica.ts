@@ -119,6 +119,11 @@ export class Replica implements ReplicatedLog {
     return { outcome, touched: scope.touched, index: scope.index };
   }
 
+  /** Whether this gateway may write all that the command writes, now. */
+  owns(command: Command): boolean {
+    return ownershipRefusal(this.#core, command) === undefined;
+  }
+
   /** As `step`, for `LargeCommands`. Nothing else may change the replica in a pause. */
   *stepWithPauses(command: Command, now: Instant): Steps<{ outcome: CommandOutcome; keys?: ManyKeys }> {
     const core = this.#core;

@@ -1,10 +1,11 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { MemoryStore } from '../../src/io/memory-store.ts';
 import { SqliteStore } from '../../src/io/sqlite-store.ts';
+import { must } from '../../src/kernel/assert.ts';
 import { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import type { Message } from '../../src/node/message.ts';
 import { protocolMax, protocolMin } from '../../src/node/protocol.ts';
@@ -173,6 +174,27 @@ test('a forwarded deletion is answered when all of it is logged, also where the 
   const position = { seq: headSeq + Math.ceil(keys / 128) };
   expect(driven.sent).toMatchObject([{ kind: 'forward-reply', outcome: { applied: true }, position }]);
 });
+
+test('a deletion that has waited for a handoff runs in slices, and in one such transaction only', async () => {
+  const { loop, gateway: a } = driven;
+  const b = new Gateway('b');
+  a.do({ kind: 'zone-delegate', prefix: 'tree/', toNodeId: b.nodeId });
+  while (b.pull(a));
+  b.do(put('tree/0', 'y'));
+  b.do({ kind: 'zone-delegate', prefix: 'tree/', toNodeId: a.nodeId });
+  const [grant, write] = b.entriesFor(a);
+  a.merge(must(grant), b);
+  const beginSliced = jest.spyOn(store, 'beginSliced');
+  const deleted = new Promise((resolve) => loop.propose(deleteTree, resolve));
+  await new Promise((resolve) => loop.propose(put('other', '1'), resolve));
+  expect(beginSliced).not.toHaveBeenCalled();
+  a.merge(must(write), b);
+  loop.propose(put('other', '2'), () => undefined);
+  await someSlices();
+  expect(count()).toBe(keys);
+  expect(await deleted).toMatchObject({ applied: true });
+  expect([count(), beginSliced.mock.calls.length]).toEqual([0, 1]);
+}, 30_000);
 
 test('the files that a crash in the middle leaves have the whole tree', async () => {
   driven.loop.propose(deleteTree, () => undefined);
