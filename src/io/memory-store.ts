@@ -6,6 +6,7 @@ import {
   conflictsMax,
   quarantineBytesMax,
   quarantineRowsMax,
+  type FrozenView,
   type KeyRecorder,
   type KeyRow,
   type KeyScan,
@@ -86,6 +87,10 @@ export class MemoryStore implements Store {
     return this.#scans.open({ kind, from, to }, { page, of: keyRowOf }, at);
   }
 
+  freeze(kinds: readonly Kind[]): FrozenView {
+    return this.#scans.freeze(kinds, this);
+  }
+
   keepMoment(): number {
     const index = this.tableIndex(Kind.kv);
     this.#scans.moments.add(index);
@@ -100,8 +105,12 @@ export class MemoryStore implements Store {
     return this.#recorders.open(kind);
   }
 
-  byIndex(kind: Kind, ix: string): Iterable<Row> {
-    return this.#tables.get(kind)?.byIx.get(ix)?.valuesArray() ?? [];
+  byIndex(kind: Kind, ix: string, from = '', limit = Infinity): Iterable<Row> {
+    const rows: Row[] = [];
+    for (const row of this.#tables.get(kind)?.byIx.get(ix)?.values(from) ?? []) {
+      if (rows.push(row) >= limit) break;
+    }
+    return rows;
   }
 
   tombstones(belowIndex: number, limit: number): readonly Row[] {

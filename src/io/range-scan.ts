@@ -1,7 +1,8 @@
 import { compareUtf8 } from '../kernel/utf8-order.ts';
 import type { Kind } from '../state/kinds.ts';
+import { FrozenRows, type PresentRows } from './frozen-rows.ts';
 import { bytesOf, Moments } from './moments.ts';
-import type { KeyRow, Row, Scan } from '../state/store.ts';
+import type { FrozenView, KeyRow, Row, Scan } from '../state/store.ts';
 
 /** Where a scan reads. */
 export interface ScanSource<T extends { readonly key: string }> {
@@ -113,7 +114,7 @@ interface Keeper {
   keep(kind: Kind, key: string, held: () => Row | undefined): void;
 }
 
-/** The scans of one store that have not ended, and the moments at which others may begin. */
+/** The scans and frozen views of one store that have not ended, and the moments at which others may begin. */
 export class Scans {
   readonly #open = new Set<Keeper>();
   readonly moments = new Moments();
@@ -128,6 +129,12 @@ export class Scans {
     const scan = new RangeScan(range, source, (ended) => this.#open.delete(ended), replaced);
     this.#open.add(scan);
     return scan;
+  }
+
+  freeze(kinds: readonly Kind[], present: PresentRows): FrozenView {
+    const frozen: FrozenRows = new FrozenRows(kinds, present, () => this.#open.delete(frozen));
+    this.#open.add(frozen);
+    return frozen;
   }
 
   get areOpen(): boolean {

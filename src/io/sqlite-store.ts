@@ -2,6 +2,7 @@ import { assert } from '../kernel/assert.ts';
 import { Kind } from '../state/kinds.ts';
 import type { OriginId } from '../crdt/log-entry.ts';
 import type {
+  FrozenView,
   KeyRecorder,
   KeyRow,
   KeyScan,
@@ -106,6 +107,28 @@ export class SqliteStore implements Store {
     const page = (key: string, _bytesMax: number, limit?: number): readonly KeyRow[] =>
       pages.keys(kind, key, to, pace, limit);
     return this.#connection.scans.open({ kind, from, to }, { page, of: keyRowOf }, at);
+  }
+
+  freeze(kinds: readonly Kind[]): FrozenView {
+    // After a sliced transaction the store has another connection, and this one shows the state before it.
+    const connection = this.#connection;
+    const rows = (where: string, limit: number, ...parameters: unknown[]): Row[] =>
+      connection
+        .statement(`SELECT ${columns} FROM ${where} ORDER BY key LIMIT ${limit}`)
+        .all(...parameters) as Row[];
+    return connection.scans.freeze(kinds, {
+      tableIndex: (kind) => this.tableIndex(kind),
+      get: (kind, key) =>
+        connection === this.#connection
+          ? this.get(kind, key)
+          : (connection.statement(getSql).get(kind, key) as Row | undefined),
+      range: (kind, from, to, limit) =>
+        to === undefined
+          ? rows('registers WHERE kind = ? AND key >= ?', limit, kind, from)
+          : rows('registers WHERE kind = ? AND key >= ? AND key < ?', limit, kind, from, to),
+      byIndex: (kind, ix, from, limit) =>
+        rows(`${byIx} WHERE kind = ? AND ix = ? AND key >= ?`, limit, kind, ix, from),
+    });
   }
 
   keepMoment(): number {

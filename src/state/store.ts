@@ -44,6 +44,11 @@ export interface ReadView {
   scan(kind: Kind, from: string, to: string | undefined, at?: number): Scan<ScannedRow>;
   /** As `scan`, without values. */
   scanKeys(kind: Kind, from: string, to: string | undefined, at?: number): KeyScan;
+  /**
+   * These kinds as they are now, whatever is written later: for a long read that looks rows up as it goes. Call it outside of
+   * transactions.
+   */
+  freeze(kinds: readonly Kind[]): FrozenView;
   /** Keeps all keys readable as they are now, for as long as there is room. Answers the highest index of them. */
   keepMoment(): number;
   /** Whether the keys are still readable as they were when they had this highest index. */
@@ -134,6 +139,17 @@ export const quarantineBytesMax = 32 * 1024 * 1024;
  * a long partition. Guess.
  */
 export const conflictsMax = 100_000;
+
+/** What a store and a frozen view of it have in common. */
+export interface RowView extends Pick<ReadView, 'get' | 'byIndex' | 'tableIndex'> {
+  range(kind: Kind, from: string, to: string | undefined): Iterable<Row>;
+}
+
+/** It reads a page of rows when an iteration needs the first of them. */
+export interface FrozenView extends RowView {
+  /** Until then the store keeps the rows that writes replace. */
+  close(): void;
+}
 
 /** A range that is read page by page. */
 export interface Scan<T> {
