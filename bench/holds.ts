@@ -1,3 +1,4 @@
+import { Resolver } from 'node:dns/promises';
 import type { AgentProcess } from '../test/support/agent-process.ts';
 import { startGateway } from '../test/support/gateway-process.ts';
 import { startRealConsul } from '../test/support/real-consul.ts';
@@ -84,15 +85,22 @@ async function collecting(keys: number): Promise<void> {
   await gateway.stop();
 }
 
-/** One instance with a check for every 20 keys, five on a node and ten of a service. */
+/** One instance with a check for every 20 keys, five on a node. Two of the five are of one large service, the others of ten instances. */
 async function catalog(keys: number): Promise<void> {
   const gateway = await startGateway({ args: ['-log-level=warn'] });
   for (let node = 0; node < keys / 100; node++) {
     const Node = `node-${node}`;
     const instances = Array.from({ length: 5 }, (_, nth) => {
       const ID = `service-${Math.floor(node / 10)}-${nth}`;
+      const Service = nth < 2 ? 'large' : ID;
       return [
-        { Service: { Verb: 'set', Node, Service: { ID, Service: ID, Tags: ['a', 'b'], Port: 80 } } },
+        {
+          Service: {
+            Verb: 'set',
+            Node,
+            Service: { ID, Service, Address: '127.0.0.2', Tags: ['a', 'b'], Port: 80 },
+          },
+        },
         { Check: { Verb: 'set', Check: { Node, CheckID: ID, Name: ID, ServiceID: ID, Status: 'passing' } } },
       ];
     });
@@ -105,11 +113,21 @@ async function catalog(keys: number): Promise<void> {
     'health/state/any',
     'internal/ui/nodes',
     'internal/ui/services',
+    'health/service/large',
+    'catalog/service/large',
+    'health/connect/large',
+    'operator/usage',
   ];
   await measure(
     gateway,
     Object.fromEntries(paths.map((path) => [`/v1/${path}`, () => ask(gateway, 'GET', `/v1/${path}`)])),
   );
+  const dns = new Resolver();
+  dns.setServers([`127.0.0.1:${gateway.ports.dns}`]);
+  await measure(gateway, {
+    'DNS: the large service': () => dns.resolve4('large.service.consul'),
+    'DNS: the name of an address': () => dns.resolvePtr('2.0.0.127.in-addr.arpa'),
+  });
   await gateway.stop();
 }
 

@@ -231,6 +231,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   });
   const acl = openAcl({
     ...{ config, gateway, store, loop, fleet: fleet.port, tokens, log },
+    inTurn: (work) => turns.run('looking for expired tokens', work),
     ...{
       propose: agent.propose,
       source: migration.access,
@@ -241,6 +242,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   });
   const preparedQueries = openPreparedQueries({
     ...{ view: store, gateway, loop, access: acl.access },
+    inTurn: (work) => turns.run('executing a prepared query', work),
     fleet: fleet.port,
     translateWanAddrs: config.translateWanAddrs,
     elsewhere: () => migration.datacentersElsewhere(),
@@ -311,6 +313,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     await listen(http, config, log);
     dns = await openDns({
       config,
+      inTurn: (work) => turns.run('reading the catalog for DNS', work),
       view: store,
       loop,
       freshness: (scope) => fleet.port.freshness(scope),

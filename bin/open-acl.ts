@@ -16,9 +16,11 @@ import type { GatewayFacts } from '../compat/routes/context.ts';
 import { goTimeMs } from '../compat/wire/go-time.ts';
 import type { Log } from '../src/io/logging.ts';
 import { StartupError } from '../src/kernel/startup-error.ts';
+import { inTurns } from '../compat/watch/in-turns.ts';
+import type { InTurn } from '../compat/watch/wake-in-turns.ts';
 import type { DriveLoop } from '../src/runtime/drive-loop.ts';
 import { unseal } from '../src/state/acl/secrets.ts';
-import { findAcl, getAcl, isOver, listAcl } from '../src/state/acl/values.ts';
+import { findAcl, getAcl, tokensOver } from '../src/state/acl/values.ts';
 import type { Command, CommandOutcome, Propose } from '../src/state/command.ts';
 import { migrationSource, phaseRules } from '../src/state/migration-rules.ts';
 import type { Store } from '../src/state/store.ts';
@@ -33,6 +35,8 @@ export interface AclParts {
   readonly gateway: GatewayFacts;
   readonly store: Store;
   readonly loop: Pick<DriveLoop, 'onCommit'>;
+  /** Left out: all tokens are read at once. */
+  readonly inTurn?: InTurn;
   readonly fleet: GossipFleet;
   readonly propose: Propose;
   readonly tokens: AgentTokens;
@@ -59,6 +63,8 @@ const completeName = 'acl-complete';
 const aloneMsMax = 5000;
 const retryMs = 200;
 const expiryMs = 30_000;
+/** So many deletions fill one log entry. */
+const expiredAtOnce = 128;
 const repairMs = 2000;
 
 const monoMs = (): number => performance.now();
@@ -160,8 +166,9 @@ export function openAcl(parts: AclParts): Acl {
   };
   const expire = async (): Promise<void> => {
     const ownsRoot = fleet.zones().find(({ prefix }) => prefix === '')?.ownerId === gateway.nodeId;
-    const isDue = ownsRoot && listAcl(store, 'token').some(({ value }) => isOver(store, value, Date.now()));
-    if (isDue) await propose({ kind: 'acl-expire' });
+    const over = ownsRoot ? await inTurns(tokensOver(store, Date.now()), parts.inTurn) : [];
+    while (over.length > 0 && !stopped.signal.aborted)
+      await propose({ kind: 'acl-expire', ids: over.splice(-expiredAtOnce) });
   };
   const defect = (error: unknown): void => {
     if (!stopped.signal.aborted) log.error({ err: error }, 'defect in access control');

@@ -4,6 +4,7 @@ import type { GossipFleet } from '../compat/fleet/gossip-fleet.ts';
 import { PreparedQueries } from '../compat/prepared-query/execution.ts';
 import type { GatewayFacts } from '../compat/routes/context.ts';
 import { callerOf } from '../compat/routes/rights.ts';
+import type { InTurn } from '../compat/watch/wake-in-turns.ts';
 import type { DriveLoop } from '../src/runtime/drive-loop.ts';
 import type { ReadView } from '../src/state/store.ts';
 import type { DatacentersElsewhere } from './open-migration.ts';
@@ -15,6 +16,7 @@ const answerMsMax = 4000;
 /** The execution of prepared queries, with the fleet's other datacenters. */
 export function openPreparedQueries(parts: {
   readonly view: ReadView;
+  readonly inTurn: InTurn;
   readonly gateway: GatewayFacts;
   readonly loop: DriveLoop;
   readonly fleet: GossipFleet;
@@ -26,6 +28,7 @@ export function openPreparedQueries(parts: {
   const { view, gateway, loop, fleet, access, translateWanAddrs, elsewhere } = parts;
   const queries = new PreparedQueries({
     ...{ view, gateway, translateWanAddrs },
+    inTurn: parts.inTurn,
     callerOf: (token) => {
       const resolution = access.resolve(token);
       return resolution instanceof Promise ? resolution.then(callerOf) : callerOf(resolution);

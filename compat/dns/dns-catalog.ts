@@ -1,9 +1,11 @@
+import type { Steps } from '../../src/kernel/steps.ts';
+import { collected, each } from '../wire/stepped-answer.ts';
 import { isMaintenanceId } from '../agent/local-entries.ts';
-import { checksForService, IndexMax, instancesOf, type NodeChecks } from '../../src/state/catalog-reads.ts';
+import { IndexMax, instancesOf, namesByAddress, withChecks } from '../../src/state/catalog-reads.ts';
 import { getNode, nodeValue, serviceValue } from '../../src/state/catalog.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import type { ReadView } from '../../src/state/store.ts';
+import type { ReadView, RowView } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
 import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values.ts';
 import type { CheckedInstance } from '../prepared-query/instances.ts';
@@ -33,33 +35,30 @@ export interface DnsCatalog {
   serviceAt(ip: IpBytes): string | undefined;
 }
 
-export function dnsCatalog(view: ReadView, memo: TopicMemo): DnsCatalog {
+/** What one question waits for: see `QuestionReads`. */
+interface Reads {
+  readonly wants: boolean;
+  result<T>(key: string, work: () => T | Promise<T>): T | undefined;
+}
+
+/** This gateway's catalog, for one question. What takes many steps to read is missing until `reads` has it. */
+export function dnsCatalog(view: ReadView, memo: TopicMemo, reads: Reads): DnsCatalog {
+  const nameAt = (ip: IpBytes, key: string, read: typeof nodesByAddress): string | undefined =>
+    reads.result(key, () => memo.get(key, read))?.get(ipText(ip));
   return {
-    instances: (service, onlyPassing) =>
-      memo.get(`${onlyPassing ? 'passing' : 'usable'}:${service}`, (dependencies) => {
-        const value = readInstances(view, dependencies, service, onlyPassing);
-        return { value, rows: value.length };
-      }),
+    instances: (service, onlyPassing) => {
+      const key = `${onlyPassing ? 'passing' : 'usable'}:${service}`;
+      const read = (frozen: RowView, dependencies: Dependencies): Steps<readonly Endpoint[]> =>
+        readInstances(frozen, dependencies, service, onlyPassing);
+      return reads.result(key, () => memo.get(key, read)) ?? [];
+    },
     node: (name) => {
       const row = getNode(view, name);
       return row === undefined ? undefined : nodeValue(row);
     },
-    nodeAt: (ip) =>
-      memo
-        .get('node-addresses', (dependencies) => {
-          dependencies.add(topic.nodes);
-          const names = nodesByAddress(view);
-          return { value: names, rows: names.size };
-        })
-        .get(ipText(ip)),
-    serviceAt: (ip) =>
-      memo
-        .get('service-addresses', (dependencies) => {
-          dependencies.add(topic.services);
-          const names = servicesByAddress(view);
-          return { value: names, rows: names.size };
-        })
-        .get(ipText(ip)),
+    nodeAt: (ip) => nameAt(ip, 'node-addresses', nodesByAddress),
+    // While the nodes are being read, one of them may still have the address.
+    serviceAt: (ip) => (reads.wants ? undefined : nameAt(ip, 'service-addresses', servicesByAddress)),
   };
 }
 
@@ -73,7 +72,7 @@ export function visibleCatalog(catalog: DnsCatalog, { rights, shares }: Caller):
     instances: (service, onlyPassing) =>
       catalog
         .instances(service, onlyPassing)
-        .filter((each) => sees('service', each.service.service) && sees('node', each.node.node)),
+        .filter((found) => sees('service', found.service.service) && sees('node', found.node.node)),
     node: (name) => {
       const node = catalog.node(name);
       return node !== undefined && sees('node', node.node) ? node : undefined;
@@ -83,27 +82,21 @@ export function visibleCatalog(catalog: DnsCatalog, { rights, shares }: Caller):
   };
 }
 
-function readInstances(
-  view: ReadView,
+function* readInstances(
+  view: RowView,
   dependencies: Dependencies,
   service: string,
   onlyPassing: boolean,
-): readonly Endpoint[] {
+): Steps<readonly Endpoint[]> {
   const index = new IndexMax();
-  const checksByNode = new Map<string, NodeChecks>();
-  const endpoints: Endpoint[] = [];
-  for (const { value, node } of instancesOf(view, dependencies, index, service)) {
-    let checks = checksByNode.get(node.row.key);
-    if (checks === undefined) {
-      checks = checksForService(view, index, node.value.node, service);
-      checksByNode.set(node.row.key, checks);
-    }
-    const own = checks.byService.get(value.id.toLowerCase()) ?? [];
-    const all = [...checks.ownChecks, ...own].map((check) => check.value);
-    if (isUsable(all, onlyPassing))
-      endpoints.push(endpointOf({ node: node.value, service: value, checks: all }));
-  }
-  return endpoints;
+  const instances = yield* withChecks(view, index, yield* instancesOf(view, dependencies, index, service));
+  const endpoints = each(instances, ({ value, node, checks: found }) => {
+    const checks = found.map((check) => check.value);
+    return isUsable(checks, onlyPassing)
+      ? endpointOf({ node: node.value, service: value, checks })
+      : undefined;
+  });
+  return yield* collected(endpoints);
 }
 
 export function endpointOf({ node, service, checks }: Omit<CheckedInstance, 'json'>): Endpoint {
@@ -123,29 +116,23 @@ function weightOf(service: ServiceValue, checks: readonly CheckValue[]): number 
   return statuses.has('warning') ? service.weights.warning : service.weights.passing;
 }
 
-function nodesByAddress(view: ReadView): ReadonlyMap<string, string> {
-  const names = new Map<string, string>();
-  for (const row of view.range(Kind.node, '', undefined)) {
-    if (row.value === null) continue;
-    const node = nodeValue(row);
-    addFirst(names, node.address, node.node);
-  }
-  return names;
+function nodesByAddress(view: RowView, dependencies: Dependencies): Steps<ReadonlyMap<string, string>> {
+  dependencies.add(topic.nodes);
+  return namesByAddress(view.range(Kind.node, '', undefined), (row) => {
+    const { address, node } = nodeValue(row);
+    return [canonicalIp(address), node];
+  });
 }
 
-function servicesByAddress(view: ReadView): ReadonlyMap<string, string> {
-  const names = new Map<string, string>();
-  for (const row of view.range(Kind.service, '', undefined)) {
-    if (row.value === null) continue;
-    const service = serviceValue(row);
-    addFirst(names, service.address, service.service);
-  }
-  return names;
+function servicesByAddress(view: RowView, dependencies: Dependencies): Steps<ReadonlyMap<string, string>> {
+  dependencies.add(topic.services);
+  return namesByAddress(view.range(Kind.service, '', undefined), (row) => {
+    const { address, service } = serviceValue(row);
+    return [canonicalIp(address), service];
+  });
 }
 
-function addFirst(names: Map<string, string>, address: string, name: string): void {
+function canonicalIp(address: string): string | undefined {
   const ip = parseIp(address);
-  if (ip === undefined) return;
-  const key = ipText(ip);
-  if (!names.has(key)) names.set(key, name);
+  return ip && ipText(ip);
 }

@@ -21,6 +21,7 @@ export interface DnsServerOptions {
   /** See `QueryHandlerOptions`. */
   readonly caller: QueryHandlerOptions['caller'];
   readonly execute: QueryHandlerOptions['execute'];
+  readonly inTurn?: NonNullable<QueryHandlerOptions['inTurn']>;
   readonly remote?: NonNullable<QueryHandlerOptions['remote']>;
   readonly onAnswered?: NonNullable<QueryHandlerOptions['onAnswered']>;
   /** Called when a question caused a defect. It was answered with SERVFAIL. */

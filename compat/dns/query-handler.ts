@@ -1,23 +1,26 @@
 import type { ReadView } from '../../src/state/store.ts';
 import type { Caller } from '../acl/access-control.ts';
 import type { DnsConfig } from '../config/agent-config.ts';
-import { dnsCatalog, visibleCatalog, type DnsCatalog } from './dns-catalog.ts';
+import { dnsCatalog, visibleCatalog } from './dns-catalog.ts';
 import type { DnsCounters } from './counters.ts';
 import { answersUseful, followedUseful, renderFitting, type Transport } from './fit-reply.ts';
 import { readQuery, renderReply, subnetAddress, type Query, type Reply } from './dns-message.ts';
 import { Recursor } from './recursor.ts';
 import { ResponseCode, type DnsRecord } from './records.ts';
-import { RemoteCatalogs, RemoteCatalogReads, type AskRemote } from './remote-catalog.ts';
+import { RemoteCatalogs, QuestionReads, type AskRemote } from './remote-catalog.ts';
 import { executeRemote, resultOf } from './query-results.ts';
 import { resolve, type QueryResult, type Resolution } from './resolver.ts';
 import type { Executed } from '../prepared-query/execution.ts';
 import { TopicMemo } from '../watch/topic-memo.ts';
+import type { InTurn } from '../watch/wake-in-turns.ts';
 
 export interface QueryHandlerOptions {
   readonly config: DnsConfig;
   readonly datacenter: string;
   readonly translateWanAddrs: boolean;
   readonly view: ReadView;
+  /** For long reads of the catalog. Left out: they are made at once. */
+  readonly inTurn?: InTurn;
   /** How up to date this replica is. */
   readonly freshness: () => { readonly knownLeader: boolean; readonly lastContactMs: number };
   /** From 0 up to 1, exclusive. */
@@ -58,22 +61,21 @@ interface Asked {
   readonly transport: Transport;
   /** Of the client or, if it says so, of the network that it asks for. */
   readonly clientIp: string;
-  readonly reading: RemoteCatalogReads;
+  readonly reading: QuestionReads;
 }
 
 /** Turns the packet of a question into the packet of its answer, for UDP and TCP. */
 export class QueryHandler {
   readonly #options: QueryHandlerOptions;
-  readonly #memo = new TopicMemo(memoRowsMax);
+  readonly #memo: TopicMemo;
   readonly #recursor: Recursor;
-  readonly #own: DnsCatalog;
   readonly #remote: RemoteCatalogs;
   #config: DnsConfig;
 
   constructor(options: QueryHandlerOptions) {
     this.#options = options;
     this.#config = options.config;
-    this.#own = dnsCatalog(options.view, this.#memo);
+    this.#memo = new TopicMemo(options.view, memoRowsMax, options.inTurn);
     this.#remote = new RemoteCatalogs(options.monoMs);
     this.#recursor = new Recursor({
       config: () => this.#config,
@@ -102,8 +104,8 @@ export class QueryHandler {
   }
 
   /**
-   * The packet to send back, if any. A promise only if recursors or remote catalogs must be asked. Never throws or
-   * rejects.
+   * The packet to send back, if any. A promise only if recursors or remote catalogs must be asked, or much of the catalog read.
+   * Never throws or rejects.
    */
   answer(
     packet: Buffer,
@@ -151,7 +153,7 @@ export class QueryHandler {
 
   #answerFor(question: Omit<Asked, 'reading'>): Buffer | Promise<Buffer> {
     const { query, transport } = question;
-    const reading = new RemoteCatalogReads(this.#remote);
+    const reading = new QuestionReads(this.#remote);
     const asked = { ...question, reading };
     const resolution = this.#resolve(asked, undefined);
     if (resolution.kind !== 'names-wanted' && !reading.wants) {
@@ -181,7 +183,7 @@ export class QueryHandler {
 
   #resolve(asked: Asked, outside: Outside | undefined): Resolution {
     const { caller, query, transport, reading } = asked;
-    const { datacenter, translateWanAddrs, random, nowMs, remote } = this.#options;
+    const { datacenter, translateWanAddrs, random, nowMs, remote, view } = this.#options;
     let isRemote = false;
     const resolution = resolve(query.question, {
       config: this.#config,
@@ -189,7 +191,10 @@ export class QueryHandler {
       translateWanAddrs,
       catalogOf: (place) => {
         const ask = remote?.(place);
-        if (ask === undefined) return place === datacenter ? visibleCatalog(this.#own, caller) : undefined;
+        if (ask === undefined)
+          return place === datacenter
+            ? visibleCatalog(dnsCatalog(view, this.#memo, reading), caller)
+            : undefined;
         isRemote = true;
         return reading.catalog(place, ask);
       },

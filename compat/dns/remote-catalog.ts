@@ -53,10 +53,10 @@ export class RemoteCatalogs {
 }
 
 /**
- * What must be asked elsewhere for one question. Reading what is missing only notes the request. After `fetchWanted` the
- * question must be resolved again.
+ * What must be asked elsewhere, or read in many steps, for one question. Reading what is missing only notes the request. After
+ * `fetchWanted` the question must be resolved again.
  */
-export class RemoteCatalogReads {
+export class QuestionReads {
   readonly #catalogs: RemoteCatalogs;
   readonly #here = new Map<string, unknown>();
   readonly #wanted = new Map<string, () => Promise<void>>();
@@ -99,7 +99,7 @@ export class RemoteCatalogReads {
 
   /** The result of `work`, which runs once. If it takes time: undefined until `fetchWanted`. */
   result<T>(key: string, work: () => T | Promise<T>): T | undefined {
-    if (this.#here.has(key)) return this.#here.get(key) as T;
+    if (this.#here.has(key) || this.#wanted.has(key)) return this.#here.get(key) as T;
     const result = work();
     if (result instanceof Promise) {
       this.#wanted.set(key, async () => void this.#here.set(key, await result));

@@ -209,18 +209,20 @@ export class ResultSender {
     confirmed = false,
   ): void {
     const cached = options?.cached === true && this.#options.live.hasResult(read);
-    this.#current(exchange, read, (shared, isLate) => {
+    const use = (shared: SharedAnswer, isLate: boolean): void => {
       const index = indexOf(options, shared);
       const waitMsLimit =
         options === undefined ? 0 : this.#waitMsLimit(read, index, shared, options.isRounded);
       if (options === undefined || waitMsLimit === 0) {
         return this.#writeAnswer(exchange, read, shared, options, { cached, confirmed });
       }
-      // Something may have changed while the answer was made: then the wait is over already.
-      if (isLate) return this.#readHere(exchange, read, options, afterWait, confirmed);
+      // Something may have changed while the answer was made. If the next one is long, too, the wait gets it.
+      const current = isLate ? this.#options.live.answer(read) : undefined;
+      if (current !== undefined) return use(current, false);
       const waitMs = Math.min(options.waitMs, waitMsLimit);
       return this.#wait(exchange, read, { ...options, index, waitMs }, afterWait);
-    });
+    };
+    this.#current(exchange, read, use);
   }
 
   /** Hands over the current answer, now or once it is made. */

@@ -1,12 +1,15 @@
+import type { Steps } from '../../src/kernel/steps.ts';
+import { namesByAddress } from '../../src/state/catalog-reads.ts';
 import { shuffled } from '../../src/kernel/shuffle.ts';
 import { nodeValue } from '../../src/state/catalog.ts';
 import { sortedByDistance } from '../../src/state/coordinates.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import type { ReadView } from '../../src/state/store.ts';
+import type { ReadView, RowView } from '../../src/state/store.ts';
 import { topic, type Dependencies } from '../../src/state/topics.ts';
 import type { PreparedQueryValue, ServiceQuery } from '../../src/state/values.ts';
 import type { Caller } from '../acl/access-control.ts';
 import { TopicMemo } from '../watch/topic-memo.ts';
+import type { InTurn } from '../watch/wake-in-turns.ts';
 import { isJsonObject } from '../wire/go-json.ts';
 import { decodeJsonBody } from '../wire/json-body.ts';
 import { askInOrder, failoverOrder, mayFailOver, type After } from './failover.ts';
@@ -17,6 +20,8 @@ import { withWanAddresses } from './wan-addresses.ts';
 /** What the execution of queries needs of the gateway around it. */
 export interface ExecutionPorts {
   readonly view: ReadView;
+  /** For long reads of the catalog. Left out: they are made at once. */
+  readonly inTurn?: InTurn;
   readonly gateway: { readonly nodeName: string; readonly datacenter: string };
   /** The rights of a token, by its secret. */
   readonly callerOf: (token: string) => Caller | Promise<Caller>;
@@ -71,10 +76,11 @@ const nearestLooked = 10;
 /** Executes prepared queries: here, and in other datacenters where this one has no healthy instance. */
 export class PreparedQueries {
   readonly #ports: ExecutionPorts;
-  readonly #memo = new TopicMemo(memoRowsMax);
+  readonly #memo: TopicMemo;
 
   constructor(ports: ExecutionPorts) {
     this.#ports = ports;
+    this.#memo = new TopicMemo(ports.view, memoRowsMax, ports.inTurn);
   }
 
   /** Forgets what depends on these topics. Call it after each commit. */
@@ -82,16 +88,14 @@ export class PreparedQueries {
     this.#memo.touch(topics);
   }
 
-  /** A promise only where a token or another datacenter must be asked. */
+  /** A promise only where a token or another datacenter must be asked, or much of the catalog read. */
   execute(execution: Execution): Executed | Promise<Executed> {
     const found = lookUp(this.#ports.view, execution.idOrName);
     if (found.kind === 'unknown') return found;
     if (found.kind === 'failed') return { ...found, status: 500 };
     const { query } = found;
     const caller = query.token === '' ? execution.caller : this.#ports.callerOf(query.token);
-    return caller instanceof Promise
-      ? caller.then((known) => this.#executeFor(known, query, execution))
-      : this.#executeFor(caller, query, execution);
+    return whenKnown(caller, (known) => this.#executeFor(known, query, execution));
   }
 
   #executeFor(caller: Caller, query: PreparedQueryValue, execution: Execution): Executed | Promise<Executed> {
@@ -101,43 +105,52 @@ export class PreparedQueries {
       const message = `prepared query '${query.name}' is for the service mesh, which gateways do not have`;
       return { kind: 'failed', status: 500, message };
     }
+    const name = query.service.service.toLowerCase();
+    const { datacenter } = this.#ports.gateway;
+    const here = this.#memo.get(`service ${name}`, (view, dependencies) =>
+      instancesHere(view, dependencies, name, datacenter),
+    );
+    return whenKnown(here, (all) =>
+      whenKnown(this.#nearNode(execution.near || query.service.near, execution.clientIp), (from) => {
+        const instances = this.#sorted(this.#wanted(all, caller, query.service), from);
+        return this.#orFailOver(limited(instances, execution.limit), query, execution);
+      }),
+    );
+  }
+
+  #orFailOver(
+    instances: readonly CheckedInstance[],
+    query: PreparedQueryValue,
+    execution: Execution,
+  ): Executed | Promise<Executed> {
     const { gateway, otherDatacenters } = this.#ports;
-    const instances = this.#instancesHere(caller, query.service, execution);
     const done = { kind: 'done', query, instances, datacenter: gateway.datacenter, failovers: 0 } as const;
     if (instances.length > 0) return done;
     const { failover } = query.service;
     if (!mayFailOver(failover)) return done;
-    const others = otherDatacenters();
-    const failOver = (known: readonly string[]): Executed | Promise<Executed> => {
+    return whenKnown(otherDatacenters(), (known) => {
       const order = failoverOrder(failover, known);
       return order.length === 0 ? done : this.#failOver(done, order, execution);
-    };
-    return others instanceof Promise ? others.then(failOver) : failOver(others);
+    });
   }
 
-  #instancesHere({ rights }: Caller, query: ServiceQuery, execution: Execution): readonly CheckedInstance[] {
-    const { view, gateway, random } = this.#ports;
-    const name = query.service.toLowerCase();
-    const all = this.#memo.get(`service ${name}`, (dependencies) => {
-      const value = instancesHere(view, dependencies, name, gateway.datacenter);
-      return { value, rows: value.length };
-    });
+  /** In random order. */
+  #wanted(
+    all: readonly CheckedInstance[],
+    { rights }: Caller,
+    query: ServiceQuery,
+  ): readonly CheckedInstance[] {
     const wanted = all.filter(
       (instance) =>
         isWanted(instance, query) &&
         rights.allows('service', instance.service.service, 'read') &&
         rights.allows('node', instance.node.node, 'read'),
     );
-    const instances = shuffled(wanted, random);
-    return limited(
-      this.#sorted(instances, execution.near || query.near, execution.clientIp),
-      execution.limit,
-    );
+    return shuffled(wanted, this.#ports.random);
   }
 
-  #sorted(instances: readonly CheckedInstance[], near: string, clientIp: string): readonly CheckedInstance[] {
-    const { view, gateway } = this.#ports;
-    const from = near === '_agent' ? gateway.nodeName : near === '_ip' ? this.#nodeAt(clientIp) : near;
+  #sorted(instances: readonly CheckedInstance[], from: string): readonly CheckedInstance[] {
+    const { view } = this.#ports;
     if (from === '') return instances;
     const sorted = [...sortedByDistance(view, from, instances, ({ node }) => node.node)];
     const own = sorted.findIndex(({ node }) => node.node.toLowerCase() === from.toLowerCase());
@@ -148,13 +161,10 @@ export class PreparedQueries {
     return sorted;
   }
 
-  /** The node with this address; '' if there is none. */
-  #nodeAt(address: string): string {
-    const names = this.#memo.get('addresses', (dependencies) => {
-      const value = nodesByAddress(this.#ports.view, dependencies);
-      return { value, rows: value.size };
-    });
-    return names.get(address) ?? '';
+  /** The node that distances are measured from; '' if there is none. */
+  #nearNode(near: string, clientIp: string): string | Promise<string> {
+    if (near !== '_ip') return near === '_agent' ? this.#ports.gateway.nodeName : near;
+    return whenKnown(this.#memo.get('addresses', nodesByAddress), (names) => names.get(clientIp) ?? '');
   }
 
   async #failOver(
@@ -192,15 +202,16 @@ function instancesOf(body: string | Uint8Array, translateWan: boolean): readonly
     .filter((instance) => instance !== undefined);
 }
 
-/** Names of nodes by their address, of several the first. */
-function nodesByAddress(view: ReadView, dependencies: Dependencies): ReadonlyMap<string, string> {
+function nodesByAddress(view: RowView, dependencies: Dependencies): Steps<ReadonlyMap<string, string>> {
   dependencies.add(topic.nodes);
-  const names = new Map<string, string>();
-  for (const row of view.range(Kind.node, '', undefined)) {
-    const node = row.value === null ? undefined : nodeValue(row);
-    if (node !== undefined && !names.has(node.address)) names.set(node.address, node.node);
-  }
-  return names;
+  return namesByAddress(view.range(Kind.node, '', undefined), (row) => {
+    const { address, node } = nodeValue(row);
+    return [address, node];
+  });
+}
+
+function whenKnown<T, U>(value: T | Promise<T>, use: (known: T) => U | Promise<U>): U | Promise<U> {
+  return value instanceof Promise ? value.then(use) : use(value);
 }
 
 function limited<T>(items: readonly T[], limit: number): readonly T[] {

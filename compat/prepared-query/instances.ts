@@ -1,5 +1,6 @@
-import { checksForService, IndexMax, instancesOf, type NodeChecks } from '../../src/state/catalog-reads.ts';
-import type { ReadView } from '../../src/state/store.ts';
+import type { Steps } from '../../src/kernel/steps.ts';
+import { IndexMax, instancesOf, withChecks } from '../../src/state/catalog-reads.ts';
+import type { RowView } from '../../src/state/store.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import type { CheckValue, NodeValue, ServiceQuery, ServiceValue } from '../../src/state/values.ts';
 import { decodeCheck, decodeNode, decodeService } from '../wire/catalog-decode.ts';
@@ -16,18 +17,15 @@ export interface CheckedInstance {
 }
 
 /** All instances of a service in this replica. */
-export function instancesHere(
-  view: ReadView,
+export function* instancesHere(
+  view: RowView,
   dependencies: Dependencies,
   service: string,
   datacenter: string,
-): readonly CheckedInstance[] {
+): Steps<readonly CheckedInstance[]> {
   const index = new IndexMax();
-  const checksByNode = new Map<string, NodeChecks>();
-  return instancesOf(view, dependencies, index, service).map(({ row, value, node }) => {
-    const ofNode = checksByNode.get(node.row.key) ?? checksForService(view, index, node.value.node, service);
-    checksByNode.set(node.row.key, ofNode);
-    const checks = [...ofNode.ownChecks, ...(ofNode.byService.get(value.id.toLowerCase()) ?? [])];
+  const instances = yield* withChecks(view, index, yield* instancesOf(view, dependencies, index, service));
+  return instances.map(({ row, value, node, checks }) => {
     return {
       node: node.value,
       service: value,

@@ -1,9 +1,9 @@
 import type { AclCommand, AclDelete } from '../../src/state/acl/commands.ts';
-import { getAcl, type AclEntry, type AclTable } from '../../src/state/acl/values.ts';
+import { aclRange, entryOf, getAcl, type AclEntry, type AclTable } from '../../src/state/acl/values.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
-import type { JsonObject, JsonValue } from '../wire/go-json.ts';
+import { renderJson, type JsonObject, type JsonValue } from '../wire/go-json.ts';
 import {
   failure,
   json,
@@ -16,6 +16,7 @@ import {
   type Read,
   type Reply,
 } from '../wire/http.ts';
+import { each, enclosed, readInSteps } from '../wire/stepped-answer.ts';
 import { refusalReply } from '../wire/refusal-reply.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from './context.ts';
@@ -112,6 +113,28 @@ export function listing(
       return { status: 200, body, contentType: jsonType, index: view.tableIndex(Kind.acl) };
     },
   };
+}
+
+/** As `listing`, in a step for each token: logins make thousands. `show` may leave a token out. */
+export function tokenListing(
+  { query }: ApiRequest,
+  key: string,
+  show: (view: ReadView, entry: AclEntry<'token'>) => JsonObject | undefined,
+): Read {
+  const pretty = query.has('pretty');
+  const readKey = `acl-${pretty ? 'p' : ''}:${key}`;
+  const tokens = readInSteps(readKey, pretty, function* (view, dependencies, _, freeze) {
+    dependencies.add(topic.acl);
+    const index = view.tableIndex(Kind.acl);
+    const items = each(freeze([Kind.acl]).range(Kind.acl, ...aclRange('token')), (row) => {
+      const entry = entryOf<'token'>(row);
+      const shown = entry && show(view, entry);
+      return shown && renderJson(shown);
+    });
+    yield* enclosed('[]', items);
+    return { index };
+  });
+  return { ...tokens, scope: rootZone };
 }
 
 /** The zone whose owner decides access control lists. */

@@ -4,7 +4,6 @@ import {
   anonymousSecret,
   findAcl,
   getAcl,
-  listAcl,
   type AclEntry,
   type AclToken,
 } from '../../src/state/acl/values.ts';
@@ -22,6 +21,7 @@ import {
   changing,
   freshHeaders,
   listing,
+  tokenListing,
   needsAcl,
   needsAclOn,
   needsAclRead,
@@ -60,10 +60,8 @@ function entryJson(view: ReadView, { row, value }: AclEntry<'token'>): JsonObjec
 }
 
 function listRoute(request: ApiRequest): RouteResult {
-  return listing(request, 'legacy', (view) =>
-    listAcl(view, 'token')
-      .filter(({ value }) => value.legacyType !== '')
-      .map((entry) => entryJson(view, entry)),
+  return tokenListing(request, 'legacy', (view, entry) =>
+    entry.value.legacyType === '' ? undefined : entryJson(view, entry),
   );
 }
 

@@ -6,7 +6,6 @@ import {
   findAcl,
   getAcl,
   isOver,
-  listAcl,
   type AclEntry,
   type AclToken,
 } from '../../src/state/acl/values.ts';
@@ -18,7 +17,15 @@ import type { GoFields, JsonObject } from '../wire/go-json.ts';
 import { goTimeMs, parseGoTime } from '../wire/go-time.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../wire/http.ts';
 import { atServer } from './acl-at-server.ts';
-import { changing, listing, needsAcl, needsAclOn, refusedWrite, removing, showing } from './acl-common.ts';
+import {
+  changing,
+  tokenListing,
+  needsAcl,
+  needsAclOn,
+  refusedWrite,
+  removing,
+  showing,
+} from './acl-common.ts';
 import {
   bodyFields,
   decodeAclBody,
@@ -48,14 +55,11 @@ function listRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const wanted = query.get(by);
   const mayChange = caller.rights.allowsPlain('acl', 'write');
   const key = `tokens:${mayChange}:${by}:${wanted}`;
-  return listing(request, key, (view) =>
-    listAcl(view, 'token')
-      .filter(
-        ({ value }) =>
-          !isOver(view, value, context.nowMs()) && (by === '' || grants(view, value, by, wanted)),
-      )
-      .map((entry) => listedTokenJson(view, entry, mayChange)),
-  );
+  return tokenListing(request, key, (view, entry) => {
+    const { value } = entry;
+    const isShown = !isOver(view, value, context.nowMs()) && (by === '' || grants(view, value, by, wanted));
+    return isShown ? listedTokenJson(view, entry, mayChange) : undefined;
+  });
 }
 
 function grants(view: ReadView, token: AclToken, by: string, wanted: string): boolean {

@@ -1,9 +1,14 @@
-import { atOnce } from '../../src/kernel/steps.ts';
 import { compareUtf8 } from '../../src/kernel/utf8-order.ts';
-import { allServiceTags, instancesOf, type ServiceTags } from '../../src/state/catalog-reads.ts';
+import {
+  allServiceTags,
+  instancesOf,
+  type Instance,
+  type ServiceTags,
+} from '../../src/state/catalog-reads.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import { rowsOf } from '../../src/state/scan-rows.ts';
+import type { ReadView } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
+import { each, type OpenRows } from '../wire/stepped-answer.ts';
 
 interface MeshFields {
   readonly Kind?: string;
@@ -19,20 +24,27 @@ function destinationOf({ service, extra }: ServiceTags): string | undefined {
   return fields.Connect?.Native === true ? service.toLowerCase() : undefined;
 }
 
-const proxiesOf: typeof instancesOf = (view, dependencies, index, service) => {
-  // Any service may become a proxy of this one.
-  dependencies.add(topic.services);
-  index.raise(view.tableIndex(Kind.service));
-  const serves = (instance: ServiceTags): boolean => destinationOf(instance) === service.toLowerCase();
-  const all = atOnce(allServiceTags(view, rowsOf(view.scan(Kind.service, '', undefined))));
-  const names = new Set([...all].filter(serves).map((each) => each.service.toLowerCase()));
-  return [...names]
-    .flatMap((name) => instancesOf(view, dependencies, index, name))
-    .filter(({ value }) => serves(value))
-    .toSorted((a, b) => compareUtf8(a.row.key, b.row.key));
-};
+/** The word in the path of catalog and health. */
+export type Lookup = 'service' | 'connect';
 
-/** How catalog and health find instances, by the word in the path. A Consul without a mesh finds registered proxies, too. */
-export const lookups = { service: instancesOf, connect: proxiesOf } as const;
-
-export type Lookup = keyof typeof lookups;
+/** How a read finds instances, as its first step. A Consul without a mesh finds registered proxies, too. */
+export function finderOf(lookup: Lookup, store: ReadView, open: OpenRows): typeof instancesOf {
+  if (lookup === 'service') return instancesOf;
+  return function* (view, dependencies, index, service) {
+    // Any service may become a proxy of this one.
+    dependencies.add(topic.services);
+    index.raise(view.tableIndex(Kind.service));
+    const serves = (instance: ServiceTags): boolean => destinationOf(instance) === service.toLowerCase();
+    const names = new Set<string>();
+    yield* each(yield* allServiceTags(store, open(Kind.service)), (instance) => {
+      if (serves(instance)) names.add(instance.service.toLowerCase());
+    });
+    const proxies: Instance[] = [];
+    for (const name of names) {
+      yield* each(yield* instancesOf(view, dependencies, index, name), (instance) => {
+        if (serves(instance.value)) proxies.push(instance);
+      });
+    }
+    return proxies.toSorted((a, b) => compareUtf8(a.row.key, b.row.key));
+  };
+}

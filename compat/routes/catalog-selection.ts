@@ -1,13 +1,14 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
-import { nodeNamed, type IndexMax } from '../../src/state/catalog-reads.ts';
-import { sortedByDistance } from '../../src/state/coordinates.ts';
+import { catalogKinds, nodeNamed, type IndexMax } from '../../src/state/catalog-reads.ts';
+import { distancesFrom, nearestFirst } from '../../src/state/coordinates.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import type { ReadView } from '../../src/state/store.ts';
+import type { RowView } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
 import { compileFilter, type FilterShape, type RowFilter } from '../filter/filter.ts';
 import { indentJson } from '../wire/go-indent.ts';
-import { failure, jsonType, type Answer, type ApiRequest, type Reply } from '../wire/http.ts';
+import { failure, jsonType, type Answer, type ApiRequest, type Read, type Reply } from '../wire/http.ts';
+import { each, enclosed, frozenRead, type JsonSteps } from '../wire/stepped-answer.ts';
 import type { RouteContext } from './context.ts';
 
 type StringMap = Readonly<Record<string, string>> | null;
@@ -101,7 +102,7 @@ export function matchesTags(selection: Selection, tags: readonly string[]): bool
 
 /** Answers whether a node has the selected metadata, and makes the read depend on it. */
 export function nodeMatcher(
-  view: ReadView,
+  view: RowView,
   dependencies: Dependencies,
   index: IndexMax,
   selection: Selection,
@@ -126,23 +127,36 @@ export interface Rendered {
   readonly json: string;
 }
 
-/** Applies the filter, and sorts by distance if that was asked for. */
-export function selected<T extends Rendered>(
-  view: ReadView,
+/** Applies the filter, and sorts by distance if that was asked for. Undefined stands for a step without a row. */
+export function* selected<T extends Rendered>(
+  view: RowView,
   dependencies: Dependencies,
-  selection: Selection,
-  rows: readonly T[],
-): readonly T[] {
-  const { keep, near } = selection;
-  const kept = keep === undefined ? rows : rows.filter((row) => keep(JSON.parse(row.json)));
-  if (near === '') return kept;
+  { keep, near }: Selection,
+  rows: Iterable<T | undefined>,
+): Iterable<T | undefined> {
+  const kept = each(rows, (row) => (row && keep?.(JSON.parse(row.json)) !== false ? row : undefined));
   // A new coordinate does not change the index, so it wakes nobody. But a kept result must be dropped then.
-  dependencies.add(topic.coordinates);
-  return sortedByDistance(view, near, kept, (row) => row.node);
+  if (near !== '') dependencies.add(topic.coordinates);
+  const distanceOf = near === '' ? undefined : distancesFrom(view, near);
+  if (distanceOf === undefined) {
+    yield* kept;
+    return;
+  }
+  const measured: { readonly item: T; readonly distance: number }[] = [];
+  yield* each(kept, (item) => item && void measured.push({ item, distance: distanceOf(item.node) }));
+  yield* nearestFirst(measured);
 }
 
-export function listAnswer(rows: readonly Rendered[], selection: Selection, index: number): Answer {
-  return jsonAnswer(`[${rows.map((row) => row.json).join(',')}]`, selection.pretty, index);
+export function listOf(rows: Iterable<Rendered | undefined>): JsonSteps {
+  return enclosed(
+    '[]',
+    each(rows, (row) => row?.json),
+  );
+}
+
+/** A read about one service or node, of any size. */
+export function catalogRead(key: string, pretty: boolean, make: Parameters<typeof frozenRead>[3]): Read {
+  return { ...frozenRead(key, pretty, catalogKinds, make), effectiveConsistency: true };
 }
 
 /** `body` is compact JSON. */

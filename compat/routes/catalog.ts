@@ -2,15 +2,12 @@ import {
   allServiceTags,
   findNode,
   IndexMax,
-  servicesOn,
   tableIndex,
   type Instance,
   type ServiceTags,
 } from '../../src/state/catalog-reads.ts';
-import { nodeValue, serviceValue } from '../../src/state/catalog.ts';
-import type { Dependencies } from '../../src/state/topics.ts';
+import { nodeValue, servicesOfNode, serviceValue } from '../../src/state/catalog.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import type { ReadView } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
 import { catalogKey } from '../../src/state/catalog-key.ts';
 import type { Steps } from '../../src/kernel/steps.ts';
@@ -19,12 +16,21 @@ import { knownDatacenters } from '../fleet/datacenters.ts';
 import { nodeServiceShape, nodeShape, serviceNodeShape } from '../filter/endpoint-shapes.ts';
 import { renderNode, renderNodeService, renderServiceNode } from '../wire/catalog-json.ts';
 import { renderJsonString } from '../wire/go-json.ts';
-import { failure, json, type Answer, type ApiRequest, type Read, type RouteResult } from '../wire/http.ts';
-import { each, eachLive, enclosed, readInSteps, type OpenRows } from '../wire/stepped-answer.ts';
+import { failure, json, type ApiRequest, type RouteResult } from '../wire/http.ts';
+import {
+  collected,
+  each,
+  eachLive,
+  enclosed,
+  readInSteps,
+  type JsonSteps,
+  type OpenRows,
+} from '../wire/stepped-answer.ts';
 import { deregisterRoute, registerRoute } from './catalog-write.ts';
 import {
   jsonAnswer,
-  listAnswer,
+  catalogRead,
+  listOf,
   matchesMeta,
   matchesTags,
   parseSelection,
@@ -32,20 +38,14 @@ import {
   type Rendered,
   type Selection,
 } from './catalog-selection.ts';
-import { lookups, type Lookup } from './catalog-instances.ts';
+import { finderOf, type Lookup } from './catalog-instances.ts';
 import type { RouteContext } from './context.ts';
 import { Visible } from './rights.ts';
 import type { Route } from './route.ts';
-import { nodesByKey, selectedInSteps } from './whole-catalog.ts';
+import { nodesByKey } from './whole-catalog.ts';
 
 const missingService = failure(400, 'Missing service name');
 const missingNode = failure(400, 'Missing node name');
-
-type Evaluate = (view: ReadView, dependencies: Dependencies) => Answer;
-
-function read(key: string, evaluate: Evaluate): Read {
-  return { kind: 'read', key, evaluate, effectiveConsistency: true };
-}
 
 /**
  * GET /v1/catalog/datacenters — never blocks, as in Consul. With `?cached` the answer has X-Cache, though it is
@@ -66,7 +66,6 @@ function nodesRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const key = `nodes:${caller.shares}:${selection.key}`;
   const nodes = readInSteps(key, selection.pretty, function* (view, dependencies, open) {
     dependencies.add(topic.nodes);
-    if (selection.near !== '') dependencies.add(topic.coordinates);
     const index = tableIndex(view, Kind.node);
     const visible = new Visible(caller);
     const rows = eachLive(open(Kind.node), (row) => {
@@ -74,7 +73,7 @@ function nodesRoute(request: ApiRequest, context: RouteContext): RouteResult {
       if (!visible.sees('node', node.node) || !matchesMeta(selection, node.meta)) return undefined;
       return { node: node.node, json: renderNode(node, datacenter, row) };
     });
-    yield* enclosed('[]', selectedInSteps(view, selection, rows));
+    yield* listOf(selected(view, dependencies, selection, rows));
     return { index, ...visible.headers };
   });
   return { ...nodes, effectiveConsistency: true };
@@ -149,18 +148,20 @@ function serviceRoute(request: ApiRequest, context: RouteContext, lookup: Lookup
   const selection = parsed.value;
   const { datacenter } = context.gateway;
   const { caller } = request;
-  return read(`${lookup}:${caller.shares}:${selection.key}:${name}`, (view, dependencies) => {
+  const key = `${lookup}:${caller.shares}:${selection.key}:${name}`;
+  return catalogRead(key, selection.pretty, function* (view, dependencies, open) {
     const index = new IndexMax();
     const visible = new Visible(caller);
-    const rows: Rendered[] = [];
-    for (const instance of lookups[lookup](view, dependencies, index, name)) {
+    const instances = yield* finderOf(lookup, context.view, open)(view, dependencies, index, name);
+    const rows = each(instances, (instance) => {
       const { node, value, row } = instance;
-      if (lookup === 'connect' && !visible.sees('service', name)) continue;
-      if (!visible.seesInstance(value.service, node.value.node) || !wanted(selection, instance)) continue;
-      rows.push({ node: node.value.node, json: renderServiceNode(value, node.value, datacenter, row) });
-    }
-    const shown = selected(view, dependencies, selection, rows);
-    return { ...listAnswer(shown, selection, index.orTableIndex(view, Kind.service)), ...visible.headers };
+      if (lookup === 'connect' && !visible.sees('service', name)) return undefined;
+      if (!visible.seesInstance(value.service, node.value.node) || !wanted(selection, instance))
+        return undefined;
+      return { node: node.value.node, json: renderServiceNode(value, node.value, datacenter, row) };
+    });
+    yield* listOf(selected(view, dependencies, selection, rows));
+    return { index: index.orTableIndex(view, Kind.service), ...visible.headers };
   });
 }
 
@@ -171,23 +172,32 @@ function wanted(selection: Selection, { value, node }: Instance): boolean {
 /** GET /v1/catalog/node/:node — services by id; `null` for an unknown node. */
 function nodeRoute(request: ApiRequest, context: RouteContext): RouteResult {
   // Consul looks for the right on the name here, but by the id: a rule for "web" hides its instance "web1".
-  return nodeServices(request, context, { route: 'node', rightOn: 'id' }, (node, services) => {
-    if (node === undefined) return 'null';
+  return nodeServices(request, context, { route: 'node', rightOn: 'id', unknown: 'null' }, (services) => {
     const byId = services.toSorted((a, b) => compareUtf8(a.id, b.id));
-    const entries = byId.map(({ id, json: text }) => `${renderJsonString(id)}:${text}`);
-    return `{"Node":${node},"Services":{${entries.join(',')}}}`;
+    return enclosed(
+      '{}',
+      each(byId, ({ id, json: text }) => `${renderJsonString(id)}:${text}`),
+    );
   });
 }
 
 /** GET /v1/catalog/node-services/:node — services as a list, `null` when the node has none. */
 function nodeServicesRoute(request: ApiRequest, context: RouteContext): RouteResult {
-  const by = { route: 'node-services', rightOn: 'service' } as const;
-  return nodeServices(request, context, by, (node, services, filtered) => {
-    if (node === undefined) return '{"Node":null,"Services":null}';
-    const list =
-      services.length === 0 && !filtered ? 'null' : `[${services.map((service) => service.json).join(',')}]`;
-    return `{"Node":${node},"Services":${list}}`;
-  });
+  const form = {
+    route: 'node-services',
+    rightOn: 'service',
+    unknown: '{"Node":null,"Services":null}',
+  } as const;
+  return nodeServices(request, context, form, (services, filtered) =>
+    services.length === 0 && !filtered ? ['null'] : listOf(services),
+  );
+}
+
+interface NodeForm {
+  readonly route: string;
+  readonly rightOn: 'id' | 'service';
+  /** The answer for an unknown node. */
+  readonly unknown: string;
 }
 
 interface RenderedService extends Rendered {
@@ -197,8 +207,8 @@ interface RenderedService extends Rendered {
 function nodeServices(
   request: ApiRequest,
   context: RouteContext,
-  { route, rightOn }: { readonly route: string; readonly rightOn: 'id' | 'service' },
-  render: (node: string | undefined, services: readonly RenderedService[], filtered: boolean) => string,
+  { route, rightOn, unknown }: NodeForm,
+  render: (services: readonly RenderedService[], filtered: boolean) => JsonSteps | readonly string[],
 ): RouteResult {
   const name = request.rest;
   if (name === '') return missingNode;
@@ -207,28 +217,26 @@ function nodeServices(
   const { key, pretty, keep } = parsed.value;
   const { datacenter } = context.gateway;
   const { caller } = request;
-  return read(`${route}:${caller.shares}:${key}:${name.toLowerCase()}`, (view, dependencies) => {
+  const readKey = `${route}:${caller.shares}:${key}:${name.toLowerCase()}`;
+  return catalogRead(readKey, pretty, function* (view, dependencies) {
     const index = new IndexMax();
     const visible = new Visible(caller);
-    const node = findNode(view, dependencies, index, name);
+    const node = yield* findNode(view, dependencies, index, name);
     if (node === undefined || !visible.sees('node', node.value.node)) {
-      const nothing = jsonAnswer(
-        render(undefined, [], false),
-        pretty,
-        index.orTableIndex(view, Kind.node, Kind.service),
-      );
-      return { ...nothing, ...visible.headers };
+      yield unknown;
+      return { index: index.orTableIndex(view, Kind.node, Kind.service), ...visible.headers };
     }
     index.add(node.row);
-    const services: RenderedService[] = [];
-    for (const { row, value } of servicesOn(view, index, node.value.node)) {
-      if (!visible.sees('service', value[rightOn])) continue;
+    const services = eachLive(index.adding(servicesOfNode(view, node.value.node)), (row) => {
+      const value = serviceValue(row);
+      if (!visible.sees('service', value[rightOn])) return undefined;
       const text = renderNodeService(value, row);
-      if (keep?.(JSON.parse(text)) === false) continue;
-      services.push({ node: value.node, id: value.id, json: text });
-    }
-    const body = render(renderNode(node.value, datacenter, node.row), services, keep !== undefined);
-    return { ...jsonAnswer(body, pretty, index.orTableIndex(view, Kind.node)), ...visible.headers };
+      return keep?.(JSON.parse(text)) === false ? undefined : { node: value.node, id: value.id, json: text };
+    });
+    yield `{"Node":${renderNode(node.value, datacenter, node.row)},"Services":`;
+    yield* render(yield* collected(services), keep !== undefined);
+    yield '}';
+    return { index: index.orTableIndex(view, Kind.node), ...visible.headers };
   });
 }
 
@@ -242,7 +250,12 @@ export function meshRoute(missing: string, body = '[]'): Route['methods'] {
     GET: (request) => {
       if (request.rest === '') return missingName;
       const pretty = request.query.has('pretty');
-      return read(`mesh:${body}:${pretty}`, () => jsonAnswer(body, pretty, 1));
+      return {
+        kind: 'read',
+        key: `mesh:${body}:${pretty}`,
+        evaluate: () => jsonAnswer(body, pretty, 1),
+        effectiveConsistency: true,
+      };
     },
   };
 }

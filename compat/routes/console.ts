@@ -1,24 +1,32 @@
-import { allChecksOfNode, findNode, IndexMax, tableIndex } from '../../src/state/catalog-reads.ts';
+import {
+  allChecksOfNode,
+  catalogKinds,
+  findNode,
+  IndexMax,
+  tableIndex,
+} from '../../src/state/catalog-reads.ts';
 import { checkValue, nodeValue, servicesOfNode, serviceValue } from '../../src/state/catalog.ts';
 import { sessionValue } from '../../src/state/session-health.ts';
 import { catalogKey, keySeparator } from '../../src/state/catalog-key.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import type { ReadView, ScannedRow } from '../../src/state/store.ts';
-import { topic, type Dependencies } from '../../src/state/topics.ts';
-import type { NodeValue, ServiceValue } from '../../src/state/values.ts';
+import type { RowView, ScannedRow } from '../../src/state/store.ts';
+import { topic } from '../../src/state/topics.ts';
+import type { NodeValue, ServiceValue, SessionValue } from '../../src/state/values.ts';
 import { compareUtf8 } from '../../src/kernel/utf8-order.ts';
 import { checkServiceNodeShape } from '../filter/endpoint-shapes.ts';
 import { renderCheck, renderNode, renderNodeService } from '../wire/catalog-json.ts';
-import { failure, json, type Answer, type ApiRequest, type RouteResult } from '../wire/http.ts';
+import { renderJson, renderJsonString } from '../wire/go-json.ts';
+import { failure, type ApiRequest, type RouteResult } from '../wire/http.ts';
 import {
   each,
   eachLive,
   enclosed,
+  frozenRead,
   readInSteps,
   type JsonSteps,
   type OpenRows,
 } from '../wire/stepped-answer.ts';
-import { jsonAnswer, parseSelection } from './catalog-selection.ts';
+import { parseSelection } from './catalog-selection.ts';
 import type { RouteContext } from './context.ts';
 import { Visible } from './rights.ts';
 import type { Route } from './route.ts';
@@ -161,29 +169,25 @@ function nodesRoute(request: ApiRequest, context: RouteContext): RouteResult {
 function nodeRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const name = request.rest;
   if (name === '') return failure(400, 'Missing node name');
-  const evaluate = (view: ReadView, dependencies: Dependencies): Answer => {
+  const key = keyOf(request, `node:${name.toLowerCase()}`);
+  return frozenRead(key, request.query.has('pretty'), catalogKinds, function* (view, dependencies) {
     const visible = new Visible(request.caller);
     const index = new IndexMax();
-    const node = findNode(view, dependencies, index, name);
+    const node = yield* findNode(view, dependencies, index, name);
     if (node === undefined || !visible.sees('node', node.value.node)) {
-      const nothing = { status: 404, body: '', contentType: undefined };
+      const nothing = { status: 404, contentType: undefined };
       return { ...nothing, index: index.orTableIndex(view, Kind.node), ...visible.headers };
     }
-    const services = [...servicesOfNode(view, node.value.node)];
-    const checks = allChecksOfNode(view, node.value.node);
-    for (const row of [...services, ...checks]) index.add(row);
-    const body = [...renderWhole({ ...node, services, checks }, visible, context)].join('');
-    return {
-      ...jsonAnswer(body, request.query.has('pretty'), index.orTableIndex(view, Kind.node)),
-      ...visible.headers,
-    };
-  };
-  return { kind: 'read', key: keyOf(request, `node:${name.toLowerCase()}`), evaluate };
+    const services = index.adding(servicesOfNode(view, node.value.node));
+    const checks = index.adding(allChecksOfNode(view, node.value.node));
+    yield* renderWhole({ ...node, services, checks }, visible, context);
+    return { index: index.orTableIndex(view, Kind.node), ...visible.headers };
+  });
 }
 
 interface WholeNode extends Scanned<NodeValue> {
-  readonly services: readonly ScannedRow[];
-  readonly checks: readonly ScannedRow[];
+  readonly services: Iterable<ScannedRow>;
+  readonly checks: Iterable<ScannedRow>;
 }
 
 function* renderWhole(node: WholeNode, visible: Visible, { gateway }: RouteContext): JsonSteps {
@@ -203,23 +207,33 @@ function* renderWhole(node: WholeNode, visible: Visible, { gateway }: RouteConte
 }
 
 /** GET /v1/grapevine/locks — every live session, with the keys that it holds. */
-function locksRoute({ caller, query }: ApiRequest, { view }: RouteContext): RouteResult {
-  const visible = new Visible(caller);
-  const sessions = [...view.range(Kind.session, '', undefined)]
-    .filter((row) => row.value !== null)
-    .map(sessionValue)
-    .filter(({ node }) => visible.sees('session', node))
-    .map(({ id, name, node, ttl, behavior }) => ({
-      Session: id,
-      Name: name,
-      Node: node,
-      TTL: ttl,
-      Behavior: behavior,
-      Keys: [...view.byIndex(Kind.kv, id)]
-        .filter(({ key, value }) => value !== null && visible.sees('key', key))
-        .map(({ key }) => key),
-    }));
-  return { ...json(sessions, query.has('pretty')), ...visible.headers };
+function locksRoute(request: ApiRequest): RouteResult {
+  const [key, kinds] = [keyOf(request, 'locks'), [Kind.session, Kind.kv]];
+  const locks = frozenRead(key, request.query.has('pretty'), kinds, function* (view, dependencies) {
+    dependencies.add(topic.sessions);
+    dependencies.add(topic.keyPrefix(''));
+    const visible = new Visible(request.caller);
+    const sessions = eachLive(view.range(Kind.session, '', undefined), (row) => {
+      const session = sessionValue(row);
+      return visible.sees('session', session.node) ? renderHolder(view, session, visible) : undefined;
+    });
+    yield* enclosed('[]', sessions);
+    return { index: tableIndex(view, ...kinds), ...visible.headers };
+  });
+  return { ...locks, scope: { kind: 'sessions' } };
+}
+
+function* renderHolder(
+  view: RowView,
+  { id, name, node, ttl, behavior }: SessionValue,
+  visible: Visible,
+): JsonSteps {
+  const keys = eachLive(view.byIndex(Kind.kv, id), ({ key }) =>
+    visible.sees('key', key) ? renderJsonString(key) : undefined,
+  );
+  yield `${renderJson({ Session: id, Name: name, Node: node, TTL: ttl, Behavior: behavior }).slice(0, -1)},"Keys":`;
+  yield* enclosed('[]', keys);
+  yield '}';
 }
 
 const note = 'Fields that newer Consuls add for the service mesh are left out.';
@@ -228,7 +242,7 @@ export const consoleRoutes: readonly Route[] = [
   {
     path: '/v1/grapevine/locks',
     methods: { GET: locksRoute },
-    common: 'none',
+    common: 'read',
     state: 'differs',
     note: "Grapevine's own, not Consul's: sessions with the keys that they hold.",
   },

@@ -1,27 +1,25 @@
 import {
   allChecksOfNode,
-  checksForService,
   IndexMax,
-  liveChecks,
   tableIndex,
-  type FoundCheck,
-  type Instance,
-  type NodeChecks,
+  withChecks,
+  type InstanceWithChecks,
 } from '../../src/state/catalog-reads.ts';
 import { catalogKey } from '../../src/state/catalog-key.ts';
 import { checkValue, getService, nodeFloorKey } from '../../src/state/catalog.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import type { ReadView } from '../../src/state/store.ts';
+import type { Row, RowView } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
 import { checkServiceNodeShape, healthCheckShape } from '../filter/endpoint-shapes.ts';
 import { renderCheck, renderNode, renderNodeService } from '../wire/catalog-json.ts';
 import { parseGoBool } from '../wire/go-numbers.ts';
-import { failure, type Answer, type ApiRequest, type Read, type RouteResult } from '../wire/http.ts';
-import { eachLive, enclosed, readInSteps } from '../wire/stepped-answer.ts';
+import { failure, type ApiRequest, type RouteResult } from '../wire/http.ts';
+import { collected, each, eachLive, readInSteps } from '../wire/stepped-answer.ts';
 import { meshRoute } from './catalog.ts';
 import {
-  listAnswer,
+  catalogRead,
+  listOf,
   matchesMeta,
   matchesTags,
   nodeMatcher,
@@ -30,18 +28,14 @@ import {
   type Rendered,
   type Selection,
 } from './catalog-selection.ts';
-import { lookups, type Lookup } from './catalog-instances.ts';
+import { finderOf, type Lookup } from './catalog-instances.ts';
 import type { RouteContext } from './context.ts';
 import { lacks, Visible } from './rights.ts';
 import type { Route } from './route.ts';
-import { nodesByKey, openChecks, selectedInSteps } from './whole-catalog.ts';
+import { nodesByKey, openChecks } from './whole-catalog.ts';
 
 // Reads of checks wake also when a service is registered with other values, as in Consul. Clients such as fabio wait for
 // the checks alone, and then ask for the addresses and ports of the services.
-
-function read(key: string, evaluate: (view: ReadView, dependencies: Dependencies) => Answer): Read {
-  return { kind: 'read', key, evaluate, effectiveConsistency: true };
-}
 
 /** GET /v1/health/node/:node — all checks of a node. */
 function nodeRoute(request: ApiRequest, context: RouteContext): RouteResult {
@@ -50,13 +44,7 @@ function nodeRoute(request: ApiRequest, context: RouteContext): RouteResult {
   return checksRead(request, context, `health-node:${node.toLowerCase()}`, (view, dependencies, index) => {
     dependencies.add(topic.node(node));
     index.add(view.get(Kind.indexFloor, nodeFloorKey(node)));
-    const rows = allChecksOfNode(view, node);
-    for (const row of rows) index.add(row);
-    const checks = liveChecks(rows, () => true);
-    // As for the checks of a service: a registration counts where the instance has checks.
-    for (const { value } of checks)
-      if (value.serviceId !== '') index.add(getService(view, node, value.serviceId));
-    return checks;
+    return { rows: allChecksOfNode(view, node), onNode: () => true };
   });
 }
 
@@ -68,13 +56,10 @@ function checksRoute(request: ApiRequest, context: RouteContext): RouteResult {
   return checksRead(request, context, `health-checks:${name}`, (view, dependencies, index, selection) => {
     dependencies.add(topic.service(name));
     index.add(view.get(Kind.indexFloor, name));
-    const rows = [...view.byIndex(Kind.check, name)];
-    for (const row of rows) index.add(row);
-    const checks = liveChecks(rows, () => true);
-    // An instance that registers again, on another port say, wakes those who wait for its checks.
-    for (const { value } of checks) index.add(getService(view, value.node, value.serviceId));
-    const onNode = nodeMatcher(view, dependencies, index, selection);
-    return checks.filter(({ value }) => onNode(value.node));
+    return {
+      rows: view.byIndex(Kind.check, name),
+      onNode: nodeMatcher(view, dependencies, index, selection),
+    };
   });
 }
 
@@ -92,7 +77,6 @@ function stateRoute(request: ApiRequest, context: RouteContext): RouteResult {
     dependencies.add(topic.memberChecks);
     dependencies.add(topic.services);
     if (needsNodes) dependencies.add(topic.nodes);
-    if (selection.near !== '') dependencies.add(topic.coordinates);
     const index = tableIndex(
       view,
       Kind.service,
@@ -111,7 +95,7 @@ function stateRoute(request: ApiRequest, context: RouteContext): RouteResult {
         visible.seesCheck(check.serviceName, check.node);
       return isShown ? { node: check.node, json: renderCheck(check, row) } : undefined;
     });
-    yield* enclosed('[]', selectedInSteps(view, selection, rows));
+    yield* listOf(selected(view, dependencies, selection, rows));
     return { index, ...visible.headers };
   });
   return { ...checks, effectiveConsistency: true };
@@ -122,26 +106,29 @@ function checksRead(
   context: RouteContext,
   key: string,
   find: (
-    view: ReadView,
+    view: RowView,
     dependencies: Dependencies,
     index: IndexMax,
     selection: Selection,
-  ) => readonly FoundCheck[],
+  ) => { readonly rows: Iterable<Row>; readonly onNode: (node: string) => boolean },
 ): RouteResult {
   const parsed = parseSelection(request, context, healthCheckShape);
   if (!parsed.ok) return parsed.error;
   const selection = parsed.value;
-  return read(`${key}:${request.caller.shares}:${selection.key}`, (view, dependencies) => {
+  const readKey = `${key}:${request.caller.shares}:${selection.key}`;
+  return catalogRead(readKey, selection.pretty, function* (view, dependencies) {
     const index = new IndexMax();
     const visible = new Visible(request.caller);
-    const rows = find(view, dependencies, index, selection)
-      .filter(({ value }) => visible.seesCheck(value.serviceName, value.node))
-      .map(({ row, value }): Rendered => ({ node: value.node, json: renderCheck(value, row) }));
-    const kept = selected(view, dependencies, selection, rows);
-    return {
-      ...listAnswer(kept, selection, index.orTableIndex(view, Kind.check, Kind.memberHealth)),
-      ...visible.headers,
-    };
+    const { rows, onNode } = find(view, dependencies, index, selection);
+    const checks = eachLive(index.adding(rows), (row) => {
+      const check = checkValue(row);
+      // An instance that registers again, on another port say, wakes those who wait for its checks.
+      if (check.serviceId !== '') index.add(getService(view, check.node, check.serviceId));
+      const isShown = onNode(check.node) && visible.seesCheck(check.serviceName, check.node);
+      return isShown ? { node: check.node, json: renderCheck(check, row) } : undefined;
+    });
+    yield* listOf(selected(view, dependencies, selection, checks));
+    return { index: index.orTableIndex(view, Kind.check, Kind.memberHealth), ...visible.headers };
   });
 }
 
@@ -165,21 +152,21 @@ function serviceRoute(request: ApiRequest, context: RouteContext, lookup: Lookup
   const { datacenter } = context.gateway;
   const { caller } = request;
   const key = `health-${lookup}:${caller.shares}:${passingOnly ? 'p' : ''}:${selection.key}:${service.toLowerCase()}`;
-  return read(key, (view, dependencies) => {
+  return catalogRead(key, selection.pretty, function* (view, dependencies, open) {
     const index = new IndexMax();
     const visible = new Visible(caller);
-    const instances = lookups[lookup](view, dependencies, index, service).filter(({ value, node }) =>
-      visible.seesInstance(value.service, node.value.node),
+    const all = yield* finderOf(lookup, context.view, open)(view, dependencies, index, service);
+    const seen = each(all, (instance) =>
+      visible.seesInstance(instance.value.service, instance.node.value.node) ? instance : undefined,
     );
-    const rows = renderInstances(view, index, instances, { datacenter, selection });
+    const instances = yield* withChecks(view, index, yield* collected(seen));
+    const rows = each(instances, (instance) => renderInstance(instance, selection, datacenter));
     const kept = selected(view, dependencies, selection, rows);
-    const shown = passingOnly ? passingOf(kept) : kept;
-    const answer = listAnswer(
-      shown,
-      selection,
-      index.orTableIndex(view, Kind.service, Kind.check, Kind.memberHealth),
-    );
-    return { ...answer, ...visible.headers };
+    yield* listOf(passingOnly ? passingOf(yield* collected(kept)) : kept);
+    return {
+      index: index.orTableIndex(view, Kind.service, Kind.check, Kind.memberHealth),
+      ...visible.headers,
+    };
   });
 }
 
@@ -187,42 +174,19 @@ interface RenderedInstance extends Rendered {
   readonly passing: boolean;
 }
 
-function renderInstances(
-  view: ReadView,
-  index: IndexMax,
-  instances: readonly Instance[],
-  options: { readonly datacenter: string; readonly selection: Selection },
-): readonly RenderedInstance[] {
-  const { datacenter, selection } = options;
-  // The checks of a node are read and rendered once for all instances of one service on it.
-  const nodes = new Map<
-    Instance['node'],
-    { readonly json: string; readonly checks: NodeChecks; own: string[] }
-  >();
-  const rows: RenderedInstance[] = [];
-  for (const { row, value, node } of instances) {
-    let held = nodes.get(node);
-    if (held === undefined) {
-      const checks = checksForService(view, index, node.value.node, value.service);
-      held = {
-        json: renderNode(node.value, datacenter, node.row),
-        checks,
-        own: checks.ownChecks.map((check) => renderCheck(check.value, check.row)),
-      };
-      nodes.set(node, held);
-    }
-    if (!matchesTags(selection, value.tags) || !matchesMeta(selection, node.value.meta)) continue;
-    const serviceChecks = held.checks.byService.get(value.id.toLowerCase()) ?? [];
-    const checks = [...held.own, ...serviceChecks.map((check) => renderCheck(check.value, check.row))];
-    rows.push({
-      node: node.value.node,
-      json: `{"Node":${held.json},"Service":${renderNodeService(value, row)},"Checks":[${checks.join(',')}]}`,
-      passing: [...held.checks.ownChecks, ...serviceChecks].every(
-        (check) => check.value.status === 'passing',
-      ),
-    });
-  }
-  return rows;
+/** Undefined: it lacks a selected tag, or its node the metadata. */
+function renderInstance(
+  { row, value, node, checks }: InstanceWithChecks,
+  selection: Selection,
+  datacenter: string,
+): RenderedInstance | undefined {
+  if (!matchesTags(selection, value.tags) || !matchesMeta(selection, node.value.meta)) return undefined;
+  const shown = checks.map((check) => renderCheck(check.value, check.row)).join(',');
+  return {
+    node: node.value.node,
+    json: `{"Node":${renderNode(node.value, datacenter, node.row)},"Service":${renderNodeService(value, row)},"Checks":[${shown}]}`,
+    passing: checks.every((check) => check.value.status === 'passing'),
+  };
 }
 
 /**

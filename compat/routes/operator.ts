@@ -1,3 +1,4 @@
+import type { Steps } from '../../src/kernel/steps.ts';
 import { compareUtf8 } from '../../src/kernel/utf8-order.ts';
 import { serviceValue } from '../../src/state/catalog.ts';
 import { Kind } from '../../src/state/kinds.ts';
@@ -8,6 +9,7 @@ import { isLive, serfStatus, serverAddressOf } from '../fleet/member-status.ts';
 import type { MemberView } from '../fleet/fleet-port.ts';
 import { goTime } from '../wire/go-time.ts';
 import { failure, json, jsonBody, jsonType, type ApiRequest, type RouteResult } from '../wire/http.ts';
+import { eachLive, readInSteps, type OpenRows } from '../wire/stepped-answer.ts';
 import { deferredReply } from './deferred-reply.ts';
 import type { RouteContext } from './context.ts';
 import { needsOperator } from './rights.ts';
@@ -137,21 +139,18 @@ function statusText(member: MemberView): string {
 /** GET /v1/operator/usage — since Consul 1.14. */
 function usageRoute({ query }: ApiRequest, { gateway }: RouteContext): RouteResult {
   const pretty = query.has('pretty');
-  return {
-    kind: 'read',
-    key: `operator-usage${pretty ? '-p' : ''}`,
-    evaluate: (view, dependencies) => {
-      dependencies.add(topic.nodes);
-      dependencies.add(topic.services);
-      const usage = { [gateway.datacenter]: countServices(view) };
-      const index = Math.max(view.tableIndex(Kind.node), view.tableIndex(Kind.service));
-      const body = jsonBody({ Usage: usage, Index: index, LastContact: 0, KnownLeader: true }, pretty);
-      return { status: 200, body, contentType: jsonType, index };
-    },
-  };
+  return readInSteps(`operator-usage${pretty ? '-p' : ''}`, pretty, function* (view, dependencies, open) {
+    dependencies.add(topic.nodes);
+    dependencies.add(topic.services);
+    const index = Math.max(view.tableIndex(Kind.node), view.tableIndex(Kind.service));
+    const usage = { [gateway.datacenter]: yield* countServices(open) };
+    yield jsonBody({ Usage: usage, Index: index, LastContact: 0, KnownLeader: true }, false);
+    return { index };
+  });
 }
 
-function countServices(view: ReadView): object {
+function* countServices(open: OpenRows): Steps<object> {
+  const [serviceRows, nodeRows] = [open(Kind.service), open(Kind.node)];
   const names = new Set<string>();
   const mesh: Record<string, number> = {
     'api-gateway': 0,
@@ -163,8 +162,7 @@ function countServices(view: ReadView): object {
   };
   let instances = 0;
   let billable = 0;
-  for (const row of view.range(Kind.service, '', undefined)) {
-    if (row.value === null) continue;
+  yield* eachLive(serviceRows, (row) => {
     const { service, extra } = serviceValue(row);
     const { Kind: kind, Connect: connect } = (extra === '' ? {} : JSON.parse(extra)) as MeshExtra;
     names.add(service.toLowerCase());
@@ -172,9 +170,9 @@ function countServices(view: ReadView): object {
     if (kind !== undefined && Object.hasOwn(mesh, kind)) mesh[kind] = (mesh[kind] ?? 0) + 1;
     else if (service !== 'consul') billable += 1;
     if (connect?.Native === true) mesh['connect-native'] = (mesh['connect-native'] ?? 0) + 1;
-  }
+  });
   let nodes = 0;
-  for (const row of view.rangeKeys(Kind.node, '', undefined)) if (row.live) nodes += 1;
+  yield* eachLive(nodeRows, () => void (nodes += 1));
   return {
     Nodes: nodes,
     Services: names.size,

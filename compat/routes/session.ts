@@ -1,10 +1,11 @@
+import { IndexMax } from '../../src/state/catalog-reads.ts';
 import type { CommandOutcome } from '../../src/state/command.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { canonicalSessionId, sessionIdProblem } from '../../src/state/session-id.ts';
 import { sessionValue } from '../../src/state/session-health.ts';
 import { getSession } from '../../src/state/sessions.ts';
-import type { ReadView, Row, ScannedRow } from '../../src/state/store.ts';
+import type { Row, RowView, ScannedRow } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
 import type { Caller } from '../acl/access-control.ts';
 import { indentJson } from '../wire/go-indent.ts';
@@ -13,7 +14,7 @@ import { failure, json, jsonType } from '../wire/http.ts';
 import type { ApiRequest, DeferredReply, Read, Reply, RouteResult } from '../wire/http.ts';
 import { refusalReply } from '../wire/refusal-reply.ts';
 import { deferredReply, failedRead } from './deferred-reply.ts';
-import { eachLive, enclosed, readInSteps } from '../wire/stepped-answer.ts';
+import { eachLive, enclosed, frozenRead, readInSteps, type JsonSteps } from '../wire/stepped-answer.ts';
 import type { RouteContext } from './context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from './datacenter.ts';
 import { lacks, Visible } from './rights.ts';
@@ -99,10 +100,8 @@ function infoRoute({ rest: id, query, caller }: ApiRequest): RouteResult {
   const key = canonicalSessionId(id);
   return read(caller, `info:${key}`, pretty, (view, dependencies) => {
     dependencies.add(topic.session(key));
-    const row = getSession(view, key);
-    return row === undefined
-      ? { rows: [], index: view.tableIndex(Kind.session) }
-      : { rows: [row], index: row.modifyIndex };
+    const row = view.get(Kind.session, key);
+    return row?.value ? [row] : [];
   });
 }
 
@@ -110,9 +109,7 @@ function nodeRoute({ rest: node, query, caller }: ApiRequest): RouteResult {
   if (node === '') return failure(400, 'Missing node name');
   return read(caller, `node:${node.toLowerCase()}`, query.has('pretty'), (view, dependencies) => {
     dependencies.add(topic.sessionsOfNode(node));
-    const rows = [...view.byIndex(Kind.session, node.toLowerCase())];
-    const index = rows.reduce((max, row) => Math.max(max, row.modifyIndex), 0);
-    return { rows, index: index === 0 ? view.tableIndex(Kind.session) : index };
+    return view.byIndex(Kind.session, node.toLowerCase());
   });
 }
 
@@ -125,39 +122,34 @@ function listRoute({ query, caller }: ApiRequest): RouteResult {
       dependencies.add(topic.sessions);
       const index = view.tableIndex(Kind.session);
       const visible = new Visible(caller);
-      const shown = eachLive(open(Kind.session), (row) =>
-        visible.sees('session', nodeOfRights(row)) ? renderSession(row) : undefined,
-      );
-      yield* enclosed('[]', shown);
+      yield* renderSeen(open(Kind.session), visible);
       return { index, ...visible.headers };
     },
   );
   return { ...all, scope: { kind: 'sessions' } };
 }
 
-interface Found {
-  /** In the order of their ids, tombstones among them. */
-  readonly rows: readonly Row[];
-  readonly index: number;
-}
-
+/** `find` answers sessions in the order of their ids, tombstones among them. */
 function read(
   caller: Caller,
   key: string,
   pretty: boolean,
-  find: (view: ReadView, dependencies: Dependencies) => Found,
+  find: (view: RowView, dependencies: Dependencies) => Iterable<Row>,
 ): Read {
-  return {
-    kind: 'read',
-    key: `session-${pretty ? 'p' : ''}:${caller.shares}:${key}`,
-    scope: { kind: 'sessions' },
-    evaluate: (view, dependencies) => {
-      const { rows, index } = find(view, dependencies);
-      const visible = new Visible(caller);
-      const seen = rows.filter((row) => row.value !== null && visible.sees('session', nodeOfRights(row)));
-      return { status: 200, body: list(seen, pretty), contentType: jsonType, index, ...visible.headers };
-    },
-  };
+  const readKey = `session-${pretty ? 'p' : ''}:${caller.shares}:${key}`;
+  const sessions = frozenRead(readKey, pretty, [Kind.session], function* (view, dependencies) {
+    const [index, visible] = [new IndexMax(), new Visible(caller)];
+    yield* renderSeen(index.adding(find(view, dependencies)), visible);
+    return { index: index.orTableIndex(view, Kind.session), ...visible.headers };
+  });
+  return { ...sessions, scope: { kind: 'sessions' } };
+}
+
+function renderSeen(rows: Iterable<ScannedRow>, visible: Visible): JsonSteps {
+  const seen = eachLive(rows, (row) =>
+    visible.sees('session', nodeOfRights(row)) ? renderSession(row) : undefined,
+  );
+  return enclosed('[]', seen);
 }
 
 function list(rows: readonly Row[], pretty: boolean): string {

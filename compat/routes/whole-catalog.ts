@@ -1,12 +1,10 @@
 import type { Steps } from '../../src/kernel/steps.ts';
-import { compareUtf8 } from '../../src/kernel/utf8-order.ts';
+import { mergedChecks } from '../../src/state/catalog-reads.ts';
 import { nodeValue } from '../../src/state/catalog.ts';
-import { distancesFrom, nearestFirst } from '../../src/state/coordinates.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import type { ReadView, ScannedRow } from '../../src/state/store.ts';
+import type { ScannedRow } from '../../src/state/store.ts';
 import type { NodeValue } from '../../src/state/values.ts';
-import { each, eachLive, type JsonSteps, type OpenRows } from '../wire/stepped-answer.ts';
-import type { Rendered, Selection } from './catalog-selection.ts';
+import { eachLive, type OpenRows } from '../wire/stepped-answer.ts';
 
 // Parts of the answers that read the whole catalog, in a step for each row.
 
@@ -39,40 +37,5 @@ export function* grouped(
 
 /** All check rows, ordered by node and id. The serfHealth that membership gives a gateway replaces a registered one. */
 export function openChecks(open: OpenRows): Iterable<ScannedRow> {
-  return mergedChecks(open(Kind.check), open(Kind.memberHealth)[Symbol.iterator]());
-}
-
-function* mergedChecks(
-  registered: Iterable<ScannedRow>,
-  members: Iterator<ScannedRow>,
-): Iterable<ScannedRow> {
-  let member = members.next();
-  for (const row of registered) {
-    let isReplaced = false;
-    for (; member.done !== true && compareUtf8(member.value.key, row.key) <= 0; member = members.next()) {
-      isReplaced = member.value.key === row.key && member.value.value !== null;
-      yield member.value;
-    }
-    if (!isReplaced) yield row;
-  }
-  for (; member.done !== true; member = members.next()) yield member.value;
-}
-
-/** As `selected`. With `near` the caller depends on all coordinates, each of which is read when its step comes. */
-export function* selectedInSteps(
-  view: ReadView,
-  { keep, near }: Selection,
-  rows: Iterable<Rendered | undefined>,
-): JsonSteps {
-  const kept = each(rows, (row) => (row && keep?.(JSON.parse(row.json)) !== false ? row : undefined));
-  const distanceOf = near === '' ? undefined : distancesFrom(view, near);
-  if (distanceOf === undefined) {
-    yield* each(kept, (row) => row?.json);
-    return;
-  }
-  const measured: { readonly item: string; readonly distance: number }[] = [];
-  yield* each(kept, (row) => {
-    if (row !== undefined) measured.push({ item: row.json, distance: distanceOf(row.node) });
-  });
-  yield* nearestFirst(measured);
+  return mergedChecks(open(Kind.check), open(Kind.memberHealth));
 }

@@ -1,6 +1,8 @@
 import { must } from '../../src/kernel/assert.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { textType, type Answer, type LongAnswer, type Read, type StoredBody } from '../wire/http.ts';
+import { isKeptWhole } from '../wire/stepped-answer.ts';
+import { FoundTopics } from './found-topics.ts';
 import { KeptPages } from './kept-pages.ts';
 import { TopicIndex } from './topic-index.ts';
 import { wakeInTurns, type InTurn } from './wake-in-turns.ts';
@@ -57,8 +59,8 @@ interface Entry {
   index: number | bigint;
   /** The `changes` at which `index` was that of the answer. */
   indexAt: number;
-  /** A long answer that is being made, of the state after that many changes. */
-  making: { readonly changes: number; readonly stop: () => void } | undefined;
+  /** A long answer that is being made. */
+  making: { readonly found: FoundTopics; readonly stop: () => void } | undefined;
   /** Estimated memory for `shared` in bytes; 0 without it. */
   size: number;
 }
@@ -66,7 +68,9 @@ interface Entry {
 interface Blocked {
   index: number | bigint;
   /** The `changes` when the client asked: its answer shows these at least. */
-  readonly since: number;
+  since: number;
+  /** Of the long answer that was under way then, if that may have been outdated already. */
+  readonly doubts: FoundTopics | undefined;
   readonly deliver: (shared: SharedAnswer) => void;
 }
 
@@ -95,6 +99,8 @@ export class LiveQueries {
   /** Entries with waiting clients whose answer is in memory. */
   readonly #blocking = new Set<Entry>();
   readonly #byTopic = new TopicIndex<Entry>();
+  /** Of the long answers that are being made. */
+  readonly #finding = new Set<FoundTopics>();
   readonly #keptPages: KeptPages;
   #memoBytes = 0;
   #waiting = 0;
@@ -138,7 +144,8 @@ export class LiveQueries {
    */
   wait(read: Read, index: number | bigint, deliver: (shared: SharedAnswer) => void): Waiter {
     const entry = this.#entry(read);
-    const blocked: Blocked = { index, since: entry.changes, deliver };
+    const doubts = entry.making?.found.hasCommits === true ? entry.making.found : undefined;
+    const blocked: Blocked = { index, since: entry.changes, doubts, deliver };
     entry.waiters.add(blocked);
     this.#waiting += 1;
     this.#file(entry);
@@ -169,7 +176,7 @@ export class LiveQueries {
   /** Makes a long answer that is neither shared nor kept. Answers how to give it up. */
   once(answer: LongAnswer, deliver: (made: SharedAnswer | Error) => void): () => void {
     return must(this.#options.storeBody)(answer, (made) =>
-      deliver(made instanceof Error ? made : { answer: { ...answer.end(), body: '' }, stored: made }),
+      deliver(made instanceof Error ? made : sharedOf(answer, made)),
     );
   }
 
@@ -181,6 +188,7 @@ export class LiveQueries {
    */
   touch(topics: Iterable<string>): void {
     this.#keptPages.touch(topics);
+    for (const found of this.#finding) found.touch(topics);
     const woken: { readonly blocked: Blocked; readonly shared: SharedAnswer }[] = [];
     const errors: unknown[] = [];
     for (const entry of this.#byTopic.affected(topics)) {
@@ -240,20 +248,38 @@ export class LiveQueries {
     this.#evaluations += 1;
     const { read } = entry;
     const { view, storeBody } = this.#options;
-    const topics = new Set<string>();
+    const found = new FoundTopics();
     const answer =
       read.begin === undefined || storeBody === undefined
-        ? read.evaluate(view, topics)
-        : read.begin(view, topics, this.#keptPages);
-    this.#byTopic.remove(entry, entry.topics);
-    entry.topics = topics;
-    this.#byTopic.add(entry, topics);
+        ? read.evaluate(view, found)
+        : read.begin(view, found, this.#keptPages);
+    this.#dependOn(entry, found.take().topics);
     if (!('kind' in answer)) return this.#set(entry, { answer });
     const { changes } = entry;
     this.#unset(entry);
     const stop = storeBody?.(answer, (made) => this.#made(entry, changes, answer, made));
-    entry.making = { changes, stop: stop ?? (() => undefined) };
+    entry.making = { found, stop: stop ?? (() => undefined) };
+    this.#finding.add(found);
     return undefined;
+  }
+
+  #dependOn(entry: Entry, topics: ReadonlySet<string>): void {
+    this.#byTopic.remove(entry, entry.topics);
+    entry.topics = topics;
+    this.#byTopic.add(entry, topics);
+  }
+
+  /** Adds the topics that the later steps of a long answer have found. */
+  #endMaking(entry: Entry): void {
+    const { found } = must(entry.making);
+    entry.making = undefined;
+    this.#finding.delete(found);
+    const { topics, isOutdated } = found.take();
+    for (const name of entry.topics) topics.add(name);
+    this.#dependOn(entry, topics);
+    if (!isOutdated) return;
+    entry.changes += 1;
+    for (const blocked of entry.waiters) if (blocked.doubts === found) blocked.since = entry.changes;
   }
 
   /** Keeps the answer to the present state. */
@@ -279,13 +305,13 @@ export class LiveQueries {
   #made(entry: Entry, changes: number, answer: LongAnswer, made: StoredBody | Error): void {
     const errors: unknown[] = [];
     const woken: Blocked[] = [];
-    entry.making = undefined;
+    this.#endMaking(entry);
     let shared: SharedAnswer;
     if (made instanceof Error) {
       errors.push(made);
       shared = defect(entry.index);
     } else {
-      shared = { answer: { ...answer.end(), body: '' }, stored: made };
+      shared = sharedOf(answer, made);
       if (changes === entry.changes) shared = this.#set(entry, shared);
     }
     for (const blocked of entry.waiters) {
@@ -370,9 +396,9 @@ export class LiveQueries {
 
   #drop(entry: Entry): void {
     entry.making?.stop();
+    if (entry.making !== undefined) this.#finding.delete(entry.making.found);
     entry.making = undefined;
-    this.#byTopic.remove(entry, entry.topics);
-    entry.topics = new Set();
+    this.#dependOn(entry, new Set());
     this.#entries.delete(entry.read.key);
     this.#idle.delete(entry);
     this.#blocking.delete(entry);
@@ -392,6 +418,11 @@ export class LiveQueries {
       if (this.#memoBytes <= this.#options.memoBytesMax) return;
     }
   }
+}
+
+function sharedOf(answer: LongAnswer, stored: StoredBody): SharedAnswer {
+  const body = isKeptWhole(answer) ? stored.whole() : undefined;
+  return { answer: { ...answer.end(), body: body ?? '' }, ...(body === undefined && { stored }) };
 }
 
 function handOver(blocked: Blocked, shared: SharedAnswer, errors: unknown[]): void {

@@ -1,4 +1,15 @@
+import type { Steps } from '../../src/kernel/steps.ts';
+import { catalogKinds } from '../../src/state/catalog-reads.ts';
+import type { ReadView, RowView } from '../../src/state/store.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
+import { FoundTopics } from './found-topics.ts';
+import { inTurns } from './in-turns.ts';
+import type { InTurn } from './wake-in-turns.ts';
+
+/** Each item counts as a row. */
+type Rows = readonly unknown[] | ReadonlyMap<unknown, unknown>;
+
+type ReadRows<T> = (view: RowView, dependencies: Dependencies) => Steps<T>;
 
 interface Entry {
   readonly value: unknown;
@@ -12,12 +23,19 @@ interface Entry {
  * the memory.
  */
 export class TopicMemo {
+  readonly #view: ReadView;
+  readonly #inTurn: InTurn | undefined;
+  /** Long reads that are under way. */
+  readonly #reading = new Map<string, { readonly found: FoundTopics; readonly value: Promise<unknown> }>();
   readonly #rowsMax: number;
   readonly #entries = new Map<string, Entry>();
   readonly #keysByTopic = new Map<string, Set<string>>();
   #rows = 0;
 
-  constructor(rowsMax: number) {
+  /** Without `inTurn` all is read at once. */
+  constructor(view: ReadView, rowsMax: number, inTurn?: InTurn) {
+    this.#view = view;
+    this.#inTurn = inTurn;
     this.#rowsMax = rowsMax;
   }
 
@@ -25,19 +43,48 @@ export class TopicMemo {
     return this.#entries.size;
   }
 
-  /** Returns the cached value or reads it. The same key must always be used with the same type of value. */
-  get<T>(key: string, read: (dependencies: Dependencies) => { readonly value: T; readonly rows: number }): T {
+  /**
+   * Returns the cached value or reads it: a promise if that takes many steps. The value shows all commits before the call. The same
+   * key must always be used with the same type of value.
+   */
+  get<T extends Rows>(key: string, read: ReadRows<T>): T | Promise<T> {
+    const reading = this.#reading.get(key);
+    if (reading?.found.hasCommits === true) return reading.value.then(() => this.#shared(key, read));
+    return this.#shared(key, read);
+  }
+
+  #shared<T extends Rows>(key: string, read: ReadRows<T>): T | Promise<T> {
     const held = this.#entries.get(key);
     if (held !== undefined) {
       this.#entries.delete(key);
       this.#entries.set(key, held);
       return held.value as T;
     }
-    const topics = new Set<string>();
-    const { value, rows } = read(topics);
+    const reading = this.#reading.get(key);
+    if (reading !== undefined) return reading.value as Promise<T>;
+    const found = new FoundTopics();
+    const value = inTurns(this.#read(key, read, found), this.#inTurn);
+    if (value instanceof Promise) this.#reading.set(key, { found, value });
+    return value;
+  }
+
+  *#read<T extends Rows>(key: string, read: ReadRows<T>, found: FoundTopics): Steps<T> {
+    const view = this.#view.freeze(catalogKinds);
+    try {
+      const value = yield* read(view, found);
+      const { topics, isOutdated } = found.take();
+      if (!isOutdated) this.#keep(key, value, topics);
+      return value;
+    } finally {
+      this.#reading.delete(key);
+      view.close();
+    }
+  }
+
+  #keep(key: string, value: Rows, topics: ReadonlySet<string>): void {
     // The entry itself takes about as much memory as two rows.
-    const entry: Entry = { value, rows: rows + 2, topics };
-    if (entry.rows > this.#rowsMax) return value;
+    const entry: Entry = { value, rows: ('size' in value ? value.size : value.length) + 2, topics };
+    if (entry.rows > this.#rowsMax) return;
     this.#entries.set(key, entry);
     this.#rows += entry.rows;
     for (const topic of topics) {
@@ -49,11 +96,11 @@ export class TopicMemo {
       if (this.#rows <= this.#rowsMax) break;
       this.#drop(oldest);
     }
-    return value;
   }
 
   /** Drops all values that depend on one of these topics. */
   touch(topics: Iterable<string>): void {
+    for (const { found } of this.#reading.values()) found.touch(topics);
     if (this.#entries.size === 0) return;
     for (const topic of topics) {
       for (const key of this.#keysByTopic.get(topic) ?? []) this.#drop(key);

@@ -1,6 +1,7 @@
+import type { Steps } from '../../src/kernel/steps.ts';
 import type { Kind } from '../../src/state/kinds.ts';
 import { rowsOf } from '../../src/state/scan-rows.ts';
-import type { ReadView, Scan, ScannedRow } from '../../src/state/store.ts';
+import type { ReadView, RowView, ScannedRow } from '../../src/state/store.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import { JsonIndenter } from './go-indent.ts';
 import { jsonType, type Answer, type LongAnswer, type Read } from './http.ts';
@@ -9,14 +10,18 @@ import { wholeAnswer } from './list-body.ts';
 /** Makes compact JSON. Each step handles about one row, and may yield the next part of the text. */
 export type JsonSteps<T = void> = Generator<string | void, T, void>;
 
-/** Steps that make the body of a 200, and end with the rest of the answer. */
-export type AnswerSteps = JsonSteps<Pick<Answer, 'index' | 'headers'>>;
+/** Steps that make a body, and end with the rest of the answer. Default: a 200 with JSON. */
+export type AnswerSteps = JsonSteps<Head>;
+
+type Head = Pick<Answer, 'index'> & Partial<Omit<Answer, 'body'>>;
 
 /** The rows of a range, tombstones included, as they are at this call, however late they are read. Default: all of the kind. */
 export type OpenRows = (kind: Kind, from?: string, to?: string) => Iterable<ScannedRow>;
 
+type Make = (open: OpenRows, freeze: (kinds: readonly Kind[]) => RowView) => AnswerSteps;
+
 /** A piece ends after so many steps or characters: about a millisecond of work. */
-const [stepsPerPiece, lengthPerPiece] = [128, 64 * 1024];
+const [stepsPerPiece, lengthPerPiece] = [64, 64 * 1024];
 
 /** Longer answers are made while others are served. */
 const piecesAtOnceMax = 4;
@@ -25,11 +30,7 @@ const piecesAtOnceMax = 4;
  * Begins an answer of any length. The state may change after each step. So the first step has to open all rows, and to read all
  * else that the answer shows.
  */
-export function beginInSteps(
-  view: ReadView,
-  pretty: boolean,
-  make: (open: OpenRows) => AnswerSteps,
-): Answer | LongAnswer {
+export function beginInSteps(view: ReadView, pretty: boolean, make: Make): Answer | LongAnswer {
   const answer = new SteppedAnswer(view, pretty, make);
   try {
     const short = answer.begin();
@@ -42,20 +43,38 @@ export function beginInSteps(
   }
 }
 
-/** A read that is made by `beginInSteps`. Its first step adds all dependencies. */
+/** A read that is made by `beginInSteps`. */
 export function readInSteps(
   key: string,
   pretty: boolean,
-  make: (view: ReadView, dependencies: Dependencies, open: OpenRows) => AnswerSteps,
+  make: (view: ReadView, dependencies: Dependencies, ...rows: Parameters<Make>) => AnswerSteps,
 ): Read {
   const begin = (view: ReadView, dependencies: Dependencies): Answer | LongAnswer =>
-    beginInSteps(view, pretty, (open) => make(view, dependencies, open));
+    beginInSteps(view, pretty, (...rows) => make(view, dependencies, ...rows));
   return {
     kind: 'read',
     key,
     begin,
     evaluate: (view, dependencies) => wholeAnswer(begin(view, dependencies)),
   };
+}
+
+/** As `readInSteps`, for a read that looks rows up as it goes: its view shows these kinds as they were in the first step. */
+export function frozenRead(
+  key: string,
+  pretty: boolean,
+  kinds: readonly Kind[],
+  make: (view: RowView, dependencies: Dependencies, open: OpenRows) => AnswerSteps,
+): Read {
+  return readInSteps(key, pretty, (_, dependencies, open, freeze) => make(freeze(kinds), dependencies, open));
+}
+
+/**
+ * Whether the finished answer is kept and sent as a short one is. That of a `frozenRead` is: most are short, so clients ask for them
+ * on plain connections, which cannot stream.
+ */
+export function isKeptWhole(answer: LongAnswer): boolean {
+  return answer instanceof SteppedAnswer && answer.isFrozen;
 }
 
 /** An array of these items, or an object of these members. An item may take steps of its own. */
@@ -86,22 +105,33 @@ export function eachLive<U>(
   return each(rows, (row) => (row.value === null ? undefined : map(row)));
 }
 
+/** The items that are there, in a step for each. */
+export function* collected<T>(items: Iterable<T | undefined>): Steps<T[]> {
+  const all: T[] = [];
+  for (const item of items) {
+    if (item !== undefined) all.push(item);
+    yield;
+  }
+  return all;
+}
+
 class SteppedAnswer implements LongAnswer {
   readonly kind = 'long';
-  readonly #scans: Scan<ScannedRow>[] = [];
+  isFrozen = false;
+  readonly #opened: { close(): void }[] = [];
   readonly #steps: AnswerSteps;
   readonly #indenter: JsonIndenter | undefined;
   /** The pieces that `begin` has made. */
   readonly #first: string[] = [];
   /** Set by the last step. */
-  #head: Pick<Answer, 'index' | 'headers'> | undefined;
+  #head: Head | undefined;
 
-  constructor(view: ReadView, pretty: boolean, make: (open: OpenRows) => AnswerSteps) {
+  constructor(view: ReadView, pretty: boolean, make: Make) {
     this.#indenter = pretty ? new JsonIndenter() : undefined;
-    this.#steps = make((kind, from = '', to) => {
-      const scan = view.scan(kind, from, to);
-      this.#scans.push(scan);
-      return rowsOf(scan);
+    const open: OpenRows = (kind, from = '', to) => rowsOf(this.#closedAtEnd(view.scan(kind, from, to)));
+    this.#steps = make(open, (kinds) => {
+      this.isFrozen = true;
+      return this.#closedAtEnd(view.freeze(kinds));
     });
   }
 
@@ -113,7 +143,7 @@ class SteppedAnswer implements LongAnswer {
 
   next(): ReturnType<LongAnswer['next']> {
     if (this.#head !== undefined) return undefined;
-    return { text: Buffer.from(this.#first.shift() ?? this.#piece()), isShared: false };
+    return { text: Buffer.from(this.#first.shift() ?? this.#piece()), isShared: this.isFrozen };
   }
 
   end(): Omit<Answer, 'body'> {
@@ -121,7 +151,12 @@ class SteppedAnswer implements LongAnswer {
   }
 
   close(): void {
-    for (const scan of this.#scans) scan.close();
+    for (const opened of this.#opened) opened.close();
+  }
+
+  #closedAtEnd<T extends { close(): void }>(opened: T): T {
+    this.#opened.push(opened);
+    return opened;
   }
 
   #piece(): string {
@@ -131,7 +166,7 @@ class SteppedAnswer implements LongAnswer {
       if (step.done === true) this.#head = step.value;
       else text += step.value ?? '';
     }
-    if (this.#indenter === undefined) return text;
+    if (this.#indenter === undefined || this.end().contentType !== jsonType) return text;
     return this.#indenter.add(text) + (this.#head === undefined ? '' : '\n');
   }
 }

@@ -88,7 +88,7 @@ export const aclVariants: Variants = {
       ...{ by: oneOf('request', 'reset', 'configured'), resetIndex: uint() },
     }),
   ],
-  'acl-expire': [27, struct({})],
+  'acl-expire': [27, struct<object>({})],
   'acl-take-over': [
     28,
     struct<Of<'acl-take-over'>>({

@@ -1,16 +1,27 @@
 import type { Steps } from '../kernel/steps.ts';
 import { compareUtf8 } from '../kernel/utf8-order.ts';
-import { checksOfNode, getNode, nodeFloorKey, nodeValue, serviceValue, servicesOfNode } from './catalog.ts';
+import { checksOfNode, getNode, nodeFloorKey, nodeValue, serviceValue } from './catalog.ts';
 import type { Dependencies } from './topics.ts';
 import { Kind } from './kinds.ts';
-import type { ReadView, Row, ScannedRow } from './store.ts';
+import type { ReadView, Row, RowView, ScannedRow } from './store.ts';
 import { topic } from './topics.ts';
 import { catalogKey } from './catalog-key.ts';
 import { decodeValue, type CheckValue, type NodeValue, type ServiceValue } from './values.ts';
 
 // Reads of the catalog. Each collects the index of its answer: the highest modify index of the rows that the
 // answer depends on, with tombstones and index floors. So the index grows with every change of the answer and with
-// no other. Where no such row ever was, it is the index of the table.
+// no other. Where no such row ever was, it is the index of the table. They take a step for each row, so their view
+// has to be a frozen one.
+
+/** The kinds that they read. */
+export const catalogKinds = [
+  Kind.node,
+  Kind.service,
+  Kind.check,
+  Kind.memberHealth,
+  Kind.coordinate,
+  Kind.indexFloor,
+];
 
 /** The highest index of the rows looked at so far. */
 export class IndexMax {
@@ -20,17 +31,25 @@ export class IndexMax {
     if (row !== undefined && row.modifyIndex > this.#value) this.#value = row.modifyIndex;
   }
 
+  /** The same rows. Each is added when it is read. */
+  *adding(rows: Iterable<Row>): Iterable<Row> {
+    for (const row of rows) {
+      this.add(row);
+      yield row;
+    }
+  }
+
   raise(index: number): void {
     if (index > this.#value) this.#value = index;
   }
 
   /** The index, or that of the tables when there was no row. */
-  orTableIndex(view: ReadView, ...kinds: readonly Kind[]): number {
+  orTableIndex(view: RowView, ...kinds: readonly Kind[]): number {
     return this.#value > 0 ? this.#value : tableIndex(view, ...kinds);
   }
 }
 
-export function tableIndex(view: ReadView, ...kinds: readonly Kind[]): number {
+export function tableIndex(view: RowView, ...kinds: readonly Kind[]): number {
   return Math.max(...kinds.map((kind) => view.tableIndex(kind)));
 }
 
@@ -39,12 +58,12 @@ export interface FoundNode {
   readonly value: NodeValue;
 }
 
-export interface FoundCheck {
+interface FoundCheck {
   readonly row: Row;
   readonly value: CheckValue;
 }
 
-export interface FoundService {
+interface FoundService {
   readonly row: Row;
   readonly value: ServiceValue;
 }
@@ -55,18 +74,19 @@ export interface Instance extends FoundService {
 }
 
 /** The live instances of a service, ordered by node and id. */
-export function instancesOf(
-  view: ReadView,
+export function* instancesOf(
+  view: RowView,
   dependencies: Dependencies,
   index: IndexMax,
   service: string,
-): readonly Instance[] {
+): Steps<readonly Instance[]> {
   const name = service.toLowerCase();
   dependencies.add(topic.service(name));
   index.add(view.get(Kind.indexFloor, name));
   const nodes = new Map<string, FoundNode | undefined>();
   const instances: Instance[] = [];
   for (const row of view.byIndex(Kind.service, name)) {
+    yield;
     index.add(row);
     if (row.value === null) continue;
     const value = serviceValue(row);
@@ -83,22 +103,42 @@ export function instancesOf(
   return instances;
 }
 
-/** The checks of one node: its own, and those of its services by lower-case service id. */
-export interface NodeChecks {
+export interface InstanceWithChecks extends Instance {
+  /** Those of its node, then its own. Both are ordered by id. */
+  readonly checks: readonly FoundCheck[];
+}
+
+/** Adds no dependencies: `instancesOf` has added those on the service and on each node's own level. */
+export function* withChecks(
+  view: RowView,
+  index: IndexMax,
+  instances: readonly Instance[],
+): Steps<readonly InstanceWithChecks[]> {
+  const byNode = new Map<FoundNode, NodeChecks>();
+  const checked: InstanceWithChecks[] = [];
+  for (const { row, value, node } of instances) {
+    yield;
+    const ofNode = byNode.get(node) ?? (yield* checksForService(view, index, node.value.node, value.service));
+    byNode.set(node, ofNode);
+    const checks = [...ofNode.ownChecks, ...(ofNode.byService.get(value.id.toLowerCase()) ?? [])];
+    checked.push({ row, value, node, checks });
+  }
+  return checked;
+}
+
+/** The checks of one node: its own, and those of one service by lower-case service id. */
+interface NodeChecks {
   readonly ownChecks: readonly FoundCheck[];
   readonly byService: ReadonlyMap<string, readonly FoundCheck[]>;
 }
 
-/**
- * The node's own checks and those of one service on it, ordered by id. Adds no dependencies: the caller has added
- * those on the service and on the node's own level.
- */
-export function checksForService(view: ReadView, index: IndexMax, node: string, service: string): NodeChecks {
+function* checksForService(view: RowView, index: IndexMax, node: string, service: string): Steps<NodeChecks> {
   const name = service.toLowerCase();
   const ownChecks: FoundCheck[] = [];
   const byService = new Map<string, FoundCheck[]>();
   index.add(view.get(Kind.indexFloor, nodeFloorKey(node)));
   for (const row of allChecksOfNode(view, node)) {
+    yield;
     if (row.ix !== null && row.ix !== name) continue;
     index.add(row);
     if (row.value === null) continue;
@@ -119,29 +159,40 @@ export function checksForService(view: ReadView, index: IndexMax, node: string, 
  * All check rows of a node, tombstones included, ordered by id. The serfHealth that membership gives a gateway
  * replaces a registered one.
  */
-export function allChecksOfNode(view: ReadView, node: string): readonly Row[] {
-  const rows = [...checksOfNode(view, node)];
+export function allChecksOfNode(view: RowView, node: string): Iterable<Row> {
+  const rows = checksOfNode(view, node);
   const member = view.get(Kind.memberHealth, catalogKey(node, 'serfHealth'));
-  return member === undefined ? rows : mergeByKey(rows, [member]);
+  return member === undefined ? rows : mergedChecks(rows, [member]);
 }
 
 /**
- * Merges two lists that are ordered by key. Where both have a live row, that of `members` counts. The other one is
+ * Merges two lists that are ordered by key. Where both have a live row, that of `ofMembers` counts. The other one is
  * shown as deleted and not left out, so that the answer's index does not fall.
  */
-function mergeByKey(rows: readonly Row[], members: readonly Row[]): readonly Row[] {
-  const live = new Set(members.filter((row) => row.value !== null).map((row) => row.key));
-  const kept = rows.map((row) => (live.has(row.key) ? { ...row, value: null } : row));
-  return [...kept, ...members].toSorted((a, b) => compareUtf8(a.key, b.key));
+export function* mergedChecks<T extends ScannedRow>(
+  registered: Iterable<T>,
+  ofMembers: Iterable<T>,
+): Iterable<T> {
+  const members = ofMembers[Symbol.iterator]();
+  let member = members.next();
+  for (const row of registered) {
+    let isReplaced = false;
+    for (; member.done !== true && compareUtf8(member.value.key, row.key) <= 0; member = members.next()) {
+      isReplaced = member.value.key === row.key && member.value.value !== null;
+      yield member.value;
+    }
+    yield isReplaced ? { ...row, value: null } : row;
+  }
+  for (; member.done !== true; member = members.next()) yield member.value;
 }
 
 /** Finds a node by its name or else by a prefix of its id that no other node has, as Consul does. */
-export function findNode(
-  view: ReadView,
+export function* findNode(
+  view: RowView,
   dependencies: Dependencies,
   index: IndexMax,
   nameOrId: string,
-): FoundNode | undefined {
+): Steps<FoundNode | undefined> {
   dependencies.add(topic.node(nameOrId));
   const row = view.get(Kind.node, catalogKey(nameOrId));
   index.add(row);
@@ -152,6 +203,7 @@ export function findNode(
   const prefix = nameOrId.toLowerCase();
   let found: Row | undefined;
   for (const candidate of view.range(Kind.node, '', undefined)) {
+    yield;
     // A node's secondary key is its id in lower case.
     if (candidate.value === null || candidate.ix?.startsWith(prefix) !== true) continue;
     if (found !== undefined) return undefined;
@@ -161,16 +213,6 @@ export function findNode(
   const value = nodeValue(found);
   dependencies.add(topic.node(value.node));
   return { row: found, value };
-}
-
-/** The live services of a node, ordered by id. */
-export function servicesOn(view: ReadView, index: IndexMax, node: string): readonly FoundService[] {
-  const services: FoundService[] = [];
-  for (const row of servicesOfNode(view, node)) {
-    index.add(row);
-    if (row.value !== null) services.push({ row, value: serviceValue(row) });
-  }
-  return services;
 }
 
 /** What the list of services and the search for proxies need of an instance. */
@@ -206,19 +248,23 @@ export function* allServiceTags(view: ReadView, rows: Iterable<ScannedRow>): Ste
   return now.values();
 }
 
-/** The live checks among these rows that match `wanted`. */
-export function liveChecks(rows: Iterable<Row>, wanted: (check: CheckValue) => boolean): FoundCheck[] {
-  const checks: FoundCheck[] = [];
-  for (const row of rows) {
-    if (row.value === null) continue;
-    const value = decodeValue<CheckValue>(row.value);
-    if (wanted(value)) checks.push({ row, value });
-  }
-  return checks;
-}
-
 /** The node of this name, for the metadata shown beside a check or a coordinate. */
-export function nodeNamed(view: ReadView, node: string): NodeValue | undefined {
+export function nodeNamed(view: RowView, node: string): NodeValue | undefined {
   const row = getNode(view, node);
   return row === undefined ? undefined : nodeValue(row);
+}
+
+/** Names by the address that `entryOf` finds in a row, of several the first. */
+export function* namesByAddress(
+  rows: Iterable<Row>,
+  entryOf: (row: Row) => readonly [address: string | undefined, name: string],
+): Steps<ReadonlyMap<string, string>> {
+  const names = new Map<string, string>();
+  for (const row of rows) {
+    yield;
+    if (row.value === null) continue;
+    const [address, name] = entryOf(row);
+    if (address !== undefined && !names.has(address)) names.set(address, name);
+  }
+  return names;
 }

@@ -2,7 +2,7 @@ import { serviceMetaProblem } from './catalog-meta.ts';
 import { Kind } from './kinds.ts';
 import { refused, type Refusal } from './refusal.ts';
 import { invalidateSessionsOfCheck, invalidateSessionsOfNode } from './sessions.ts';
-import type { ReadView, Row } from './store.ts';
+import type { Row, RowView } from './store.ts';
 import { catalogKey, keySeparator } from './catalog-key.ts';
 import { decodeValue, encodeValue } from './values.ts';
 import type { CheckValue, CoordinateValue, NodeValue, ServiceValue } from './values.ts';
@@ -102,7 +102,7 @@ function prefixed(prefix: string, refusal: Refusal, suffix = ''): Refusal {
   return refusal.kind === 'refused' ? { ...refusal, message: prefix + refusal.message + suffix } : refusal;
 }
 
-export function getNode(view: ReadView, node: string): Row | undefined {
+export function getNode(view: RowView, node: string): Row | undefined {
   const row = view.get(Kind.node, catalogKey(node));
   return row?.value ? row : undefined;
 }
@@ -112,12 +112,12 @@ export function nodeValue(row: Pick<Row, 'value'>): NodeValue {
 }
 
 /** The live node with this id. Ids are compared without case. */
-export function getNodeById(view: ReadView, id: string): Row | undefined {
+export function getNodeById(view: RowView, id: string): Row | undefined {
   for (const row of view.byIndex(Kind.node, id.toLowerCase())) if (row.value !== null) return row;
   return undefined;
 }
 
-export function getService(view: ReadView, node: string, id: string): Row | undefined {
+export function getService(view: RowView, node: string, id: string): Row | undefined {
   const row = view.get(Kind.service, catalogKey(node, id));
   return row?.value ? row : undefined;
 }
@@ -126,7 +126,7 @@ export function serviceValue(row: Pick<Row, 'value'>): ServiceValue {
   return decodeValue<ServiceValue>(row.value as Uint8Array);
 }
 
-export function getCheck(view: ReadView, node: string, checkId: string): Row | undefined {
+export function getCheck(view: RowView, node: string, checkId: string): Row | undefined {
   const row = view.get(Kind.check, catalogKey(node, checkId));
   return row?.value ? row : undefined;
 }
@@ -136,7 +136,7 @@ export function checkValue(row: Pick<Row, 'value'>): CheckValue {
 }
 
 /** Services of a node, tombstones included, ordered by id. */
-export function servicesOfNode(view: ReadView, node: string): Iterable<Row> {
+export function servicesOfNode(view: RowView, node: string): Iterable<Row> {
   return childrenOf(view, Kind.service, node);
 }
 
@@ -144,11 +144,11 @@ export function servicesOfNode(view: ReadView, node: string): Iterable<Row> {
  * Registered checks of a node, tombstones included. Without the serfHealth of a gateway, which comes from
  * membership.
  */
-export function checksOfNode(view: ReadView, node: string): Iterable<Row> {
+export function checksOfNode(view: RowView, node: string): Iterable<Row> {
   return childrenOf(view, Kind.check, node);
 }
 
-function childrenOf(view: ReadView, kind: Kind, node: string): Iterable<Row> {
+function childrenOf(view: RowView, kind: Kind, node: string): Iterable<Row> {
   const prefix = catalogKey(node) + keySeparator;
   return view.range(kind, prefix, prefixEnd(prefix));
 }
@@ -179,7 +179,7 @@ export function ensureNode(scope: WriteScope, node: NodeValue): Refusal | undefi
   return undefined;
 }
 
-function nameConflict(view: ReadView, node: NodeValue, renames: boolean): string | undefined {
+function nameConflict(view: RowView, node: NodeValue, renames: boolean): string | undefined {
   const sameName = getNode(view, node.node);
   if (sameName === undefined) return undefined;
   const holder = nodeValue(sameName);

@@ -1,6 +1,6 @@
 import { prefixEnd } from '../kernel/utf8-order.ts';
 import { Kind } from './kinds.ts';
-import type { ReadView, Row } from './store.ts';
+import type { Row, RowView } from './store.ts';
 import { catalogKey, keySeparator } from './catalog-key.ts';
 import { decodeValue, type CoordinateValue } from './values.ts';
 
@@ -22,7 +22,7 @@ export function coordinateValue(row: Pick<Row, 'value'>): CoordinateValue {
 }
 
 /** All coordinate rows of a node (one per network segment), tombstones included. */
-export function coordinatesOfNode(view: ReadView, node: string): readonly Row[] {
+export function coordinatesOfNode(view: RowView, node: string): readonly Row[] {
   const key = catalogKey(node);
   const inSegments = key + keySeparator;
   const plain = view.get(Kind.coordinate, key);
@@ -35,7 +35,7 @@ export function coordinatesOfNode(view: ReadView, node: string): readonly Row[] 
 /** Coordinates of a node by network segment. The default segment is ''. */
 export type CoordinateSet = ReadonlyMap<string, Coordinate>;
 
-export function coordinateSet(view: ReadView, node: string): CoordinateSet {
+export function coordinateSet(view: RowView, node: string): CoordinateSet {
   const set = new Map<string, Coordinate>();
   for (const row of coordinatesOfNode(view, node)) {
     if (row.value === null) continue;
@@ -73,7 +73,7 @@ export function vivaldiSeconds(a: Coordinate, b: Coordinate): number {
  * distance come last. Returns the list unchanged when the coordinate of `from` is unknown.
  */
 export function sortedByDistance<T>(
-  view: ReadView,
+  view: RowView,
   from: string,
   items: readonly T[],
   nodeOf: (item: T) => string,
@@ -84,7 +84,7 @@ export function sortedByDistance<T>(
 }
 
 /** Tells the distance of a node from this one. Undefined: its coordinate is unknown. */
-export function distancesFrom(view: ReadView, from: string): ((node: string) => number) | undefined {
+export function distancesFrom(view: RowView, from: string): ((node: string) => number) | undefined {
   const source = coordinateSet(view, from);
   if (source.size === 0) return undefined;
   const distances = new Map<string, number>();

@@ -1,12 +1,12 @@
 import { Kind } from './kinds.ts';
-import type { ReadView } from './store.ts';
+import type { RowView } from './store.ts';
 import { catalogKey } from './catalog-key.ts';
 import { decodeValue, type CheckValue } from './values.ts';
 
 /**
  * A check of a node. The serfHealth of a gateway comes from membership, all other checks as they were registered.
  */
-export function findCheck(view: ReadView, node: string, checkId: string): CheckValue | undefined {
+export function findCheck(view: RowView, node: string, checkId: string): CheckValue | undefined {
   const key = catalogKey(node, checkId);
   for (const kind of [Kind.memberHealth, Kind.check]) {
     const row = view.get(kind, key);
@@ -16,6 +16,6 @@ export function findCheck(view: ReadView, node: string, checkId: string): CheckV
 }
 
 /** serfHealth of a node: from membership for a gateway, else as it was registered. */
-export function serfHealth(view: ReadView, node: string): CheckValue | undefined {
+export function serfHealth(view: RowView, node: string): CheckValue | undefined {
   return findCheck(view, node, 'serfHealth');
 }

@@ -1,4 +1,10 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
+import { tokenListing } from '../../compat/routes/acl-common.ts';
+import { beginAlone } from '../../compat/routes/begin-alone.ts';
+import { inTurns } from '../../compat/watch/in-turns.ts';
+import { piecesOf } from '../support/pieces.ts';
+import { countRows } from '../support/rows-read.ts';
+import { apiRequest } from '../support/state.ts';
 import type { AclCommand } from '../../src/state/acl/commands.ts';
 import {
   aclKey,
@@ -6,6 +12,7 @@ import {
   findAcl,
   getAcl,
   listAcl,
+  tokensOver,
   managementPolicyId,
   type AclToken,
 } from '../../src/state/acl/values.ts';
@@ -230,6 +237,25 @@ describe('access control lists', () => {
     expect([...left].filter(({ value }) => value !== null).map(({ key }) => key)).toEqual([
       aclKey('token', ids.second),
     ]);
+  });
+
+  test('list and drop a thousand tokens some hundred at a time', async () => {
+    const nowMs = machine.nowUs / 1000;
+    for (let nth = 1000; nth < 2000; nth++) {
+      const expiresMs = nth % 100 === 0 ? nowMs - 1 : 0;
+      machine.do(token(ids.token.slice(0, -4) + nth, { secretId: `secret-${nth}`, expiresMs }));
+    }
+    const rowsRead = countRows(machine.store);
+    const expectFew = (): void => expect(rowsRead()).toBeLessThan(400);
+    const over = await inTurns(tokensOver(machine.store, nowMs), async (work) => {
+      expectFew();
+      work();
+    });
+    expectFew();
+    machine.do({ kind: 'acl-expire', ids: over });
+    expectFew();
+    const list = tokenListing(apiRequest('GET', '/v1/acl/tokens'), '', () => ({}));
+    expect(JSON.parse(piecesOf(beginAlone(list, machine.store), expectFew).join(''))).toHaveLength(990);
   });
 
   test('drop tokens that have expired', () => {

@@ -103,6 +103,8 @@ export interface AclTakeOver {
 /** Removes tokens that are over: see `isOver`. */
 export interface AclExpire {
   readonly kind: 'acl-expire';
+  /** Accessor ids of the tokens to look at. Default, and after forwarding: all. */
+  readonly ids?: readonly string[];
 }
 
 /** Replaces secrets that are stored as plain text by their sealed form. */
@@ -150,7 +152,7 @@ export function applyAclCommand(scope: WriteScope, command: AclCommand): AclOutc
     case 'acl-take-over':
       return takeOver(scope, command);
     case 'acl-expire':
-      return expire(scope);
+      return expire(scope, command.ids);
     case 'acl-seal':
       return sealPlain(scope, command);
   }
@@ -380,8 +382,9 @@ function takeOver(scope: WriteScope, part: AclTakeOver): AclOutcome {
   return done;
 }
 
-function expire(scope: WriteScope): AclOutcome {
-  for (const { row, value } of listAcl(scope.view, 'token')) {
+function expire(scope: WriteScope, ids: readonly string[] | undefined): AclOutcome {
+  const tokens = ids?.flatMap((id) => getAcl(scope.view, 'token', id) ?? []) ?? listAcl(scope.view, 'token');
+  for (const { row, value } of tokens) {
     if (isOver(scope.view, value, scope.nowMs)) scope.delete(Kind.acl, row.key);
   }
   return done;

@@ -1,6 +1,8 @@
+import type { Steps } from '../../kernel/steps.ts';
 import { prefixEnd } from '../../kernel/utf8-order.ts';
 import { Kind } from '../kinds.ts';
 import { canonicalSessionId } from '../session-id.ts';
+import { rowsOf } from '../scan-rows.ts';
 import type { ReadView, Row } from '../store.ts';
 import { decodeValue } from '../values.ts';
 import { digestOf, digestOfStored, sealedBy, unseal } from './secrets.ts';
@@ -149,11 +151,14 @@ function findByIndex<T extends AclTable>(view: ReadView, ix: string): AclEntry<T
 
 /** All of a table, ordered by id. */
 export function listAcl<T extends AclTable>(view: ReadView, table: T): readonly AclEntry<T>[] {
-  const prefix = `${table}/`;
-  return [...view.range(Kind.acl, prefix, prefixEnd(prefix))].flatMap((row) => entryOf<T>(row) ?? []);
+  return [...view.range(Kind.acl, ...aclRange(table))].flatMap((row) => entryOf<T>(row) ?? []);
 }
 
-function entryOf<T extends AclTable>(row: Row | undefined): AclEntry<T> | undefined {
+export function aclRange(table: AclTable): readonly [from: string, to: string | undefined] {
+  return [`${table}/`, prefixEnd(`${table}/`)];
+}
+
+export function entryOf<T extends AclTable>(row: Row | undefined): AclEntry<T> | undefined {
   return row?.value ? { row, value: decodeValue<AclTables[T]>(row.value) } : undefined;
 }
 
@@ -172,6 +177,17 @@ export function isOver(
   // One that never was here is not deleted: a fleet may have taken over its tokens alone.
   if (method === undefined) return false;
   return token.authMethodTerm === undefined ? method.value === null : method.term > token.authMethodTerm;
+}
+
+/** The accessor ids of the tokens that are over, in a step for each token. */
+export function* tokensOver(view: ReadView, nowMs: number): Steps<string[]> {
+  const ids: string[] = [];
+  for (const { value } of rowsOf(view.scan(Kind.acl, ...aclRange('token')))) {
+    const token = value && decodeValue<AclToken>(value);
+    if (token && isOver(view, token, nowMs)) ids.push(token.accessorId);
+    yield;
+  }
+  return ids;
 }
 
 export function isExpired({ expiresMs }: Pick<AclToken, 'expiresMs'>, nowMs: number): boolean {

@@ -2,6 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { addressFor, ipText, parseIp, parseReverse } from '../../../compat/dns/addresses.ts';
 import { dnsCatalog, type DnsCatalog } from '../../../compat/dns/dns-catalog.ts';
 import { isEncodable, parseTarget, RecordType } from '../../../compat/dns/query-names.ts';
+import { QuestionReads, RemoteCatalogs } from '../../../compat/dns/remote-catalog.ts';
 import { resolve, type Resolution, type ResolverContext } from '../../../compat/dns/resolver.ts';
 import { TopicMemo } from '../../../compat/watch/topic-memo.ts';
 import { serviceTtlSeconds } from '../../../compat/dns/ttl.ts';
@@ -17,11 +18,11 @@ function resolverOf(
   catalogs: Readonly<Record<string, CatalogFixture>>,
   options: Partial<ResolverContext> = {},
 ) {
-  const own = new Map<string, DnsCatalog>();
+  const own = new Map<string, () => DnsCatalog>();
   for (const [datacenter, catalog] of Object.entries(catalogs)) {
-    const memo = new TopicMemo(1000);
+    const memo = new TopicMemo(catalog.view, 1000);
     catalog.onCommit((touched) => memo.touch(touched));
-    own.set(datacenter, dnsCatalog(catalog.view, memo));
+    own.set(datacenter, () => dnsCatalog(catalog.view, memo, new QuestionReads(new RemoteCatalogs(() => 0))));
   }
   return (name: string, type: number): Resolution =>
     resolve(
@@ -30,7 +31,7 @@ function resolverOf(
         config: defaultDnsConfig,
         datacenter: 'dc1',
         translateWanAddrs: false,
-        catalogOf: (datacenter) => own.get(datacenter),
+        catalogOf: (datacenter) => own.get(datacenter)?.(),
         executed: () => ({ kind: 'unknown' }),
         random: () => 0,
         nowMs: 1_700_000_000_000,
@@ -255,11 +256,12 @@ describe('TTLs', () => {
 
 describe('the memo', () => {
   test('the memo has a limit and forgets entries whose topic changed', () => {
-    const memo = new TopicMemo(30);
+    const memo = new TopicMemo(new CatalogFixture().view, 30);
     for (let i = 0; i < 1000; i++) {
-      memo.get(`name-${i}`, (dependencies) => {
+      void memo.get(`name-${i}`, function* (_, dependencies) {
         dependencies.add(`topic-${i}`);
-        return { value: i, rows: 1 };
+        yield;
+        return [i];
       });
     }
     expect(memo.size).toBe(10);

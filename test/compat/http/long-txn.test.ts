@@ -48,7 +48,7 @@ test.each(['/v1/txn', '/v1/txn?pretty'])(
     const pieces = piecesOf(write.begin?.(), (nth) => fixture.machine.step(put(`t/${999 - nth}`, 'new')));
     expect(pieces.join('')).toBe(expected);
     expect(expected).not.toContain('"t/7');
-    expect(Math.max(...pieces.map((piece) => piece.split('"KV"').length - 1))).toBe(128);
+    expect(Math.max(...pieces.map((piece) => piece.split('"KV"').length - 1))).toBe(64);
   },
 );
 

@@ -1,12 +1,12 @@
 import type { HeldSession } from '../consul.ts';
-import { useLive } from '../live.ts';
+import { useLive, wholeCatalogMs } from '../live.ts';
 import { Link } from '../parts/link.tsx';
 import { List } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
 import { visible } from '../parts/text.ts';
 
 export function LocksPage() {
-  const sessions = useLive<readonly HeldSession[]>('/v1/grapevine/locks');
+  const sessions = useLive<readonly HeldSession[]>('/v1/grapevine/locks', wholeCatalogMs);
   return (
     <>
       <h2>Locks and sessions</h2>
