@@ -16,7 +16,8 @@ export type JsonValue =
 
 export type JsonObject = { readonly [name: string]: JsonValue };
 
-const longDigits = /\d{16}/;
+/** Digits that may be above 2^53. The indexes of a gateway have 16, and are below it. */
+const longDigits = /\d{17}|9\d{15}/;
 const surrogateEscape = /\\u[dD][89a-fA-F]/;
 
 /** Deepest nesting that is accepted, since rendering is recursive. Go refuses at 10000. */
@@ -27,7 +28,7 @@ export function parseJson(text: string): Result<JsonValue, string> {
   if (isTooDeep(text)) return err('exceeded max depth');
   const wellFormed = surrogateEscape.test(text) ? replaceLoneSurrogates(text) : text;
   try {
-    // Plain JSON.parse is several times as fast and exact where no number has 16 digits.
+    // Plain JSON.parse is several times as fast and exact where no number is that large.
     if (!longDigits.test(wellFormed)) return ok(JSON.parse(wellFormed) as JsonValue);
     return ok(parseLossless(wellFormed, null, losslessOptions) as JsonValue);
   } catch (error) {
