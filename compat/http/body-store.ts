@@ -64,10 +64,10 @@ export class BodyStore {
         waiting.push(chunk);
         bytes += chunk.length;
         if (bytes <= roundBytesMax) continue;
-        const problem = await problemOf(
-          stored.append({ text: Buffer.concat(waiting.splice(0)), isShared: false }),
-        );
-        if (problem !== undefined) return err(problem);
+        for (const text of waiting.splice(0)) {
+          const problem = await problemOf(stored.append({ text, isShared: false }));
+          if (problem !== undefined) return err(problem);
+        }
       }
       if (bytes <= roundBytesMax) return ok({ body: Buffer.concat(waiting) });
       const problem = await problemOf(stored.end());

@@ -68,10 +68,12 @@ export class NamelessFile {
   async #write(): Promise<void> {
     while (this.#unwritten.length > 0) {
       const chunks = this.#unwritten;
+      const bytes = this.#unwrittenBytes;
       this.#unwritten = [];
       this.#unwrittenBytes = 0;
       await this.#checkRoom();
-      await this.#file.writeFile(Buffer.concat(chunks));
+      const { bytesWritten } = await this.#file.writev(chunks);
+      if (bytesWritten < bytes) throw this.#noRoom();
     }
     this.#writing = undefined;
   }
@@ -80,7 +82,10 @@ export class NamelessFile {
     if (this.bytes < this.#checkedBytes) return;
     this.#checkedBytes = this.bytes + freeBytesMin / 8;
     const { bavail, bsize } = await statfs(this.#directory);
-    if (bavail * bsize >= freeBytesMin) return;
-    throw new Error(`too little room in ${this.#directory} for a list of this length`);
+    if (bavail * bsize < freeBytesMin) throw this.#noRoom();
+  }
+
+  #noRoom(): Error {
+    return new Error(`too little room in ${this.#directory} for a list of this length`);
   }
 }

@@ -117,11 +117,9 @@ export function openMigrator(
 
   const sessions = proxy && openSessionPairs(context, proxy);
   const requests = new ClientRequests(context, { holds, zones, sessions });
-  const bypass = openBypass(context, {
-    own: requests.dual?.ownWrites,
-    isOpen: (key) => requests.intents.isOpen(key),
-  });
-  const tail = proxy && openTail(context, { applying: (records) => bypass.applying(records) });
+  const isOpen = (key: string): boolean => requests.intents.isOpen(key);
+  const bypass = openBypass(context, { own: requests.dual?.ownWrites, isOpen });
+  const tail = proxy && openTail(context, { isOpen, applying: (records) => bypass.applying(records) });
   const reverse = openKeyCopyBack(context);
   const exported =
     proxy &&

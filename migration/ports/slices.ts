@@ -7,7 +7,7 @@ import type { Scan } from '../../src/state/store.ts';
 /** How many entries are decoded, digested or looked up in one slice. */
 export const entriesAtOnce = 128;
 /** How many names are compared or filtered in one slice. */
-export const namesAtOnce = 2048;
+export const namesAtOnce = 1024;
 /** How many bytes are copied in one slice. */
 const bytesAtOnce = 1024 * 1024;
 

@@ -18,6 +18,8 @@ export interface KeyPair {
 /** What an answer should come to. Guesses. */
 const bytesAim = 1024 * 1024;
 const namesCeiling = 4096;
+/** Callers look up several registers for each pair. */
+const pairsAtOnce = 48;
 
 /**
  * All keys below a prefix that either side has, as the source has them, some in each turn of the event loop.
@@ -36,7 +38,7 @@ export async function* keyPairs(
   const sides = [namesOfReader(reader), here];
   for await (const leaf of planLeaves(prefix, sides, sizer.namesMax, () => {})) {
     try {
-      yield* inSlices(await pairsOf(reader, view, leaf, sizer));
+      yield* inSlices(await pairsOf(reader, view, leaf, sizer), pairsAtOnce);
     } catch (error) {
       // Nobody can write such keys there, this gateway neither.
       if (!isUnnameable(error)) throw error;

@@ -44,6 +44,8 @@ export interface TailDeps {
   readonly takeListSlot: () => Promise<() => void>;
   /** To be called with how long a change took to get here. */
   readonly noteLag: (ms: number) => void;
+  /** Whether a dual write of the key is under way here, or waits for a repair. */
+  readonly isOpen: (key: string) => boolean;
   /** To be called before records of keys are stored. */
   readonly applying: (records: readonly MirrorRecord[]) => void;
 }

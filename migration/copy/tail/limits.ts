@@ -50,7 +50,7 @@ export const defaultTailLimits: TailLimits = {
   bytesPerSecondMax: 45_000_000,
   listsAtOnce: 6,
   batchRecordsMax: 128,
-  batchBytesMax: 4 * 1024 * 1024,
+  batchBytesMax: 512 * 1024,
   canaryMs: 5000,
   identityMs: 15_000,
   sourceLatencyMsMax: 1000,

@@ -26,6 +26,7 @@ export interface TailRunOptions {
   readonly tokenGiven: boolean;
   /** Resolves when an operator lets copying go on. Undefined: it is not paused. */
   readonly paused: () => Promise<void> | undefined;
+  readonly isOpen: TailDeps['isOpen'];
   /** Called before records of keys are stored. */
   readonly applying: (records: readonly MirrorRecord[]) => void;
 }
@@ -81,6 +82,7 @@ export class TailRun {
         Math.max(1, Math.floor((limits.waitingMax - 5 - this.#tails.size) / Math.max(1, this.#tails.size))),
       takeListSlot: () => this.#takeListSlot(),
       noteLag: (ms) => options.lag.add(ms),
+      isOpen: options.isOpen,
       applying: options.applying,
     };
   }

@@ -23,6 +23,8 @@ export interface Tail extends MigrationPart, TailControl {
 
 export interface TailOptions {
   readonly limits?: Partial<TailLimits>;
+  /** Whether a dual write of the key is under way here, or waits for a repair. */
+  readonly isOpen?: (key: string) => boolean;
   /** Called before records of keys are stored. */
   readonly applying?: (records: readonly MirrorRecord[]) => void;
   /** Replaces the reader of the configured addresses. */
@@ -188,7 +190,8 @@ class LiveTail implements Tail {
     const questions = leaves.flatMap((leaf) => (leaf.question === undefined ? [] : [leaf.question]));
     const problem = trouble ?? tail.trouble ?? tail.uncertainty ?? run.canary.uncertainty;
     const lags = leaves.map((leaf) => {
-      if (leaf.problem !== undefined || leaf.question !== undefined || !leaf.hot) return now - leaf.heardAtMs;
+      if (leaf.problem !== undefined || leaf.lastHeldBack !== undefined || !leaf.hot)
+        return now - leaf.heardAtMs;
       return leaf.pendingSinceMs === undefined ? 0 : now - leaf.pendingSinceMs;
     });
     const known = Math.max(
@@ -286,6 +289,7 @@ class LiveTail implements Tail {
       lag: this.#lag,
       tokenGiven: source.token !== '',
       paused: () => this.#paused?.over,
+      isOpen: this.#options.isOpen ?? (() => false),
       applying: this.#options.applying ?? (() => undefined),
     });
     this.#run.start();

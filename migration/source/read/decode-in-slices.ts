@@ -10,6 +10,8 @@ export async function decodeInSlices<T>(
   body: Buffer,
   decode: Decode<T>,
 ): Promise<Result<readonly T[], string>> {
+  // Several long answers may arrive at once.
+  if (body.length > bytesAtOnce / 2) await nextTurn();
   const items: T[] = [];
   for await (const slice of decodedSlices([body], decode)) {
     if (!slice.ok) return slice;

@@ -76,13 +76,13 @@ function encodedEntry(item: unknown, of: KvBody): Result<EncodedEntry, string> {
   const lockIndex = fields['LockIndex'] ?? 0;
   const createIndex = fields['CreateIndex'] ?? 0;
   const { ModifyIndex: modifyIndex, Session: session } = fields;
-  const name = JSON.stringify(key);
-  if (typeof text !== 'string') return err(`${name}: Value is not base64`);
+  const wrong = (what: string): Result<never, string> => err(`${JSON.stringify(key)}: ${what}`);
+  if (typeof text !== 'string') return wrong('Value is not base64');
   if (!isIndex(modifyIndex) || !isIndex(createIndex) || (of === 'list' && modifyIndex === 0)) {
-    return err(`${name}: CreateIndex or ModifyIndex is no index`);
+    return wrong('CreateIndex or ModifyIndex is no index');
   }
-  if (!isIndex(lockIndex)) return err(`${name}: LockIndex is no index`);
-  if (!isIndex(flags) && !isWideFlags(flags)) return err(`${name}: Flags is no uint64`);
+  if (!isIndex(lockIndex)) return wrong('LockIndex is no index');
+  if (!isIndex(flags) && !isWideFlags(flags)) return wrong('Flags is no uint64');
   return ok({
     key,
     text,

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { MirrorDigest } from '../../../compat/routes/mirror-digest.ts';
 import type { JsonObject } from '../../../compat/wire/go-json.ts';
 import { canonicalCatalogValue, canonicalText, comparedPart, type CatalogKind } from './canonical.ts';
@@ -11,14 +11,13 @@ import { canonicalCatalogValue, canonicalText, comparedPart, type CatalogKind } 
  *   catalog  SHA-256 of `<kind>\n` and the canonical text of the record's Value (`canonical.ts`)
  */
 export function digestKv(value: Uint8Array, flags: bigint): string {
-  return createHash('sha256').update(`kv\n${flags}\n`).update(value).digest('hex');
+  // In one call: an object of `createHash` for each key would lengthen every collection of garbage.
+  return hash('sha256', Buffer.concat([Buffer.from(`kv\n${flags}\n`), value]));
 }
 
 /** `value` must be canonical, as `canonicalCatalogValue` makes it. */
 export function digestCatalog(kind: CatalogKind, value: JsonObject): string {
-  return createHash('sha256')
-    .update(`${kind}\n${canonicalText(comparedPart(kind, value))}`)
-    .digest('hex');
+  return hash('sha256', `${kind}\n${canonicalText(comparedPart(kind, value))}`);
 }
 
 /** The digests as a gateway's routes take them. `catalog` takes an entry as Consul shows it. */

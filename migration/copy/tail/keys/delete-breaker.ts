@@ -41,6 +41,7 @@ export class DeleteBreaker {
         leaf.denied = new Set(leaf.question?.keys ?? []);
       }
       leaf.question = undefined;
+      leaf.lastHeldBack = undefined;
       leaf.index = 0;
       leaf.interrupt();
     }

@@ -6,6 +6,7 @@ import type { LeafState } from './leaf-state.ts';
 import type { LeafPlanner } from './leaf-planner.ts';
 import type { LeafTable } from './leaf-table.ts';
 import { describe, orAborted, pauseAfterFailure } from '../errors.ts';
+import { namesHere } from '../../../ports/names-here.ts';
 import { filterNames } from '../../../ports/slices.ts';
 
 /** The tail of the rule that is searched. */
@@ -101,7 +102,7 @@ export class Discovery {
     after: number,
     signal: AbortSignal,
   ): Promise<{ readonly index: number; readonly costMs: number }> {
-    const { deps, rule, planner } = this.#host;
+    const { deps, rule, planner, table } = this.#host;
     const { gateway, reader, limits } = deps;
     const askedMs = gateway.monoMs();
     const waiting = { index: after, waitMs: limits.waitMs };
@@ -111,8 +112,10 @@ export class Discovery {
       const names = await filterNames(answer.names, (name) => this.#host.owns(name));
       this.#host.counted(names.length);
       await this.cover(names);
+      const isStray = (name: string): boolean => table.find(name) === undefined && this.#host.owns(name);
       // Leaves from a cursor may lack keys that came here since, and that the source has deleted again.
-      if (this.askedAtMs < 0) await this.cover(await planner.ownNamesHere(rule.prefix));
+      if (this.askedAtMs < 0)
+        await this.cover(await namesHere(gateway.view, rule.prefix, undefined, isStray));
       const index = answer.meta.index === null || answer.meta.index < after ? 0 : answer.meta.index;
       return { index, costMs: gateway.monoMs() - (after === 0 ? askedMs : arrivedMs) };
     }

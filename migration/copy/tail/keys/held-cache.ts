@@ -58,9 +58,16 @@ export class HeldCache {
     this.#dirty.set(key, lastRequest);
   }
 
-  /** Reads in pieces, so that the event loop is not held. */
+  /** Reads in pieces, so that little is left for `current`, which holds the event loop. */
   async load(): Promise<void> {
-    if (this.#loaded) return;
+    if (!this.#loaded) await this.#readAll();
+    for (let left = this.#dirty.size; left > rowsAtOnce; left -= rowsAtOnce) {
+      this.#readDirty(rowsAtOnce);
+      await nextTurn();
+    }
+  }
+
+  async #readAll(): Promise<void> {
     const { prefix, tree } = this.#place;
     const to = tree ? prefixEnd(prefix) : `${prefix}\0`;
     for (let from = prefix; ;) {
@@ -76,14 +83,20 @@ export class HeldCache {
 
   /** By key. */
   current(): ReadonlyMap<string, Held> {
+    this.#readDirty(Infinity);
+    return this.#held;
+  }
+
+  #readDirty(keysMax: number): void {
+    let keys = 0;
     for (const [key, storedAt] of this.#dirty) {
+      if (++keys > keysMax) return;
+      this.#dirty.delete(key);
       this.settled.delete(key);
       const row = this.#view.get(Kind.kv, key);
       if (row === undefined) this.#held.delete(key);
       else this.#held.set(key, heldOf(row, storedAt));
     }
-    this.#dirty.clear();
-    return this.#held;
   }
 }
 

@@ -1,4 +1,7 @@
+import { must } from '../../../../src/kernel/assert.ts';
 import type { PhaseRule } from '../../../../src/state/migration-phases.ts';
+import { isLiveHere } from '../../../ports/names-here.ts';
+import { nextTurn } from '../../../ports/slices.ts';
 import type { ReadMeta, Waiting } from '../../../source/read/consul-reader.ts';
 import { encodeEntry, type EncodedEntry } from '../../../source/read/decode-kv.ts';
 import { gatewayKeys } from '../../../source/rules/gateway-keys.ts';
@@ -58,7 +61,7 @@ const looksPerComparison = 20;
 
 /** Copies one leaf's changes until the leaf is replaced or the rule's tail stops. Both interrupt it. */
 export async function runLeaf(host: LeafHost, leaf: LeafState): Promise<void> {
-  const { gateway, limits, throttles } = host.deps;
+  const { gateway, limits } = host.deps;
   let tries = 0;
   while (!leaf.isReplaced && !host.signal.aborted) {
     const own = new AbortController();
@@ -69,8 +72,7 @@ export async function runLeaf(host: LeafHost, leaf: LeafState): Promise<void> {
       await orAborted(paused, host.signal);
       continue;
     }
-    if (leaf.question !== undefined) {
-      throttles.note(`mass delete held back under ${leaf.name}`, 2 * limits.coldPollMs);
+    if (holdsDeletesBack(host, leaf)) {
       await gateway.clock.sleep(limits.coldPollMs, signal);
       continue;
     }
@@ -97,6 +99,20 @@ export async function runLeaf(host: LeafHost, leaf: LeafState): Promise<void> {
   }
   leaf.cache = undefined;
   leaf.lastList = undefined;
+}
+
+/** Whether the leaf still waits. A tree that a client deletes through a gateway goes here, too, and then needs no operator. */
+function holdsDeletesBack({ deps }: LeafHost, leaf: LeafState): boolean {
+  const key = leaf.lastHeldBack;
+  if (key === undefined) return false;
+  Object.assign(leaf, { cache: undefined, lastList: undefined });
+  if (!isLiveHere(deps.gateway.view, key) || (leaf.question === undefined && !deps.isOpen(key))) {
+    Object.assign(leaf, { lastHeldBack: undefined, question: undefined, index: 0 });
+    return false;
+  }
+  if (leaf.question !== undefined)
+    deps.throttles.note(`mass delete held back under ${leaf.name}`, 2 * deps.limits.coldPollMs);
+  return true;
 }
 
 /** The source takes no request for the leaf's keys: its own clients cannot use them either. They are left there. */
@@ -145,6 +161,8 @@ async function round(host: LeafHost, leaf: LeafState, signal: AbortSignal): Prom
   }
   const everyMs = isBusy ? untilNextMs(host, leaf) : host.coldMs * (0.75 + gateway.random() / 2);
   await gateway.clock.sleep(everyMs, signal);
+  // The pauses of many leaves may end at once.
+  await nextTurn();
   if (signal.aborted || leaf.isReplaced || host.isComparing(leaf)) return;
   if (isBusy || (await mayHaveChanged(host, leaf, signal))) await compare(host, leaf, undefined, signal);
 }
@@ -194,6 +212,7 @@ async function compare(
     await host.split(leaf, undefined);
     return;
   }
+  await cache.load();
   const { meta, decoded } = answer;
   const isShared = mayHoldOthers(host, leaf);
   const entries = isShared ? answer.entries.filter(({ key }) => host.owns(key)) : answer.entries;
@@ -290,7 +309,7 @@ function mayHoldOthers(host: LeafHost, leaf: LeafState): boolean {
   );
 }
 
-/** What of a difference may be committed. Undefined: nothing, since the breaker waits for an operator. */
+/** What of a difference may be committed. Undefined: nothing, since the breaker holds deletes back. */
 function weighed(host: LeafHost, leaf: LeafState, found: LeafDifference): LeafDifference | undefined {
   const deletes = found.deletes.filter(({ key }) => !leaf.denied.has(key));
   leaf.denied = new Set(found.deletes.filter(({ key }) => leaf.denied.has(key)).map(({ key }) => key));
@@ -300,7 +319,9 @@ function weighed(host: LeafHost, leaf: LeafState, found: LeafDifference): LeafDi
   // Keys of the first comparison were not created just now.
   const creates = leaf.compared ? found.upserts.filter(({ same }) => !same).length : 0;
   if (host.breaker.mayDelete(leaf, deletes.length, creates, found.live)) return { ...found, deletes };
-  const { gateway, evidence } = host.deps;
+  const { gateway, evidence, isOpen } = host.deps;
+  leaf.lastHeldBack = must(deletes.at(-1)).key;
+  if (isOpen(leaf.lastHeldBack)) return undefined;
   leaf.question = {
     where: leaf.name,
     deletes: deletes.length,

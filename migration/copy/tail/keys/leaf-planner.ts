@@ -4,7 +4,7 @@ import { hasTrueName } from '../../../source/rules/key-rules.ts';
 import { branchesOf, splitLeaves, type PlannedLeaf, type Leaf } from '../../../source/rules/leaves.ts';
 import type { TailDeps } from '../deps.ts';
 import { namesHere } from '../../../ports/names-here.ts';
-import { filterNames } from '../../../ports/slices.ts';
+import { filterNames, inSlices } from '../../../ports/slices.ts';
 import { commonPrefix } from '../../../../src/kernel/utf8-order.ts';
 
 /** How many entries are read to learn how large they are. With more names than the second number they are not. */
@@ -72,7 +72,8 @@ export class LeafPlanner {
   async #resized(prefix: string, planned: readonly PlannedLeaf[], total: number): Promise<readonly Leaf[]> {
     if (this.#isSized || planned.length < 2 || total > namesResizedMax) return planned;
     const names: string[] = [];
-    for (const leaf of planned) for (const name of leaf.names) names.push(name);
+    for await (const leaves of inSlices(planned, 8))
+      for (const leaf of leaves) for (const name of leaf.names) names.push(name);
     const step = Math.max(1, Math.floor(names.length / sampleSize));
     const sample = Array.from({ length: sampleSize }, (_, at) => names[at * step] ?? [])
       .flat()
@@ -98,15 +99,11 @@ export class LeafPlanner {
     return this.#owns(name) || name === gatewayKeys;
   }
 
-  async ownNamesHere(prefix: string): Promise<readonly string[]> {
-    return filterNames(await namesHere(this.#deps.gateway.view, prefix), this.#owns);
-  }
-
   #namesHere(): NameSource {
     const { view } = this.#deps.gateway;
     return {
-      names: (below) => this.ownNamesHere(below),
-      children: async (below) => filterNames(await namesHere(view, below, '/'), (name) => this.#mayOwn(name)),
+      names: (below) => namesHere(view, below, undefined, this.#owns),
+      children: (below) => namesHere(view, below, '/', (name) => this.#mayOwn(name)),
     };
   }
 }

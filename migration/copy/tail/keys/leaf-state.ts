@@ -66,6 +66,8 @@ export class LeafState implements Leaf {
   /** Time of this process that one comparison takes. */
   costMs = 0;
   problem: string | undefined;
+  /** The last key of the deletes that the breaker holds back. There is no question while this gateway deletes that key itself. */
+  lastHeldBack: string | undefined;
   question: BreakerQuestion | undefined;
   /** How many deletes an operator let through, and the keys whose deletion an operator forbade. */
   allowed = 0;
@@ -92,7 +94,7 @@ export class LeafState implements Leaf {
   /** Whether its last comparison left nothing open. */
   get isCertain(): boolean {
     const isJudged = this.compared && this.unproved === 0 && this.absenceIgnored === null;
-    return isJudged && this.problem === undefined && this.question === undefined;
+    return isJudged && this.problem === undefined && this.lastHeldBack === undefined;
   }
 
   get name(): string {

@@ -31,6 +31,8 @@ export class TailFixture {
   readonly tail: Tail;
   members: GatewayMember[] = [{ nodeId: 'gateway-id', nodeName: 'gateway', region: '', alive: true }];
   isRunner = true;
+  /** Whether a dual write of the key is under way. */
+  isOpen: (key: string) => boolean = () => false;
   /** Is added to the monotonic clock. */
   skippedMs = 0;
   /** What other gateways have not acknowledged. */
@@ -88,6 +90,7 @@ export class TailFixture {
       },
     };
     this.tail = openTail(context as PartContext, {
+      isOpen: (key) => this.isOpen(key),
       limits: { ...fastLimits, ...options.limits },
       ...(reader === undefined ? {} : { openReader: () => reader }),
     });

@@ -1,4 +1,4 @@
-import { describe, expect, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import fc from 'fast-check';
 import { routeTable } from '../../../../compat/routes/table.ts';
 import { namesHere } from '../../../../migration/ports/names-here.ts';
@@ -6,6 +6,7 @@ import { decodedSlices, decodeInSlices } from '../../../../migration/source/read
 import { decodeNames } from '../../../../migration/source/read/decode.ts';
 import { mergeNames } from '../../../../migration/source/read/plan-leaves.ts';
 import { sortedUnique } from '../../../../src/kernel/utf8-order.ts';
+import { put } from '../../../node/machine.ts';
 import { StateFixture } from '../../../support/state.ts';
 import { nextTurn } from '../../../../migration/ports/slices.ts';
 
@@ -15,13 +16,13 @@ const bodyOf = (list: readonly string[]): Buffer => Buffer.from(JSON.stringify(l
 describe('a long list', () => {
   test('is decoded in slices, with other work between them', async () => {
     const order: string[] = [];
-    setImmediate(() => order.push('other'));
     const decoded = await decodeInSlices(bodyOf(names), (text) => {
       order.push('slice');
+      setImmediate(() => order.push('other'));
       return decodeNames(text);
     });
     expect(decoded).toEqual({ ok: true, value: names });
-    expect(order.slice(0, 4)).toEqual(['slice', 'other', 'slice', 'slice']);
+    expect(order.slice(0, 4)).toEqual(['slice', 'other', 'slice', 'other']);
   });
 
   test('keeps names whole that end like the gap between two names', async () => {
@@ -70,4 +71,13 @@ test('the names of a replica leave out deleted keys, and directories that have n
   state.request(routeTable, 'DELETE', '/v1/kv/a/gone/1');
   expect(await namesHere(state.store, 'a/')).toEqual(live);
   expect(await namesHere(state.store, 'a/', '/')).toEqual(['a/', 'a/0/', 'a/1/', 'a/2/', 'a/x']);
+});
+
+test('the names of a replica are whole where one scan takes over from another', async () => {
+  const state = new StateFixture();
+  const keys = Array.from({ length: 9000 }, (_, n) => `a/${10_000 + n}`);
+  for (const key of keys) state.step(put(key, 'x'));
+  const scans = jest.spyOn(state.store, 'scanKeys');
+  expect(await namesHere(state.store, 'a/')).toEqual(keys);
+  expect(scans.mock.calls.length).toBeGreaterThan(1);
 });
