@@ -90,16 +90,15 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     openPool(parts, pool, keyring, {
       cluster: () => (pool === 'lan' ? (machine?.cluster ?? '') : ''),
       onReceived: ({ from, cluster, messages: raw }) => {
-        const messages: Message[] = [];
+        // A frame may bring dozens of pages, or of requests for them. A commit can end between two inputs.
         for (const each of raw) {
           try {
-            messages.push(decodeMessage(each));
+            loop?.input({ kind: 'received', pool, from, cluster, messages: [decodeMessage(each)] });
           } catch (error) {
             if (!(error instanceof MalformedError)) throw error;
             counts = { malformed: counts.malformed + 1 };
           }
         }
-        if (messages.length > 0) loop?.input({ kind: 'received', pool, from, cluster, messages });
       },
       onLost: (to, reason) => loop?.input({ kind: 'lost', pool, to, reason }),
     });

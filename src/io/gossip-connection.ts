@@ -28,7 +28,7 @@ const frameBytesUsual = 64 * 1024;
 /** How long written data may take to leave when a connection ends. */
 const softEndMs = 1000;
 /** After reading so much from one connection, the event loop serves others. */
-const sliceBytes = 1024 * 1024;
+const sliceBytes = 32 * 1024;
 
 export interface ConnectionOptions extends SealContext {
   readonly cluster: () => string;
@@ -71,6 +71,8 @@ export class Connection {
   #lastCounter = 0;
   #pinged = false;
   #reading = false;
+  /** Read since the last pause. Node hands over many chunks in one round. */
+  #slicedBytes = 0;
   #accepts = true;
 
   /** @param to the peer that this gateway dials; undefined for a connection that it accepted */
@@ -93,7 +95,11 @@ export class Connection {
     socket.setNoDelay(true);
     socket.on('data', (chunk) => this.#take(chunk));
     socket.on('drain', () => this.#isOpen() && events.drained(this));
-    socket.on('end', () => this.close('ended'));
+    socket.on('end', () => {
+      // The end may come during a pause, before the last frames were read.
+      this.#readFrames(Infinity);
+      this.close('ended');
+    });
     socket.on('error', (error) => {
       options.counters.socketError(error);
       this.close('failed');
@@ -183,16 +189,16 @@ export class Connection {
   }
 
   /** Reads in slices, so that a peer that sends at full speed does not keep the event loop from others. */
-  #readFrames(): void {
+  #readFrames(bytesMax = sliceBytes): void {
     this.#reading = false;
-    let bytes = 0;
     while (this.#accepts) {
       const frame = this.#reader.next();
       if (frame === undefined) return;
       if (frame === 'oversized') return this.#refuse('oversized');
-      bytes += frame.length;
+      this.#slicedBytes += frame.length;
       this.#frame(frame);
-      if (bytes < sliceBytes || !this.#accepts) continue;
+      if (this.#slicedBytes < bytesMax || !this.#accepts) continue;
+      this.#slicedBytes = 0;
       this.#reading = true;
       this.socket.pause();
       setImmediate(() => {

@@ -1,8 +1,7 @@
 import type { LogEntry, OriginId, ReplicatedRecord } from '../crdt/log-entry.ts';
 import type { SeqRange } from '../crdt/seq-ranges.ts';
-import { compareUtf8 } from '../kernel/utf8-order.ts';
 import { isReplicated } from '../state/kinds.ts';
-import type { Cursor, DottedRecord, Page } from '../replication/log.ts';
+import { compareCursors, type Cursor, type DottedRecord, type Page } from '../replication/log.ts';
 import type { Row, SetAside } from '../state/store.ts';
 import type { ReplicaCore } from './replica-core.ts';
 
@@ -140,13 +139,8 @@ function conflictsIn(core: ReplicaCore, from: Cursor, to: Cursor | undefined): r
   const { now } = core.store.setAsideCount('conflicts');
   return core.store
     .setAside('conflicts', 0, now)
-    .filter((each) => isBefore(from, each) && (to === undefined || !isBefore(to, each)))
+    .filter((each) => compareCursors(from, each) <= 0 && (to === undefined || compareCursors(each, to) < 0))
     .map((each) => ({ ...recordOf(each), origin: each.origin, seq: each.seq, beside: 0 }));
-}
-
-/** Whether `a` is `b` or before it. */
-function isBefore(a: Cursor, b: Cursor): boolean {
-  return a.kind === b.kind ? compareUtf8(a.key, b.key) <= 0 : a.kind < b.kind;
 }
 
 export function recordOf(row: Row | SetAside): ReplicatedRecord {

@@ -2,10 +2,9 @@ import type { OriginId } from '../crdt/log-entry.ts';
 import { hasSeq, type SeqRanges } from '../crdt/seq-ranges.ts';
 import { compareVersions } from '../crdt/version.ts';
 import type { Instant } from '../kernel/instant.ts';
-import { compareUtf8 } from '../kernel/utf8-order.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import { hashBytes, hashNumber, hashText, mix } from './hash.ts';
-import { startCursor, type Cursor, type DottedRecord, type ReplicatedLog } from './log.ts';
+import { compareCursors, startCursor, type Cursor, type DottedRecord, type ReplicatedLog } from './log.ts';
 import type { OriginSeen } from './message-parts.ts';
 import { auditOriginsMax, rowsMax, unsigned } from './messages.ts';
 import type { OriginTable } from './origin-table.ts';
@@ -161,7 +160,7 @@ export class Audit {
     const context = new Map(message.origins.map(({ origin, seen }) => [origin, seen]));
     this.#round = { ...round, repairContext: context, dueMs: nowMs + answerTimeoutMs };
     const by = topology.self.id;
-    outbox.sendNow(peer.endpoint, 'stream', { kind: 'state-pull', id: round.id, by, from: round.from });
+    this.#pull(round, round.from);
     if (!round.hinted) outbox.sendNow(peer.endpoint, 'packet', { kind: 'audit-hint', by, from: round.from });
   }
 
@@ -170,7 +169,7 @@ export class Audit {
     if (this.#round === undefined) this.#begin(message.by, message.from, true, nowMs);
   }
 
-  /** Joins the peer's page that repairs a divergence. Ignores pages that this audit did not ask for. */
+  /** Joins a page of the run with the divergence, and asks for the rest of it. Ignores pages that this audit did not ask for. */
   repair(message: StatePageMessage, now: Instant): void {
     const round = this.#round;
     if (round?.repairContext === undefined || round.id !== message.id) return;
@@ -183,6 +182,16 @@ export class Audit {
       origins.row(origin);
     }
     stats.divergencesRepaired += log.join(page, round.repairContext, now);
+    if (page.to === undefined || (round.to !== undefined && compareCursors(page.to, round.to) >= 0)) return;
+    this.#round = round;
+    this.#pull(round, page.to);
+  }
+
+  #pull({ id, peerId }: Round, from: Cursor): void {
+    const { outbox, topology } = this.#options;
+    const to = topology.peer(peerId)?.endpoint;
+    if (to !== undefined)
+      outbox.sendNow(to, 'stream', { kind: 'state-pull', id, by: topology.self.id, from });
   }
 
   /** Opens a round with a peer; answers where the next run begins (undefined: at the start of all). */
@@ -259,10 +268,6 @@ export class Audit {
     const seen = origin === undefined ? undefined : this.#options.log.originLog(origin)?.seen;
     return hasSeq(seen ?? [], seq);
   }
-}
-
-function compareCursors(a: Cursor, b: Cursor): number {
-  return a.kind - b.kind || compareUtf8(a.key, b.key);
 }
 
 /** Hashes what all replicas hold alike of a register. Its dot is left out: two gateways may log the same version. */

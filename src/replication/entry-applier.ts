@@ -67,6 +67,11 @@ export class EntryApplier {
     this.#superseded = new SupersededEntries(log);
   }
 
+  /** When `retryDeferred` or `resolveSuperseded` has something to do. */
+  get nextMs(): number {
+    return Math.min(this.retryAtMs, this.#superseded.nextMs);
+  }
+
   get deferredEntries(): number {
     let entries = 0;
     for (const { seqs } of this.#deferred.values()) entries += countSeqs(seqs);

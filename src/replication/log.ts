@@ -1,6 +1,7 @@
 import type { LogEntry, OriginId, ReplicatedRecord } from '../crdt/log-entry.ts';
 import type { SeqRange, SeqRanges } from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
+import { compareUtf8 } from '../kernel/utf8-order.ts';
 
 /** What a replica knows of one origin's log. */
 export interface OriginLog {
@@ -35,6 +36,10 @@ export interface Cursor {
 }
 
 export const startCursor: Cursor = { kind: 0, key: '' };
+
+export function compareCursors(a: Cursor, b: Cursor): number {
+  return a.kind - b.kind || compareUtf8(a.key, b.key);
+}
 
 /** A run of registers in the order of (kind, key), tombstones included. */
 export interface Page {

@@ -11,8 +11,8 @@ import { secondUs } from './stability.ts';
  * own pace.
  */
 const broadcastMax = 4096;
-const broadcastRecordsMax = 1024;
-const readBytesMax = 64 << 10;
+const broadcastRecordsMax = 512;
+const readBytesMax = 32 << 10;
 
 /**
  * Watches the log that this gateway writes. When peers know more of it than the database does, the database is a

@@ -3,7 +3,7 @@ import { recordsPerStep } from './sizes.ts';
 import type { SyncPageMessage } from './sync-messages.ts';
 
 const seqsMax = 2048;
-const [fewPulls, manyPulls] = [3, 16];
+const [fewPulls, manyPulls] = [3, 32];
 
 /**
  * How a sync asks for entries. Reading a page holds up the peer, and merging it this gateway. So where pages have many
@@ -18,13 +18,14 @@ export class PullPace {
     return this.seqs === seqsMax ? fewPulls : manyPulls;
   }
 
-  learn({ groups }: SyncPageMessage): void {
+  learn({ groups, whole }: SyncPageMessage): void {
     let [seqs, records] = [0, 0];
     for (const { superseded, dots } of groups) {
       seqs += countSeqs(superseded) + dots.length;
       for (const entry of dots) records += entry.records.length;
     }
     // It grows slowly: a few superseded entries say little about those that follow.
-    if (seqs > 0) this.seqs = Math.min(Math.ceil((recordsPerStep * seqs) / records), 2 * this.seqs, seqsMax);
+    const most = Math.min(whole ? 2 * this.seqs : seqs, seqsMax);
+    if (seqs > 0) this.seqs = Math.min(Math.ceil((recordsPerStep * seqs) / records), most);
   }
 }

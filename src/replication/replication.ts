@@ -266,7 +266,7 @@ export class Replication {
       this.#audit.nextMs,
       this.#partitionRecovery.nextMs,
       this.#outbox.nextMs,
-      this.#applier.retryAtMs,
+      this.#applier.nextMs,
       this.#heartbeats.nextMs,
       this.#ownHeadQuery.nextMs,
     );

@@ -13,7 +13,7 @@ export const streamBytesMin = 24 * 1024;
 export const streamChunkBytes = 48 * 1024;
 
 /** So many records are merged in a few milliseconds. */
-export const recordsPerStep = 256;
+export const recordsPerStep = 128;
 
 export const dotsHeaderBytes = 48;
 export const headBytes = 36;
@@ -51,15 +51,18 @@ export function chunked(entries: readonly EntryBody[]): readonly Chunk[] {
   const chunks: Chunk[] = [];
   let first = 0;
   let bytes = dotsHeaderBytes;
+  let records = 0;
   for (let i = 0; i <= entries.length; i++) {
     const size = sizes[i];
-    if (i > first && (size === undefined || bytes + size > bytesMax)) {
+    if (i > first && (size === undefined || bytes + size > bytesMax || records >= recordsPerStep)) {
       const lane = many || bytes > packetBytes ? 'stream' : 'packet';
       chunks.push({ dots: entries.slice(first, i), bytes, lane });
       first = i;
       bytes = dotsHeaderBytes;
+      records = 0;
     }
     bytes += size ?? 0;
+    records += entries[i]?.records.length ?? 0;
   }
   return chunks;
 }

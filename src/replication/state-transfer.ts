@@ -1,9 +1,18 @@
 import type { OriginId } from '../crdt/log-entry.ts';
 import type { SeqRanges } from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
-import { startCursor, type Cursor, type DottedRecord, type Page, type ReplicatedLog } from './log.ts';
+import {
+  compareCursors,
+  startCursor,
+  type Cursor,
+  type DottedRecord,
+  type Page,
+  type ReplicatedLog,
+} from './log.ts';
 import { recordsPerStep } from './sizes.ts';
 import type { StatePageMessage, StateRow } from './sync-messages.ts';
+
+const sliceBytesMax = 1024 * 1024;
 
 /** The page as the log takes it; undefined when a row points past the message's table of origins. */
 export function unpackPage(message: StatePageMessage): Page | undefined {
@@ -46,7 +55,7 @@ export class StateTransfer {
   /** When the next slice is joined, if one waits: in another step. */
   nextSliceMs = 0;
   /** What has come and is not joined yet, in order. */
-  readonly #slices: Page[] = [];
+  readonly #pages: Page[] = [];
   #collectedBelow = 0;
 
   constructor(log: ReplicatedLog, context: ReadonlyMap<OriginId, SeqRanges>, seenStampS: number) {
@@ -55,17 +64,17 @@ export class StateTransfer {
     this.seenStampS = seenStampS;
   }
 
-  /** How many slices wait for `joinSlice`. */
+  /** How many pages wait for `joinSlice`. */
   get backlog(): number {
-    return this.#slices.length;
+    return this.#pages.length;
   }
 
   /** Takes the next page; answers false for any other one. */
   take(message: StatePageMessage): boolean {
     const page = unpackPage(message);
-    if (this.hasAll || page === undefined || !isSame(page.from, this.next)) return false;
+    if (this.hasAll || page === undefined || compareCursors(page.from, this.next) !== 0) return false;
     for (const { origin, nodeId } of message.origins) this.#log.introduce(origin, nodeId);
-    this.#slices.push(...slicesOf(page));
+    this.#pages.push(page);
     this.#collectedBelow = Math.max(this.#collectedBelow, message.collectedBelow);
     this.tries = 0;
     if (page.to === undefined) this.hasAll = true;
@@ -73,10 +82,20 @@ export class StateTransfer {
     return true;
   }
 
+  /** Joins as much of the first page as has few rows on both sides: a page may prove a whole tree here to be deleted. */
   joinSlice(now: Instant): void {
     this.nextSliceMs = now.monoMs + 1;
-    const slice = this.#slices.shift();
-    if (slice !== undefined) this.#log.join(slice, this.#context, now);
+    const page = this.#pages.shift();
+    if (page === undefined) return;
+    const here = this.#log.page(page.from, 2 * recordsPerStep, sliceBytesMax);
+    const to = earliest([page.to, page.rows[recordsPerStep], here.to]);
+    if (to === undefined || to === page.to) {
+      this.#log.join(page, this.#context, now);
+      return;
+    }
+    const rows = page.rows.filter((row) => compareCursors(row, to) < 0);
+    this.#log.join({ ...page, to, rows, conflicts: [] }, this.#context, now);
+    this.#pages.unshift({ ...page, from: to, rows: page.rows.slice(rows.length) });
   }
 
   /** Counts as seen all that the peer had seen; answers the origins concerned. */
@@ -90,16 +109,7 @@ export class StateTransfer {
   }
 }
 
-/** Cuts a page, which is large so that it fills a long link, into pages that are joined in a moment each. */
-function* slicesOf(page: Page): Iterable<Page> {
-  let { from, rows } = page;
-  for (let to = rows[recordsPerStep]; to !== undefined; to = rows[recordsPerStep]) {
-    yield { ...page, from, to, rows: rows.slice(0, recordsPerStep), conflicts: [] };
-    [from, rows] = [to, rows.slice(recordsPerStep)];
-  }
-  yield { ...page, from, rows };
-}
-
-function isSame(a: Cursor, b: Cursor): boolean {
-  return a.kind === b.kind && a.key === b.key;
+/** Undefined stands for the end of all. Of equal cursors it answers the first. */
+function earliest(cursors: readonly (Cursor | undefined)[]): Cursor | undefined {
+  return cursors.filter((cursor) => cursor !== undefined).toSorted(compareCursors)[0];
 }

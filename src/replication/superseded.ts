@@ -1,9 +1,17 @@
 import type { OriginId } from '../crdt/log-entry.ts';
-import { addRange, coversRanges, hasSeq, noSeqs, unionRanges, type SeqRanges } from '../crdt/seq-ranges.ts';
+import {
+  addRange,
+  coversRanges,
+  hasSeq,
+  missingRanges,
+  noSeqs,
+  unionRanges,
+  type SeqRanges,
+} from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { ReplicatedLog } from './log.ts';
 import { isOverwritten, type EntryBody, type OriginRanges } from './message-parts.ts';
-import { bodyBytes } from './sizes.ts';
+import { bodyBytes, recordsPerStep } from './sizes.ts';
 
 // An entry is superseded when all registers that it wrote were overwritten since, and partial when some were. Its
 // sender adds the *context*: what it had seen of all logs that can have overwritten those registers.
@@ -12,6 +20,8 @@ import { bodyBytes } from './sizes.ts';
 const waitMsMax = 5000;
 /** Bytes of partial entries that are kept. Further ones are merged at once, and show in part. Guess. */
 const keptBytesMax = 32 << 20;
+/** More bytes of partial entries than this are resolved in steps, of so many seqs at most. */
+const [atOnceBytesMax, seqsPerStep] = [32 << 10, 4096];
 /** Batches per origin; what comes beyond that joins the last one. Guess. */
 const batchesPerOriginMax = 8;
 /** Ranges that a context tells of one log. */
@@ -26,18 +36,20 @@ class WaitingBatch {
   readonly needed = new Map<OriginId, SeqRanges>();
   /** The partial ones among the entries, by seq. */
   readonly bodies = new Map<number, EntryBody>();
+  bytes = 0;
 
   constructor(origin: OriginId, nowMs: number) {
     this.origin = origin;
     this.sinceMs = nowMs;
   }
 
-  get bytes(): number {
-    return [...this.bodies.values()].reduce((sum, body) => sum + bodyBytes(body), 0);
-  }
-
   add(seqs: SeqRanges): void {
     this.seqs = unionRanges(this.seqs, seqs);
+  }
+
+  remove({ seqs, bodies }: Resolved): void {
+    this.seqs = missingRanges(this.seqs, seqs);
+    for (const body of bodies) if (this.bodies.delete(body.seq)) this.bytes -= bodyBytes(body);
   }
 
   need(context: readonly OriginRanges[]): void {
@@ -107,6 +119,8 @@ export class SupersededEntries {
   readonly #log: ReplicatedLog;
   readonly #waiting: WaitingBatch[] = [];
   #keptBytes = 0;
+  /** When `takeResolved` has a further step to do, on the monotonic clock. */
+  nextMs = Infinity;
 
   constructor(log: ReplicatedLog) {
     this.#log = log;
@@ -130,6 +144,7 @@ export class SupersededEntries {
     const batch = this.#batchFor(origin, context, nowMs);
     batch.add([{ from: body.seq, to: body.seq }]);
     batch.bodies.set(body.seq, body);
+    batch.bytes += bytes;
     return true;
   }
 
@@ -138,17 +153,12 @@ export class SupersededEntries {
    */
   takeResolved(now: Instant): ReadonlyMap<OriginId, Resolved> {
     const resolved = new Map<OriginId, Resolved>();
+    this.nextMs = Infinity;
     if (this.#waiting.length === 0) return resolved;
-    // Batches may need each other: begin with all, and take out what lacks something until nothing changes.
-    let candidates: readonly WaitingBatch[] = this.#waiting;
-    for (;;) {
-      const left = candidates.filter(
-        (batch) => this.#hasContext(batch, candidates) && !this.#isDeferred(batch, now),
-      );
-      const done = left.length === candidates.length;
-      candidates = left;
-      if (done) break;
-    }
+    const ready = this.#withContext(this.#waiting);
+    const newest = this.#takeNewest(ready, now);
+    if (newest !== undefined) return newest;
+    const candidates = this.#withContext(ready.filter((batch) => !this.#isDeferred(batch, now)));
     for (const { origin, seqs, bodies } of candidates) {
       const before = resolved.get(origin);
       resolved.set(origin, {
@@ -159,8 +169,45 @@ export class SupersededEntries {
     const out = new Set(candidates);
     const kept = this.#waiting.filter((batch) => !out.has(batch) && now.monoMs - batch.sinceMs <= waitMsMax);
     this.#waiting.splice(0, this.#waiting.length, ...kept);
-    this.#keptBytes = kept.reduce((sum, batch) => sum + batch.bytes, 0);
+    this.#keptBytes = bytesIn(kept);
     return resolved;
+  }
+
+  /** Batches may need each other: begins with all, and takes out what lacks something until nothing changes. */
+  #withContext(batches: readonly WaitingBatch[]): readonly WaitingBatch[] {
+    const left = batches.filter((batch) => this.#hasContext(batch, batches));
+    return left.length === batches.length ? left : this.#withContext(left);
+  }
+
+  /**
+   * Resolves one step of many partial entries. Within one log only later entries overwrite, so the newest need no others.
+   * Undefined where they are few, or of several logs, which may have overwritten each other in any order.
+   */
+  #takeNewest(ready: readonly WaitingBatch[], now: Instant): ReadonlyMap<OriginId, Resolved> | undefined {
+    const partial = ready.filter(({ bodies }) => bodies.size > 0);
+    const origin = partial[0]?.origin;
+    if (origin === undefined || bytesIn(partial) <= atOnceBytesMax) return undefined;
+    if (partial.some((batch) => batch.origin !== origin)) return undefined;
+    const taken = { seqs: noSeqs, bodies: [] as EntryBody[] };
+    let records = 0;
+    for (const seq of newestFirst(seqsIn(ready, origin), seqsPerStep)) {
+      const body = partial.find(({ bodies }) => bodies.has(seq))?.bodies.get(seq);
+      if (body !== undefined) {
+        if (records >= recordsPerStep || this.#log.wouldDefer({ origin, seq, records: body.records }, now))
+          break;
+        taken.bodies.unshift(body);
+        records += body.records.length;
+      }
+      taken.seqs = addRange(taken.seqs, { from: seq, to: seq });
+    }
+    if (taken.seqs.length === 0) return undefined;
+    for (const batch of ready) {
+      batch.sinceMs = now.monoMs;
+      if (batch.origin === origin) batch.remove(taken);
+    }
+    this.#keptBytes = bytesIn(this.#waiting);
+    this.nextMs = now.monoMs + 1;
+    return new Map([[origin, taken]]);
   }
 
   /**
@@ -198,6 +245,16 @@ export class SupersededEntries {
     }
     return false;
   }
+}
+
+function bytesIn(batches: readonly WaitingBatch[]): number {
+  return batches.reduce((sum, batch) => sum + batch.bytes, 0);
+}
+
+function* newestFirst(seqs: SeqRanges, count: number): Iterable<number> {
+  let left = count;
+  for (const { from, to } of seqs.toReversed())
+    for (let seq = to; seq >= from && left-- > 0; seq--) yield seq;
 }
 
 function seqsIn(batches: readonly WaitingBatch[], origin: OriginId): SeqRanges {

@@ -1,4 +1,5 @@
 import { headOf, type SeqRange, type SeqRanges } from '../crdt/seq-ranges.ts';
+import { must } from '../kernel/assert.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import { hashText } from './hash.ts';
@@ -9,6 +10,7 @@ import { bucketOf, type OriginTable } from './origin-table.ts';
 import type { Outbox } from './outbox.ts';
 import type { Stability } from './stability.ts';
 import { bodyBytes, packetBytes, recordBytes } from './sizes.ts';
+import { StatePages } from './state-pages.ts';
 import { contextOfOrigins } from './superseded.ts';
 import type {
   StatePageMessage,
@@ -22,7 +24,8 @@ import type {
 /** How many peers are served at once (as in Corrosion), and how long a silent one keeps its place. */
 const servedMax = 3;
 const idleMs = 3000;
-const pageBytesMax = 256 * 1024;
+const pageBytesMax = 48 * 1024;
+const queuedBytesMax = 512 * 1024;
 const busyRetryMs = 80;
 
 /**
@@ -35,7 +38,7 @@ export class SyncServer {
   readonly #outbox: Outbox;
   readonly #stability: Stability;
   /** The peers that are served (node ids), and when each asked last. */
-  readonly #served = new Map<string, number>();
+  readonly #served = new Map<string, { readonly atMs: number; readonly pages: StatePages }>();
 
   constructor(log: ReplicatedLog, origins: OriginTable, outbox: Outbox, stability: Stability) {
     this.#log = log;
@@ -153,28 +156,25 @@ export class SyncServer {
 
   statePull(message: StatePullMessage, from: Endpoint, now: Instant): void {
     if (!this.#admit(message.by, message.id, from, now.monoMs)) return;
-    const page = this.#log.page(message.from, rowsMax / 2, pageBytesMax);
-    const { reply, bytes } = packPage(message.id, page, (origin) => this.#log.originLog(origin)?.nodeId);
-    this.#outbox.send(
-      'resync',
-      { kind: 'send', to: from, lane: 'stream', bulk: true, message: reply },
-      bytes,
-      now.monoMs,
-    );
+    for (const page of must(this.#served.get(message.by)).pages.after(message.id, message.from)) {
+      const { reply, bytes } = packPage(message.id, page, (origin) => this.#log.originLog(origin)?.nodeId);
+      const effect = { kind: 'send', to: from, lane: 'stream', bulk: true, message: reply } as const;
+      this.#outbox.send('resync', effect, bytes, now.monoMs);
+    }
   }
 
   /** Whether a peer may be served now; tells it when to try again where not. */
   #admit(by: string, id: number, from: Endpoint, nowMs: number): boolean {
     if (!this.#served.has(by) && this.#served.size >= servedMax) {
-      for (const [peer, atMs] of this.#served) if (nowMs - atMs > idleMs) this.#served.delete(peer);
+      for (const [peer, { atMs }] of this.#served) if (nowMs - atMs > idleMs) this.#served.delete(peer);
     }
     const full = !this.#served.has(by) && this.#served.size >= servedMax;
-    if (full || this.#outbox.queued('resync').bytes > 2 * pageBytesMax) {
+    if (full || this.#outbox.queued('resync').bytes > queuedBytesMax) {
       const retryMs = busyRetryMs + Math.ceil(this.#outbox.delayMs('resync'));
       this.#outbox.sendNow(from, 'packet', { kind: 'sync-busy', id, retryMs });
       return false;
     }
-    this.#served.set(by, nowMs);
+    this.#served.set(by, { atMs: nowMs, pages: this.#served.get(by)?.pages ?? new StatePages(this.#log) });
     return true;
   }
 

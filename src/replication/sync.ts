@@ -52,8 +52,8 @@ export interface SyncOptions {
   readonly onOwnHead: (head: number) => void;
 }
 
-/** The next page of whole state is asked for while no more than so many slices wait: about one page. */
-const backlogMax = 8;
+/** The next page of whole state is asked for while no more than so many wait to be joined. */
+const backlogMax = 12;
 const triesMax = 3;
 /**
  * Where nearly nothing is here and more entries than this are missing, whole state is cheaper than its history. Guess.

@@ -20,6 +20,16 @@ describe('the audit', () => {
     expect(counted.reduce((sum, { divergencesRepaired }) => sum + divergencesRepaired, 0)).toBe(2);
   });
 
+  test('restores in one round a loss of several pages', () => {
+    const world = new World({ seed: 1, regions: [2], timing: { auditEveryMs: 20_000 } });
+    for (let i = 0; i < 1500; i++) world.write(world.at(0), `key-${i}`, value(i));
+    world.run(3000);
+    for (let i = 0; i < 1500; i++) world.at(1).log.lose(`key-${i}`);
+    expect(world.runUntil(() => world.at(1).log.state().size > 0, 60_000)).toBeDefined();
+    world.run(100);
+    expect(world.alike()).toBe(true);
+  });
+
   test('counts no divergence for entries on their way or collected tombstones', () => {
     const world = new World({
       ...{ seed: 2, regions: [2, 2], timing: { auditEveryMs: 300 }, loss: 0.05, jitterMs: 50 },

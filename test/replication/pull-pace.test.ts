@@ -10,6 +10,6 @@ test('a page of superseded entries among large ones doubles what a sync asks for
     pace.learn({ kind: 'sync-page', id: 1, whole: true, groups, context: [] });
     return pace.seqs;
   };
-  expect(after({ dots: [{ seq: 9, records: Array.from<ReplicatedRecord>({ length: 64 }) }] })).toBe(4);
-  expect(after({ superseded: [{ from: 5, to: 8 }] })).toBe(8);
+  expect(after({ dots: [{ seq: 9, records: Array.from<ReplicatedRecord>({ length: 64 }) }] })).toBe(2);
+  expect(after({ superseded: [{ from: 5, to: 8 }] })).toBe(4);
 });

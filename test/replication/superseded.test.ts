@@ -35,3 +35,41 @@ test('an overwritten entry waits for all logs that can have overwritten it, also
   receiver.merge(first[299] as (typeof first)[number]);
   expect([...waiting.takeResolved(now).keys()]).toEqual([originOf(1)]);
 });
+
+/** The seqs that each step resolves of 100 partial entries in each of these logs, which all wait for each other. */
+function stepsOf(origins: readonly OriginId[]): readonly (readonly number[])[] {
+  const receiver = new FakeLog(originOf(1001), 'receiver');
+  const waiting = new SupersededEntries(receiver);
+  const context = origins.map((origin) => ({ origin, ranges: [{ from: 1, to: 100 }] }));
+  for (const origin of origins) {
+    const writer = new FakeLog(origin, origin);
+    receiver.introduce(origin, origin);
+    for (let txn = 0; txn < 100; txn++) {
+      expect(waiting.takeResolved(now).size).toBe(0);
+      const writes = Array.from({ length: 64 }, (_, i) => ({
+        key: `${origin}/${txn}/${i}`,
+        value: new Uint8Array(128),
+      }));
+      waiting.keep(origin, { ...writer.write(writes, now), size: 65 }, context, 0);
+    }
+  }
+  const steps: number[][] = [];
+  do {
+    const entries = [...waiting.takeResolved(now)].flatMap(([origin, { bodies }]) =>
+      bodies.map(({ seq, records }) => ({ origin, seq, records })),
+    );
+    for (const entry of entries) receiver.merge(entry);
+    steps.push(entries.map(({ seq }) => seq));
+  } while (waiting.nextMs < Infinity);
+  return steps;
+}
+
+test('many partial entries of one log are resolved in steps, none before a later one', () => {
+  expect(stepsOf([originOf(1)])).toEqual(
+    Array.from({ length: 50 }, (_, step) => [99 - 2 * step, 100 - 2 * step]),
+  );
+});
+
+test('partial entries of two logs that may have overwritten each other are resolved together', () => {
+  expect(stepsOf([originOf(1), originOf(2)]).map((seqs) => seqs.length)).toEqual([200]);
+});

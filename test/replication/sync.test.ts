@@ -69,8 +69,30 @@ describe('a newcomer', () => {
     }
     expect(world.runUntil(() => world.alike(), 10_000)).toBeDefined();
     expect(newcomer.replication.status(world.now(newcomer)).stats.transfers).toBe(1);
-    expect(Math.max(...join.mock.calls.map(([{ rows }]) => rows.length))).toBe(256);
+    expect(Math.max(...join.mock.calls.map(([{ rows }]) => rows.length))).toBe(128);
   });
+
+  test.each([
+    ['all pages arrive', 0, 25, 0],
+    ['some are lost', 150, 45, 12 * 192],
+  ])(
+    'gets 20,000 rows in small pages that fill a long link, where %s',
+    (_, cutMs, roundTripsMax, twiceMax) => {
+      const world = new World({ seed: 2, regions: [1], wanMs: () => 100, encode: true });
+      for (let i = 0; i < 20_000; i++) world.write(world.at(0), `key-${i}`, value(i));
+      const newcomer = world.join(1);
+      const pages: number[] = [];
+      world.onReceived = (__, message) => {
+        if (message.kind !== 'state-page' || pages.push(message.rows.length) !== 30 || cutMs === 0) return;
+        world.partition(() => true);
+        world.later(cutMs, () => world.heal());
+      };
+      expect(world.runUntil(() => world.alike(), 200 * roundTripsMax)).toBeDefined();
+      expect(Math.max(...pages)).toBe(512);
+      expect(pages.reduce((sum, rows) => sum + rows)).toBeLessThanOrEqual(20_000 + twiceMax);
+      expect(newcomer.replication.status(world.now(newcomer)).stats.transfers).toBe(1);
+    },
+  );
 
   test('fetches transactions in small pages, and the grant that they wait for first', () => {
     const world = new World({ seed: 2, regions: [1] });
@@ -99,7 +121,7 @@ describe('a newcomer', () => {
     expect(newcomer.replication.status(world.now(newcomer)).stats.deferred).toBeLessThan(first + 6);
   });
 
-  test('merges what waited for a grant 256 records at a time, and asks for none of it again', () => {
+  test('merges what waited for a grant 128 records at a time, and asks for none of it again', () => {
     const world = new World({ seed: 2, regions: [2] });
     world.run(1000);
     const [writer, reader] = [world.at(0), world.at(1)];
@@ -116,7 +138,7 @@ describe('a newcomer', () => {
     expect(world.alike()).toBe(true);
     const times = merge.mock.calls.map(([, now]) => now.monoMs);
     const steps = [...new Set(times)].map((time) => times.filter((each) => each === time).length);
-    expect(steps).toEqual([256, 256, 256, 256, 256, 256, 256, 208]);
+    expect(steps).toEqual([...Array.from({ length: 15 }, () => 128), 80]);
     expect(status()).toMatchObject({ deferredEntries: 0, stats: { wantsSent } });
   });
 
@@ -142,16 +164,16 @@ describe('a newcomer', () => {
 });
 
 describe('a gateway that was away while tombstones were collected', () => {
-  function deletedWhileAway(world: World, away: Machine): void {
+  function deletedWhileAway(world: World, away: Machine, deleted = 10): void {
     world.run(3000);
     const writer = world.at(0);
-    for (let i = 0; i < 20; i++) world.write(writer, `key-${i}`, value(i));
+    for (let i = 0; i < deleted + 10; i++) world.write(writer, `key-${i}`, value(i));
     world.run(3000);
     world.crash(away);
     world.run(4000);
     world.machines.splice(world.machines.indexOf(away), 1);
     world.announce();
-    for (let i = 0; i < 10; i++) world.write(writer, `key-${i}`, null);
+    for (let i = 0; i < deleted; i++) world.write(writer, `key-${i}`, null);
     world.run(3000);
     for (const machine of world.machines) machine.log.collect(world.now(machine).wallUs);
     world.machines.push(away);
@@ -166,6 +188,17 @@ describe('a gateway that was away while tombstones were collected', () => {
     expect(world.runUntil(() => world.alike(), 10_000)).toBeDefined();
     expect(away.log.state().size).toBe(10);
     expect(away.replication.status(world.now(away)).stats.transfers).toBe(1);
+  });
+
+  test('drops a deleted tree 256 keys at a time', () => {
+    const world = new World({ seed: 4, regions: [2] });
+    const away = world.at(1);
+    deletedWhileAway(world, away, 3000);
+    const join = jest.spyOn(away.log, 'join');
+    world.restart(away);
+    expect(world.runUntil(() => world.alike(), 10_000)).toBeDefined();
+    expect(away.log.state().size).toBe(10);
+    expect(Math.max(...join.mock.results.map((result) => Number(result.value)))).toBe(256);
   });
 
   test('fetches log entries only, if it had seen everything up to the collected tombstones', () => {
