@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import Database from 'better-sqlite3';
 import { must } from '../kernel/assert.ts';
 import type { Sql } from './sql.ts';
-import { logBytesMax, type OpenDatabase } from './sqlite-open.ts';
+import { checkpointPages, logBytesMax, type OpenDatabase } from './sqlite-open.ts';
 import { SqliteThread } from './sqlite-thread.ts';
 
 /** What SQLite tells of its log, in pages; -1 where there is none. */
@@ -13,9 +13,6 @@ interface Checkpoint {
   readonly log: number;
   readonly checkpointed: number;
 }
-
-/** The length of SQLite's log from which it moves what is there into the file of the database. */
-const checkpointPages = 1000;
 
 const copyBytes = 1024 * 1024;
 

@@ -21,6 +21,9 @@ export interface OpenDatabase {
 /** After a huge commit, such as a restore, SQLite shortens the write-ahead log to this. */
 export const logBytesMax = 64 * 1024 * 1024;
 
+/** The length of that log at which a commit moves it into the database. SQLite's default of 1,000 takes over 10 ms. */
+export const checkpointPages = 300;
+
 /** Version of the tables below. An older database is migrated, a newer one refused. */
 export const schemaVersion = 3;
 
@@ -119,6 +122,7 @@ export function openDatabase(options: SqliteOptions): OpenDatabase {
     db.pragma('foreign_keys = ON');
     db.pragma('cache_size = -16000');
     db.pragma(`journal_size_limit = ${logBytesMax}`);
+    db.pragma(`wal_autocheckpoint = ${checkpointPages}`);
     if (options.isArchive !== true) expectWhole(db, file);
     migrate(db, version);
     // A checkpoint on the other thread may take the lock of writers for a moment.

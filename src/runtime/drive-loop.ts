@@ -55,7 +55,7 @@ export type Question = Extract<Input, { readonly token: number }>;
 type WithoutToken<T> = T extends unknown ? Omit<T, 'token'> : never;
 
 /** A batch takes no more inputs once it has run for so long: clients that only read are served before the next one. */
-const batchMsMax = 4;
+const batchMsMax = 3;
 
 /** The inputs that a round must bring for a batch to wait for another, and the rounds of a batch at most. */
 const [gatheredMin, roundsMax] = [4, 4];

@@ -139,6 +139,22 @@ describe('streams', () => {
     expect(a.transport.stats().queueBytes).toBeGreaterThan(1_000_000);
   });
 
+  test('frames that come together with the end of their connection are all read', async () => {
+    const [a, b] = [await station({ keyring: keyring() }), await station({ keyring: keyring() })];
+    const link = await relay(b.transport.local);
+    a.transport.send(link.at, 'stream', bytesOf('first'));
+    await b.until(() => b.texts().length === 1);
+    const [near, far] = link.sockets as [Socket, Socket];
+    const held: Buffer[] = [];
+    near.removeAllListeners('data').on('data', (chunk: Buffer) => held.push(chunk));
+    for (const bytes of [40_000, 40_000, 40_000, 10]) {
+      a.transport.send(link.at, 'stream', bytesOf('x'.repeat(bytes)));
+      await new Promise((resolve) => near.once('data', resolve));
+    }
+    far.end(Buffer.concat(held));
+    await b.until(() => b.texts().length === 5);
+  });
+
   test('megabytes of small messages all arrive, in order', async () => {
     const [a, b] = [await station({ keyring: keyring() }), await station({ keyring: keyring() })];
     const count = 20_000;
