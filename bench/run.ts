@@ -23,6 +23,7 @@ import { putScript, wrk } from './wrk.ts';
 /** What runs after the rows, each in a process of its own. */
 const parts: Readonly<Record<string, readonly string[]>> = {
   holds: ['bench/holds.ts', '100000'],
+  crowds: ['bench/crowds.ts'],
   writes: ['bench/migration/run.ts'],
   rights: ['bench/rights.ts'],
   start: ['bench/start.ts'],

@@ -4,6 +4,7 @@ import type { Duplex } from 'node:stream';
 import { assert } from '../../src/kernel/assert.ts';
 import { AnswerBatch, type Unsent } from './answer-batch.ts';
 import { readDirectly, writeDirectly } from './direct-socket.ts';
+import { Pace } from './pace.ts';
 import { parsePlainHead, PlainRequest } from './plain-request.ts';
 import { PlainResponse, type AnswerBytes, type AnswerSink } from './plain-response.ts';
 
@@ -54,6 +55,9 @@ const silentMs = 100;
 const headBytesMax = 8 * 1024;
 /** A client that sends so much before it has its answer is not read any further. */
 const aheadBytesMax = 64 * 1024;
+
+/** Thousands of clients may leave at once. */
+const endings = new Pace();
 
 const noBody = Buffer.alloc(0);
 const headEnd = Buffer.from('\r\n\r\n');
@@ -131,8 +135,10 @@ class PlainConnection implements AnswerSink, Unsent {
 
   /** As Node's server does where a client ends its side. */
   readonly #onHalfClose = (): void => {
-    this.flush();
-    this.#socket.end();
+    endings.run(0, () => {
+      this.flush();
+      this.#socket.end();
+    });
   };
 
   readonly #onClose = (): void => {

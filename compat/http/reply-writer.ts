@@ -4,6 +4,7 @@ import { buffer } from 'node:stream/consumers';
 import { gzip } from 'node:zlib';
 import type { Reply, StoredBody } from '../wire/http.ts';
 import type { ProxiedReply } from './interceptor.ts';
+import { paceOf } from './pace.ts';
 import { PlainResponse } from './plain-response.ts';
 import type { SharedAnswer } from '../watch/live-queries.ts';
 
@@ -36,7 +37,7 @@ export function writeReply(
     sendStored(req, res, reply.status, headers, reply.stored);
     reply.stored.release();
   } else if (reply.body.length >= gzipBytesMin && acceptsGzip(req))
-    sendCompressed(res, reply.status, headers, reply.body);
+    sendBytes(req, res, reply.status, headers, bytesOf(reply.body));
   else send(res, reply.status, headers, reply.body, byteLength(reply.body));
 }
 
@@ -58,21 +59,41 @@ export function writeShared(
     send(res, answer.status, headers, answer.body, (shared.byteLength ??= byteLength(answer.body)));
     return;
   }
-  if (acceptsGzip(req)) {
-    if (shared.gzipped !== undefined) {
-      headers.push('Content-Encoding', 'gzip');
-      send(res, answer.status, headers, shared.gzipped, shared.gzipped.length);
-      return;
-    }
-    sendCompressed(res, answer.status, headers, answer.body, (gzipped) => {
-      shared.gzipped = gzipped;
-    });
-    return;
-  }
   // Long text is encoded once for all clients. Short text is sent as a string, in one packet with its headers.
-  const bytes = (shared.bytes ??= typeof answer.body === 'string' ? Buffer.from(answer.body) : answer.body);
-  send(res, answer.status, headers, bytes, bytes.length);
+  sendBytes(req, res, answer.status, headers, (shared.bytes ??= bytesOf(answer.body)));
 }
+
+/** The compressed form of bodies. Undefined: it could not be made. */
+const gzips = new WeakMap<Uint8Array, Promise<Uint8Array | undefined>>();
+
+function gzipped(body: Uint8Array): Promise<Uint8Array | undefined> {
+  const made =
+    gzips.get(body) ??
+    new Promise((resolve) =>
+      gzip(body, { level: 1 }, (error, bytes) => resolve(error === null ? bytes : undefined)),
+    );
+  gzips.set(body, made);
+  return made;
+}
+
+/** Sends a body that is worth compressing, and that many clients may get at once. */
+function sendBytes(
+  req: IncomingMessage,
+  res: ServerResponse,
+  status: number,
+  headers: FlatHeaders,
+  body: Uint8Array,
+): void {
+  const sendAs = (bytes = body): void => {
+    if (bytes !== body) headers.push('Content-Encoding', 'gzip');
+    paceOf(body).run(bytes.length, () => send(res, status, headers, bytes, bytes.length));
+  };
+  if (acceptsGzip(req)) void gzipped(body).then(sendAs);
+  else sendAs();
+}
+
+/** Beginning a stream takes as long as sending so many bytes. */
+const streamBytes = 64 * 1024;
 
 /** Sends a long body at the speed of its reader. If that breaks off, so does the connection. */
 function sendStored(
@@ -82,39 +103,35 @@ function sendStored(
   headers: FlatHeaders,
   stored: StoredBody,
 ): void {
-  const sendBody = (body: StoredBody): void => {
-    body.hold();
+  const pace = paceOf(stored);
+  // It holds its compressed form.
+  stored.hold();
+  const sendAs = (body: StoredBody): void => {
     if (res.destroyed || res.headersSent) {
-      body.release();
+      stored.release();
       return;
     }
+    if (body !== stored) headers.push('Content-Encoding', 'gzip');
     headers.push('Content-Length', String(body.bytes));
     res.writeHead(status, headers);
-    pipeline(Readable.from(body.chunks(), { objectMode: false }), res, (error) => {
-      body.release();
+    pipeline(Readable.from(pace.of(body.chunks()), { objectMode: false }), res, (error) => {
+      stored.release();
       if (error) res.destroy();
     });
   };
-  if (!acceptsGzip(req)) {
-    sendBody(stored);
-    return;
-  }
-  stored.hold();
-  stored
-    .gzipped()
-    .then(
-      (gzipped) => {
-        headers.push('Content-Encoding', 'gzip');
-        sendBody(gzipped);
-      },
-      () => sendBody(stored),
-    )
-    .finally(() => stored.release());
+  const form = acceptsGzip(req) ? stored.gzipped().catch(() => stored) : Promise.resolve(stored);
+  void form.then((body) => pace.run(streamBytes, () => sendAs(body)));
 }
 
 /** Sends an answer of the source Consul with its own status and headers only. */
 export function writeProxied(res: ServerResponse, passed: ProxiedReply): void {
-  const { status, headers, body } = passed;
+  const { body } = passed;
+  // Blocking queries that share one at the source get the same bytes.
+  if (body instanceof Uint8Array) paceOf(body).run(body.length, () => sendProxied(res, passed));
+  else sendProxied(res, passed);
+}
+
+function sendProxied(res: ServerResponse, { status, headers, body }: ProxiedReply): void {
   if (res.destroyed || res.headersSent) {
     if (body instanceof Readable) body.destroy();
     return;
@@ -143,22 +160,8 @@ function byteLength(body: string | Uint8Array): number {
   return typeof body === 'string' ? Buffer.byteLength(body) : body.length;
 }
 
-function sendCompressed(
-  res: ServerResponse,
-  status: number,
-  headers: FlatHeaders,
-  body: string | Uint8Array,
-  keep?: (gzipped: Uint8Array) => void,
-): void {
-  gzip(body, { level: 1 }, (error, gzipped) => {
-    if (error !== null) {
-      send(res, status, headers, body, byteLength(body));
-      return;
-    }
-    keep?.(gzipped);
-    headers.push('Content-Encoding', 'gzip');
-    send(res, status, headers, gzipped, gzipped.length);
-  });
+function bytesOf(body: string | Uint8Array): Uint8Array {
+  return typeof body === 'string' ? Buffer.from(body) : body;
 }
 
 function send(

@@ -3,6 +3,9 @@ import { RecentKeys } from './recent-keys.ts';
 import { TopicIndex } from './topic-index.ts';
 import { wakeInTurns } from './wake-in-turns.ts';
 
+/** Each follower makes a line of its own. */
+const followersAtOnceMax = 16;
+
 export interface KeyChangesOptions {
   /** The highest index of all keys. */
   readonly index: () => number;
@@ -72,7 +75,7 @@ export class KeyChanges {
     if (this.#followers.size === 0) return;
     const changed = [...this.#byTopic.affected(topics)];
     for (const follower of changed) follower.changedFrom(place);
-    void wakeInTurns(changed, (follower) => follower.wake(), this.#options.inTurn);
+    void wakeInTurns(changed, (follower) => follower.wake(), this.#options.inTurn, followersAtOnceMax);
   }
 
   /** Ends all followers. */
