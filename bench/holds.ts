@@ -98,7 +98,7 @@ async function catalog(keys: number): Promise<void> {
           Service: {
             Verb: 'set',
             Node,
-            Service: { ID, Service, Address: '127.0.0.2', Tags: ['a', 'b'], Port: 80 },
+            Service: { ID, Service, Address: `127.1.${node >> 8}.${node & 255}`, Tags: ['a', 'b'], Port: 80 },
           },
         },
         { Check: { Verb: 'set', Check: { Node, CheckID: ID, Name: ID, ServiceID: ID, Status: 'passing' } } },
@@ -126,7 +126,7 @@ async function catalog(keys: number): Promise<void> {
   dns.setServers([`127.0.0.1:${gateway.ports.dns}`]);
   await measure(gateway, {
     'DNS: the large service': () => dns.resolve4('large.service.consul'),
-    'DNS: the name of an address': () => dns.resolvePtr('2.0.0.127.in-addr.arpa'),
+    'DNS: the name of an address': () => dns.resolvePtr('0.0.1.127.in-addr.arpa'),
   });
   await gateway.stop();
 }
