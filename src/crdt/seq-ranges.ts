@@ -52,16 +52,26 @@ export function addRange(ranges: SeqRanges, added: SeqRange): SeqRanges {
 }
 
 export function unionRanges(a: SeqRanges, b: SeqRanges): SeqRanges {
-  return b.reduce(addRange, a);
+  if (b.length === 0) return a;
+  const union: SeqRange[] = [];
+  // Sorting two sorted lists merges them.
+  for (const range of [...a, ...b].toSorted((x, y) => x.from - y.from)) {
+    const last = union.at(-1);
+    if (last === undefined || range.from > last.to + 1) union.push(range);
+    else if (range.to > last.to) union[union.length - 1] = { from: last.from, to: range.to };
+  }
+  return union;
 }
 
 /** The seqs in `wanted` that are not in `held`. */
 export function missingRanges(wanted: SeqRanges, held: SeqRanges): SeqRanges {
   const missing: SeqRange[] = [];
+  let first = 0;
   for (const want of wanted) {
     let { from } = want;
-    for (const have of held) {
-      if (have.to < from) continue;
+    while ((held[first]?.to ?? Infinity) < from) first += 1;
+    for (let at = first; at < held.length; at++) {
+      const have = held[at] as SeqRange;
       if (have.from > want.to) break;
       if (have.from > from) missing.push({ from, to: have.from - 1 });
       from = have.to + 1;

@@ -3,7 +3,9 @@ import { recordsPerStep } from './sizes.ts';
 import type { SyncPageMessage } from './sync-messages.ts';
 
 const seqsMax = 2048;
-const [fewPulls, manyPulls] = [3, 32];
+const [fewPulls, manyPulls] = [3, 48];
+/** About how long it takes to merge a page. */
+const pageMs = 3;
 
 /**
  * How a sync asks for entries. Reading a page holds up the peer, and merging it this gateway. So where pages have many
@@ -13,9 +15,9 @@ export class PullPace {
   /** Seqs in one request. */
   seqs = seqsMax;
 
-  /** Requests under way. */
-  get pulls(): number {
-    return this.seqs === seqsMax ? fewPulls : manyPulls;
+  /** Requests under way. More than fill the link would only make the writes of clients wait behind their pages. */
+  pulls(roundTripMs: number): number {
+    return this.seqs === seqsMax ? fewPulls : Math.min(fewPulls + Math.ceil(roundTripMs / pageMs), manyPulls);
   }
 
   learn({ groups, whole }: SyncPageMessage): void {

@@ -266,7 +266,8 @@ export class Sync {
 
   /** Asks for more of the queue, or finishes the session when everything has come. */
   #pullMore(session: Session, nowMs: number): void {
-    while (session.pulls.size < session.pace.pulls && session.queue.length > 0) {
+    const pulls = session.pace.pulls(this.#roundTripMs(session.peerId));
+    while (session.pulls.size < pulls && session.queue.length > 0) {
       const { items, left } = this.#vectorDiff.nextPull(session.queue, session.pace.seqs);
       session.queue = [...left];
       const id = this.#newId();
@@ -302,8 +303,12 @@ export class Sync {
   }
 
   #answerTimeoutMs(peerId: string): number {
+    return 600 + 3 * this.#roundTripMs(peerId);
+  }
+
+  #roundTripMs(peerId: string): number {
     const peer = this.#options.topology.peer(peerId);
-    return 600 + 3 * (peer === undefined ? 100 : this.#options.links.roundTripMs(peer));
+    return peer === undefined ? 100 : this.#options.links.roundTripMs(peer);
   }
 
   /** Repeats requests that were not answered in time. The session fails after `triesMax` tries. */

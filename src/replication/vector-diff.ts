@@ -1,5 +1,5 @@
 import type { OriginId } from '../crdt/log-entry.ts';
-import { missingRanges, noSeqs, unionRanges, type SeqRange, type SeqRanges } from '../crdt/seq-ranges.ts';
+import { missingRanges, noSeqs, type SeqRange, type SeqRanges } from '../crdt/seq-ranges.ts';
 import type { EntryApplier } from './entry-applier.ts';
 import type { OriginRanges } from './message-parts.ts';
 import { rangesMax } from './messages.ts';
@@ -21,7 +21,7 @@ export class VectorDiff {
   /** The part of some ranges that is neither seen here nor waiting to be merged. */
   missingHere({ origin, ranges }: OriginRanges): SeqRanges {
     const row = this.#origins.row(origin);
-    return missingRanges(ranges, unionRanges(this.#origins.seen(row), this.#applier.waitingSeqs(origin)));
+    return missingRanges(missingRanges(ranges, this.#origins.seen(row)), this.#applier.waitingSeqs(origin));
   }
 
   stillMissing(items: readonly OriginRanges[]): readonly OriginRanges[] {

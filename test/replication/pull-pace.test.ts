@@ -13,3 +13,8 @@ test('a page of superseded entries among large ones doubles what a sync asks for
   expect(after({ dots: [{ seq: 9, records: Array.from<ReplicatedRecord>({ length: 64 }) }] })).toBe(2);
   expect(after({ superseded: [{ from: 5, to: 8 }] })).toBe(4);
 });
+
+test('a sync has more small pages under way the longer the link is', () => {
+  const pace = Object.assign(new PullPace(), { seqs: 2 });
+  expect([1, 60, 1000].map((roundTripMs) => pace.pulls(roundTripMs))).toEqual([4, 23, 48]);
+});
