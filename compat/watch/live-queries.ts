@@ -12,10 +12,9 @@ export interface SharedAnswer {
   readonly answer: Answer;
   /** The body where it is long. That of `answer` is then empty. */
   readonly stored?: StoredBody;
-  /** The length of the body in bytes, the body as bytes, and compressed. Set when first needed. */
+  /** The length of the body in bytes, and the body as bytes. Set when first needed. */
   byteLength?: number;
   bytes?: Uint8Array;
-  gzipped?: Uint8Array;
 }
 
 /** A blocked request. `deliver` is called at most once: when the result has changed, or by `expire`. */
@@ -74,7 +73,7 @@ interface Blocked {
   readonly deliver: (shared: SharedAnswer) => void;
 }
 
-type Wake = (blocked: Blocked, shared: SharedAnswer) => void;
+type Woken = { readonly blocked: Blocked; readonly shared: SharedAnswer };
 
 /** Estimated memory for an entry besides its body. Guess. */
 const entryOverheadBytes = 1024;
@@ -189,20 +188,16 @@ export class LiveQueries {
   touch(topics: Iterable<string>): void {
     this.#keptPages.touch(topics);
     for (const found of this.#finding) found.touch(topics);
-    const woken: { readonly blocked: Blocked; readonly shared: SharedAnswer }[] = [];
+    const woken: Woken[] = [];
     const errors: unknown[] = [];
     for (const entry of this.#byTopic.affected(topics)) {
       entry.changes += 1;
       if (entry.waiters.size === 0) this.#drop(entry);
-      else if (entry.making === undefined)
-        this.#refresh(entry, (blocked, shared) => woken.push({ blocked, shared }), errors);
+      else if (entry.making === undefined) this.#refresh(entry, woken, errors);
     }
     this.#trim();
     // Delivered last, when all entries are current: a client that is woken may send its next request at once.
-    const wake = ({ blocked, shared }: (typeof woken)[number]): void => handOver(blocked, shared, errors);
-    const { inTurn } = this.#options;
-    if (inTurn === undefined) woken.forEach(wake);
-    else if (woken.length > 0) void wakeInTurns(woken, wake, inTurn).then(() => this.#report(errors));
+    this.#wake(woken, errors);
     throwAll(errors.splice(0));
   }
 
@@ -319,12 +314,21 @@ export class LiveQueries {
       if (made instanceof Error || shared.answer.index > blocked.index) woken.push(blocked);
     }
     this.#remove(entry, woken);
-    if (entry.waiters.size > 0 && entry.changes > changes) {
-      this.#refresh(entry, (blocked, next) => handOver(blocked, next, errors), errors);
-    }
-    for (const blocked of woken) handOver(blocked, shared, errors);
+    const all = woken.map((blocked) => ({ blocked, shared }));
+    if (entry.waiters.size > 0 && entry.changes > changes) this.#refresh(entry, all, errors);
+    this.#wake(all, errors, shared.stored);
     this.#tidy(entry);
-    this.#report(errors);
+    this.#report(errors.splice(0));
+  }
+
+  /** `stored`: a body that is held until all have it. */
+  #wake(woken: readonly Woken[], errors: unknown[], stored?: StoredBody): void {
+    const wake = ({ blocked, shared }: Woken): void => handOver(blocked, shared, errors);
+    const { inTurn } = this.#options;
+    if (inTurn === undefined || woken.length === 0) return woken.forEach(wake);
+    stored?.hold();
+    const ended = wakeInTurns(woken, wake, inTurn).finally(() => stored?.release());
+    return void ended.then(() => this.#report(errors));
   }
 
   #report(errors: readonly unknown[]): void {
@@ -332,7 +336,7 @@ export class LiveQueries {
     else for (const error of errors) this.#options.onDefect(error);
   }
 
-  #refresh(entry: Entry, wake: Wake, errors: unknown[]): void {
+  #refresh(entry: Entry, all: Woken[], errors: unknown[]): void {
     let failed = false;
     let shared: SharedAnswer | undefined = defect(entry.index);
     try {
@@ -353,7 +357,7 @@ export class LiveQueries {
       if (wakes || failed) woken.push(blocked);
     }
     this.#remove(entry, woken);
-    for (const blocked of woken) wake(blocked, shared);
+    for (const blocked of woken) all.push({ blocked, shared });
     if (failed) this.#drop(entry);
     else this.#file(entry);
   }

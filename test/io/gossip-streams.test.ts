@@ -153,6 +153,7 @@ describe('streams', () => {
     }
     far.end(Buffer.concat(held));
     await b.until(() => b.texts().length === 5);
+    expect(b.texts().map((text) => text.length)).toEqual([5, 40_000, 40_000, 40_000, 10]);
   });
 
   test('megabytes of small messages all arrive, in order', async () => {

@@ -2,6 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { must } from '../../../src/kernel/assert.ts';
 import { beforeAll, LiveQueries, type SharedAnswer } from '../../../compat/watch/live-queries.ts';
+import type { InTurn } from '../../../compat/watch/wake-in-turns.ts';
 import type { LongAnswer, Read, StoredBody } from '../../../compat/wire/http.ts';
 import { readKeys, readTree } from '../../../compat/routes/kv-lists.ts';
 import { unrestricted } from '../../../compat/acl/access-control.ts';
@@ -56,11 +57,12 @@ class Gateway {
   readonly makings = new Set<Making>();
   readonly live: LiveQueries;
 
-  constructor(memoBytesMax = 1024 * 1024, pagesBytesMax = 1024 * 1024) {
+  constructor(memoBytesMax = 1024 * 1024, pagesBytesMax = 1024 * 1024, inTurn?: InTurn) {
     this.live = new LiveQueries({
       view: this.machine.store,
       memoBytesMax,
       pagesBytesMax,
+      ...(inTurn !== undefined && { inTurn }),
       storeBody: (answer, done) => {
         const making: Making = { answer, done, text: '' };
         this.makings.add(making);
@@ -304,4 +306,17 @@ describe('long answers', () => {
     gateway.finish();
     expect(got.map(({ answer }) => answer.status)).toEqual([500, 200]);
   });
+});
+
+test('many clients get a long answer in turns, and its body is held until the last has it', async () => {
+  const gateway = new Gateway(0, 0, async (work) => (await Promise.resolve(work))());
+  for (let key = 0; key < 20; key++) gateway.do(put(`t/${key}`, 'x'));
+  const read = readTree({ caller: unrestricted, prefix: 't/', pretty: false });
+  const holders: number[] = [];
+  for (let client = 0; client < 500; client++)
+    gateway.live.wait(read, beforeAll, ({ stored }) => holders.push((stored as TestBody).holders));
+  gateway.finish();
+  expect(holders).toHaveLength(200);
+  await new Promise((resolve) => setImmediate(resolve));
+  expect([holders.length, holders.at(-1), gateway.bodies.at(-1)?.holders]).toEqual([500, 1, 0]);
 });
