@@ -42,6 +42,8 @@ export interface TailDeps {
   readonly hotMax: () => number;
   /** Bounds how many leaves are listed at once. Resolves to a function that gives the slot back. */
   readonly takeListSlot: () => Promise<() => void>;
+  /** The same for leaves in which a change was seen: they do not wait for the first copy of another rule. */
+  readonly takeChangeSlot: () => Promise<() => void>;
   /** To be called with how long a change took to get here. */
   readonly noteLag: (ms: number) => void;
   /** Whether a dual write of the key is under way here, or waits for a repair. */

@@ -22,7 +22,7 @@ export interface TailLimits {
   readonly coldPollMs: number;
   /** What lists may add up to in a second while everything changes all the time. Consul builds every answer anew. Guess. */
   readonly bytesPerSecondMax: number;
-  /** Leaves that are listed at once during the first copy. */
+  /** Leaves that are listed at once for a first copy or a step, and as many after a change. */
   readonly listsAtOnce: number;
   readonly batchRecordsMax: number;
   readonly batchBytesMax: number;

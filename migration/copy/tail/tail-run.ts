@@ -43,8 +43,6 @@ export class TailRun {
   readonly #tails = new Map<string, RuleTail>();
   readonly #requests = new RequestCounter();
   readonly #ended: (() => void)[] = [];
-  readonly #slotWaiters: (() => void)[] = [];
-  #freeSlots: number;
   #zones: Zones;
   #termsVersion = 0;
   #running: Promise<void> = Promise.resolve();
@@ -57,7 +55,6 @@ export class TailRun {
     const { signal } = this.#stop;
     // Every request under way listens to it.
     setMaxListeners(0, signal);
-    this.#freeSlots = limits.listsAtOnce;
     this.#zones = new Zones(readGrants(gateway.view));
     this.agreement = new SourceAgreement({
       ...{ gateway, phases, reader, evidence, throttles, tokenGiven, signal },
@@ -80,7 +77,8 @@ export class TailRun {
       // Some connections are left for the names, the canary and the catalog, which wait as well.
       hotMax: () =>
         Math.max(1, Math.floor((limits.waitingMax - 5 - this.#tails.size) / Math.max(1, this.#tails.size))),
-      takeListSlot: () => this.#takeListSlot(),
+      takeListSlot: slots(options.limits.listsAtOnce),
+      takeChangeSlot: slots(options.limits.listsAtOnce),
       noteLag: (ms) => options.lag.add(ms),
       isOpen: options.isOpen,
       applying: options.applying,
@@ -184,19 +182,21 @@ export class TailRun {
     for (const tail of this.#tails.values()) tail.rebase();
     this.#onPhases();
   }
+}
 
-  async #takeListSlot(): Promise<() => void> {
-    if (this.#freeSlots === 0) await new Promise<void>((resolve) => this.#slotWaiters.push(resolve));
-    else this.#freeSlots -= 1;
-    let isTaken = true;
+/** Answers how to take one of so many slots. */
+function slots(count: number): TailDeps['takeListSlot'] {
+  const waiting: (() => void)[] = [];
+  let free = count;
+  return async () => {
+    if (free === 0) await new Promise<void>((resolve) => waiting.push(resolve));
+    else free -= 1;
     return () => {
-      if (!isTaken) return;
-      isTaken = false;
-      const next = this.#slotWaiters.shift();
-      if (next === undefined) this.#freeSlots += 1;
+      const next = waiting.shift();
+      if (next === undefined) free += 1;
       else next();
     };
-  }
+  };
 }
 
 function nameOf(of: MigrationKind, prefix: string): string {

@@ -134,17 +134,10 @@ async function leaveBehind({ deps, coldMs }: LeafHost, leaf: LeafState, signal: 
 
 /** Compares the leaf once: at once, after a change, or after a while. */
 async function round(host: LeafHost, leaf: LeafState, signal: AbortSignal): Promise<void> {
-  const { gateway, limits, takeListSlot } = host.deps;
+  const { gateway, limits } = host.deps;
   if (leaf.isDue) Object.assign(leaf, { isDue: false, index: 0 });
   if (leaf.index === 0) {
-    const giveBack = await takeListSlot();
-    try {
-      if (!signal.aborted && !leaf.isReplaced) await compare(host, leaf, undefined, signal);
-      // It keeps the slot meanwhile, so that a slow source is asked for fewer lists.
-      if (host.slowMs > 0) await gateway.clock.sleep(host.slowMs, signal);
-    } finally {
-      giveBack();
-    }
+    await compareInSlot(host, leaf, await host.deps.takeListSlot(), signal);
     return;
   }
   if (leaf.hot && host.deps.reader.canWait(leaf.prefix)) {
@@ -164,7 +157,26 @@ async function round(host: LeafHost, leaf: LeafState, signal: AbortSignal): Prom
   // The pauses of many leaves may end at once.
   await nextTurn();
   if (signal.aborted || leaf.isReplaced || host.isComparing(leaf)) return;
-  if (isBusy || (await mayHaveChanged(host, leaf, signal))) await compare(host, leaf, undefined, signal);
+  if (isBusy || !leaf.tree) await compare(host, leaf, undefined, signal);
+  else if (await mayHaveChanged(host, leaf, signal))
+    await compareInSlot(host, leaf, await host.deps.takeChangeSlot(), signal);
+}
+
+/** All leaves may be due at once, and each has its keys in memory while it is compared. So they take turns. */
+async function compareInSlot(
+  host: LeafHost,
+  leaf: LeafState,
+  giveBack: () => void,
+  signal: AbortSignal,
+): Promise<void> {
+  const { gateway } = host.deps;
+  try {
+    if (!signal.aborted && !leaf.isReplaced) await compare(host, leaf, undefined, signal);
+    // It keeps the slot meanwhile, so that a slow source is asked for fewer lists.
+    if (host.slowMs > 0) await gateway.clock.sleep(host.slowMs, signal);
+  } finally {
+    giveBack();
+  }
 }
 
 /** The pace counts from one request to the next. Some pause is left for others in any case. */
@@ -178,7 +190,7 @@ async function mayHaveChanged(host: LeafHost, leaf: LeafState, signal: AbortSign
   const { gateway, reader, limits } = host.deps;
   const sinceMs = gateway.monoMs() - leaf.comparedAtMs;
   const isOld = sinceMs > Math.max(2 * limits.waitMs, looksPerComparison * host.coldMs);
-  if (!leaf.tree || !reader.canWait(leaf.prefix) || isOld) return true;
+  if (!reader.canWait(leaf.prefix) || isOld) return true;
   const answer = await reader.keys(leaf.prefix, undefined, { signal });
   if (answer.kind === 'too-large' || answer.meta.index !== leaf.index || answer.meta.filtered) return true;
   if (digestNames(answer.names.filter((name) => host.owns(name))) !== leaf.names) return true;

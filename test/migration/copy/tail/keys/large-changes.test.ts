@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { kvAbsence } from '../../../../../migration/source/rules/kv-record.ts';
 import { until, type TailFixture } from '../fixture.ts';
@@ -54,4 +55,28 @@ test("the breaker asks about keys that are still here after this gateway's write
   fixture.isOpen = () => false;
   await until(isAsking);
   expect(Object.keys(fixture.keys('app/'))).toHaveLength(200);
+});
+
+test('where all leaves change at once, only a few are compared at a time', async () => {
+  await all.stop();
+  all = new Mirrored();
+  const limits = { leafNamesMax: 12, waitingMax: 2, listsAtOnce: 2 };
+  fixture = await all.mirrored(Object.fromEntries(keys.map((key) => [key, 'x'])), { limits });
+  const list = all.source.list.bind(all.source);
+  const changed = new Set<string>();
+  let [underWay, most] = [0, 0];
+  jest.spyOn(all.source, 'list').mockImplementation(async (prefix, options) => {
+    // A leaf that has changed is listed again and again for a while.
+    if (options?.waiting === undefined && !changed.has(prefix)) {
+      most = Math.max(most, ++underWay);
+      await sleep(50);
+      underWay -= 1;
+    }
+    changed.add(prefix);
+    return list(prefix, options);
+  });
+  for (const key of keys) all.source.set(key, 'y');
+  await all.caughtUp(fixture);
+  expect(changed.size).toBeGreaterThan(15);
+  expect(most).toBeLessThanOrEqual(2 * limits.listsAtOnce + limits.waitingMax);
 });
