@@ -22,8 +22,10 @@ export interface TailLimits {
   readonly coldPollMs: number;
   /** What lists may add up to in a second while everything changes all the time. Consul builds every answer anew. Guess. */
   readonly bytesPerSecondMax: number;
-  /** Leaves that are listed at once for a first copy or a step, and as many after a change. */
+  /** Leaves that are listed at once for a first copy or a step. */
   readonly listsAtOnce: number;
+  /** Leaves without a blocking query that are compared at once after a change. Each takes a few megabytes. Guess. */
+  readonly changedAtOnce: number;
   readonly batchRecordsMax: number;
   readonly batchBytesMax: number;
   /** Time between two writes of the canary. */
@@ -49,6 +51,7 @@ export const defaultTailLimits: TailLimits = {
   coldPollMs: 1000,
   bytesPerSecondMax: 45_000_000,
   listsAtOnce: 6,
+  changedAtOnce: 64,
   batchRecordsMax: 128,
   batchBytesMax: 512 * 1024,
   canaryMs: 5000,

@@ -77,8 +77,8 @@ export class TailRun {
       // Some connections are left for the names, the canary and the catalog, which wait as well.
       hotMax: () =>
         Math.max(1, Math.floor((limits.waitingMax - 5 - this.#tails.size) / Math.max(1, this.#tails.size))),
-      takeListSlot: slots(options.limits.listsAtOnce),
-      takeChangeSlot: slots(options.limits.listsAtOnce),
+      takeListSlot: slots(limits.listsAtOnce),
+      takeChangeSlot: slots(limits.changedAtOnce),
       noteLag: (ms) => options.lag.add(ms),
       isOpen: options.isOpen,
       applying: options.applying,

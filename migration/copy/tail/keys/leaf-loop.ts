@@ -155,7 +155,7 @@ async function round(host: LeafHost, leaf: LeafState, signal: AbortSignal): Prom
   const everyMs = isBusy ? untilNextMs(host, leaf) : host.coldMs * (0.75 + gateway.random() / 2);
   await gateway.clock.sleep(everyMs, signal);
   // The pauses of many leaves may end at once.
-  await nextTurn();
+  if (!isBusy) await nextTurn();
   if (signal.aborted || leaf.isReplaced || host.isComparing(leaf)) return;
   if (isBusy || !leaf.tree) await compare(host, leaf, undefined, signal);
   else if (await mayHaveChanged(host, leaf, signal))

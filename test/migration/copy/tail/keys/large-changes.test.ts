@@ -60,7 +60,7 @@ test("the breaker asks about keys that are still here after this gateway's write
 test('where all leaves change at once, only a few are compared at a time', async () => {
   await all.stop();
   all = new Mirrored();
-  const limits = { leafNamesMax: 12, waitingMax: 2, listsAtOnce: 2 };
+  const limits = { leafNamesMax: 12, waitingMax: 2, listsAtOnce: 2, changedAtOnce: 2 };
   fixture = await all.mirrored(Object.fromEntries(keys.map((key) => [key, 'x'])), { limits });
   const list = all.source.list.bind(all.source);
   const changed = new Set<string>();
@@ -78,5 +78,5 @@ test('where all leaves change at once, only a few are compared at a time', async
   for (const key of keys) all.source.set(key, 'y');
   await all.caughtUp(fixture);
   expect(changed.size).toBeGreaterThan(15);
-  expect(most).toBeLessThanOrEqual(2 * limits.listsAtOnce + limits.waitingMax);
+  expect(most).toBeLessThanOrEqual(limits.changedAtOnce + limits.listsAtOnce + limits.waitingMax);
 });
