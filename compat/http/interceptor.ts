@@ -21,7 +21,7 @@ export interface ProxiedRequest {
   readonly cancel: () => void;
 }
 
-/** The longest answer that shadow reads compare, of either side and after unpacking. */
+/** The longest answer to a client that is kept for a shadow read. */
 export const observedBytesMax = 512 * 1024;
 
 /** How this gateway answered a request. */

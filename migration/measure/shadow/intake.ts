@@ -12,6 +12,7 @@ import { normalizeAnswer, type NormalizedAnswer } from './answers/normalize.ts';
 import { asQuestion, readKindOf, type Question, type ReadKind } from './answers/question.ts';
 import type { Comparisons } from './comparisons.ts';
 import type { ClientGuarantees } from './guarantees/client-guarantees.ts';
+import { unpackedBytesMax } from './limits.ts';
 import type { AdaptiveRate } from './load/adaptive-rate.ts';
 import type { BackgroundQueue } from './load/background-queue.ts';
 import { ReadCounts, type EndpointCounts } from './load/read-counts.ts';
@@ -230,7 +231,7 @@ export class Intake {
       return;
     }
     this.#unpacking += 1;
-    gunzip(answer.body, { maxOutputLength: observedBytesMax }, (error, plain) => {
+    gunzip(answer.body, { maxOutputLength: unpackedBytesMax }, (error, plain) => {
       this.#unpacking -= 1;
       if (error !== null && codeOf(error) === 'ERR_BUFFER_TOO_LARGE') {
         this.#countDropped();
@@ -311,7 +312,7 @@ export function ruleOfRead(phases: Phases, { of, key, subject }: ReadKind): Phas
 /** Undefined: it is too long, or no gzip. */
 function unpacked(body: Uint8Array | string): Uint8Array | undefined {
   try {
-    return gunzipSync(body, { maxOutputLength: observedBytesMax });
+    return gunzipSync(body, { maxOutputLength: unpackedBytesMax });
   } catch {
     return undefined;
   }

@@ -20,3 +20,6 @@ export const shadowLimits = {
   /** How often it is noted that reads are waited for. Without a note for an hour the window of a report begins anew. */
   noteListeningEveryMs: 600_000,
 } as const;
+
+/** The longest answer of either side that is compared, without compression. */
+export const unpackedBytesMax = 16 * 1024 * 1024;

@@ -1,6 +1,5 @@
 import { unrestricted, type Caller } from '../../../../compat/acl/access-control.ts';
 import { answerHere } from '../../../../compat/routes/answer-here.ts';
-import { observedBytesMax } from '../../../../compat/http/interceptor.ts';
 import { Router } from '../../../../compat/http/router.ts';
 import type { RouteContext } from '../../../../compat/routes/context.ts';
 import type { Route } from '../../../../compat/routes/route.ts';
@@ -8,6 +7,7 @@ import type { ApiRequest, Method, RouteResult } from '../../../../compat/wire/ht
 import { Query } from '../../../../compat/wire/query.ts';
 import type { Requester, WireAnswer, WireRequest } from '../../../source/http/connection.ts';
 import type { GatewayPort } from '../../../ports/gateway-port.ts';
+import { unpackedBytesMax } from '../limits.ts';
 import type { SideAnswer } from './normalize.ts';
 import { beginAlone } from '../../../../compat/routes/begin-alone.ts';
 import { inPieces } from '../../../ports/slices.ts';
@@ -72,8 +72,8 @@ export function openGatewayReader({ gateway, routes, context }: GatewayReaderOpt
 
   return {
     read: async (path, caller) => {
-      const answer = await request({ method: 'GET', path, bytesMax: observedBytesMax }, caller);
-      return answer !== undefined && answer.body.length > observedBytesMax ? 'too-large' : answer;
+      const answer = await request({ method: 'GET', path, bytesMax: unpackedBytesMax }, caller);
+      return answer !== undefined && answer.body.length > unpackedBytesMax ? 'too-large' : answer;
     },
     connection: {
       address: 'this gateway',

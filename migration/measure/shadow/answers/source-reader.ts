@@ -1,8 +1,8 @@
-import { observedBytesMax } from '../../../../compat/http/interceptor.ts';
 import { tooLarge } from '../../../source/proxy/replies.ts';
 import type { Requester } from '../../../source/http/connection.ts';
 import type { SourceAnswer, SourceAsker, SourceQuestion } from '../../../source/proxy/source-proxy.ts';
 import { sharedRequester } from '../../../source/read/shared-reader.ts';
+import { unpackedBytesMax } from '../limits.ts';
 import type { SideAnswer } from './normalize.ts';
 
 /** Undefined: the source did not answer, or with a server error, or refused the request for its rate. */
@@ -10,7 +10,7 @@ export async function readSource(
   source: SourceAsker,
   question: Pick<SourceQuestion, 'path' | 'token' | 'signal'>,
 ): Promise<SideAnswer | 'too-large' | undefined> {
-  const answer = await source.ask({ method: 'GET', bytesMax: observedBytesMax, ...question });
+  const answer = await source.ask({ method: 'GET', bytesMax: unpackedBytesMax, ...question });
   if (answer.kind !== 'answer' && answer.why === tooLarge) return 'too-large';
   if (answer.kind !== 'answer' || answer.status >= 500 || answer.status === 429) return undefined;
   const contentType = answer.header('content-type');

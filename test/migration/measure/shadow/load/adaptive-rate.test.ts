@@ -143,13 +143,13 @@ test.each(['the gateway', 'the source', 'a client with gzip'])(
   async (side) => {
     const rig = await new Rig({ phases: new FakePhases(ruleOf('kv', '', 'shadow')) }).start();
     const url = '/v1/kv/t/?recurse';
-    const entry = rig.put('t/0', 'x'.repeat(1000));
-    for (let nth = 1; nth < 2000; nth++) {
+    const entry = rig.put('t/0', 'x'.repeat(100_000));
+    for (let nth = 1; nth < 140; nth++) {
       if (side === 'the gateway') rig.copy({ ...entry, key: `t/${nth}` });
-      if (side === 'the source') rig.source.put(`t/${nth}`, 'x'.repeat(1000));
+      if (side === 'the source') rig.source.put(`t/${nth}`, 'x'.repeat(100_000));
     }
     if (side === 'a client with gzip')
-      rig.read(url, { body: gzipSync(`[${' '.repeat(600_000)}]`), encoding: 'gzip' });
+      rig.read(url, { body: gzipSync(`[${' '.repeat(17_000_000)}]`), encoding: 'gzip' });
     else rig.read(url, { answeredBy: side === 'the source' ? 'here' : 'source' });
     await rig.idle();
     expect(sumCells(rig.shadow.ownEvidence().cells).counts).toMatchObject({
@@ -173,4 +173,16 @@ test('an LRU map forgets what was used least recently, and never what is in cons
   expect(forgotten).toHaveLength(901);
   expect(forgotten).not.toContain(-1);
   expect(forgotten).toEqual(forgotten.toSorted((a, b) => a - b));
+});
+
+test('a list of a megabyte that its client got compressed is compared', async () => {
+  const rig = await new Rig({ phases: new FakePhases(ruleOf('kv', '', 'shadow')) }).start();
+  for (let nth = 0; nth < 10; nth++) rig.put(`t/${nth}`, 'x'.repeat(100_000));
+  const url = '/v1/kv/t/?recurse';
+  const answer = await rig.source.ask({ method: 'GET', path: url, token: '' });
+  if (answer.kind !== 'answer') throw new Error(answer.kind);
+  rig.read(url, { body: gzipSync(answer.body), encoding: 'gzip' });
+  await rig.idle();
+  expect(sumCells(rig.shadow.ownEvidence().cells).counts).toMatchObject({ compared: 1, dropped: 0 });
+  await rig.stop();
 });
