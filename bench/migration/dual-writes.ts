@@ -34,8 +34,11 @@ export async function measureDualWrites(
     bare: await Clients.open(proxy, clients),
     txn: await Clients.open(txnProxy, clients),
   };
+  // The other ways write outside the prefix. In it, the gateway would copy their writes, and take the processor from them.
   const round = (way: keyof typeof ways, ms: number): Promise<Round> =>
-    ways[way].round(ms, (wire, n) => wire.put(`/v1/kv/${prefix}${way}-${n % 1000}`, valueOf(`write ${n} `)));
+    ways[way].round(ms, (wire, n) =>
+      wire.put(`/v1/kv/${way === 'through' ? prefix : 'past/'}${way}-${n % 1000}`, valueOf(`write ${n} `)),
+    );
   const took: Record<keyof typeof ways, number[][]> = { through: [], direct: [], txn: [], bare: [] };
   const names = ['through', 'direct', 'txn', 'bare'] as const;
   for (const name of names) await round(name, warmMs);

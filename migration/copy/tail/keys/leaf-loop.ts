@@ -59,6 +59,9 @@ const firstWaitMs = 1000;
 /** A leaf that does not change is compared after so many looks at its names. In a large tree that takes minutes. */
 const looksPerComparison = 20;
 
+/** While only dual writes change a leaf, the pause between its lists grows to so many times the shortest. */
+const echoesMax = 6;
+
 /** Copies one leaf's changes until the leaf is replaced or the rule's tail stops. Both interrupt it. */
 export async function runLeaf(host: LeafHost, leaf: LeafState): Promise<void> {
   const { gateway, limits } = host.deps;
@@ -182,7 +185,7 @@ async function compareInSlot(
 /** The pace counts from one request to the next. Some pause is left for others in any case. */
 function untilNextMs({ paceMs, deps }: LeafHost, leaf: LeafState): number {
   const sinceMs = deps.gateway.monoMs() - leaf.askedAtMs;
-  return Math.max(deps.limits.hotMinMs, paceMs / 4, paceMs - sinceMs);
+  return Math.max(deps.limits.hotMinMs * Math.max(leaf.echoes, 1), paceMs / 4, paceMs - sinceMs);
 }
 
 /** A list of names costs a fraction of a list of values, and has the same index. */
@@ -253,6 +256,8 @@ async function compare(
   // Copying was paused meanwhile. The source is asked again when it goes on.
   if (deps.paused() !== undefined) return;
   const isChange = found.upserts.length > 0 || found.deletes.length > 0;
+  const isEcho = (meta.index ?? 0) > (waiting?.index ?? Infinity) && areDualWrites(deps, found);
+  leaf.echoes = isEcho ? Math.min(leaf.echoes + 1, echoesMax) : 0;
   // The change is at most as old as the last answer, which did not have it.
   if (isChange) leaf.pendingSinceMs ??= isPrompt && leaf.arrivedAtMs > 0 ? leaf.arrivedAtMs : arrivedMs;
   leaf.arrivedAtMs = arrivedMs;
@@ -280,6 +285,10 @@ async function compare(
   if (isNews) leaf.changedAtMs = doneMs;
   host.planner.learn(allowed.items, answer.bytes);
   await splitIfLarge(host, leaf, entries, answer.bytes);
+}
+
+function areDualWrites({ isOpen }: TailDeps, { upserts, deletes }: LeafDifference): boolean {
+  return upserts.every(({ entry }) => isOpen(entry.key)) && deletes.every(({ key }) => isOpen(key));
 }
 
 interface LeafContent {

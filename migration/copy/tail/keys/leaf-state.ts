@@ -63,6 +63,8 @@ export class LeafState implements Leaf {
   /** It has a blocking query. Other leaves are looked at now and then. */
   hot = false;
   changedAtMs = Number.NEGATIVE_INFINITY;
+  /** How many answers in a row had changed by nothing but dual writes, which gateways store themselves. */
+  echoes = 0;
   /** Time of this process that one comparison takes. */
   costMs = 0;
   problem: string | undefined;
