@@ -28,6 +28,6 @@ export class PullPace {
     }
     // It grows slowly: a few superseded entries say little about those that follow.
     const most = Math.min(whole ? 2 * this.seqs : seqs, seqsMax);
-    if (seqs > 0) this.seqs = Math.min(Math.ceil((recordsPerStep * seqs) / records), most);
+    if (seqs > 0) this.seqs = Math.min(Math.max(Math.floor((recordsPerStep * seqs) / records), 1), most);
   }
 }

@@ -18,7 +18,7 @@ export interface HousekeepingOptions {
 const checkIntervalMs = 5000;
 
 /** Tombstones that one commit removes at most: some milliseconds of work. */
-const collectMax = 128;
+const collectMax = 64;
 
 /** Regularly removes old tombstones and checks the database file. Answers how to stop. */
 export function startHousekeeping(options: HousekeepingOptions): () => void {
