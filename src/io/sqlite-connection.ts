@@ -69,7 +69,7 @@ export class SqliteConnection {
 
   statement(sql: string): Statement {
     let statement = this.#statements.get(sql);
-    if (statement === undefined) this.#statements.set(sql, (statement = this.#db.prepare(sql)));
+    if (statement === undefined) this.#statements.set(sql, (statement = this.#db.prepare(plannedOnce(sql))));
     return statement;
   }
 
@@ -85,6 +85,14 @@ export class SqliteConnection {
     this.#db = db;
     this.#statements.clear();
   }
+}
+
+/**
+ * SQLite plans a query anew with each call where a bare parameter bounds a range or is a LIMIT, which takes ten times as long as
+ * a short read. A unary plus changes no value, and hides it from the planner.
+ */
+function plannedOnce(sql: string): string {
+  return sql.startsWith('SELECT') ? sql.replaceAll('?', '+?') : sql;
 }
 
 /** The highest index of each kind's rows, and of those that were removed. */
