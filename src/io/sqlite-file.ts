@@ -1,4 +1,4 @@
-import { closeSync, fstatSync, openSync, read, statSync } from 'node:fs';
+import { closeSync, fdatasync, fstatSync, openSync, read, statSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
@@ -42,6 +42,7 @@ export class SqliteFile {
   #thread: SqliteThread | undefined;
   /** Copies and sliced transactions. While there are any, commits stay in SQLite's log. */
   #users = 0;
+  #isFlushing = false;
   /** The next look at a checkpoint, or at a log that is being shortened. */
   #timer: NodeJS.Timeout | undefined;
 
@@ -122,6 +123,7 @@ export class SqliteFile {
 
   #afterCheckpoint(): void {
     if (this.#thread?.isBusy === true) {
+      this.#flush();
       this.#timer = setTimeout(() => this.#afterCheckpoint(), pollMs).unref();
       return;
     }
@@ -129,6 +131,14 @@ export class SqliteFile {
     this.#thread = undefined;
     this.#open.db.pragma(`wal_autocheckpoint = ${checkpointPages}`);
     this.#shortenLog();
+  }
+
+  /** Sends to the disk what a checkpoint has written so far. Else it all goes at the end, and commits wait behind it. */
+  #flush(): void {
+    if (this.#isFlushing) return;
+    this.#isFlushing = true;
+    // SQLite's own flush reports a failing disk.
+    fdatasync(must(this.#descriptor), () => (this.#isFlushing = false));
   }
 
   /** SQLite applies the limit whenever it begins its log anew. */
