@@ -2,10 +2,10 @@ import { compareCursors, type Cursor, type Page, type ReplicatedLog } from './lo
 
 /** The first page has a whole run of an audit. Two of the later ones are read in one step. */
 const [firstRowsMax, firstBytesMax] = [512, 256 * 1024];
-const [laterRowsMax, laterBytesMax] = [192, 64 * 1024];
+const [laterRowsMax, laterBytesMax] = [128, 48 * 1024];
 
 /** Pages under way to one peer. */
-const windowMax = 12;
+const windowMax = 18;
 
 /**
  * Reads the pages of whole state for one peer. They are small, so that reading one holds up nobody. To fill a long link they are

@@ -53,7 +53,7 @@ export interface SyncOptions {
 }
 
 /** The next page of whole state is asked for while no more than so many wait to be joined. */
-const backlogMax = 12;
+const backlogMax = 18;
 const triesMax = 3;
 /**
  * Where nearly nothing is here and more entries than this are missing, whole state is cheaper than its history. Guess.

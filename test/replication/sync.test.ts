@@ -74,7 +74,7 @@ describe('a newcomer', () => {
 
   test.each([
     ['all pages arrive', 0, 25, 0],
-    ['some are lost', 150, 45, 12 * 192],
+    ['some are lost', 150, 45, 18 * 128],
   ])(
     'gets 20,000 rows in small pages that fill a long link, where %s',
     (_, cutMs, roundTripsMax, twiceMax) => {
