@@ -5,6 +5,7 @@ import type { Row } from '../../../src/state/store.ts';
 export const readers: ReadonlySet<string> = new Set([
   'scan',
   'scanKeys',
+  'freeze',
   'constructor',
   'get',
   'range',
