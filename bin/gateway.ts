@@ -288,6 +288,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   const http = openHttp({
     config,
     holds,
+    onReader: () => loop.noteReader(),
     context,
     live,
     agent,

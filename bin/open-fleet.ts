@@ -189,10 +189,12 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     onBatch: () => {
       lan?.flush();
       wan?.flush();
+      port.committed();
     },
     onFatal: parts.onFatal,
     onDefect: parts.onDefect,
     holds: parts.holds,
+    onSlowDisk: (ms) => log.warn({ ms: Math.round(ms) }, 'the disk is slow: writes waited for it'),
   });
   const port: GossipFleet = new GossipFleet({
     ...{ machine: running, loop, services, encrypted: keyring !== undefined },

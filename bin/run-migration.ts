@@ -126,7 +126,10 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
     },
     ownerOf: (prefix) => zoneOfKey(replica.zones, prefix)?.ownerId,
     ownHead: () => ({ origin: replica.origin, seq: replica.headSeq }),
-    untilSeen: (origin, seq, waitMs) => untilSeen(parts, origin as OriginId, seq, waitMs),
+    untilSeen: async (origin, seq, waitMs) => {
+      await untilSeen(parts, origin as OriginId, seq, waitMs);
+      await loop.flushed();
+    },
     confirm: async (scope) => {
       const answer = await port.confirm(scope);
       return answer.kind === 'confirmed' ? undefined : notOwnedText({ ...answer, kind: 'not-owned' });

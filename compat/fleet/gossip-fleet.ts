@@ -58,7 +58,7 @@ export interface GossipFleetOptions {
 const keyringMsMax = 5000;
 /** Time limit for the delivery of a user event. */
 const eventMsMax = 5000;
-const confirmed: Promise<Confirmation> = Promise.resolve({ kind: 'confirmed' });
+const confirmed: Confirmation = { kind: 'confirmed' };
 
 /** The fleet as this gateway knows it by gossip. */
 export class GossipFleet implements FleetPort {
@@ -86,6 +86,7 @@ export class GossipFleet implements FleetPort {
         const ageMs = machine.ageMs(nodeId, now);
         return ageMs === undefined ? undefined : now.monoMs - ageMs;
       },
+      isAhead: () => options.loop.isFlushing,
       reachable: (nodeId) => machine.isReachable(nodeId),
     });
     this.zone = {
@@ -108,6 +109,11 @@ export class GossipFleet implements FleetPort {
     this.#since.set(nodeId, wallMs(this.#options));
     this.#live = undefined;
     for (const listener of this.#listeners) listener();
+  }
+
+  /** Call this after each commit, when it is on disk. */
+  committed(): void {
+    this.#freshness.keepProofs();
   }
 
   self(pool: Pool): MemberView {
@@ -148,7 +154,8 @@ export class GossipFleet implements FleetPort {
   }
 
   confirm(scope: ReadScope): Promise<Confirmation> {
-    if (this.#decides(scope)) return confirmed;
+    // The last entries of the zone's earlier owner may be in a commit that readers do not see yet.
+    if (this.#decides(scope)) return this.#options.loop.flushed().then(() => confirmed);
     return new Promise((resolve) => {
       this.#options.loop.ask({ kind: 'confirm', scope }, (answer) => {
         if (answer.kind === 'confirmed') resolve(answer.confirmation);

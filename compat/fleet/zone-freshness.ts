@@ -16,6 +16,8 @@ export interface FreshnessSource {
    * since the start.
    */
   readonly provedAtMs: (nodeId: string) => number | undefined;
+  /** Whether `provedAtMs` may count entries that readers do not see yet, since they are not on disk. */
+  readonly isAhead: () => boolean;
   /** Whether the gateway can be reached. */
   readonly reachable: (nodeId: string) => boolean;
 }
@@ -52,9 +54,21 @@ export class ZoneFreshness {
   /** Whether this gateway owns all zones and is the only live one. */
   #alone = false;
   readonly #proofs = new Map<string, Proof>();
+  /** By node id: what `provedAtMs` answered at `#keptAtMs`. */
+  #kept = new Map<string, number | undefined>();
+  #keptAtMs = -Infinity;
 
   constructor(source: FreshnessSource) {
     this.#source = source;
+  }
+
+  /** Notes the proofs, for the times when the source is ahead. */
+  keepProofs(): void {
+    const { nowMs, zones, live, provedAtMs, isAhead } = this.#source;
+    if (isAhead() || nowMs() - this.#keptAtMs < keptMs) return;
+    this.#keptAtMs = nowMs();
+    const writers = [...zones().map(({ ownerId }) => ownerId), ...live()];
+    this.#kept = new Map(writers.map((nodeId) => [nodeId, provedAtMs(nodeId)]));
   }
 
   of(scope: ReadScope): Freshness {
@@ -103,11 +117,11 @@ export class ZoneFreshness {
 
   /** The oldest proof among these gateways, and whether all owners can be reached. */
   #take(owners: readonly string[], writers: readonly string[]): Proof {
-    const { nodeId, nowMs, provedAtMs, reachable } = this.#source;
+    const { nodeId, nowMs, provedAtMs, isAhead, reachable } = this.#source;
     let oldest: number | undefined = nowMs();
     for (const member of new Set([...owners, ...writers])) {
       if (member === nodeId || oldest === undefined) continue;
-      const proved = provedAtMs(member);
+      const proved = isAhead() ? this.#kept.get(member) : provedAtMs(member);
       oldest = proved === undefined ? undefined : Math.min(oldest, proved);
     }
     const knownLeader = owners.length > 0 && owners.every((member) => member === nodeId || reachable(member));

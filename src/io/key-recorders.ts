@@ -5,8 +5,9 @@ import type { KeyRecorder } from '../state/store.ts';
 export class KeyRecorders {
   readonly #open = new Map<Set<string>, Kind>();
 
-  open(kind: Kind): KeyRecorder {
-    const keys = new Set<string>();
+  /** `unflushed`: keys that were written, but that readers do not see yet. */
+  open(kind: Kind, unflushed?: Iterable<string>): KeyRecorder {
+    const keys = new Set(unflushed);
     this.#open.set(keys, kind);
     return { keys, close: () => this.#open.delete(keys) };
   }

@@ -1,7 +1,8 @@
 import { compareUtf8 } from '../kernel/utf8-order.ts';
-import type { Kind } from '../state/kinds.ts';
+import { Kind } from '../state/kinds.ts';
 import { FrozenRows, type PresentRows } from './frozen-rows.ts';
 import { bytesOf, Moments } from './moments.ts';
+import type { ReplacedRows } from './replaced-rows.ts';
 import type { FrozenView, KeyRow, Row, Scan } from '../state/store.ts';
 
 /** Where a scan reads. */
@@ -118,6 +119,8 @@ interface Keeper {
 export class Scans {
   readonly #open = new Set<Keeper>();
   readonly moments = new Moments();
+  /** Set until a commit is on disk. What begins meanwhile shows the state before that commit. */
+  unflushed: ReplacedRows | undefined;
 
   /** `at`: the index of a moment. Default: now. */
   open<T extends { readonly key: string }>(
@@ -127,14 +130,20 @@ export class Scans {
   ): RangeScan<T> {
     const replaced = at === undefined ? [] : this.moments.replacedSince(at);
     const scan = new RangeScan(range, source, (ended) => this.#open.delete(ended), replaced);
-    this.#open.add(scan);
+    this.#add(scan, [range.kind]);
     return scan;
   }
 
   freeze(kinds: readonly Kind[], present: PresentRows): FrozenView {
     const frozen: FrozenRows = new FrozenRows(kinds, present, () => this.#open.delete(frozen));
-    this.#open.add(frozen);
+    this.#add(frozen, kinds);
     return frozen;
+  }
+
+  /** Keeps the keys readable as readers see them now, with this highest index. */
+  keepMoment(index: number): void {
+    this.moments.add(index);
+    this.#tellUnflushed(this.moments, Kind.kv);
   }
 
   get areOpen(): boolean {
@@ -145,5 +154,14 @@ export class Scans {
   keep(kind: Kind, key: string, held: () => Row | undefined): void {
     for (const scan of this.#open) scan.keep(kind, key, held);
     this.moments.keep(kind, key, held);
+  }
+
+  #add(keeper: Keeper, kinds: readonly Kind[]): void {
+    for (const kind of kinds) this.#tellUnflushed(keeper, kind);
+    this.#open.add(keeper);
+  }
+
+  #tellUnflushed(keeper: Keeper, kind: Kind): void {
+    for (const [key, row] of this.unflushed?.of(kind) ?? []) keeper.keep(kind, key, () => row);
   }
 }

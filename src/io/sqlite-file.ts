@@ -5,14 +5,9 @@ import { promisify } from 'node:util';
 import Database from 'better-sqlite3';
 import { must } from '../kernel/assert.ts';
 import type { Sql } from './sql.ts';
-import { checkpointPages, logBytesMax, type OpenDatabase } from './sqlite-open.ts';
+import { SqliteDisk } from './sqlite-disk.ts';
+import { logBytesMax, type OpenDatabase } from './sqlite-open.ts';
 import { SqliteThread } from './sqlite-thread.ts';
-
-/** What SQLite tells of its log, in pages; -1 where there is none. */
-interface Checkpoint {
-  readonly log: number;
-  readonly checkpointed: number;
-}
 
 const copyBytes = 1024 * 1024;
 
@@ -35,6 +30,8 @@ export interface SlicedConnections {
 
 /** The file of an open database, for those who use it beside its connection. */
 export class SqliteFile {
+  /** Undefined: the state is in memory, or need not outlive a crash. */
+  readonly disk: SqliteDisk | undefined;
   readonly #open: OpenDatabase;
   readonly #snapshots = new Set<Database.Database>();
   /** Stays open as long as the database: a process that closes any descriptor of a file loses its lock on that file. */
@@ -49,6 +46,12 @@ export class SqliteFile {
   constructor(open: OpenDatabase) {
     this.#open = open;
     if (open.file !== ':memory:') this.#descriptor = openSync(open.file, 'r+');
+    if (open.lock !== undefined) this.disk = new SqliteDisk(open);
+  }
+
+  /** Call it when a commit is on disk. */
+  checkpointIfDue(): void {
+    if (!this.#isInUse && this.disk?.isBusy === false && this.disk.isLogLong) this.disk.startCheckpoint();
   }
 
   /** Undefined: the state is in memory, or the file cannot be opened now. */
@@ -71,26 +74,41 @@ export class SqliteFile {
 
   /** Copies the database while it is in use. The copy has all that was committed before the call. */
   async copy(to: string): Promise<void> {
-    const { db } = this.#open;
-    while (db.open && (this.#users > 0 || this.#thread !== undefined)) await sleep(pollMs);
-    const [{ log, checkpointed }] = db.pragma('wal_checkpoint(PASSIVE)') as readonly [Checkpoint];
-    if (log < 0 || log !== checkpointed) {
-      await db.backup(to);
+    const { disk } = this;
+    if (disk === undefined) {
+      await this.#open.db.backup(to);
       return;
     }
-    this.#use();
+    while (this.#open.db.open && !(await this.#useWhole(disk))) await sleep(pollMs);
     await writeFile(to, this.#chunks(), { mode: 0o600 }).finally(() => this.#endUse());
   }
 
-  /** Closes the database. */
+  /** Closes the database. After a failed flush it throws instead: SQLite would delete its log, which the next start needs. */
   close(): void {
     clearTimeout(this.#timer);
     this.#thread?.close();
     for (const snapshot of this.#snapshots) snapshot.close();
+    if (this.#descriptor === undefined) return void this.#open.db.close();
+    this.disk?.hurry();
     this.#open.db.close();
     this.#open.lock?.close();
-    if (this.#descriptor !== undefined) closeSync(this.#descriptor);
+    this.disk?.close();
+    closeSync(this.#descriptor);
     this.#descriptor = undefined;
+  }
+
+  /** Moves all commits into the file, and keeps later ones out of it. Answers false while others use the file. */
+  #useWhole(disk: SqliteDisk): Promise<boolean> {
+    return new Promise((resolve, reject) =>
+      disk.whenIdle(() => {
+        if (this.#isInUse) return resolve(false);
+        disk.startCheckpoint(() => {
+          if (disk.error !== undefined) return reject(disk.error);
+          this.#use();
+          resolve(true);
+        });
+      }),
+    );
   }
 
   #openSnapshot(): Database.Database | undefined {
@@ -108,10 +126,14 @@ export class SqliteFile {
     }
   }
 
+  get #isInUse(): boolean {
+    return this.#users > 0 || this.#thread !== undefined;
+  }
+
   #use(): void {
     clearTimeout(this.#timer);
     this.#users += 1;
-    this.#open.db.exec('PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = -1');
+    this.#open.db.exec('PRAGMA journal_size_limit = -1');
   }
 
   #endUse(): void {
@@ -129,7 +151,6 @@ export class SqliteFile {
     }
     this.#thread?.close();
     this.#thread = undefined;
-    this.#open.db.pragma(`wal_autocheckpoint = ${checkpointPages}`);
     this.#shortenLog();
   }
 

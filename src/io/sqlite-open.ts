@@ -1,4 +1,4 @@
-import { accessSync, closeSync, constants, existsSync, openSync } from 'node:fs';
+import { accessSync, closeSync, constants, existsSync, fdatasyncSync, openSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import Database from 'better-sqlite3';
 
@@ -20,9 +20,6 @@ export interface OpenDatabase {
 
 /** After a huge commit, such as a restore, SQLite shortens the write-ahead log to this. */
 export const logBytesMax = 64 * 1024 * 1024;
-
-/** The length of that log at which a commit moves it into the database. SQLite's default of 1,000 takes over 10 ms. */
-export const checkpointPages = 300;
 
 /** Version of the tables below. An older database is migrated, a newer one refused. */
 export const schemaVersion = 3;
@@ -116,13 +113,13 @@ export function openDatabase(options: SqliteOptions): OpenDatabase {
       createPrivate(`${file}-lock`);
       lock = new Database(`${file}-lock`, { timeout: 0 });
       lock.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE');
+      flushLog(file);
     }
     db.pragma('journal_mode = WAL');
     db.pragma(options.isArchive === true ? 'synchronous = OFF' : 'synchronous = FULL');
     db.pragma('foreign_keys = ON');
     db.pragma('cache_size = -16000');
     db.pragma(`journal_size_limit = ${logBytesMax}`);
-    db.pragma(`wal_autocheckpoint = ${checkpointPages}`);
     if (options.isArchive !== true) expectWhole(db, file);
     migrate(db, version);
     // A checkpoint on the other thread may take the lock of writers for a moment.
@@ -166,6 +163,25 @@ function createPrivate(file: string): void {
   } catch {
     // SQLite will fail for the same reason, and its error is explained to the operator.
   }
+}
+
+/** A process that was killed may have left commits in SQLite's log that are not on disk yet. */
+function flushLog(file: string): void {
+  if (!existsSync(`${file}-wal`)) return;
+  const descriptor = openSync(`${file}-wal`, 'r+');
+  try {
+    fdatasyncSync(descriptor);
+  } catch (error) {
+    throw asSqliteError(error as NodeJS.ErrnoException);
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+/** As SQLite reports a flush that has failed. */
+export function asSqliteError({ code, message }: NodeJS.ErrnoException): Error {
+  const isFull = code === 'ENOSPC' || code === 'EDQUOT';
+  return Object.assign(new Error(message), { code: isFull ? 'SQLITE_FULL' : 'SQLITE_IOERR_FSYNC' });
 }
 
 /** Checked here because SQLite opens a read-only file without an error, and fails at some later statement. */

@@ -1,7 +1,8 @@
-import { assert } from '../kernel/assert.ts';
+import { assert, must } from '../kernel/assert.ts';
 import { Kind } from '../state/kinds.ts';
 import type { OriginId } from '../crdt/log-entry.ts';
 import type {
+  Disk,
   FrozenView,
   KeyRecorder,
   KeyRow,
@@ -18,40 +19,24 @@ import type {
 import { KeyRecorders } from './key-recorders.ts';
 import { keyRowOf } from './range-scan.ts';
 import { RegisterMap } from './register-map.ts';
+import { isWithin, ReplacedRows } from './replaced-rows.ts';
 import type { Sql, Statement } from './sql.ts';
 import { SqliteConnection } from './sqlite-connection.ts';
 import { SqliteFile } from './sqlite-file.ts';
+import { byIx, columns, getSql, offHeap, putParameters, putSql } from './sqlite-rows.ts';
 import { SqliteSideTables } from './sqlite-side-tables.ts';
 import { SqliteSliced } from './sqlite-sliced.ts';
 import { openDatabase, type SqliteOptions } from './sqlite-open.ts';
 
-const columns =
-  'kind, key, term, timeline, stamp, born, origin, seq, beside, ix, create_index AS createIndex, modify_index AS modifyIndex, value';
-
-/** Left to itself, SQLite prefers the primary key, and reads all rows of the kind. */
-const byIx = 'registers INDEXED BY registers_by_ix';
-
 /** More than one log entry has, whose rows may be put twice. */
 const unwrittenMax = 256;
 
-const getSql = `SELECT ${columns} FROM registers WHERE kind = ? AND key = ?`;
-
-const putSql = `INSERT INTO registers (kind, key, term, timeline, stamp, born, origin, seq, beside, ix, create_index, modify_index, value)
-  VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (kind, key) DO UPDATE SET
-  term = excluded.term, timeline = excluded.timeline, stamp = excluded.stamp, born = excluded.born,
-  origin = excluded.origin, seq = excluded.seq, beside = excluded.beside, ix = excluded.ix,
-  create_index = excluded.create_index, modify_index = excluded.modify_index, value = excluded.value`;
-
-function putParameters(row: Row, value: Uint8Array | null): unknown[] {
-  const { kind, key, term, timeline, stamp, born, origin, seq, beside, ix, createIndex, modifyIndex } = row;
-  return [kind, key, term, timeline, stamp, born, origin, seq, beside, ix, createIndex, modifyIndex, value];
-}
-
 /**
- * The store in a SQLite database. With `synchronous=FULL`, a transaction is on disk when `transact` returns. Errors of
+ * The store in a SQLite database. A transaction is on disk when `transact` returns. Errors of
  * the disk (full, read-only, corrupt) are thrown as SQLite reports them: see `fatalDatabaseError`.
  */
 export class SqliteStore implements Store {
+  readonly disk: Disk | undefined;
   readonly #db: Sql;
   readonly #file: SqliteFile;
   /** Between the slices of a sliced transaction: one that shows the state before it. */
@@ -62,6 +47,9 @@ export class SqliteStore implements Store {
   #hurry: (() => void) | undefined;
   /** Rows that were put in the present transaction, and that SQLite gets before it is asked for anything but one key. */
   #unwritten = new RegisterMap<Row>();
+  #hasWritten = false;
+  /** Set during a transaction that is flushed in the background. */
+  #replacing: ReplacedRows | undefined;
   readonly #sideTables = new SqliteSideTables((sql) => this.#statement(sql));
   readonly #recorders = new KeyRecorders();
 
@@ -70,9 +58,18 @@ export class SqliteStore implements Store {
     this.#db = open.db;
     this.#file = new SqliteFile(open);
     this.#connection = new SqliteConnection(open.db, options.rowsPerPage);
+    const { disk } = this.#file;
+    this.disk = disk && {
+      transact: (work, done) => this.#transactInBackground(work, done),
+      isBusy: () => disk.isBusy,
+      whenIdle: (call) => disk.whenIdle(call),
+      hurry: () => disk.hurry(),
+    };
   }
 
   get(kind: Kind, key: string): Row | undefined {
+    const replaced = this.#unflushed?.of(kind);
+    if (replaced?.has(key) === true) return replaced.get(key);
     const held = this.#unwritten.get(kind, key) ?? this.#connection.cache.get(kind, key);
     if (held !== undefined) return held ?? undefined;
     const row = (this.#snapshotFrom(kind, key) ?? this.#connection).statement(getSql).get(kind, key) as
@@ -84,13 +81,18 @@ export class SqliteStore implements Store {
   }
 
   range(kind: Kind, from: string, to: string | undefined, limit?: number): Iterable<Row> {
-    return this.#range(columns, kind, from, to, limit) as Row[];
+    const replaced = this.#unflushed?.of(kind).size ?? 0;
+    const present = this.#range(columns, kind, from, to, limit && limit + replaced) as Row[];
+    if (replaced === 0) return present;
+    return this.#flushed(kind, present, isWithin(from, to)).slice(0, limit);
   }
 
   rangeKeys(kind: Kind, from: string, to: string | undefined): Iterable<KeyRow> {
     const rows = this.#range('key, value IS NOT NULL AS live, modify_index AS modifyIndex', kind, from, to);
     for (const row of rows as { live: number | boolean }[]) row.live = row.live === 1;
-    return rows as KeyRow[];
+    return (
+      this.#unflushed?.restore(kind, rows as KeyRow[], isWithin(from, to), keyRowOf) ?? (rows as KeyRow[])
+    );
   }
 
   scan(kind: Kind, from: string, to: string | undefined, at?: number): Scan<ScannedRow> {
@@ -133,7 +135,7 @@ export class SqliteStore implements Store {
 
   keepMoment(): number {
     const index = this.tableIndex(Kind.kv);
-    this.#connection.scans.moments.add(index);
+    this.#connection.scans.keepMoment(index);
     return index;
   }
 
@@ -144,12 +146,12 @@ export class SqliteStore implements Store {
   recordKeys(kind: Kind): KeyRecorder {
     // The recorder would miss what that transaction has written so far.
     this.#hurry?.();
-    return this.#recorders.open(kind);
+    return this.#recorders.open(kind, this.#unflushed?.of(kind).keys());
   }
 
   byIndex(kind: Kind, ix: string): Iterable<Row> {
     const sql = `SELECT ${columns} FROM ${byIx} WHERE kind = ? AND ix = ? ORDER BY key`;
-    return this.#afterWrites(sql).all(kind, ix) as Row[];
+    return this.#flushed(kind, this.#afterWrites(sql).all(kind, ix) as Row[], (row) => row.ix === ix);
   }
 
   tombstones(belowIndex: number, limit: number): readonly { readonly kind: Kind; readonly key: string }[] {
@@ -159,21 +161,20 @@ export class SqliteStore implements Store {
   }
 
   indexed(kind: Kind): Iterable<Row> {
-    return this.#afterWrites(`SELECT ${columns} FROM ${byIx} WHERE kind = ? AND ix IS NOT NULL`).all(
-      kind,
-    ) as Row[];
+    const sql = `SELECT ${columns} FROM ${byIx} WHERE kind = ? AND ix IS NOT NULL`;
+    return this.#flushed(kind, this.#afterWrites(sql).all(kind) as Row[], (row) => row.ix !== null);
   }
 
   tableIndex(kind: Kind): number {
-    return this.#connection.tableIndexes[kind] ?? 0;
+    return (this.#unflushed ?? this.#connection).tableIndexes[kind] ?? 0;
   }
 
   highestIndex(): number {
-    return Math.max(0, ...Object.values(this.#connection.tableIndexes));
+    return Math.max(0, ...Object.values((this.#unflushed ?? this.#connection).tableIndexes));
   }
 
   kinds(): readonly Kind[] {
-    return Object.keys(this.#connection.tableIndexes).map(Number) as Kind[];
+    return Object.keys((this.#unflushed ?? this.#connection).tableIndexes).map(Number) as Kind[];
   }
 
   headSeq(origin: number): number {
@@ -205,8 +206,36 @@ export class SqliteStore implements Store {
   }
 
   transact<T>(work: () => T): T {
+    const value = this.#commit(work);
+    if (!this.#hasWritten) return value;
+    this.#file.disk?.flush();
+    this.#file.checkpointIfDue();
+    return value;
+  }
+
+  #transactInBackground(work: () => void, done: (error: unknown) => void): boolean {
+    const disk = must(this.#file.disk);
+    const replaced = this.#commit(() => {
+      this.#replacing = new ReplacedRows(this.#connection.tableIndexes.slice());
+      work();
+      return this.#replacing;
+    });
+    if (!this.#hasWritten) return false;
+    const { scans } = this.#connection;
+    scans.unflushed = replaced;
+    disk.startFlush(() => {
+      if (disk.error === undefined) scans.unflushed = undefined;
+      done(disk.error);
+      this.#file.checkpointIfDue();
+    });
+    return true;
+  }
+
+  #commit<T>(work: () => T): T {
     assert(!this.#connection.inTransaction, 'transactions do not nest');
     this.#hurry?.();
+    this.disk?.hurry();
+    this.#hasWritten = false;
     this.#connection.begin();
     try {
       const value = work();
@@ -216,10 +245,13 @@ export class SqliteStore implements Store {
     } catch (error) {
       this.#rollBack();
       throw error;
+    } finally {
+      this.#replacing = undefined;
     }
   }
 
   beginSliced(hurry: () => void): SlicedTransaction | undefined {
+    this.disk?.hurry();
     const connections = this.#file.openSliced();
     if (connections === undefined) return undefined;
     const sliced = new SqliteSliced(this.#connection, this.#db, connections);
@@ -285,9 +317,7 @@ export class SqliteStore implements Store {
   }
 
   put(row: Row): void {
-    assert(this.#connection.inTransaction, 'writes need a transaction');
-    this.#recorders.written(row.kind, row.key);
-    this.#connection.scans.keep(row.kind, row.key, () => this.get(row.kind, row.key));
+    this.#beginWriteOf(row.kind, row.key);
     this.#sliced?.written(row.kind, row.key);
     this.#unwritten.set(row.kind, row.key, row);
     if (this.#unwritten.size >= unwrittenMax) this.#write();
@@ -297,9 +327,7 @@ export class SqliteStore implements Store {
   }
 
   remove(kind: Kind, key: string): void {
-    assert(this.#connection.inTransaction, 'writes need a transaction');
-    this.#recorders.written(kind, key);
-    this.#connection.scans.keep(kind, key, () => this.get(kind, key));
+    this.#beginWriteOf(kind, key);
     // The table's index and the origin's head must not fall when their row is removed, not even after a restart.
     this.setMeta(`table-index:${kind}`, String(this.tableIndex(kind)));
     const origin = this.get(kind, key)?.origin ?? 0;
@@ -314,35 +342,35 @@ export class SqliteStore implements Store {
   }
 
   setMeta(name: string, value: string): void {
-    assert(this.#connection.inTransaction, 'writes need a transaction');
+    this.#beginWrite();
     this.#statement(
       'INSERT INTO meta (name, value) VALUES (?, ?) ON CONFLICT (name) DO UPDATE SET value = excluded.value',
     ).run(name, value);
   }
 
   putOrigin(row: OriginRow): void {
-    assert(this.#connection.inTransaction, 'writes need a transaction');
+    this.#beginWrite();
     this.#sideTables.putOrigin(row);
   }
 
   removeOrigin(ref: number): void {
-    assert(this.#connection.inTransaction, 'writes need a transaction');
+    this.#beginWrite();
     this.#statement('DELETE FROM origins WHERE ref = ?').run(ref);
     this.#statement('DELETE FROM meta WHERE name = ?').run(`head-seq:${ref}`);
   }
 
   putSetAside(table: SetAsideTable, record: Omit<SetAside, 'id'>): number {
-    assert(this.#connection.inTransaction, 'writes need a transaction');
+    this.#beginWrite();
     return this.#sideTables.putSetAside(table, record);
   }
 
   markReplayed(id: number): void {
-    assert(this.#connection.inTransaction, 'writes need a transaction');
+    this.#beginWrite();
     this.#sideTables.markReplayed(id);
   }
 
   removeSetAside(table: SetAsideTable, id: number): void {
-    assert(this.#connection.inTransaction, 'writes need a transaction');
+    this.#beginWrite();
     this.#sideTables.removeSetAside(table, id);
   }
 
@@ -353,6 +381,28 @@ export class SqliteStore implements Store {
 
   close(): void {
     this.#file.close();
+  }
+
+  get #unflushed(): ReplacedRows | undefined {
+    return this.#connection.scans.unflushed;
+  }
+
+  /** The rows that a query finds in the state that is on disk. */
+  #flushed(kind: Kind, present: Row[], matches: (row: Row) => boolean): Row[] {
+    return this.#unflushed?.restore(kind, present, matches, (row) => row) ?? present;
+  }
+
+  #beginWrite(): void {
+    assert(this.#connection.inTransaction, 'writes need a transaction');
+    this.#hasWritten = true;
+  }
+
+  #beginWriteOf(kind: Kind, key: string): void {
+    this.#beginWrite();
+    const held = (): Row | undefined => this.get(kind, key);
+    this.#recorders.written(kind, key);
+    this.#connection.scans.keep(kind, key, held);
+    this.#replacing?.keep(kind, key, held);
   }
 
   /** Prepares a statement that has to find all rows that were put. */
@@ -393,14 +443,4 @@ export class SqliteStore implements Store {
   #statement(sql: string): Statement {
     return this.#connection.statement(sql);
   }
-}
-
-/** V8 keeps up to 64 bytes on its heap, and gives them memory of their own when SQLite looks at them. A copy costs less. */
-const smallValues = Array.from({ length: 65 }, (_, length) => new Uint8Array(new ArrayBuffer(length)));
-
-/** The same bytes, until the next call. */
-function offHeap(value: Uint8Array): Uint8Array {
-  const copy = smallValues[value.length];
-  copy?.set(value);
-  return copy ?? value;
 }

@@ -5,6 +5,8 @@ import type { Effect, Input } from '../node/machine-port.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import type { ManyKeys } from '../state/many-keys.ts';
 import type { Store } from '../state/store.ts';
+import { topic } from '../state/topics.ts';
+import { DiskWaits } from './disk-waits.ts';
 import type { LoopHolds } from './loop-holds.ts';
 
 /**
@@ -48,11 +50,19 @@ export interface DriveLoopOptions {
   readonly onDefect?: (error: unknown) => void;
   /** Learns how long each round takes. */
   readonly holds?: LoopHolds;
+  /** Learns of each long wait for the disk. */
+  readonly onSlowDisk?: (ms: number) => void;
 }
 
 /** An input that is answered. */
 export type Question = Extract<Input, { readonly token: number }>;
 type WithoutToken<T> = T extends unknown ? Omit<T, 'token'> : never;
+
+/** The inputs of one transaction, and the topics that they changed. */
+interface Batch {
+  readonly inputs: Input[];
+  touched: ReadonlySet<string>;
+}
 
 /** A batch takes no more inputs once it has run for so long: clients that only read are served before the next one. */
 const batchMsMax = 3;
@@ -72,15 +82,20 @@ const tickMsMax = 60_000;
  * Only then it answers, sends and notifies: an acknowledged write is on disk, and no crash can undo what other gateways
  * were told.
  *
+ * While the disk works, readers are served from the state before the commit. Inputs wait.
+ *
  * A large command has a transaction of its own, in slices. Readers are served between them, and probes answered. Inputs wait.
  */
 export class DriveLoop {
   readonly #options: DriveLoopOptions;
   readonly #listeners = new Set<CommitListener>();
+  readonly #diskWaits: DiskWaits | undefined;
   #waiting = new Map<number, (answer: Answer) => void>();
   #queue: Input[] = [];
   /** Set during a large command: runs its next slice, and answers whether that was the last one. */
   #nextSlice: (() => boolean) | undefined;
+  /** Set while a commit is not on disk yet: who waits for that. */
+  #afterFlush: (() => void)[] | undefined;
   #nextToken = 1;
   #scheduled = false;
   #stopped = false;
@@ -91,10 +106,37 @@ export class DriveLoop {
 
   constructor(options: DriveLoopOptions) {
     this.#options = options;
+    const { store, now, onSlowDisk } = options;
+    this.#diskWaits =
+      store.disk &&
+      new DiskWaits({
+        disk: store.disk,
+        nowMs: () => now().monoMs,
+        onLate: () => this.#queue.forEach((input) => this.#answerProbes(input)),
+        onSlow: onSlowDisk,
+        onError: (error) => this.#fail(error),
+      });
   }
 
   get stats(): { readonly commits: number; readonly commands: number; readonly queued: number } {
     return { commits: this.#commits, commands: this.#commands, queued: this.#queue.length };
+  }
+
+  /** Whether the machine's memory is ahead of what the store shows: a commit is not on disk yet. */
+  get isFlushing(): boolean {
+    return this.#afterFlush !== undefined;
+  }
+
+  /** Resolves when the store shows all that the machine knows now. */
+  flushed(): Promise<void> {
+    return new Promise((resolve) =>
+      this.#afterFlush === undefined ? resolve() : this.#afterFlush.push(resolve),
+    );
+  }
+
+  /** Call it for each request that is answered without a commit. While such come, the loop does not wait for the disk. */
+  noteReader(): void {
+    this.#diskWaits?.noteReader();
   }
 
   /** Queues a command. `done` gets its outcome when it is durable. */
@@ -116,7 +158,7 @@ export class DriveLoop {
   input(input: Input): void {
     if (this.#stopped) return;
     this.#queue.push(input);
-    if (this.#nextSlice !== undefined) this.#answerProbes(input);
+    if (this.#nextSlice !== undefined || this.#diskWaits?.isLate === true) this.#answerProbes(input);
     this.#schedule();
   }
 
@@ -132,13 +174,16 @@ export class DriveLoop {
 
   /** Commits all queued inputs, then accepts no more. */
   stop(): void {
-    while (this.#hasWork) this.#drain();
+    do {
+      if (!this.#stopped) this.#orFatal(() => this.#options.store.disk?.hurry());
+      this.#drain();
+    } while (this.#hasWork);
     this.#stopped = true;
     clearTimeout(this.#timer);
   }
 
   get #hasWork(): boolean {
-    return !this.#stopped && (this.#queue.length > 0 || this.#hasLarge);
+    return !this.#stopped && (this.#queue.length > 0 || this.#hasLarge || this.isFlushing);
   }
 
   get #hasLarge(): boolean {
@@ -149,8 +194,12 @@ export class DriveLoop {
     if (this.#scheduled) return;
     this.#scheduled = true;
     // After this round of I/O callbacks, so that every request that was read in it joins the same commit.
-    const before = this.#queue.length;
-    setImmediate(() => this.#gather(before, 1));
+    const gather = (): void => {
+      const before = this.#queue.length;
+      setImmediate(() => this.#gather(before, 1));
+    };
+    if (this.#diskWaits === undefined) gather();
+    else this.#diskWaits.whenIdle(gather);
   }
 
   /** Reads another round while rounds bring many inputs: a commit costs as much as a dozen writes. */
@@ -163,38 +212,76 @@ export class DriveLoop {
 
   #drain(): void {
     this.#scheduled = false;
-    if (!this.#hasWork) return;
-    this.#timed(
-      () => 'carrying out commands and messages',
-      () => {
-        if (this.#advance()) this.#afterCommit();
-      },
-    );
+    if (this.#hasWork && this.#options.store.disk?.isBusy() !== true) {
+      this.#timed(carryingOut, () => (this.#hasLarge ? this.#runSlice() : this.#runBatch()));
+    }
     if (this.#hasWork) this.#schedule();
   }
 
-  /** Runs a batch or a slice. Answers whether a transaction was committed. */
-  #advance(): boolean {
-    try {
-      if (this.#hasLarge)
-        return this.#timed(
-          () => 'restoring a snapshot or deleting a tree',
-          () => this.#slice(),
-        );
-      const batch: Input[] = [];
+  #runSlice(): void {
+    const isCommitted = this.#orFatal(() =>
       this.#timed(
-        () => `committing ${batch.length} inputs, among them ${textOf(batch)}`,
-        () => this.#commit(batch),
-      );
-      return true;
+        () => 'restoring a snapshot or deleting a tree',
+        () => this.#slice(),
+      ),
+    );
+    if (isCommitted === true) this.#afterCommit(this.#options.machine.takeTouched());
+  }
+
+  #runBatch(): void {
+    const { store } = this.#options;
+    const disk = this.#diskWaits?.beginCommit() === true ? store.disk : undefined;
+    const batch: Batch = { inputs: [], touched: nothing };
+    const work = (): void => this.#step(batch);
+    const isFlushing = this.#orFatal(() =>
+      this.#timed(
+        () => `committing ${batch.inputs.length} inputs, among them ${textOf(batch.inputs)}`,
+        () => {
+          if (disk === undefined) store.transact(work);
+          return disk?.transact(work, (error) => this.#flushed(batch, error)) === true;
+        },
+      ),
+    );
+    if (isFlushing === false) this.#committed(batch);
+    if (isFlushing !== true) return;
+    this.#afterFlush = [];
+    // Readers take the zones from the replica's memory, and would find them without the rows that came with them.
+    if (batch.touched.has(topic.zones)) this.#orFatal(() => disk?.hurry());
+  }
+
+  #flushed(batch: Batch, error: unknown): void {
+    if (error !== undefined) return this.#fail(error);
+    for (const resolve of this.#afterFlush ?? []) resolve();
+    this.#afterFlush = undefined;
+    this.#timed(carryingOut, () => this.#committed(batch));
+  }
+
+  #committed({ inputs, touched }: Batch): void {
+    this.#diskWaits?.endCommit();
+    const commands = inputs.reduce((sum, input) => sum + Number(input.kind === 'command'), 0);
+    this.#commands += commands;
+    // Only commits with commands count: the statistic shows how many commands share a commit.
+    if (commands > 0) this.#commits += 1;
+    this.#afterCommit(touched);
+  }
+
+  /** Undefined: the store has failed. */
+  #orFatal<T>(work: () => T): T | undefined {
+    try {
+      return work();
     } catch (error) {
-      this.#stopped = true;
-      this.#options.onFatal(error);
-      return false;
+      this.#fail(error);
+      return undefined;
     }
   }
 
-  #afterCommit(): void {
+  #fail(error: unknown): void {
+    if (this.#stopped) return;
+    this.#stopped = true;
+    this.#options.onFatal(error);
+  }
+
+  #afterCommit(touched: ReadonlySet<string>): void {
     const { machine, onEffect, onBatch } = this.#options;
     for (const effect of machine.takeEffects()) {
       if (isAnswer(effect)) this.#answer(effect);
@@ -203,7 +290,7 @@ export class DriveLoop {
     // Not the same map for ever: V8 links each table that a map has outgrown to the next one, so that an old table keeps alive
     // what was in later ones, which is everything that belongs to a request.
     if (this.#waiting.size === 0) this.#waiting = new Map();
-    this.#notify(machine.takeTouched(), false);
+    this.#notify(touched, false);
     onBatch?.();
     this.#arm();
   }
@@ -290,30 +377,29 @@ export class DriveLoop {
 
   #answerProbes(input: Input): void {
     const { machine, onEffect, onBatch } = this.#options;
-    for (const ack of must(machine.large).acksTo(input)) onEffect?.(ack);
+    for (const ack of machine.large?.acksTo(input) ?? []) onEffect?.(ack);
     onBatch?.();
   }
 
-  /** Moves inputs from the queue into `batch`, and commits them. */
-  #commit(batch: Input[]): void {
-    const { machine, store, now, batchMax = 1024 } = this.#options;
-    store.transact(() => {
-      let at = now();
-      const endMs = at.monoMs + batchMsMax;
-      for (const input of this.#queue) {
-        machine.step(input, at);
-        at = now();
-        if (batch.push(input) === batchMax || at.monoMs >= endMs) break;
-      }
-      machine.endBatch(at);
-    });
-    this.#queue = this.#queue.slice(batch.length);
-    const commands = batch.reduce((sum, input) => sum + Number(input.kind === 'command'), 0);
-    this.#commands += commands;
-    // Only commits with commands count: the statistic shows how many commands share a commit.
-    if (commands > 0) this.#commits += 1;
+  /** Moves inputs from the queue into `batch`, and steps the machine with them. */
+  #step(batch: Batch): void {
+    const { machine, now, batchMax = 1024 } = this.#options;
+    let at = now();
+    const endMs = at.monoMs + batchMsMax;
+    for (const input of this.#queue) {
+      machine.step(input, at);
+      at = now();
+      if (batch.inputs.push(input) === batchMax || at.monoMs >= endMs) break;
+    }
+    machine.endBatch(at);
+    batch.touched = machine.takeTouched();
+    this.#queue = this.#queue.slice(batch.inputs.length);
   }
 }
+
+const nothing: ReadonlySet<string> = new Set();
+
+const carryingOut = (): string => 'carrying out commands and messages';
 
 /** Names the kinds of inputs, each once. */
 function textOf(batch: readonly Input[]): string {

@@ -185,12 +185,29 @@ export interface KeyRow {
  */
 export type SlicedTransaction = (work: () => boolean) => boolean;
 
+/** Lets a caller go on while a store waits for its disk. */
+export interface Disk {
+  /**
+   * As `Store.transact`, but returns before the transaction is on disk. Until then reads of registers show the state before it.
+   * Answers false if it wrote nothing. Else `done` is called later, with the error if the disk has failed.
+   */
+  transact(work: () => void, done: (error: unknown) => void): boolean;
+  /** A transaction that begins while the disk is busy calls `hurry` first. */
+  isBusy(): boolean;
+  /** Calls once, when the disk is no longer busy. */
+  whenIdle(call: () => void): void;
+  /** Blocks until the disk is no longer busy. @throws the error of a disk that has failed */
+  hurry(): void;
+}
+
 /**
  * Where registers are stored. One writer; every call is synchronous. Writes happen only inside `transact` and are
  * durable when it returns. When `work` throws, everything is rolled back and the error is thrown on.
  */
 export interface Store extends ReadView {
   transact<T>(work: () => T): T;
+  /** Undefined: the state is in memory. */
+  readonly disk?: Disk | undefined;
   /**
    * Begins a transaction that is done in slices. Between them the store shows the state before it, as do all scans that begin
    * before its end. Kept moments end with it. `hurry` has to run all remaining slices: something cannot wait for them.

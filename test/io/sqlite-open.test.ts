@@ -120,14 +120,6 @@ describe('opening a database', () => {
   test('a directory at the path of the database is refused with advice', () => {
     expect(openProblem(dir)).toContain('the database cannot be opened: check that data_dir exists');
   });
-
-  test('a commit is flushed to disk before it returns: WAL with synchronous=FULL', () => {
-    const store = new SqliteStore({ file });
-    const connection = connectionOf(store);
-    expect(connection.pragma('journal_mode', { simple: true })).toBe('wal');
-    expect(connection.pragma('synchronous', { simple: true })).toBe(2);
-    store.close();
-  });
 });
 
 /** Gets the store's private connection by watching it prepare a statement. */

@@ -14,6 +14,8 @@ export interface AgentOptions {
   readonly dataDir?: string;
   /** Further arguments of `agent`. */
   readonly args?: readonly string[];
+  /** Further variables of its environment. */
+  readonly env?: Readonly<Record<string, string>>;
 }
 
 export interface CommandResult {
@@ -147,7 +149,11 @@ class RunningAgent implements AgentProcess {
     await this.kill();
     const args = [...this.#program.args(this.#configFile), ...(this.#options.args ?? [])];
     // A process group of its own, so that whatever it starts can be ended with it.
-    const child = spawn(this.#program.command, args, { detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
+    const child = spawn(this.#program.command, args, {
+      env: { ...process.env, ...this.#options.env },
+      detached: true,
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
     this.#child = child;
     this.#exit = new Promise((resolve) => {
       child.once('error', (error) => {

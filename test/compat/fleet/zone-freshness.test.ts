@@ -13,6 +13,7 @@ let proofs: Record<string, number>;
 let away: Set<string>;
 let nowMs: number;
 let looks: number;
+let isAhead: boolean;
 let freshness: ZoneFreshness;
 
 beforeEach(() => {
@@ -22,6 +23,7 @@ beforeEach(() => {
   away = new Set();
   nowMs = 10_000;
   looks = 0;
+  isAhead = false;
   freshness = new ZoneFreshness({
     nodeId: 'a',
     nowMs: () => nowMs,
@@ -31,6 +33,7 @@ beforeEach(() => {
       looks += 1;
       return proofs[nodeId];
     },
+    isAhead: () => isAhead,
     reachable: (nodeId) => !away.has(nodeId),
   });
 });
@@ -58,6 +61,15 @@ test('the zone of external nodes belongs to the catalog, not to the keys', () =>
 });
 
 describe('freshness', () => {
+  test('a proof does not count before the entries that it needs are on disk', () => {
+    freshness.keepProofs();
+    [nowMs, proofs, isAhead] = [10_500, { b: 10_490 }, true];
+    freshness.keepProofs();
+    expect(freshness.of(key('eu/1')).lastContactMs).toBe(540);
+    isAhead = false;
+    expect(freshness.of(key('eu/1')).lastContactMs).toBe(10);
+  });
+
   test.each<[ReadScope, number, boolean]>([
     [key('x'), 0, false],
     [key('eu/1'), 40, true],

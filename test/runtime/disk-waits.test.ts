@@ -1,0 +1,57 @@
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { DiskWaits } from '../../src/runtime/disk-waits.ts';
+
+let events: string[];
+let idle: (() => void) | undefined;
+let waits: DiskWaits;
+
+beforeEach(() => {
+  jest.useFakeTimers();
+  events = [];
+  waits = new DiskWaits({
+    disk: {
+      transact: () => false,
+      isBusy: () => true,
+      whenIdle: (call) => (idle = call),
+      hurry: () => events.push('blocked'),
+    },
+    nowMs: () => performance.now(),
+    onLate: () => events.push('late'),
+    onSlow: (ms) => events.push(`slow ${ms}`),
+    onError: () => events.push('error'),
+  });
+});
+afterEach(() => void jest.useRealTimers());
+
+/** Answers whether the commit was flushed in the background. */
+function commit(afterMs: number, takesMs = 1): boolean {
+  jest.advanceTimersByTime(afterMs);
+  const inBackground = waits.beginCommit();
+  jest.advanceTimersByTime(takesMs);
+  waits.endCommit();
+  return inBackground;
+}
+
+test('commits are flushed in the background while clients read', () => {
+  expect(commit(0)).toBe(false);
+  waits.noteReader();
+  expect([commit(200), commit(200)]).toEqual([true, false]);
+});
+
+test('commits are flushed in the background for ten seconds after a slow one', () => {
+  expect([commit(0, 11), commit(9000, 11), commit(9000), commit(2000)]).toEqual([false, true, true, false]);
+});
+
+test.each([
+  [10, ['idle']],
+  [50, ['late', 'idle']],
+  [500, ['late', 'slow 500', 'idle']],
+  [11_000, ['late', 'blocked', 'slow 11000', 'idle']],
+])('a wait of %d ms leads to %j', (ms, expected) => {
+  waits.whenIdle(() => events.push('idle'));
+  jest.advanceTimersByTime(ms);
+  expect(waits.isLate).toBe(expected.includes('late'));
+  idle?.();
+  jest.runAllTimers();
+  expect([events, waits.isLate]).toEqual([expected, false]);
+});
