@@ -42,7 +42,7 @@ export class AclProcess {
     this.options = options;
     const { life, clients, store, server, defaultPolicy, staleMsMax, onDefect } = options;
     const { gateway, rng } = life;
-    const loop: Pick<DriveLoop, 'ask' | 'propose' | 'onCommit'> = {
+    const loop: Pick<DriveLoop, 'ask' | 'propose' | 'onCommit' | 'flushed'> = {
       ask: (input, done) =>
         this.run(() =>
           clients.ask(
@@ -51,6 +51,7 @@ export class AclProcess {
             (answer) => this.run(() => done(answer as never)),
           ),
         ),
+      flushed: () => Promise.resolve(),
       propose: (command, done) =>
         this.run(() => clients.command(gateway, command, (outcome) => this.run(() => done(outcome)))),
       onCommit: (listener) => {

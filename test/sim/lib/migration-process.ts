@@ -209,6 +209,7 @@ export class MigrationProcess {
     return {
       machine,
       loop: {
+        flushed: () => Promise.resolve(),
         propose: (command: never, done: (outcome: CommandOutcome) => void) => {
           if (!this.isOver) clients.command(this.#gateway, command, this.#later(done));
         },
