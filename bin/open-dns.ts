@@ -7,7 +7,7 @@ import type { PreparedQueries } from '../compat/prepared-query/execution.ts';
 import type { DnsServer, DnsServerOptions } from '../compat/dns/dns-server.ts';
 import type { Freshness, ReadScope } from '../compat/fleet/fleet-port.ts';
 import type { Log } from '../src/io/logging.ts';
-import type { InTurn } from '../compat/watch/wake-in-turns.ts';
+import type { InTurn } from '../compat/watch/in-turns.ts';
 import type { DriveLoop } from '../src/runtime/drive-loop.ts';
 import type { ReadView } from '../src/state/store.ts';
 

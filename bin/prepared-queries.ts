@@ -4,7 +4,7 @@ import type { GossipFleet } from '../compat/fleet/gossip-fleet.ts';
 import { PreparedQueries } from '../compat/prepared-query/execution.ts';
 import type { GatewayFacts } from '../compat/routes/context.ts';
 import { callerOf } from '../compat/routes/rights.ts';
-import type { InTurn } from '../compat/watch/wake-in-turns.ts';
+import type { InTurn } from '../compat/watch/in-turns.ts';
 import type { DriveLoop } from '../src/runtime/drive-loop.ts';
 import type { ReadView } from '../src/state/store.ts';
 import type { DatacentersElsewhere } from './open-migration.ts';

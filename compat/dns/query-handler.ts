@@ -12,7 +12,7 @@ import { executeRemote, resultOf } from './query-results.ts';
 import { resolve, type QueryResult, type Resolution } from './resolver.ts';
 import type { Executed } from '../prepared-query/execution.ts';
 import { TopicMemo } from '../watch/topic-memo.ts';
-import type { InTurn } from '../watch/wake-in-turns.ts';
+import type { InTurn } from '../watch/in-turns.ts';
 
 export interface QueryHandlerOptions {
   readonly config: DnsConfig;

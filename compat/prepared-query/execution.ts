@@ -9,7 +9,7 @@ import { topic, type Dependencies } from '../../src/state/topics.ts';
 import type { PreparedQueryValue, ServiceQuery } from '../../src/state/values.ts';
 import type { Caller } from '../acl/access-control.ts';
 import { TopicMemo } from '../watch/topic-memo.ts';
-import type { InTurn } from '../watch/wake-in-turns.ts';
+import type { InTurn } from '../watch/in-turns.ts';
 import { isJsonObject } from '../wire/go-json.ts';
 import { decodeJsonBody } from '../wire/json-body.ts';
 import { askInOrder, failoverOrder, mayFailOver, type After } from './failover.ts';

@@ -1,7 +1,7 @@
 import { topic } from '../../src/state/topics.ts';
 import { RecentKeys } from './recent-keys.ts';
 import { TopicIndex } from './topic-index.ts';
-import { wakeInTurns } from './wake-in-turns.ts';
+import { each, inTurns } from './in-turns.ts';
 
 /** Each follower makes a line of its own. */
 const followersAtOnceMax = 16;
@@ -75,7 +75,11 @@ export class KeyChanges {
     if (this.#followers.size === 0) return;
     const changed = [...this.#byTopic.affected(topics)];
     for (const follower of changed) follower.changedFrom(place);
-    void wakeInTurns(changed, (follower) => follower.wake(), this.#options.inTurn, followersAtOnceMax);
+    void inTurns(
+      each(changed, (follower) => follower.wake()),
+      this.#options.inTurn,
+      followersAtOnceMax,
+    );
   }
 
   /** Ends all followers. */

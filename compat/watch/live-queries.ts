@@ -5,7 +5,7 @@ import { isKeptWhole } from '../wire/stepped-answer.ts';
 import { FoundTopics } from './found-topics.ts';
 import { KeptPages } from './kept-pages.ts';
 import { TopicIndex } from './topic-index.ts';
-import { wakeInTurns, type InTurn } from './wake-in-turns.ts';
+import { each, inTurns, type InTurn } from './in-turns.ts';
 
 /** An answer, and forms of its body that are made once for all clients that get it. */
 export interface SharedAnswer {
@@ -324,11 +324,10 @@ export class LiveQueries {
   /** `stored`: a body that is held until all have it. */
   #wake(woken: readonly Woken[], errors: unknown[], stored?: StoredBody): void {
     const wake = ({ blocked, shared }: Woken): void => handOver(blocked, shared, errors);
-    const { inTurn } = this.#options;
-    if (inTurn === undefined || woken.length === 0) return woken.forEach(wake);
+    const rest = woken.length === 0 ? undefined : inTurns(each(woken, wake), this.#options.inTurn);
+    if (rest === undefined) return;
     stored?.hold();
-    const ended = wakeInTurns(woken, wake, inTurn).finally(() => stored?.release());
-    return void ended.then(() => this.#report(errors));
+    void rest.finally(() => stored?.release()).then(() => this.#report(errors));
   }
 
   #report(errors: readonly unknown[]): void {

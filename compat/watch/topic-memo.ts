@@ -3,8 +3,7 @@ import { catalogKinds } from '../../src/state/catalog-reads.ts';
 import type { ReadView, RowView } from '../../src/state/store.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import { FoundTopics } from './found-topics.ts';
-import { inTurns } from './in-turns.ts';
-import type { InTurn } from './wake-in-turns.ts';
+import { inTurns, type InTurn } from './in-turns.ts';
 
 /** Each item counts as a row. */
 type Rows = readonly unknown[] | ReadonlyMap<unknown, unknown>;

@@ -412,7 +412,7 @@ test('many clients are woken in turns, each once, also where one of them fails',
   live.touch(machine.step(put('a', '1')).touched);
   waiters.at(-1)?.expire();
   await new Promise((resolve) => setImmediate(resolve));
-  expect(before).toEqual([200, 400]);
+  expect(before).toEqual([128, 256, 384]);
   expect(woken).toEqual(waiters.map((_, client) => client));
   expect(defects).toEqual([new Error('broken')]);
 });

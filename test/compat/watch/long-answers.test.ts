@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { must } from '../../../src/kernel/assert.ts';
 import { beforeAll, LiveQueries, type SharedAnswer } from '../../../compat/watch/live-queries.ts';
-import type { InTurn } from '../../../compat/watch/wake-in-turns.ts';
+import type { InTurn } from '../../../compat/watch/in-turns.ts';
 import type { LongAnswer, Read, StoredBody } from '../../../compat/wire/http.ts';
 import { readKeys, readTree } from '../../../compat/routes/kv-lists.ts';
 import { unrestricted } from '../../../compat/acl/access-control.ts';
@@ -316,7 +316,7 @@ test('many clients get a long answer in turns, and its body is held until the la
   for (let client = 0; client < 500; client++)
     gateway.live.wait(read, beforeAll, ({ stored }) => holders.push((stored as TestBody).holders));
   gateway.finish();
-  expect(holders).toHaveLength(200);
+  expect(holders).toHaveLength(128);
   await new Promise((resolve) => setImmediate(resolve));
   expect([holders.length, holders.at(-1), gateway.bodies.at(-1)?.holders]).toEqual([500, 1, 0]);
 });
