@@ -1,8 +1,7 @@
 import type { ServerResponse } from 'node:http';
-import { Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
 import type { Download, Reply } from '../wire/http.ts';
 import { pushHeaders, type FlatHeaders } from './reply-writer.ts';
+import { sendChunks } from './send-chunks.ts';
 
 /**
  * Sends a long answer at the speed of its reader. If it could not be opened, resolves with the reply to send
@@ -19,11 +18,6 @@ export async function sendDownload(
   pushHeaders(headers, result.headers);
   headers.push('Content-Type', result.contentType);
   res.writeHead(200, headers);
-  try {
-    await pipeline(Readable.from(opened, { objectMode: false }), res);
-  } catch {
-    // Also reached when the client disconnected.
-    res.destroy();
-  }
+  await sendChunks(res, opened);
   return undefined;
 }

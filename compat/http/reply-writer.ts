@@ -6,6 +6,7 @@ import type { Reply, StoredBody } from '../wire/http.ts';
 import type { ProxiedReply } from './interceptor.ts';
 import { paceOf } from './pace.ts';
 import { PlainResponse } from './plain-response.ts';
+import { sendChunks } from './send-chunks.ts';
 import type { SharedAnswer } from '../watch/live-queries.ts';
 
 /** Smaller bodies are not compressed (as in Consul since 1.9). */
@@ -114,10 +115,7 @@ function sendStored(
     if (body !== stored) headers.push('Content-Encoding', 'gzip');
     headers.push('Content-Length', String(body.bytes));
     res.writeHead(status, headers);
-    pipeline(Readable.from(pace.of(body.chunks()), { objectMode: false }), res, (error) => {
-      stored.release();
-      if (error) res.destroy();
-    });
+    void sendChunks(res, pace.of(body.chunks())).then(() => stored.release());
   };
   const form = acceptsGzip(req) ? stored.gzipped().catch(() => stored) : Promise.resolve(stored);
   void form.then((body) => pace.run(streamBytes, () => sendAs(body)));
