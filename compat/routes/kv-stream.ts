@@ -34,7 +34,10 @@ export function streamTree(request: ApiRequest, context: RouteContext): Download
   const { query, rest: prefix } = request;
   const { keyChanges, view } = context;
   if (query.has('consistent')) {
-    return failure(400, 'A stream shows what has reached this gateway: it cannot be consistent');
+    return failure(
+      400,
+      'A stream shows what has reached this gateway: it cannot be consistent. Read with ?recurse&consistent, and stream from that index',
+    );
   }
   if (isOtherDatacenter(request, context)) {
     return failure(400, 'A stream shows the datacenter of its gateway: ask one there');
