@@ -17,7 +17,7 @@ interface Remembered extends OwnWrite {
 /** What this gateway wrote at the source in the last minutes, and the outcome of writes that it had to look up there. */
 export class OwnWrites {
   readonly #monoMs: () => number;
-  /** By key. When the newer writes are many or old, they take the place of the older ones. */
+  /** By key, ordered by index: one key may have all of them. When the newer writes are many or old, they take the place of the older ones. */
   #newer = new Map<string, OwnWrite[]>();
   #older = new Map<string, OwnWrite[]>();
   #newerCount = 0;
@@ -39,7 +39,7 @@ export class OwnWrites {
     this.#newerCount += 1;
     const writes = this.#newer.get(key);
     if (writes === undefined) this.#newer.set(key, [{ index, deleted }]);
-    else writes.push({ index, deleted });
+    else writes.splice(countUpTo(writes, index), 0, { index, deleted });
   }
 
   /** Notes the deletion of all keys below a prefix. */
@@ -58,10 +58,23 @@ export class OwnWrites {
     for (const tree of this.#trees) if (key.startsWith(tree.prefix)) look(tree);
     // The transaction that deletes a tree may write a key of it anew, under the same index.
     for (const writes of [this.#older, this.#newer]) {
-      for (const write of writes.get(key) ?? [])
-        if (write.index === latest?.index) latest = write;
-        else look(write);
+      const ofKey = writes.get(key) ?? [];
+      const write = ofKey[countUpTo(ofKey, index) - 1];
+      if (write === undefined) continue;
+      if (write.index === latest?.index) latest = write;
+      else look(write);
     }
     return latest === undefined ? undefined : { index: latest.index, deleted: latest.deleted };
   }
+}
+
+/** How many of the ordered writes have this index or a lower one. */
+function countUpTo(writes: readonly OwnWrite[], index: number): number {
+  let [low, high] = [0, writes.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((writes[middle] as OwnWrite).index <= index) low = middle + 1;
+    else high = middle;
+  }
+  return low;
 }

@@ -288,6 +288,18 @@ test('a gateway knows its latest write of a key at each index', () => {
   expect([own.latest('t/x', 20)?.deleted, own.latest('t/again', 20)?.deleted]).toEqual([true, false]);
 });
 
+test('a gateway finds its latest write of a key among many, in whichever order it has noted them', () => {
+  const own = new OwnWrites(() => 0);
+  for (let nth = 0; nth < 100; nth++) own.note('k', { index: 10 + ((nth * 37) % 100) * 10, deleted: false });
+  expect([9, 10, 559, 560, 5000].map((index) => own.latest('k', index)?.index)).toEqual([
+    undefined,
+    10,
+    550,
+    560,
+    1000,
+  ]);
+});
+
 test('a gateway knows its writes of a key that is written all the time, and forgets them after some minutes', () => {
   let nowMs = 0;
   const own = new OwnWrites(() => nowMs);
