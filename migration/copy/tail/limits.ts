@@ -16,6 +16,8 @@ export interface TailLimits {
   /** What the values of a leaf should come to. Consul builds each answer whole in memory. */
   readonly leafBytesAim: number;
   readonly leafNamesMax: number;
+  /** Leaves are not joined while they have more rows here, tombstones included: a comparison looks at all of them at once. */
+  readonly joinedRowsMax: number;
   /** The least time between two lists of a leaf. Several changes within it are seen at once. Guess. */
   readonly hotMinMs: number;
   /** The least time between two looks at a leaf without a blocking query. With many keys it is longer. Guess. */
@@ -47,6 +49,7 @@ export const defaultTailLimits: TailLimits = {
   waitMs: 25_000,
   leafBytesAim: 1024 * 1024,
   leafNamesMax: 4096,
+  joinedRowsMax: 4096,
   hotMinMs: 75,
   coldPollMs: 1000,
   bytesPerSecondMax: 45_000_000,

@@ -178,11 +178,12 @@ export class Discovery {
   /** Joins one group of neighbours that have become small. */
   join(): void {
     const { table, rule, deps } = this.#host;
-    const { leafNamesMax, leafBytesAim } = deps.limits;
+    const { leafNamesMax, leafBytesAim, joinedRowsMax } = deps.limits;
     const leaves = table.all;
     const isSmall = (group: readonly LeafState[]): boolean =>
       group.every((leaf) => leaf.compared && leaf.index > 0 && leaf.question === undefined) &&
       group.reduce((sum, leaf) => sum + leaf.items, 0) <= leafNamesMax * joinBelow &&
+      group.reduce((sum, leaf) => sum + leaf.rows, 0) <= joinedRowsMax &&
       group.reduce((sum, leaf) => sum + leaf.bytes, 0) <= leafBytesAim * joinBelow;
     for (let at = 0; at + 1 < leaves.length; at += 1) {
       const pair = leaves.slice(at, at + 2);

@@ -235,6 +235,7 @@ async function compare(
     const held = cache.current();
     return isShared ? new Map([...held].filter(([key]) => host.owns(key))) : held;
   };
+  const rows = cache.current().size;
   const isPrompt = arrivedMs - askedMs < 20;
   const found = await compareLeaf({
     ...{ timeline, askedAt, meta, indexIsTable: answer.indexIsTable, entries },
@@ -281,6 +282,7 @@ async function compare(
   if (isNews) leaf.score += allowed.upserts.length + allowed.deletes.length;
   const costMs = comparedMs - arrivedMs + answer.bytes / (isDecoded ? comparedPerMs : decodedPerMs);
   leaf.answerBytes = answer.bytes;
+  leaf.rows = rows;
   leaf.costMs = leaf.costMs === 0 ? costMs : leaf.costMs * 0.8 + costMs * 0.2;
   if (isNews) leaf.changedAtMs = doneMs;
   host.planner.learn(allowed.items, answer.bytes);

@@ -23,6 +23,8 @@ export class LeafState implements Leaf {
   /** The index of the last answer that was compared. 0: the next answer is not waited for. */
   index = 0;
   items = 0;
+  /** Rows that this replica had at the last comparison, tombstones included. */
+  rows = Infinity;
   /** Size of the values. */
   bytes = 0;
   /** Digest of the names in the last answer. */

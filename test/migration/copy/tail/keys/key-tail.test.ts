@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { Kind } from '../../../../../src/state/kinds.ts';
 import { mirrorState } from '../../../../../src/state/mirror.ts';
@@ -83,6 +84,16 @@ describe('the tail of keys', () => {
     source.set('zzz', '1');
     await caughtUp(fixture);
     expect(fixture.counts).toMatchObject({ copied: 46, deleted: 36 });
+  });
+
+  test('does not join leaves that have many tombstones here', async () => {
+    const keys: Record<string, string> = {};
+    for (let at = 0; at < 45; at += 1) keys[`app/${String(at % 3)}/k${String(at)}`] = 'v';
+    const fixture = await mirrored(keys, { limits: { leafNamesMax: 40, joinedRowsMax: 20, tickMs: 10 } });
+    source.delete(...Object.keys(keys).slice(0, 36));
+    await caughtUp(fixture);
+    await sleep(300);
+    expect(fixture.tail.status()).toMatchObject({ rules: [{ leaves: 3 }] });
   });
 
   test('polls the leaves without a connection where there are more leaves than connections', async () => {
