@@ -6,6 +6,7 @@ import { Kind } from '../../../src/state/kinds.ts';
 import { PhaseTable } from '../../../src/state/migration-rules.ts';
 import { keyOfTopic } from '../../../src/state/topics.ts';
 import type { PartContext } from '../../ports/parts.ts';
+import { chunksInTurns } from '../../source/http/bodies.ts';
 import { pagesInTurns } from '../../ports/slices.ts';
 import { unreachable } from '../../source/proxy/replies.ts';
 import type { SourceAnswer, SourceProxy } from '../../source/proxy/source-proxy.ts';
@@ -61,7 +62,7 @@ export class MergedLists {
       sourceRequest(request),
       signal,
       async (stream) => {
-        const kept = await this.#context.gateway.keepBody(stream);
+        const kept = await this.#context.gateway.keepBody(chunksInTurns(stream));
         return kept.ok ? kept.value : { body: Buffer.alloc(0), refusal: noRoom(kept.error) };
       },
     );

@@ -1,8 +1,10 @@
 import http from 'node:http';
 import https from 'node:https';
+import type { Readable } from 'node:stream';
 import type { AxiosInstance, CreateAxiosDefaults } from 'axios';
 import type { Clock } from '../../ports/clock.ts';
 import { parseAddress, type TlsSettings } from './address.ts';
+import { tooLarge, wholeBody } from './bodies.ts';
 import { backoffMs, judgeAttempt, limitedAttempts, type Attempt } from './retry-policy.ts';
 import { fullBucket, takeToken, type TokenBucket } from './token-bucket.ts';
 
@@ -119,7 +121,7 @@ export class Connection implements Requester {
       proxy: false,
       timeout: options.timeoutMs,
       maxRedirects: 0,
-      responseType: 'arraybuffer',
+      responseType: 'stream',
       transformResponse: [],
       transformRequest: [],
       validateStatus: () => true,
@@ -169,11 +171,11 @@ export class Connection implements Requester {
     const { default: axios, isAxiosError } = await import('axios');
     this.#http ??= axios.create(this.#settings);
     await this.#enter(signal);
+    let isAnswered = false;
     try {
-      const response = await this.#http.request<Buffer>({
+      const response = await this.#http.request<Readable>({
         method: request.method,
         url: request.path,
-        maxContentLength: request.bytesMax,
         ...(request.body === undefined
           ? {}
           : { data: request.body, headers: { 'Content-Type': 'application/json' } }),
@@ -184,11 +186,19 @@ export class Connection implements Requester {
         const value: unknown = response.headers[name];
         return typeof value === 'string' ? value : undefined;
       };
-      return { kind: 'answer', status: response.status, header, body: response.data };
+      // The time limit of axios ends with the headers.
+      (response.request as http.ClientRequest).once('timeout', () => response.data.destroy(silence()));
+      isAnswered = true;
+      return {
+        kind: 'answer',
+        status: response.status,
+        header,
+        body: await wholeBody(response.data, request.bytesMax),
+      };
     } catch (error) {
-      if (!isAxiosError(error)) throw error;
-      if (error.message.includes('maxContentLength')) return { kind: 'too-large' };
-      return { kind: 'none', code: error.code ?? 'unknown' };
+      if (!isAnswered && !isAxiosError(error)) throw error;
+      const { code = 'unknown', message } = error as NodeJS.ErrnoException;
+      return message === tooLarge ? { kind: 'too-large' } : { kind: 'none', code };
     } finally {
       this.#leave();
     }
@@ -235,4 +245,9 @@ export class Connection implements Requester {
       `${this.address}: ${request.method} ${path}: no answer${tries} (${code})`,
     );
   }
+}
+
+/** With the code that axios has for an answer that does not begin in time. */
+function silence(): Error {
+  return Object.assign(new Error('the answer does not go on'), { code: 'ECONNABORTED' });
 }

@@ -7,7 +7,7 @@ import { parseAddress } from '../http/address.ts';
 import { ConnectionError } from '../http/connection.ts';
 import { isServing, AddressHealth, probePath } from '../http/address-health.ts';
 import type { GatewayPort, SourceSettings } from '../../ports/gateway-port.ts';
-import { wholeBody } from './replies.ts';
+import { wholeBody } from '../http/bodies.ts';
 import type { UpstreamRequest } from './upstream-request.ts';
 
 /** How long after the end of its wait a blocking query may still be answered. Guess. */

@@ -1,4 +1,4 @@
-import { tooLarge } from '../../../source/proxy/replies.ts';
+import { tooLarge } from '../../../source/http/bodies.ts';
 import type { Requester } from '../../../source/http/connection.ts';
 import type { SourceAnswer, SourceAsker, SourceQuestion } from '../../../source/proxy/source-proxy.ts';
 import { sharedRequester } from '../../../source/read/shared-reader.ts';

@@ -1,4 +1,4 @@
-import { tooLarge } from '../../../../migration/source/proxy/replies.ts';
+import { tooLarge } from '../../../../migration/source/http/bodies.ts';
 import type {
   NoAnswer,
   SourceAnswer,

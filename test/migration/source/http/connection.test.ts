@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { afterEach, describe, expect, test } from '@jest/globals';
+import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { parseAddress } from '../../../../migration/source/http/address.ts';
 import { HttpConsulReader, defaultBounds } from '../../../../migration/source/read/http-consul-reader.ts';
 import { backoffMs } from '../../../../migration/source/http/retry-policy.ts';
@@ -104,6 +104,43 @@ describe('a connection', () => {
     );
     expect(await zipped.request({ ...request, bytesMax: 1000 })).toEqual({ kind: 'too-large' });
     zipped.close();
+  });
+
+  test.each([{}, { 'Content-Encoding': 'gzip' }])(
+    'repeats a request whose answer %j stalls or breaks off, and gives up one that is aborted meanwhile',
+    async (encoding) => {
+      const stop = new AbortController();
+      const begun =
+        (then: (response: ServerResponse) => void): Handler =>
+        (_request, response) => {
+          response.writeHead(200, { ...consul, ...encoding }).write(gzipSync('[]').subarray(0, 12));
+          setTimeout(then, 50, response);
+        };
+      const turns = script(
+        begun(() => undefined),
+        begun((response) => response.destroy()),
+        begun(() => stop.abort()),
+      );
+      const reasons: string[] = [];
+      const connection = connect(await serve(turns.handler), {
+        ...{ clock: jumpingClock(), timeoutMs: 2000 },
+        onRetry: ({ reason }) => reasons.push(reason),
+      });
+      await expect(connection.request({ ...request, signal: stop.signal })).rejects.toThrow('interrupted');
+      expect(reasons).toEqual(['no answer (ECONNABORTED)', 'no answer (ECONNRESET)']);
+      connection.close();
+    },
+  );
+
+  test('reads a long answer over many turns of the event loop', async () => {
+    const mib = 1024 * 1024;
+    const connection = connect(await serve(reply(200, 'x'.repeat(16 * mib), consul)));
+    const nextTurn = jest.spyOn(globalThis, 'setImmediate');
+    const answer = await connection.request({ ...request, bytesMax: 16 * mib });
+    const turns = nextTurn.mock.calls.length;
+    nextTurn.mockRestore();
+    expect([answer.kind === 'answer' && answer.body.length, turns > 40]).toEqual([16 * mib, true]);
+    connection.close();
   });
 
   test('keeps to the number of requests in flight, and sends the token', async () => {
