@@ -1,7 +1,9 @@
 import { X509Certificate } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate as nextRound } from 'node:timers/promises';
 import * as tls from 'node:tls';
+import { atOnce, type Steps } from '../kernel/steps.ts';
 
 /** The first that can be read is taken: Debian and Alpine, Fedora, openSUSE, others and BSD. As in Go, so as in Consul. */
 const bundles = [
@@ -30,11 +32,21 @@ export function trustMachineAuthorities(): void {
   if (isWatching) return;
   isWatching = true;
   renewMachineAuthorities();
-  setInterval(renewMachineAuthorities, lookIntervalMs).unref();
+  setInterval(() => void renewInRounds(), lookIntervalMs).unref();
 }
 
 /** Reads the machine's authorities again if one of their files or directories has changed. */
 export function renewMachineAuthorities(): void {
+  atOnce(renewal());
+}
+
+/** A machine has hundreds of such files. Clients are served between two of them. */
+async function renewInRounds(): Promise<void> {
+  const steps = renewal();
+  while (steps.next().done !== true) await nextRound();
+}
+
+function* renewal(): Steps<void> {
   if (!isWatching || !('setDefaultCACertificates' in tls)) return;
   if (process.platform === 'darwin' || process.platform === 'win32') {
     if (seen === '') trust(tls.getCACertificates('system'));
@@ -42,7 +54,11 @@ export function renewMachineAuthorities(): void {
     return;
   }
   const files = certificateFiles(process.env);
-  const now = files.map((path) => `${path} ${changeOf(path)}`).join('\n');
+  let now = '';
+  for (const path of files) {
+    now += `${path} ${changeOf(path)}\n`;
+    yield;
+  }
   if (now === seen) return;
   seen = now;
   trust([...new Set(files.flatMap(certificatesOf))]);

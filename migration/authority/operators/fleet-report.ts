@@ -4,7 +4,9 @@ import type { Zones } from '../../../src/state/zones.ts';
 import type { EvidenceSnapshot } from '../../measure/evidence/snapshot.ts';
 import type { Report } from '../../measure/report/model.ts';
 import type { RunFacts } from '../../measure/report/run-facts.ts';
-import type { Thresholds } from '../../measure/report/thresholds.ts';
+import { buildReport } from '../../measure/report/build.ts';
+import { evaluateGates } from '../../measure/report/gates.ts';
+import { defaultThresholds, type Thresholds } from '../../measure/report/thresholds.ts';
 import type { Shadow } from '../../measure/shadow/shadow.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
 import type { ConsulReader } from '../../source/read/consul-reader.ts';
@@ -113,12 +115,6 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
       operations: { ...operationsOf(phases.rules, parts.peers, [...told.values()]), changedSinceSweep },
       ...{ marks: [], notes: [] },
     };
-    // Loaded when somebody asks: most gateways start, and end, without a report.
-    const [{ buildReport }, { evaluateGates }, { defaultThresholds }] = await Promise.all([
-      import('../../measure/report/build.ts'),
-      import('../../measure/report/gates.ts'),
-      import('../../measure/report/thresholds.ts'),
-    ]);
     const limits: Thresholds = {
       ...defaultThresholds,
       gate: {

@@ -1,3 +1,4 @@
+import { count } from '../../terminal/format.ts';
 import { phasesOf, obstaclesTo, type Obstacle } from './obstacles.ts';
 import type { Metric, MetricVerdict } from './judge-metric.ts';
 import { metricsOf } from './metrics.ts';
@@ -85,8 +86,8 @@ function overall(
   const few = Math.min(a.totals.compared, b.totals.compared);
   const isCensus = a.run.mode === 'sweep' && b.run.mode === 'sweep';
   if (few < (isCensus ? 1 : limits.comparisonsMin)) {
-    const needed = `at least ${limits.comparisonsMin.toLocaleString('en-US')} comparisons on each side`;
-    return { result: 'unknown', reasons: [`${few.toLocaleString('en-US')} are too few: ${needed}`] };
+    const needed = `at least ${count(limits.comparisonsMin)} comparisons on each side`;
+    return { result: 'unknown', reasons: [`${count(few)} are too few: ${needed}`] };
   }
   const unknown = of('unknown').filter((each) => !each.isAbsent && !each.isMinor);
   if (unknown.length > 0)

@@ -64,7 +64,7 @@ export function judgeRate(
   const short = Math.min(a.of, b.of);
   // The bound of zero hits falls with n, the width of an interval with its square root.
   const times = a.hits + b.hits === 0 ? reach / wanted : (reach / wanted) ** 2;
-  const why = `Too few: about ${Math.ceil(short * Math.min(1e6, times)).toLocaleString('en-US')} are needed, not ${short.toLocaleString('en-US')}.`;
+  const why = `Too few: about ${count(Math.ceil(short * Math.min(1e6, times)))} are needed, not ${count(short)}.`;
   return { ...judged, verdict: 'unknown', why };
 }
 

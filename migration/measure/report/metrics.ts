@@ -1,3 +1,4 @@
+import { count } from '../../terminal/format.ts';
 import type { RateInterval } from '../evidence/statistics.ts';
 import { intervalOf } from './build.ts';
 import { rateOf } from './counts.ts';
@@ -112,7 +113,7 @@ function prefixPlan(name: string, a: Report, b: Report, of: (report: Report) => 
       if (isExact) return judged;
       if (judged.verdict === 'worse' || judged.verdict === 'better' || most >= limits.comparisonsMin)
         return judged;
-      const why = `Fewer than ${limits.comparisonsMin.toLocaleString('en-US')} comparisons on both sides.`;
+      const why = `Fewer than ${count(limits.comparisonsMin)} comparisons on both sides.`;
       return { ...judged, verdict: 'unknown', isMinor: !judged.isAbsent, why };
     },
   };
