@@ -3,16 +3,16 @@ import type { AgentProcess } from '../test/support/agent-process.ts';
 import { startGateway } from '../test/support/gateway-process.ts';
 import { startRealConsul } from '../test/support/real-consul.ts';
 import { ask } from './ask.ts';
-import { longestHoldMs } from './held.ts';
 import { startJoining, untilHasAll } from './joining.ts';
 import { forgetPeak, residentMib } from './memory.ts';
 import { measureBackfill, untilCopied } from './migration/backfill.ts';
 import { fill, keyAt, prefix } from './migration/keys.ts';
 import { startMigratingGateway, step, until } from './migration/migrating-gateway.ts';
 import { Others } from './others.ts';
+import { holdsOf, probed } from './probe.ts';
 
 // Everything that a gateway does with a whole tree, once for each number of keys among the arguments: how long it takes, and
-// for how long it holds the event loop at most. The slowest GET of another client shows that, whatever the cause.
+// for how long it holds the event loop at most. The slowest GET of another client shows what comes of that.
 //
 //   GRAPEVINE_BENCH_HOLDS  `serving`, `collecting`, `catalog` or `moving` alone
 //   GRAPEVINE_BENCH_WRITES writes a second during a cutover and a way back (10)
@@ -30,15 +30,23 @@ type Work = () => Promise<unknown>;
 
 for (const keys of process.argv.slice(2).map(Number)) {
   console.log();
-  printLine([`${keys.toLocaleString('en')} keys`, 'takes', 'times as long', 'slowest GET', 'peak memory']);
-  printLine(Array.from({ length: 5 }, () => '---'));
+  printLine([
+    `${keys.toLocaleString('en')} keys`,
+    'takes',
+    'times as long',
+    'held',
+    'by own work',
+    'slowest GET',
+    'peak memory',
+  ]);
+  printLine(Array.from({ length: 7 }, () => '---'));
   for (const [name, part] of Object.entries({ serving, collecting, catalog, moving })) {
     if (only === undefined || only === name) await part(keys);
   }
 }
 
 async function serving(keys: number): Promise<void> {
-  const gateway = await startGateway({ args: ['-log-level=warn'] });
+  const gateway = await startGateway({ args: ['-log-level=warn'], env: probed() });
   let archive: Buffer | undefined;
   await measure(gateway, {
     'writing them, 8 transactions at once': () => fill(gateway.url, keys),
@@ -51,7 +59,7 @@ async function serving(keys: number): Promise<void> {
     'restoring it, few keys differ': () => ask(gateway, 'PUT', '/v1/snapshot', archive),
   });
   const beganMs = performance.now();
-  const joined = await startJoining(gateway);
+  const joined = await startJoining(gateway, probed());
   await measure(joined, { 'a new gateway takes them': () => untilHasAll(joined, gateway) }, beganMs);
   await measure(gateway, {
     'deleting the tree': () => ask(gateway, 'DELETE', `${tree}?recurse`),
@@ -62,11 +70,7 @@ async function serving(keys: number): Promise<void> {
 }
 
 async function collecting(keys: number): Promise<void> {
-  const clock = new URL('holds-clock.mjs', import.meta.url).href;
-  const nodeOptions = process.env['NODE_OPTIONS'] ?? '';
-  process.env['NODE_OPTIONS'] = `${nodeOptions} --import=${clock}`;
-  const gateway = await startGateway({ args: ['-log-level=warn'] });
-  process.env['NODE_OPTIONS'] = nodeOptions;
+  const gateway = await startGateway({ args: ['-log-level=warn'], env: probed('holds-clock.mjs') });
   await fill(gateway.url, keys);
   await ask(gateway, 'DELETE', `${tree}?recurse`);
   // The newest tombstone goes last. Until then a list of it has its index.
@@ -87,7 +91,7 @@ async function collecting(keys: number): Promise<void> {
 
 /** One instance with a check for every 20 keys, five on a node. Two of the five are of one large service, the others of ten instances. */
 async function catalog(keys: number): Promise<void> {
-  const gateway = await startGateway({ args: ['-log-level=warn'] });
+  const gateway = await startGateway({ args: ['-log-level=warn'], env: probed() });
   for (let node = 0; node < keys / 100; node++) {
     const Node = `node-${node}`;
     const instances = Array.from({ length: 5 }, (_, nth) => {
@@ -134,7 +138,7 @@ async function catalog(keys: number): Promise<void> {
 async function moving(keys: number): Promise<void> {
   const source = await startRealConsul({ args: ['-log-level=warn'] });
   await fill(source.url, keys);
-  const migrating = await startMigratingGateway(source.url);
+  const migrating = await startMigratingGateway(source.url, {}, probed());
   const { gateway, walk } = migrating;
   const held: string[] = [];
   const move = async (phase: 'cutover' | 'local-reads'): Promise<void> => {
@@ -177,16 +181,18 @@ async function measure(
   works: Readonly<Record<string, Work>>,
   sinceMs?: number,
 ): Promise<void> {
+  // At once: the gateway may have begun already, and the other client takes a while to start.
+  await holdsOf(gateway);
   const others = new Others(gateway);
   for (const [name, work] of Object.entries(works)) {
     await others.noticed();
+    if (sinceMs === undefined) await holdsOf(gateway);
     forgetPeak(gateway.pid);
     const beganMs = sinceMs ?? performance.now();
     await work();
     const ms = performance.now() - beganMs;
-    // Of the time before the other client began, only the gateway's own metric tells.
-    const earlierMs = sinceMs === undefined ? 0 : await longestHoldMs(gateway);
-    const slowestGetMs = Math.max((await others.noticed()).slowestGetMs, earlierMs);
+    const { heldMs, ownMs } = await holdsOf(gateway);
+    const { slowestGetMs } = await others.noticed();
     const first = firstMs.get(name);
     firstMs.set(name, first ?? ms);
     const growth = first === undefined ? '' : (ms / first).toFixed(1);
@@ -194,7 +200,7 @@ async function measure(
       name,
       figure(ms, 'ms'),
       growth,
-      figure(slowestGetMs, 'ms'),
+      ...[heldMs, ownMs, slowestGetMs].map((each) => figure(each, 'ms')),
       figure(residentMib(gateway.pid, 'peak'), 'MiB'),
     ]);
   }

@@ -4,8 +4,9 @@ import { startGateway } from '../test/support/gateway-process.ts';
 const takenMsMax = 300_000;
 
 /** Starts a gateway without data, which joins the first one. */
-export function startJoining(first: AgentProcess): Promise<AgentProcess> {
+export function startJoining(first: AgentProcess, env = {}): Promise<AgentProcess> {
   return startGateway({
+    env,
     args: ['-bootstrap=false', `-retry-join=127.0.0.1:${first.ports.serfLan}`, '-log-level=warn'],
   });
 }

@@ -9,6 +9,7 @@ import { joiningMs } from './joining.ts';
 import { fillTree, stopOthers, treeScenarios } from './large-tree.ts';
 import { residentMib } from './memory.ts';
 import { median } from './percentiles.ts';
+import { watchStolenTime } from './stolen.ts';
 import { type Goal, printHead, printRow, type Row } from './table.ts';
 import { putScript, wrk } from './wrk.ts';
 
@@ -155,7 +156,9 @@ function run(name: string, args: readonly string[]): boolean {
   return spawnSync(process.execPath, ['--import', 'tsx', ...args], { stdio: 'inherit', env }).status === 0;
 }
 
+const printStolenTime = watchStolenTime();
 const chosen = { ...parts, ...largeParts }[only];
 const results = chosen === undefined ? [await againstConsul()] : [run(only, chosen)];
 if (only === '') results.push(...Object.entries(parts).map(([name, args]) => run(name, args)));
+printStolenTime();
 if (results.includes(false)) process.exitCode = 1;

@@ -19,8 +19,12 @@ export interface MigratingGateway {
   stop(): Promise<void>;
 }
 
-export async function startMigratingGateway(source: string, config: object = {}): Promise<MigratingGateway> {
-  const gateway = await startGateway({ source, limits: { lag: '30s' }, ...config });
+export async function startMigratingGateway(
+  source: string,
+  config: object = {},
+  env = {},
+): Promise<MigratingGateway> {
+  const gateway = await startGateway({ source, limits: { lag: '30s' }, ...config }, env);
   const client = new FleetClient(gateway.url);
   const migrating: MigratingGateway = {
     gateway,
@@ -41,29 +45,32 @@ export async function startMigratingGateway(source: string, config: object = {})
 }
 
 /** The health of nodes is the source's here, so that `isServing` cannot go by it. */
-function startGateway(migration: object): Promise<GatewayProcess> {
+function startGateway(migration: object, env: Readonly<Record<string, string>>): Promise<GatewayProcess> {
   const [command, ...before] = gatewayCommand();
-  return startAgent({
-    ...{ command, namePrefix: 'gateway', startMsMax: 30_000 },
-    args: (configFile) => [...before, 'agent', '-server', '-bootstrap', `-config-file=${configFile}`],
-    config: ({ ports, dataDir, nodeName }) => ({
-      node_name: nodeName,
-      data_dir: dataDir,
-      bind_addr: '127.0.0.1',
-      client_addr: '127.0.0.1',
-      limits: { http_max_conns_per_client: 15_000 },
-      ports: {
-        ...{ http: ports.http, dns: ports.dns, server: ports.server, grpc: -1 },
-        ...{ serf_lan: ports.serfLan, serf_wan: ports.serfWan },
+  return startAgent(
+    {
+      ...{ command, namePrefix: 'gateway', startMsMax: 30_000 },
+      args: (configFile) => [...before, 'agent', '-server', '-bootstrap', `-config-file=${configFile}`],
+      config: ({ ports, dataDir, nodeName }) => ({
+        node_name: nodeName,
+        data_dir: dataDir,
+        bind_addr: '127.0.0.1',
+        client_addr: '127.0.0.1',
+        limits: { http_max_conns_per_client: 15_000 },
+        ports: {
+          ...{ http: ports.http, dns: ports.dns, server: ports.server, grpc: -1 },
+          ...{ serf_lan: ports.serfLan, serf_wan: ports.serfWan },
+        },
+        migration,
+      }),
+      isServing: async (url, signal) => {
+        const answer = await fetch(`${url}/v1/agent/self`, { signal }).catch(() => undefined);
+        await answer?.text();
+        return answer?.status === 200;
       },
-      migration,
-    }),
-    isServing: async (url, signal) => {
-      const answer = await fetch(`${url}/v1/agent/self`, { signal }).catch(() => undefined);
-      await answer?.text();
-      return answer?.status === 200;
     },
-  });
+    { env },
+  );
 }
 
 /** Orders a step until it is made. Answers how long it held writes, and how often it was called off. */
