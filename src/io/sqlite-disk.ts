@@ -2,8 +2,11 @@ import { closeSync, fdatasync, fdatasyncSync, openSync } from 'node:fs';
 import type Database from 'better-sqlite3';
 import { asSqliteError, schemaVersion, type OpenDatabase } from './sqlite-open.ts';
 
-/** The length of SQLite's log, in pages, at which it is moved into the database. That holds the event loop for a millisecond or two. */
-const checkpointPages = 300;
+/** The length of SQLite's log, in pages, at which it is moved into the database. That holds the event loop for 3 ms at most. */
+const checkpointPages = 600;
+
+/** To ask SQLite for that length costs as much as a write. So it is asked after about so many pages. */
+const unmeasuredPagesMax = 64;
 
 /** What SQLite tells of its log, in pages. */
 interface LogState {
@@ -33,6 +36,7 @@ export class SqliteDisk {
   readonly #log: Descriptors;
   #running: { readonly job: Job; readonly done: () => void; awaited?: Descriptors } | undefined;
   #whenIdle: (() => void)[] = [];
+  #unmeasuredPages = 0;
   #error: unknown;
 
   constructor({ db, file }: OpenDatabase) {
@@ -52,7 +56,11 @@ export class SqliteDisk {
     return this.#error;
   }
 
-  get isLogLong(): boolean {
+  /** Whether a checkpoint is due, after a commit of about so many pages. */
+  isLogLong(pages: number): boolean {
+    this.#unmeasuredPages += pages;
+    if (this.#unmeasuredPages < unmeasuredPagesMax) return false;
+    this.#unmeasuredPages = 0;
     return (this.#logState.get()?.log ?? 0) >= checkpointPages;
   }
 
@@ -113,11 +121,11 @@ export class SqliteDisk {
   }
 
   #unflushed(pragma: string): unknown {
-    this.#db.pragma('synchronous = OFF');
+    this.#db.exec('PRAGMA synchronous = OFF');
     try {
       return this.#db.pragma(pragma);
     } finally {
-      this.#db.pragma('synchronous = NORMAL');
+      this.#db.exec('PRAGMA synchronous = NORMAL');
     }
   }
 

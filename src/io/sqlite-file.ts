@@ -49,9 +49,10 @@ export class SqliteFile {
     if (open.lock !== undefined) this.disk = new SqliteDisk(open);
   }
 
-  /** Call it when a commit is on disk. */
-  checkpointIfDue(): void {
-    if (!this.#isInUse && this.disk?.isBusy === false && this.disk.isLogLong) this.disk.startCheckpoint();
+  /** Call it when a commit of about so many pages is on disk. */
+  checkpointIfDue(pages: number): void {
+    if (!this.#isInUse && this.disk?.isBusy === false && this.disk.isLogLong(pages))
+      this.disk.startCheckpoint();
   }
 
   /** Undefined: the state is in memory, or the file cannot be opened now. */

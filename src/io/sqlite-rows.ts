@@ -1,3 +1,4 @@
+import type { Kind } from '../state/kinds.ts';
 import type { Row } from '../state/store.ts';
 
 // Rows as SQLite gives and takes them.
@@ -8,7 +9,31 @@ export const columns =
 /** Left to itself, SQLite prefers the primary key, and reads all rows of the kind. */
 export const byIx = 'registers INDEXED BY registers_by_ix';
 
+/** A write changes a page of its table and two of an index, beside the pages of a long value. */
+export const [pagesPerWrite, pageBytes] = [3, 4096];
+
 export const getSql = `SELECT ${columns} FROM registers WHERE kind = ? AND key = ?`;
+
+export const pageByIxSql = `SELECT ${columns} FROM ${byIx} WHERE kind = ? AND ix = ? AND key >= ? ORDER BY key LIMIT ?`;
+
+export interface Query {
+  readonly sql: string;
+  readonly parameters: readonly unknown[];
+}
+
+/** `what`: the columns. */
+export function rangeQuery(
+  what: string,
+  kind: Kind,
+  from: string,
+  to: string | undefined,
+  limit?: number,
+): Query {
+  const sql =
+    `SELECT ${what} FROM registers WHERE kind = ? AND key >= ?${to === undefined ? '' : ' AND key < ?'}` +
+    ` ORDER BY key${limit === undefined ? '' : ' LIMIT ?'}`;
+  return { sql, parameters: [kind, from, to, limit].filter((each) => each !== undefined) };
+}
 
 export const putSql = `INSERT INTO registers (kind, key, term, timeline, stamp, born, origin, seq, beside, ix, create_index, modify_index, value)
   VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (kind, key) DO UPDATE SET

@@ -23,7 +23,19 @@ import { isWithin, ReplacedRows } from './replaced-rows.ts';
 import type { Sql, Statement } from './sql.ts';
 import { SqliteConnection } from './sqlite-connection.ts';
 import { SqliteFile } from './sqlite-file.ts';
-import { byIx, columns, getSql, offHeap, putParameters, putSql } from './sqlite-rows.ts';
+import {
+  byIx,
+  columns,
+  getSql,
+  offHeap,
+  pageByIxSql,
+  pageBytes,
+  pagesPerWrite,
+  putParameters,
+  putSql,
+  rangeQuery,
+  type Query,
+} from './sqlite-rows.ts';
 import { SqliteSideTables } from './sqlite-side-tables.ts';
 import { SqliteSliced } from './sqlite-sliced.ts';
 import { openDatabase, type SqliteOptions } from './sqlite-open.ts';
@@ -47,7 +59,8 @@ export class SqliteStore implements Store {
   #hurry: (() => void) | undefined;
   /** Rows that were put in the present transaction, and that SQLite gets before it is asked for anything but one key. */
   #unwritten = new RegisterMap<Row>();
-  #hasWritten = false;
+  /** About how many pages the last transaction has written. */
+  #pages = 0;
   /** Set during a transaction that is flushed in the background. */
   #replacing: ReplacedRows | undefined;
   readonly #sideTables = new SqliteSideTables((sql) => this.#statement(sql));
@@ -114,22 +127,15 @@ export class SqliteStore implements Store {
   freeze(kinds: readonly Kind[]): FrozenView {
     // After a sliced transaction the store has another connection, and this one shows the state before it.
     const connection = this.#connection;
-    const rows = (where: string, limit: number, ...parameters: unknown[]): Row[] =>
-      connection
-        .statement(`SELECT ${columns} FROM ${where} ORDER BY key LIMIT ${limit}`)
-        .all(...parameters) as Row[];
+    const rows = ({ sql, parameters }: Query): Row[] => connection.statement(sql).all(...parameters) as Row[];
     return connection.scans.freeze(kinds, {
       tableIndex: (kind) => this.tableIndex(kind),
       get: (kind, key) =>
         connection === this.#connection
           ? this.get(kind, key)
           : (connection.statement(getSql).get(kind, key) as Row | undefined),
-      range: (kind, from, to, limit) =>
-        to === undefined
-          ? rows('registers WHERE kind = ? AND key >= ?', limit, kind, from)
-          : rows('registers WHERE kind = ? AND key >= ? AND key < ?', limit, kind, from, to),
-      byIndex: (kind, ix, from, limit) =>
-        rows(`${byIx} WHERE kind = ? AND ix = ? AND key >= ?`, limit, kind, ix, from),
+      range: (kind, from, to, limit) => rows(rangeQuery(columns, kind, from, to, limit)),
+      byIndex: (kind, ix, from, limit) => rows({ sql: pageByIxSql, parameters: [kind, ix, from, limit] }),
     });
   }
 
@@ -207,9 +213,9 @@ export class SqliteStore implements Store {
 
   transact<T>(work: () => T): T {
     const value = this.#commit(work);
-    if (!this.#hasWritten) return value;
+    if (this.#pages === 0) return value;
     this.#file.disk?.flush();
-    this.#file.checkpointIfDue();
+    this.#file.checkpointIfDue(this.#pages);
     return value;
   }
 
@@ -220,13 +226,13 @@ export class SqliteStore implements Store {
       work();
       return this.#replacing;
     });
-    if (!this.#hasWritten) return false;
+    if (this.#pages === 0) return false;
     const { scans } = this.#connection;
     scans.unflushed = replaced;
     disk.startFlush(() => {
       if (disk.error === undefined) scans.unflushed = undefined;
       done(disk.error);
-      this.#file.checkpointIfDue();
+      this.#file.checkpointIfDue(this.#pages);
     });
     return true;
   }
@@ -235,7 +241,7 @@ export class SqliteStore implements Store {
     assert(!this.#connection.inTransaction, 'transactions do not nest');
     this.#hurry?.();
     this.disk?.hurry();
-    this.#hasWritten = false;
+    this.#pages = 0;
     this.#connection.begin();
     try {
       const value = work();
@@ -318,6 +324,7 @@ export class SqliteStore implements Store {
 
   put(row: Row): void {
     this.#beginWriteOf(row.kind, row.key);
+    this.#pages += (row.value?.length ?? 0) / pageBytes;
     this.#sliced?.written(row.kind, row.key);
     this.#unwritten.set(row.kind, row.key, row);
     if (this.#unwritten.size >= unwrittenMax) this.#write();
@@ -394,7 +401,7 @@ export class SqliteStore implements Store {
 
   #beginWrite(): void {
     assert(this.#connection.inTransaction, 'writes need a transaction');
-    this.#hasWritten = true;
+    this.#pages += pagesPerWrite;
   }
 
   #beginWriteOf(kind: Kind, key: string): void {
@@ -426,12 +433,7 @@ export class SqliteStore implements Store {
   }
 
   #range(what: string, kind: Kind, from: string, to: string | undefined, limit?: number): unknown[] {
-    const sql =
-      `SELECT ${what} FROM registers WHERE kind = ? AND key >= ?${to === undefined ? '' : ' AND key < ?'}` +
-      ` ORDER BY key${limit === undefined ? '' : ' LIMIT ?'}`;
-    const parameters: unknown[] = [kind, from];
-    if (to !== undefined) parameters.push(to);
-    if (limit !== undefined) parameters.push(limit);
+    const { sql, parameters } = rangeQuery(what, kind, from, to, limit);
     return (this.#snapshotFrom(kind, from)?.statement(sql) ?? this.#afterWrites(sql)).all(...parameters);
   }
 

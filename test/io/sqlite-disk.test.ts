@@ -237,7 +237,7 @@ describe('a loss of power', () => {
         acknowledged.set(key, seq);
         if (where === 'in the background') await idle();
       }
-      expect(statSync(`${file}-wal`).size).toBeLessThan(2_000_000);
+      expect(statSync(`${file}-wal`).size).toBeLessThan(3_500_000);
     },
   );
 });
