@@ -28,6 +28,7 @@ const parts: Readonly<Record<string, readonly string[]>> = {
   writes: ['bench/migration/run.ts'],
   rights: ['bench/rights.ts'],
   start: ['bench/start.ts'],
+  idle: ['bench/idle.ts'],
 };
 /** These take minutes and gigabytes, so they run only when they are named. */
 const largeParts: typeof parts = {
