@@ -62,10 +62,11 @@ describeWithTool(process.platform === 'linux' ? 'cc' : 'Linux', 'a gateway whose
     expect([await value('app/key', 'stale'), await value('app/other')]).toEqual(['old', undefined]);
     const list = await client.get('/v1/kv/app/?keys');
     expect([list.text, list.index]).toEqual(['["app/key"]', index]);
+    const consistent = value('app/key', 'consistent').finally(() => events.push('consistent reader'));
     await sleep(200);
     expect(events).toEqual([]);
     goOn();
-    expect([(await written).status, await watched, await value('app/other')]).toEqual([200, 'new', 'new']);
+    expect([(await written).status, await watched, await consistent]).toEqual([200, 'new', 'new']);
     while (!gateway.output().includes('the disk is slow: writes waited for it')) await sleep(5);
   });
 

@@ -2,6 +2,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import Database from 'better-sqlite3';
+import { databaseFile } from '../../src/io/data-dir.ts';
+import { must } from '../../src/kernel/assert.ts';
 import type { FleetAnswer } from '../support/fleet-client.ts';
 import { FleetProcess } from '../support/fleet-process.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
@@ -101,4 +104,33 @@ describeUpgrade(`a fleet that is upgraded from ${commit}, one gateway after the 
       await gateway.untilAnswer('/v1/query/web/execute', ({ text }) => text.includes('"Node":"g1"'));
     }
   }, 120_000);
+
+  test.each([
+    ['an old', 'a new'],
+    ['a new', 'an old'],
+  ])('%s gateway fetches the whole state of %s one, in many pages', async (newcomer) => {
+    const programs = newcomer === 'an old' ? [gatewayCommand(), old] : [old, gatewayCommand()];
+    const pair = await FleetProcess.start({ regions: ['eu'], program: must(programs[0]) });
+    try {
+      const first = pair.gateway('g1');
+      for (let from = 0; from < 5000; from += 50) {
+        const set = (nth: number): object => ({ KV: { Verb: 'set', Key: `k/${from + nth}`, Value: 'eA==' } });
+        await first.json(
+          '/v1/txn',
+          Array.from({ length: 50 }, (_, nth) => set(nth)),
+        );
+      }
+      // A gateway that has collected tombstones sends a newcomer its state instead of its log.
+      await first.terminate();
+      const db = new Database(join(first.agent.dataDir, databaseFile));
+      db.prepare("INSERT OR REPLACE INTO meta VALUES ('collected-below', ?)").run(String(Date.now() * 1000));
+      db.close();
+      await first.restart();
+      const second = await pair.add({ name: 'g2', region: 'eu', program: must(programs[1]) });
+      await pair.until('all keys are there', async () => (await second.keys('k/')).size === 5000);
+      expect((await second.status()).Totals['replication_transfer_rows']).toBeGreaterThanOrEqual(5000);
+    } finally {
+      await pair.close();
+    }
+  });
 });

@@ -1,5 +1,9 @@
-import { describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { MemoryStore } from '../../src/io/memory-store.ts';
+import { SqliteStore } from '../../src/io/sqlite-store.ts';
 import { DriveLoop, type DriveLoopOptions } from '../../src/runtime/drive-loop.ts';
 import type { CommandOutcome } from '../../src/state/command.ts';
 import { Machine, put, textOf } from '../node/machine.ts';
@@ -197,5 +201,54 @@ describe('the drive loop', () => {
     await turns();
     expect(answered).not.toContain('late');
     expect(machine.kv('late')).toBeUndefined();
+  });
+});
+
+describe('the drive loop with readers and a disk', () => {
+  let dir: string;
+  let store: SqliteStore;
+  let machine: Machine;
+  let loop: DriveLoop;
+  let events: string[];
+
+  beforeEach(() => {
+    dir = mkdtempSync(join(tmpdir(), 'grapevine-test-loop-'));
+    store = new SqliteStore({ file: join(dir, 'db') });
+    machine = new Machine(store);
+    events = [];
+    loop = new DriveLoop({
+      ...{ machine: replicaMachine(machine.replica), store },
+      now: () => ({ wallUs: (machine.nowUs += 1), monoMs: 0 }),
+      onFatal: (error) => events.push(String(error)),
+    });
+    loop.onCommit(() => events.push('listener'));
+    loop.noteReader();
+  });
+  afterEach(() => {
+    loop.stop();
+    store.close();
+    rmSync(dir, { recursive: true });
+  });
+
+  test('shows, answers and notifies nothing of a commit before its flush has ended', async () => {
+    loop.propose(put('a', '1'), () => events.push('writer'));
+    await turns(1);
+    expect([loop.isFlushing, machine.kv('a'), events]).toEqual([true, undefined, []]);
+    await loop.flushed();
+    expect([loop.isFlushing, textOf(machine.kv('a')), events]).toEqual([false, '1', ['writer', 'listener']]);
+  });
+
+  test('answers that commit and the queued ones when it stops', async () => {
+    loop.propose(put('a', '1'), () => events.push('a'));
+    await turns(1);
+    loop.propose(put('b', '1'), () => events.push('b'));
+    loop.stop();
+    expect(events).toEqual(['a', 'listener', 'b', 'listener']);
+  });
+
+  test('flushes a change of zones at once, since readers take those from memory', async () => {
+    loop.propose({ kind: 'zone-delegate', prefix: 'eu/', toNodeId: 'other' }, () => events.push('writer'));
+    await turns(1);
+    expect([loop.isFlushing, events]).toEqual([false, ['writer', 'listener']]);
   });
 });
