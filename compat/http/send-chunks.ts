@@ -21,6 +21,7 @@ export async function sendChunks(res: ServerResponse, body: AsyncIterable<Uint8A
     }
     res.off('close', stop).end();
   } catch {
+    stop();
     // After Node has sent what was written in this tick.
     process.nextTick(() => res.destroy());
   }

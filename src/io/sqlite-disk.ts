@@ -1,5 +1,6 @@
-import { closeSync, fdatasync, fdatasyncSync, openSync } from 'node:fs';
+import { closeSync, fdatasync, fdatasyncSync, fstatSync, ftruncateSync, openSync } from 'node:fs';
 import type Database from 'better-sqlite3';
+import { pageBytes } from './sqlite-rows.ts';
 import { asSqliteError, schemaVersion, type OpenDatabase } from './sqlite-open.ts';
 
 /** The length of SQLite's log, in pages, at which it is moved into the database. That holds the event loop for 3 ms at most. */
@@ -7,6 +8,12 @@ const checkpointPages = 600;
 
 /** To ask SQLite for that length costs as much as a write. So it is asked after about so many pages. */
 const unmeasuredPagesMax = 64;
+
+/** After a huge commit, such as a restore, the file of the log is shortened to this. */
+const logBytesMax = 64 * 1024 * 1024;
+
+/** It is shortened by so much at a time: the system takes about a millisecond to free each MiB. */
+const shorteningBytes = 4 * 1024 * 1024;
 
 /** What SQLite tells of its log, in pages. */
 interface LogState {
@@ -36,6 +43,7 @@ export class SqliteDisk {
   readonly #log: Descriptors;
   #running: { readonly job: Job; readonly done: () => void; awaited?: Descriptors } | undefined;
   #whenIdle: (() => void)[] = [];
+  #isInPool = false;
   #unmeasuredPages = 0;
   #error: unknown;
 
@@ -78,6 +86,23 @@ export class SqliteDisk {
   /** Moves all commits into the file of the database. No other connection may be open. `done` is also called if that fails. */
   startCheckpoint(done: () => void = () => undefined): void {
     this.#start(this.#checkpoint(), done);
+  }
+
+  /**
+   * Cuts some unused space off the file of the log. Answers whether that is still too long. No other connection may be writing.
+   * SQLite's `journal_size_limit` would cut before the header of a new log is on disk, and could leave a part of the old log.
+   */
+  shortenLog(): boolean {
+    const { size } = fstatSync(this.#log.now);
+    if (size <= logBytesMax || this.#error !== undefined) return false;
+    const bytes = Math.max(size - shorteningBytes, logBytesMax);
+    const usedBytesMax = 2 * pageBytes * (this.#logState.get()?.log ?? Infinity);
+    try {
+      if (!this.isBusy && usedBytesMax < bytes) ftruncateSync(this.#log.now, bytes);
+    } catch (error) {
+      this.#error = asSqliteError(error as NodeJS.ErrnoException);
+    }
+    return true;
   }
 
   /** Calls once, when the disk is no longer busy. */
@@ -146,12 +171,20 @@ export class SqliteDisk {
       return;
     }
     running.awaited = awaited;
-    if (!inBackground) return;
-    fdatasync(awaited.background, (error) => {
-      // `hurry` has overtaken it.
-      if (this.#running !== running) return;
+    if (inBackground) this.#flushInPool();
+  }
+
+  /** One at a time: of two flushes by the same descriptor, only one would hear of an error. */
+  #flushInPool(): void {
+    const running = this.#running;
+    if (this.#isInPool || running?.awaited === undefined) return;
+    this.#isInPool = true;
+    fdatasync(running.awaited.background, (error) => {
+      this.#isInPool = false;
       if (error !== null) this.#error ??= asSqliteError(error);
-      this.#goOn(true);
+      // Else `hurry` has overtaken it.
+      if (this.#running === running) this.#goOn(true);
+      else this.#flushInPool();
     });
   }
 

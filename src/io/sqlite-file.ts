@@ -6,7 +6,7 @@ import Database from 'better-sqlite3';
 import { must } from '../kernel/assert.ts';
 import type { Sql } from './sql.ts';
 import { SqliteDisk } from './sqlite-disk.ts';
-import { logBytesMax, type OpenDatabase } from './sqlite-open.ts';
+import type { OpenDatabase } from './sqlite-open.ts';
 import { SqliteThread } from './sqlite-thread.ts';
 
 const copyBytes = 1024 * 1024;
@@ -16,14 +16,16 @@ const readersMsMax = 120_000;
 
 const pollMs = 20;
 
-/** A long log is shortened by so much at a time: the system takes about a millisecond to free each MiB. */
-const [shorteningBytes, shorteningMs] = [4 * 1024 * 1024, 1000];
+/** Between two steps by which a long log is shortened. */
+const shorteningMs = 1000;
 
 /** The connections of a sliced transaction. */
 export interface SlicedConnections {
   /** Shows the present state, whatever is committed later. */
   readonly snapshot: Sql;
   readonly thread: SqliteThread;
+  /** Puts on disk what the store's own connection has committed. The thread flushes by itself. */
+  flush(): void;
   /** The transaction has ended. The snapshot is closed once nobody reads it. Who takes too long gets an error. */
   release(isUnused: () => boolean): void;
 }
@@ -52,7 +54,7 @@ export class SqliteFile {
   /** Call it when a commit of about so many pages is on disk. */
   checkpointIfDue(pages: number): void {
     if (!this.#isInUse && this.disk?.isBusy === false && this.disk.isLogLong(pages))
-      this.disk.startCheckpoint();
+      this.disk.startCheckpoint(() => this.#shortenLog());
   }
 
   /** Undefined: the state is in memory, or the file cannot be opened now. */
@@ -70,7 +72,8 @@ export class SqliteFile {
       this.#snapshots.delete(snapshot);
       this.#endUse();
     };
-    return { snapshot, thread: (this.#thread ??= new SqliteThread(snapshot.name)), release };
+    const flush = (): void => must(this.disk).flush();
+    return { snapshot, flush, thread: (this.#thread ??= new SqliteThread(snapshot.name)), release };
   }
 
   /** Copies the database while it is in use. The copy has all that was committed before the call. */
@@ -86,11 +89,11 @@ export class SqliteFile {
 
   /** Closes the database. After a failed flush it throws instead: SQLite would delete its log, which the next start needs. */
   close(): void {
-    clearTimeout(this.#timer);
     this.#thread?.close();
     for (const snapshot of this.#snapshots) snapshot.close();
     if (this.#descriptor === undefined) return void this.#open.db.close();
     this.disk?.hurry();
+    clearTimeout(this.#timer);
     this.#open.db.close();
     this.#open.lock?.close();
     this.disk?.close();
@@ -134,7 +137,6 @@ export class SqliteFile {
   #use(): void {
     clearTimeout(this.#timer);
     this.#users += 1;
-    this.#open.db.exec('PRAGMA journal_size_limit = -1');
   }
 
   #endUse(): void {
@@ -163,11 +165,10 @@ export class SqliteFile {
     fdatasync(must(this.#descriptor), () => (this.#isFlushing = false));
   }
 
-  /** SQLite applies the limit whenever it begins its log anew. */
   #shortenLog(): void {
-    const bytes = Math.max(sizeOf(`${this.#open.file}-wal`) - shorteningBytes, logBytesMax);
-    this.#open.db.pragma(`journal_size_limit = ${bytes}`);
-    if (bytes > logBytesMax) this.#timer = setTimeout(() => this.#shortenLog(), shorteningMs).unref();
+    clearTimeout(this.#timer);
+    if (this.disk?.shortenLog() !== true) return;
+    this.#timer = setTimeout(() => this.#shortenLog(), shorteningMs).unref();
   }
 
   /** Each chunk is overwritten by the next one. */
@@ -181,13 +182,5 @@ export class SqliteFile {
       yield chunk.subarray(0, bytesRead);
     }
     throw new Error('the gateway stopped while its database was copied');
-  }
-}
-
-function sizeOf(file: string): number {
-  try {
-    return statSync(file).size;
-  } catch {
-    return 0;
   }
 }

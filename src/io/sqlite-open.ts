@@ -18,9 +18,6 @@ export interface OpenDatabase {
   readonly lock: Database.Database | undefined;
 }
 
-/** After a huge commit, such as a restore, SQLite shortens the write-ahead log to this. */
-export const logBytesMax = 64 * 1024 * 1024;
-
 /** Version of the tables below. An older database is migrated, a newer one refused. */
 export const schemaVersion = 3;
 
@@ -119,7 +116,6 @@ export function openDatabase(options: SqliteOptions): OpenDatabase {
     db.pragma(options.isArchive === true ? 'synchronous = OFF' : 'synchronous = FULL');
     db.pragma('foreign_keys = ON');
     db.pragma('cache_size = -16000');
-    db.pragma(`journal_size_limit = ${logBytesMax}`);
     if (options.isArchive !== true) expectWhole(db, file);
     migrate(db, version);
     // A checkpoint on the other thread may take the lock of writers for a moment.

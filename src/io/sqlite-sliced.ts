@@ -50,6 +50,7 @@ export class SqliteSliced {
       return;
     } else {
       this.writer.commit();
+      this.#connections.flush();
     }
     this.#end();
   }

@@ -1,6 +1,6 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, renameSync, rmSync, statSync } from 'node:fs';
+import fs, { mkdtempSync, renameSync, rmSync, statSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -131,13 +131,16 @@ test('a row that SQLite refuses undoes all slices, though the commit was on its 
   expect(shown()).toBe('a1 b1 c1');
 });
 
-test('it is carried out without a second thread where that has failed', () => {
+test('it is carried out and flushed without a second thread where that has failed', () => {
   // The scan keeps the store from starting another thread.
   const scan = store.scan(Kind.kv, '', undefined);
   expect(() => begun()(() => must<boolean>(undefined, 'broken'))).toThrow('broken');
   const slice = begun();
   expect(shown()).toBe('a1 b1 c1');
+  const flush = jest.spyOn(fs, 'fdatasyncSync');
   slice(() => true);
+  expect(flush).toHaveBeenCalled();
+  flush.mockRestore();
   expect([shown(), shown(scan)]).toEqual(['a1 b2 c1 d2', 'a1 b1 c1']);
 });
 

@@ -169,6 +169,33 @@ test('after a failed flush nobody sees the commit, all transactions fail, and th
   open('other');
 });
 
+test('a flush that was overtaken does not swallow the error of a later commit', async () => {
+  const inPool: ((error: Error | null) => void)[] = [];
+  jest.spyOn(fs, 'fdatasync').mockImplementation((_, done) => void inPool.push(done));
+  void commit(() => store.put(rowOf({ key: 'a' })));
+  disk.hurry();
+  const later = commit(() => store.put(rowOf({ key: 'b' })));
+  expect(inPool).toHaveLength(1);
+  inPool.shift()?.(Object.assign(new Error('i/o error'), { code: 'EIO' }));
+  inPool.shift()?.(null);
+  expect(fatalDatabaseError(await later)).toContain('the disk failed');
+  open('other');
+});
+
+test('a long log is shortened only when the header of the next one is on disk', async () => {
+  const logBytes = (): number => statSync(`${file}-wal`).size;
+  const write = (key: string, bytes: number): void => store.put(rowOf({ key, value: Buffer.alloc(bytes) }));
+  store.transact(() => {
+    for (let nth = 0; nth < 70; nth++) write(`key-${nth}`, 1024 * 1024);
+  });
+  const long = logBytes();
+  const atFlushes: number[] = [];
+  jest.spyOn(fs, 'fdatasyncSync').mockImplementation(() => void atFlushes.push(logBytes()));
+  disk.hurry();
+  expect(atFlushes).toEqual([long, long, long]);
+  expect(logBytes()).toBeLessThan(long);
+});
+
 describe('a loss of power', () => {
   const blockBytes = 4096;
   const ends = ['', '-wal'];
