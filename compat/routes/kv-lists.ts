@@ -74,7 +74,7 @@ interface ListQuery extends ListRequest {
 }
 
 /** Lists that are longer, in bytes or in pages, are made while others are served. */
-const [bytesAtOnceMax, pagesAtOnceMax] = [128 * 1024, 4];
+const [bytesAtOnceMax, pagesAtOnceMax] = [128 * 1024, 6];
 
 function listRead(
   query: ListQuery,

@@ -5,9 +5,11 @@ import { afterEach, describe, expect, test } from '@jest/globals';
 import { unrestricted } from '../../../compat/acl/access-control.ts';
 import { BodyStore } from '../../../compat/http/body-store.ts';
 import { readTree } from '../../../compat/routes/kv-lists.ts';
+import { KeptPages } from '../../../compat/watch/kept-pages.ts';
 import type { StoredBody } from '../../../compat/wire/http.ts';
+import { SqliteStore } from '../../../src/io/sqlite-store.ts';
 import { Turns } from '../../../src/runtime/turns.ts';
-import { put } from '../../node/machine.ts';
+import { Machine, put } from '../../node/machine.ts';
 import { get, HttpFixture } from './http-fixture.ts';
 
 let open: HttpFixture | undefined;
@@ -48,6 +50,13 @@ function openFiles(): number {
   };
   return readdirSync(files).filter((file) => targetOf(file).includes('/list-')).length;
 }
+
+test('a list of 200 keys is a short one: it is answered at once, and kept as it is sent', () => {
+  const machine = new Machine(new SqliteStore({ file: ':memory:' }));
+  for (let key = 0; key < 200; key++) machine.step(put(`t/${key}`, 'x'));
+  const read = readTree({ caller: unrestricted, prefix: 't/', pretty: false });
+  expect(read.begin?.(machine.store, new Set(), new KeptPages(1024 * 1024))).toMatchObject({ status: 200 });
+});
 
 describe('a long list', () => {
   test('a long list shows one state of the tree, while other clients read and write', async () => {
