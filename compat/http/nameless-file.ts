@@ -1,5 +1,4 @@
-import { mkdirSync } from 'node:fs';
-import { open, statfs, unlink, type FileHandle } from 'node:fs/promises';
+import { mkdir, open, statfs, unlink, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
 
 /** Bytes that wait to be written, beyond which the writer waits. */
@@ -27,7 +26,7 @@ export class NamelessFile {
   }
 
   static async open(directory: string): Promise<NamelessFile> {
-    mkdirSync(directory, { recursive: true, mode: 0o700 });
+    await mkdir(directory, { recursive: true, mode: 0o700 });
     const path = join(directory, `list-${process.pid}-${(files += 1)}`);
     const file = await open(path, 'wx+', 0o600);
     await unlink(path);
