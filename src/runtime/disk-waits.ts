@@ -5,8 +5,8 @@ import type { Disk } from '../state/store.ts';
 /** After a client that needs no commit, more of them are expected for so long. Guess. */
 const readersMs = 250;
 
-/** After a commit that took longer than the first, the disk counts as slow for the second. */
-const [quickMsMax, slowForMs] = [10, 10_000];
+/** After a commit that took longer than the first, the disk counts as slow for the second. A shorter one may have waited for a processor. */
+const [quickMsMax, slowForMs] = [50, 10_000];
 
 /** Inputs that have waited so long for the disk are late: probes among them are answered without the machine. */
 const lateMs = 20;

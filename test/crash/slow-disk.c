@@ -1,7 +1,7 @@
 // Preloaded into a gateway by slow-disk.test.ts, on Linux. It stands between every flush and the disk, also SQLite's own, and
 // follows the files in the directory $SLOW_DISK:
 //
-//   slow      each flush takes 15 ms more
+//   slow      each flush takes 60 ms more
 //   stalled   flushes wait until this file is gone, and create `waiting`
 //   broken    flushes fail
 //
@@ -35,7 +35,7 @@ static void note(const char *name) {
 
 static int flush(long call, int descriptor) {
   if (syscall(SYS_gettid) == getpid()) note("held");
-  if (is("slow")) usleep(15000);
+  if (is("slow")) usleep(60000);
   if (is("stalled")) note("waiting");
   while (is("stalled")) usleep(5000);
   if (!is("broken")) return syscall(call, descriptor);

@@ -39,7 +39,7 @@ test('commits are flushed in the background while clients read', () => {
 });
 
 test('commits are flushed in the background for ten seconds after a slow one', () => {
-  expect([commit(0, 11), commit(9000, 11), commit(9000), commit(2000)]).toEqual([false, true, true, false]);
+  expect([commit(0, 51), commit(9000, 51), commit(9000), commit(2000)]).toEqual([false, true, true, false]);
 });
 
 test.each([
