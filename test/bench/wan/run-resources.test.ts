@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { openRunResources } from '../../../bench/wan/run-resources.ts';
+import { must } from '../../../src/kernel/assert.ts';
 
 test('a run that ends also ends its processes and removes its directory', async () => {
   const resources = await openRunResources();
@@ -20,9 +21,11 @@ test('a run removes what an earlier run has left, and nothing of a run that goes
   const left = join(tmpdir(), `grapevine-wan-${process.pid}-1-left`);
   mkdirSync(left);
   try {
-    const idle = ['-e', 'setInterval(() => {}, 1000)', join(left, 'data')];
-    const other = first.spawn(process.execPath, idle, { stdio: 'ignore' });
+    const idle = ['-e', 'console.log(); setTimeout(() => {}, 60_000)', join(left, 'data')];
+    const other = first.spawn(process.execPath, idle, { stdio: 'pipe' });
     const ended = once(other, 'exit');
+    // A process that has only just been started shows no arguments yet.
+    await once(must(other.stdout), 'data');
     const second = await openRunResources();
     // It was recognised by the directory in its arguments.
     expect(await ended).toEqual([null, 'SIGKILL']);
