@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import type { Readable } from 'node:stream';
-import type { ProxiedReply } from '../../../compat/http/interceptor.ts';
+import { observedBytesMax, type ProxiedReply } from '../../../compat/http/interceptor.ts';
 import { failure, type Method } from '../../../compat/wire/http.ts';
 import type { GatewayPort, SourceSettings } from '../../ports/gateway-port.ts';
 import { backoffMs, isRateLimit, limitedAttempts } from '../http/retry-policy.ts';
@@ -50,8 +50,8 @@ export interface SourceAsker {
   ask(question: SourceQuestion): Promise<SourceAnswer | NoAnswer>;
 }
 
-/** Longer answers are passed on piece by piece. Guess. */
-const wholeBytesMax = 256 * 1024;
+/** Longer answers are passed on piece by piece: no shadow read needs them. */
+const wholeBytesMax = observedBytesMax;
 
 /** No answer to a question of this gateway is longer. Guess. */
 const answerBytesMax = 32 * 1024 * 1024;

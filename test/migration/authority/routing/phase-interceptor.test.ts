@@ -260,6 +260,13 @@ test('reads in shadow and in local-reads are reported as evidence, with the side
   ]);
 });
 
+test('an answer of the source of up to 512 KiB is reported with its body', async () => {
+  source.set('shadow/a', 'x'.repeat(380_000));
+  await ask('/v1/kv/shadow/a');
+  while (migrating.observed.length < 1) await new Promise((resolve) => setTimeout(resolve, 2));
+  expect(migrating.observed[0]?.body?.length).toBeGreaterThan(500_000);
+});
+
 test('a write that takes a lock here first brings the session of the lock here', async () => {
   const adopted: string[] = [];
   const adopt = async (id: string): Promise<void> => void adopted.push(id);
