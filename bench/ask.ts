@@ -14,9 +14,10 @@ export async function ask(
   method: string,
   path: string,
   body?: string | Buffer,
+  headers: Readonly<Record<string, string>> = {},
 ): Promise<Got> {
   const began = performance.now();
-  const asked = request({ host: '127.0.0.1', port: agent.httpPort, path, method });
+  const asked = request({ host: '127.0.0.1', port: agent.httpPort, path, method, headers });
   asked.end(body);
   const [response] = (await once(asked, 'response')) as unknown as readonly [IncomingMessage];
   const chunks: Buffer[] = [];

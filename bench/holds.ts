@@ -1,4 +1,7 @@
 import { Resolver } from 'node:dns/promises';
+import type { Report } from '../migration/measure/report/model.ts';
+import { isSampled } from '../migration/measure/shadow/load/sampling.ts';
+import { must } from '../src/kernel/assert.ts';
 import type { AgentProcess } from '../test/support/agent-process.ts';
 import { startGateway } from '../test/support/gateway-process.ts';
 import { startRealConsul } from '../test/support/real-consul.ts';
@@ -7,7 +10,13 @@ import { startJoining, untilHasAll } from './joining.ts';
 import { forgetPeak, residentMib } from './memory.ts';
 import { measureBackfill, untilCopied } from './migration/backfill.ts';
 import { fill, keyAt, prefix } from './migration/keys.ts';
-import { startMigratingGateway, step, until } from './migration/migrating-gateway.ts';
+import {
+  pause,
+  startMigratingGateway,
+  step,
+  until,
+  type MigratingGateway,
+} from './migration/migrating-gateway.ts';
 import { Others } from './others.ts';
 import { holdsOf, probed } from './probe.ts';
 
@@ -159,7 +168,9 @@ async function moving(keys: number): Promise<void> {
     'a move: the plan': () => ask(gateway, 'GET', `${migration}/plan`),
     'a move: copying': () => measureBackfill(migrating, keys),
     'a move: comparing': () => ask(gateway, 'PUT', `${migration}/verify`, JSON.stringify({ prefix })),
-    'a move: three steps': () => walk(prefix, ['dual', 'shadow', 'local-reads']),
+    'a move: two steps': () => walk(prefix, ['dual', 'shadow']),
+    'a move: a shadow read of 5,000 keys': () => shadowRead(migrating),
+    'a move: the step to local reads': () => walk(prefix, ['local-reads']),
     'a move: a list that spans phases': () => ask(gateway, 'GET', '/v1/kv/?recurse'),
     'a move: the report': () => ask(gateway, 'GET', `${migration}/report`),
     'a move: the cutover': () => move('cutover'),
@@ -173,6 +184,17 @@ async function moving(keys: number): Promise<void> {
   });
   console.log(`\nBeside ${writesPerSecond} writes a second all over the tree, ${held.join('; ')}.`);
   await Promise.all([migrating.stop(), source.stop()]);
+}
+
+/** Lists the keys of one team as Go's client does, and waits until the report has the comparison. */
+async function shadowRead({ gateway, client }: MigratingGateway): Promise<void> {
+  const teams = Array.from({ length: 20 }, (_, at) => `${prefix}team-${String(at).padStart(2, '0')}/`);
+  const team = must(teams.find((each) => isSampled(each, 10, 'shadow')));
+  await ask(gateway, 'GET', `/v1/kv/${team}?recurse`, undefined, { 'Accept-Encoding': 'gzip' });
+  await until('the list is compared', 30, async () => {
+    await pause(450);
+    return (await client.json<Report>(`${migration}/report?prefix=${prefix}`)).totals.compared > 0;
+  });
 }
 
 /** Prints a line for each work. `sinceMs`: when it began, if that was earlier. */

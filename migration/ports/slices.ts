@@ -1,4 +1,5 @@
 import type { Answer, LongAnswer } from '../../compat/wire/http.ts';
+import type { Steps } from '../../src/kernel/steps.ts';
 import type { Scan } from '../../src/state/store.ts';
 
 // Work on many keys is done in slices of about a millisecond, so that clients are served in between. Slices are counted and not
@@ -25,6 +26,24 @@ export function nextTurn(): Promise<void> {
 function takeTurn(): void {
   for (const resolve of waiting.splice(0, slicesPerTurn)) resolve();
   if (waiting.length > 0) setImmediate(takeTurn);
+}
+
+/** Does the first step now, and one in each turn of the event loop. Each step is a slice. */
+export async function stepByStep<T>(steps: Steps<T>): Promise<T> {
+  for (let step = steps.next(); ; step = steps.next()) {
+    if (step.done === true) return step.value;
+    await nextTurn();
+  }
+}
+
+/** One step for every `size` items. */
+export function* eachInSlices<T>(items: Iterable<T>, size: number, use: (item: T) => void): Steps<void> {
+  let count = 0;
+  for (const item of items) {
+    if (count > 0 && count % size === 0) yield;
+    count += 1;
+    use(item);
+  }
 }
 
 /** The items, `size` of them in each turn of the event loop. */

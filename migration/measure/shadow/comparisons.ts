@@ -1,11 +1,12 @@
 import type { Clock } from '../../ports/clock.ts';
+import { stepByStep } from '../../ports/slices.ts';
 import type { Evidence } from '../evidence/evidence.ts';
 import { ageTimesMs, type CellKey, type SampleOutcome } from '../evidence/snapshot.ts';
 import { firstSegment, type Redactor } from '../rules/redactor.ts';
 import { needsAnotherLook, type BothSides, type Look } from './answers/both-sides.ts';
 import { compareAnswers } from './answers/compare-answers.ts';
-import type { NormalizedAnswer } from './answers/normalize.ts';
-import { lookAgain, openDifference, type OpenDifference } from './answers/open-difference.ts';
+import { withEntry, type NormalizedAnswer } from './answers/normalize.ts';
+import { isFoundAgain, lookAgain, openDifference, type OpenDifference } from './answers/open-difference.ts';
 import type { Question } from './answers/question.ts';
 import { MissedWakes } from './guarantees/missed-wakes.ts';
 import { shadowLimits } from './limits.ts';
@@ -42,7 +43,7 @@ export interface ComparisonsOptions {
   readonly noisePercent: number;
 }
 
-/** A comparison that differed, until it is known what became of the difference. */
+/** A comparison that differed, until it is known what became of the difference. Its answers have only the entry of its sample. */
 interface Open {
   readonly client: ClientAnswer;
   /** The source's version of the key when the difference was seen. */
@@ -53,6 +54,8 @@ interface Open {
   /** Looks for which a side did not answer. */
   failures: number;
 }
+
+type Sides = Pick<Look, 'source' | 'here'>;
 
 const failuresMax = 5;
 const retryMs = 5_000;
@@ -77,12 +80,14 @@ export class Comparisons {
     return this.#open.size;
   }
 
-  /** Never waits, never throws. */
-  offer(client: ClientAnswer): void {
+  /** Never waits, never throws. `onDone`: called when the answer is not needed any more. */
+  offer(client: ClientAnswer, onDone: () => void): void {
     const { queue, evidence, clock, monoMs } = this.#options;
     this.#offeredMs = monoMs();
-    const isTaken = queue.offer(() => this.#guarded(() => this.#compare(client)));
-    if (!isTaken) evidence.dropped(client.at, clock.now());
+    const isTaken = queue.offer(() => this.#guarded(() => this.#compare(client)).then(onDone));
+    if (isTaken) return;
+    evidence.dropped(client.at, clock.now());
+    onDone();
   }
 
   /** Called a few times a second. */
@@ -109,7 +114,7 @@ export class Comparisons {
       client.answeredBy === 'source'
         ? await this.#compareSourceAnswer(client)
         : await this.#compareGatewayAnswer(client);
-    if (look !== undefined) this.#judged(client, look);
+    if (look !== undefined) await this.#judged(client, look);
     if (random() * 100 < noisePercent) {
       const kind = await bothSides.compareSourceWithItself(client.question, client.at);
       if (kind !== undefined) evidence.noise(client.at, kind);
@@ -130,7 +135,7 @@ export class Comparisons {
     const source = await bothSides.readSource(question, at);
     if (source === undefined) return undefined;
     this.#countStaleness(at, question, answer, startMs);
-    const verdict = compareAnswers(source, answer, source);
+    const verdict = await stepByStep(compareAnswers(source, answer, source));
     if (!needsAnotherLook(verdict)) return { source, here: answer, verdict, atMs: startMs };
     const look = await bothSides.look(question, at, source);
     if (look === undefined || needsAnotherLook(look.verdict)) return look;
@@ -151,11 +156,12 @@ export class Comparisons {
     return undefined;
   }
 
-  #judged(client: ClientAnswer, { verdict, source, here, atMs }: Look): void {
+  async #judged(client: ClientAnswer, look: Look): Promise<void> {
+    const { verdict, source, here, atMs } = look;
     const { at, question } = client;
     const { evidence, clock, recheckDelaysMs } = this.#options;
     if (question.blocking) {
-      const isMissed = this.#missedWakes.check(question.id, here);
+      const isMissed = await stepByStep(this.#missedWakes.check(question.id, here, atMs));
       if (isMissed !== undefined) evidence.indexStep(at, isMissed);
     }
     switch (verdict.kind) {
@@ -173,7 +179,11 @@ export class Comparisons {
         evidence.opened(at, clock.now());
         const difference = openDifference(verdict, atMs, recheckDelaysMs);
         const version = question.key === undefined ? undefined : source.entries.get(question.key)?.version;
-        const open: Open = { client, version, difference, source, here, failures: 0 };
+        const open: Open = {
+          client: { ...client, answer: withEntry(client.answer, sampledId(question, difference)) },
+          ...{ version, difference, failures: 0 },
+          ...sampledSides(question, difference, look),
+        };
         if (recheckDelaysMs.length === 0) {
           this.#settle(open, 'persistent', 0);
         } else if (this.#open.size >= shadowLimits.openMax) {
@@ -210,7 +220,7 @@ export class Comparisons {
       this.#settle(open, outcome, this.#openMs(open, openMs));
       return;
     }
-    Object.assign(open, { difference, source: look.source, here: look.here });
+    Object.assign(open, { difference }, sampledSides(question, difference, look));
     if (outcome === 'again') {
       evidence.stillOpen(at, openMs);
       void this.#later(difference.recheck.dueMs, () => this.#again(open));
@@ -245,13 +255,12 @@ export class Comparisons {
     }
     const { evidence, isCompared, bothSides } = this.#options;
     const { question, at } = open.client;
-    const { entries, recheck } = open.difference;
+    const { recheck } = open.difference;
     void this.#later(recheck.openSinceMs + ageMs, async () => {
       const look = isCompared(question) ? await bothSides.look(question, at) : undefined;
       if (look !== undefined) {
         const { verdict, atMs } = look;
-        const isOpen =
-          verdict.kind === 'differs' && [...verdict.entries.keys()].some((id) => entries.has(id));
+        const isOpen = isFoundAgain(open.difference, verdict);
         evidence.aged(at, ageMs, isOpen);
         if (isOpen) evidence.stillOpen(at, atMs - recheck.openSinceMs);
       }
@@ -305,12 +314,12 @@ export class Comparisons {
     { question, at }: ClientAnswer,
     outcome: SampleOutcome,
     difference: OpenDifference,
-    sides: { readonly source: NormalizedAnswer; readonly here: NormalizedAnswer },
+    sides: Sides,
     openMs: number,
   ): void {
     const { evidence, redactor, clock } = this.#options;
     const ids = [...difference.entries.keys()];
-    const shownId = question.key ?? ids[0] ?? '';
+    const shownId = sampledId(question, difference);
     evidence.sample({
       ...at,
       atMs: clock.now(),
@@ -325,6 +334,16 @@ export class Comparisons {
       openMs,
     });
   }
+}
+
+/** The entry that the sample of a difference shows. */
+function sampledId({ key }: Question, { entries }: OpenDifference): string {
+  return key ?? entries.keys().next().value ?? '';
+}
+
+function sampledSides(question: Question, difference: OpenDifference, { source, here }: Sides): Sides {
+  const id = sampledId(question, difference);
+  return { source: withEntry(source, id), here: withEntry(here, id) };
 }
 
 function shownEntryId(redactor: Redactor, id: string): string {

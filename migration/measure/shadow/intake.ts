@@ -1,16 +1,18 @@
+import { promisify } from 'node:util';
 import { gunzip, gunzipSync } from 'node:zlib';
 import { observedBytesMax } from '../../../compat/http/interceptor.ts';
 import type { ApiRequest } from '../../../compat/wire/http.ts';
+import { atOnce, type Steps } from '../../../src/kernel/steps.ts';
 import { authorityOf, isCompared, isDual, type PhaseRule } from '../../../src/state/migration-phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { AcknowledgedWrite, ObservedRead, Phases } from '../../ports/parts.ts';
-import { codeOf } from '../../source/proxy/transport.ts';
+import { stepByStep } from '../../ports/slices.ts';
 import type { Evidence } from '../evidence/evidence.ts';
 import type { CellKey } from '../evidence/snapshot.ts';
 import type { Redactor } from '../rules/redactor.ts';
 import { normalizeAnswer, type NormalizedAnswer } from './answers/normalize.ts';
 import { asQuestion, readKindOf, type Question, type ReadKind } from './answers/question.ts';
-import type { Comparisons } from './comparisons.ts';
+import type { ClientAnswer, Comparisons } from './comparisons.ts';
 import type { ClientGuarantees } from './guarantees/client-guarantees.ts';
 import { unpackedBytesMax } from './limits.ts';
 import type { AdaptiveRate } from './load/adaptive-rate.ts';
@@ -41,9 +43,10 @@ export interface IntakeOptions {
   readonly agreementPercent: number;
 }
 
-/** Bounds of the answers that wait to be taken apart. Guesses. */
+/** How many answers may wait to be taken apart. A guess, as are the other bounds. */
 const waitingMax = 4_096;
-const waitingBytesMax = 32 * 1024 * 1024;
+/** Unpacked bytes of the answers whose comparison has not ended. Long ones get no room in the second half. */
+const [heldBytesMax, longBytesMin] = [32 * 1024 * 1024, 64 * 1024];
 /** How many answers are taken apart in one turn of the event loop, and for how long at most. */
 const turnMax = 64;
 const turnMs = 1;
@@ -52,6 +55,8 @@ const turnMs = 1;
 interface WaitingAnswer {
   readonly read: ObservedRead;
   readonly body: Uint8Array | string;
+  /** Unpacked. */
+  readonly bytes: number;
   readonly kind: ReadKind;
   readonly at: CellKey;
   readonly startMs: number;
@@ -70,7 +75,7 @@ export class Intake {
   readonly #waiting: WaitingAnswer[] = [];
   readonly #countDropped: (by?: number) => void;
   readonly #countSampled: (by?: number) => void;
-  #waitingBytes = 0;
+  #heldBytes = 0;
   #unpacking = 0;
   #isDraining = false;
   #onIdle: (() => void)[] = [];
@@ -124,10 +129,14 @@ export class Intake {
     try {
       work();
     } catch (error) {
-      const why = error instanceof Error ? error.message : String(error);
-      this.#options.gateway.log.error({ why }, 'evidence was lost by a defect');
-      this.#options.evidence.note(`Evidence was lost by a defect: ${why.slice(0, 200)}`);
+      this.#noteDefect(error);
     }
+  }
+
+  #noteDefect(error: unknown): void {
+    const why = error instanceof Error ? error.message : String(error);
+    this.#options.gateway.log.error({ why }, 'evidence was lost by a defect');
+    this.#options.evidence.note(`Evidence was lost by a defect: ${why.slice(0, 200)}`);
   }
 
   #observed(read: ObservedRead): void {
@@ -154,8 +163,9 @@ export class Intake {
     const startMs = endMs - tookMs;
     if (status !== 403) this.#checkHeaders(read, kind, counts, startMs, endMs);
     if (!isCompared(at.phase) || comparisons === undefined) return;
-    if (this.#hasRoom(read)) {
-      this.#wait({ read, body: read.body ?? '', kind, at, startMs, endMs });
+    const bytes = unpackedBytes(read);
+    if (this.#hasRoom(bytes)) {
+      this.#wait({ read, body: read.body ?? '', bytes, kind, at, startMs, endMs });
       return;
     }
     this.#countDropped();
@@ -183,25 +193,26 @@ export class Intake {
       }
     }
     const answer = (): NormalizedAnswer | undefined => {
+      // The sample of a list shows none of its entries.
+      if (key === undefined)
+        return { status, index, contentType: undefined, entries: new Map(), isOrdered: false, leftOut: '' };
       const { body, encoding } = read;
       const question = body === null ? undefined : asQuestion(request, kind);
       if (body === null || question === undefined) return undefined;
       const plain = encoding === undefined ? body : unpacked(body);
-      return plain === undefined ? undefined : this.#normalize(read, question, plain);
+      return plain === undefined ? undefined : atOnce(this.#normalize(read, question, plain));
     };
     guarantees.read({ request, kind, counts, answeredBy, status, index, version, startMs, endMs, answer });
   }
 
-  #hasRoom({ body, encoding }: ObservedRead): boolean {
-    if (this.waiting >= waitingMax || this.#waitingBytes >= waitingBytesMax || this.#options.queue.isFull)
-      return false;
-    if (body === null || body.length > observedBytesMax) return false;
-    return encoding === undefined || encoding === 'gzip';
+  #hasRoom(bytes: number): boolean {
+    if (bytes > unpackedBytesMax || this.waiting >= waitingMax || this.#options.queue.isFull) return false;
+    return this.#heldBytes + bytes <= (bytes < longBytesMin ? heldBytesMax : heldBytesMax / 2);
   }
 
   #wait(answer: WaitingAnswer): void {
     this.#waiting.push(answer);
-    this.#waitingBytes += answer.body.length;
+    this.#heldBytes += answer.bytes;
     if (this.#isDraining) return;
     this.#isDraining = true;
     // After what the event loop has to do for clients.
@@ -214,8 +225,7 @@ export class Intake {
     for (let turn = 0; turn < turnMax && monoMs() < endMs; turn += 1) {
       const answer = this.#waiting.shift();
       if (answer === undefined) break;
-      this.#waitingBytes -= answer.body.length;
-      this.guarded(() => this.#unpack(answer));
+      void this.#takeApart(answer);
     }
     if (this.#waiting.length > 0) {
       setImmediate(() => this.#drain());
@@ -225,39 +235,50 @@ export class Intake {
     this.#tellIdle();
   }
 
-  #unpack(answer: WaitingAnswer): void {
-    if (answer.read.encoding === undefined) {
-      this.#compare(answer, answer.body);
-      return;
-    }
+  /** Takes a short answer apart at once, and a long one step by step. */
+  async #takeApart(waiting: WaitingAnswer): Promise<void> {
+    const release = (): void => void (this.#heldBytes -= waiting.bytes);
     this.#unpacking += 1;
-    gunzip(answer.body, { maxOutputLength: unpackedBytesMax }, (error, plain) => {
-      this.#unpacking -= 1;
-      if (error !== null && codeOf(error) === 'ERR_BUFFER_TOO_LARGE') {
-        this.#countDropped();
-        this.#options.evidence.dropped(answer.at, this.#options.gateway.clock.now());
-      } else this.guarded(() => this.#compare(answer, error === null ? plain : undefined));
-      this.#tellIdle();
-    });
+    const answer = await this.#clientAnswer(waiting).catch((error: unknown) => this.#noteDefect(error));
+    if (answer === undefined) release();
+    else this.guarded(() => this.#compare(answer, release));
+    this.#unpacking -= 1;
+    this.#tellIdle();
   }
 
-  /** `plain` undefined: the body could not be unpacked. */
-  #compare({ read, kind, at, startMs, endMs }: WaitingAnswer, plain: Uint8Array | string | undefined): void {
-    const { gateway, evidence, comparisons, queue, redactor, agreement, agreementPercent } = this.#options;
-    const { request, answeredBy } = read;
+  /** Undefined: the answer is not compared. */
+  async #clientAnswer({
+    read,
+    body,
+    kind,
+    at,
+    startMs,
+    endMs,
+  }: WaitingAnswer): Promise<ClientAnswer | undefined> {
+    const { gateway, evidence, redactor } = this.#options;
+    const { request, answeredBy, encoding } = read;
     const question = asQuestion(request, kind);
-    if (question === undefined) return;
-    const answer = plain === undefined ? undefined : this.#normalize(read, question, plain);
+    if (question === undefined) return undefined;
+    const plain =
+      encoding === undefined
+        ? body
+        : await promisify(gunzip)(body, { maxOutputLength: unpackedBytesMax }).catch(() => undefined);
+    const answer = plain === undefined ? undefined : await stepByStep(this.#normalize(read, question, plain));
     if (answer === undefined) {
       evidence.failed(at, answeredBy, gateway.clock.now());
-      return;
+      return undefined;
     }
     evidence.sampled(at, redactor.keyHmac(kind.of, kind.subject));
     const woken = kind.blocking && answer.index > Number(request.query.get('index'));
-    comparisons?.offer({ question, at, answeredBy, answer, startMs, endMs, woken });
-    const { key } = kind;
+    return { question, at, answeredBy, answer, startMs, endMs, woken };
+  }
+
+  #compare(answer: ClientAnswer, onDone: () => void): void {
+    const { gateway, comparisons, queue, agreement, agreementPercent } = this.#options;
+    comparisons?.offer(answer, onDone);
+    const { key } = answer.question;
     if (key !== undefined && gateway.random() * 100 < agreementPercent) {
-      queue.offer(() => agreement.ask(at, key));
+      queue.offer(() => agreement.ask(answer.at, key));
     }
   }
 
@@ -265,7 +286,7 @@ export class Intake {
     read: ObservedRead,
     question: Question,
     body: Uint8Array | string,
-  ): NormalizedAnswer | undefined {
+  ): Steps<NormalizedAnswer | undefined> {
     const { gatewayVersions, gatewayNodes } = this.#options;
     const { answeredBy, status, contentType } = read;
     const versionHere = (key: string, shown: number): number | undefined =>
@@ -307,6 +328,16 @@ export function ruleOfRead(phases: Phases, { of, key, subject }: ReadKind): Phas
   if (key !== undefined) return phases.ofKey(key);
   const rules = phases.under(subject);
   return rules.every(({ phase }) => phase === rules[0]?.phase) ? rules[0] : undefined;
+}
+
+/** Infinity: the answer cannot be compared. */
+function unpackedBytes({ body, encoding }: ObservedRead): number {
+  if (body === null || body.length > observedBytesMax) return Infinity;
+  if (encoding !== undefined && encoding !== 'gzip') return Infinity;
+  if (encoding === undefined || typeof body === 'string' || body[0] !== 0x1f || body.length < 4)
+    return body.length;
+  // Gzip begins with that byte, and ends with the length.
+  return new DataView(body.buffer, body.byteOffset).getUint32(body.length - 4, true);
 }
 
 /** Undefined: it is too long, or no gzip. */

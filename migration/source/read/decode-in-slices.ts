@@ -25,35 +25,48 @@ export async function* decodedSlices<T>(
   chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
   decode: Decode<T>,
 ): AsyncGenerator<Result<readonly T[], string>> {
-  const ends = new SliceEnds();
-  let parts: Uint8Array[] = [];
-  for await (let chunk of chunks) {
-    for (let end = ends.next(chunk); end >= 0; end = ends.next(chunk)) {
-      const slice = decode(Buffer.concat([...parts, chunk.subarray(0, end), closing]).toString());
+  const slicer = new ArraySlicer();
+  for await (const chunk of chunks) {
+    for (const text of slicer.add(chunk)) {
+      const slice = decode(text);
       yield slice;
       if (!slice.ok) return;
-      [parts, chunk] = [[opening], chunk.subarray(end + 1)];
       await nextTurn();
     }
-    parts.push(chunk);
   }
-  yield decode(Buffer.concat(parts).toString());
+  yield decode(slicer.rest());
 }
 
 const [opening, closing] = [Buffer.from('['), Buffer.from(']')];
 const [quote, comma, backslash] = [0x22, 0x2c, 0x5c];
 const [bracketOpen, bracketClose, braceOpen, braceClose] = [0x5b, 0x5d, 0x7b, 0x7d];
 
-/** Finds a comma between two items of a JSON array after every `bytesAtOnce`. */
-class SliceEnds {
+/** Cuts a JSON array into arrays of about `bytesAtOnce`. */
+export class ArraySlicer {
+  #parts: Uint8Array[] = [];
   #bytes = 0;
   #depth = 0;
   #isInString = false;
   /** 1 where the last chunk ended in the middle of an escape. */
   #skipped = 0;
 
-  /** Reads on. Answers where the comma is, behind which the next call must begin; -1: not in these bytes. */
-  next(chunk: Uint8Array): number {
+  /** The slices that end in this chunk. */
+  *add(chunk: Uint8Array): Generator<string, void, void> {
+    let rest = chunk;
+    for (let end = this.#nextEnd(rest); end >= 0; end = this.#nextEnd(rest)) {
+      yield Buffer.concat([...this.#parts, rest.subarray(0, end), closing]).toString();
+      [this.#parts, rest] = [[opening], rest.subarray(end + 1)];
+    }
+    this.#parts.push(rest);
+  }
+
+  /** The last slice. */
+  rest(): string {
+    return Buffer.concat(this.#parts).toString();
+  }
+
+  /** Reads on to a comma between two items, behind which the next call must begin; -1: not in these bytes. */
+  #nextEnd(chunk: Uint8Array): number {
     let at = this.#skipped;
     for (const { length } = chunk; at < length; at++) {
       const byte = chunk[at];

@@ -2,6 +2,7 @@ import { unrestricted, type Caller } from '../../../../compat/acl/access-control
 import { gatewayKeys } from '../../../source/rules/gateway-keys.ts';
 import type { SourceAsker } from '../../../source/proxy/source-proxy.ts';
 import type { Clock } from '../../../ports/clock.ts';
+import { stepByStep } from '../../../ports/slices.ts';
 import type { Evidence } from '../../evidence/evidence.ts';
 import type { CellKey, MismatchKind } from '../../evidence/snapshot.ts';
 import type { BackgroundQueue } from '../load/background-queue.ts';
@@ -51,7 +52,7 @@ export class BothSides {
   }
 
   async readSource(question: Question, at: CellKey): Promise<NormalizedAnswer | undefined> {
-    const { queue, source, evidence, clock, monoMs, sourceVersions, gatewayNodes } = this.#options;
+    const { queue, source, evidence, clock, monoMs, sourceVersions } = this.#options;
     await queue.untilAllowed();
     const startMs = monoMs();
     const answer = await readSource(source, {
@@ -61,7 +62,7 @@ export class BothSides {
     });
     const endMs = monoMs();
     if (answer === 'too-large') return this.#drop(at);
-    const normalized = answer && normalizeAnswer(question, answer, { gatewayNodes: gatewayNodes() });
+    const normalized = answer && (await this.#normalizedThere(question, answer));
     if (normalized === undefined) {
       if (!queue.signal.aborted) evidence.failed(at, 'source', clock.now());
       return undefined;
@@ -81,9 +82,10 @@ export class BothSides {
     const startMs = monoMs();
     const answer = await gatewayReader.read(question.path, caller);
     if (answer === 'too-large') return this.#drop(at);
-    const normalized = this.#normalizedHere(question, answer);
+    const tookMs = monoMs() - startMs;
+    const normalized = answer && (await this.#normalizedHere(question, answer));
     if (normalized === undefined) evidence.failed(at, 'here', clock.now());
-    else evidence.latency(at, 'here', monoMs() - startMs);
+    else evidence.latency(at, 'here', tookMs);
     return normalized;
   }
 
@@ -94,27 +96,30 @@ export class BothSides {
   /** What this gateway has, whatever the client may see of it. */
   async #allHere(question: Question): Promise<NormalizedAnswer | undefined> {
     const answer = await this.#options.gatewayReader.read(question.path, unrestricted);
-    return answer === 'too-large' ? undefined : this.#normalizedHere(question, answer);
+    return answer === 'too-large' ? undefined : answer && this.#normalizedHere(question, answer);
   }
 
-  #normalizedHere(question: Question, answer: SideAnswer | undefined): NormalizedAnswer | undefined {
+  #normalizedHere(question: Question, answer: SideAnswer): Promise<NormalizedAnswer | undefined> {
     const { gatewayVersions, gatewayNodes } = this.#options;
-    return (
-      answer &&
+    return stepByStep(
       normalizeAnswer(question, answer, {
         gatewayNodes: gatewayNodes(),
         versionHere: (key, index) => gatewayVersions.behindIndex(key, index),
-      })
+      }),
     );
   }
 
   /** What the source has, whatever the client may see of it. */
   async #allAtSource(question: Question): Promise<NormalizedAnswer | undefined> {
-    const { queue, source, ownToken, gatewayNodes } = this.#options;
+    const { queue, source, ownToken } = this.#options;
     await queue.untilAllowed();
     const answer = await readSource(source, { path: question.path, token: ownToken, signal: queue.signal });
     if (answer === 'too-large') return undefined;
-    return answer && normalizeAnswer(question, answer, { gatewayNodes: gatewayNodes() });
+    return answer && this.#normalizedThere(question, answer);
+  }
+
+  #normalizedThere(question: Question, answer: SideAnswer): Promise<NormalizedAnswer | undefined> {
+    return stepByStep(normalizeAnswer(question, answer, { gatewayNodes: this.#options.gatewayNodes() }));
   }
 
   /** Of entries that one side alone shows, those that the other side has and hides from this client are of kind `access`. */
@@ -148,11 +153,12 @@ export class BothSides {
     const atMs = this.#options.monoMs();
     const here = first && (await this.#readGateway(question, at, caller));
     if (first === undefined || here === undefined) return undefined;
-    const verdict = compareAnswers(first, here, first);
+    const verdict = await stepByStep(compareAnswers(first, here, first));
     if (!needsAnotherLook(verdict)) return { source: first, here, verdict, atMs };
     const after = await this.readSource(question, at);
     if (after === undefined) return undefined;
-    const found = await this.#withRights(question, compareAnswers(first, here, after), caller);
+    const confirmed = await stepByStep(compareAnswers(first, here, after));
+    const found = await this.#withRights(question, confirmed, caller);
     return { source: after, here, verdict: found, atMs };
   }
 
@@ -161,9 +167,9 @@ export class BothSides {
     const first = await this.readSource(question, at);
     const second = first && (await this.readSource(question, at));
     if (first === undefined || second === undefined) return undefined;
-    if (!needsAnotherLook(compareAnswers(first, second, first))) return null;
+    if (!needsAnotherLook(await stepByStep(compareAnswers(first, second, first)))) return null;
     const third = await this.readSource(question, at);
-    const verdict = third && compareAnswers(first, second, third);
+    const verdict = third && (await stepByStep(compareAnswers(first, second, third)));
     if (verdict === undefined || verdict.kind === 'undecided') return undefined;
     return verdict.kind === 'differs' ? verdict.difference : null;
   }

@@ -1,3 +1,6 @@
+import { createHash } from 'node:crypto';
+import type { Steps } from '../../../../src/kernel/steps.ts';
+import { eachInSlices, namesAtOnce } from '../../../ports/slices.ts';
 import type { MismatchKind } from '../../evidence/snapshot.ts';
 import type { NormalizedEntry, NormalizedAnswer } from './normalize.ts';
 
@@ -12,8 +15,16 @@ export type Verdict =
   | { readonly kind: 'undecided' }
   | { readonly kind: 'differs'; readonly difference: MismatchKind; readonly entries: Differences };
 
-/** By the id of an entry. */
+/** By the id of an entry. Of each kind only the first `differencesMax` are there. */
 export type Differences = ReadonlyMap<string, Difference>;
+
+/** A difference is kept for minutes, and all entries of a long list may differ. */
+const differencesMax = 256;
+
+/** Whether other entries may differ, too. */
+export function mayBePartial(entries: Differences): boolean {
+  return entries.size >= differencesMax;
+}
 
 export interface Difference {
   readonly kind: MismatchKind;
@@ -47,12 +58,13 @@ const severity: readonly MismatchKind[] = [
 ];
 
 /** Compares the gateway's answer with two of the source: one read before it and one after it. They may be the same. */
-export function compareAnswers(
+export function* compareAnswers(
   before: NormalizedAnswer,
   here: NormalizedAnswer,
   after: NormalizedAnswer,
-): Verdict {
+): Steps<Verdict> {
   const differences = new Map<string, Difference>();
+  const counts = new Map<MismatchKind, number>();
   let isMoving = false;
   let isIgnored = false;
   const compare = (
@@ -63,8 +75,12 @@ export function compareAnswers(
     const [kind, kindBefore] = [kindOf(after), kindOf(before)];
     if (kind === null || kindBefore === null) return;
     if (kind === 'ignored' || kindBefore === 'ignored') isIgnored = true;
+    else if (counts.get(kind) === differencesMax) return;
     else if (fingerprint(before) !== fingerprint(after)) isMoving = true;
-    else differences.set(id, { kind, source: fingerprint(after), here: fingerprint(here) });
+    else {
+      counts.set(kind, (counts.get(kind) ?? 0) + 1);
+      differences.set(id, { kind, source: digest(fingerprint(after)), here: digest(fingerprint(here)) });
+    }
   };
   const compareStatus = (): void =>
     compare(
@@ -75,20 +91,26 @@ export function compareAnswers(
     );
 
   if ([before, here, after].every(({ status }) => status === 200 || status === 404)) {
-    for (const id of new Set([...before.entries.keys(), ...here.entries.keys(), ...after.entries.keys()])) {
+    const compareEntry = (id: string): void =>
       compare(
         id,
         (source) => entryDifference(source.entries.get(id), here.entries.get(id), source.index),
         (side) => fingerprintOf(side.entries.get(id)),
       );
-    }
+    yield* eachInSlices(before.entries.keys(), namesAtOnce, compareEntry);
+    // An entry that the source alone has, and only in its later answer, is no difference.
+    yield* eachInSlices(here.entries.keys(), namesAtOnce, (id) => {
+      if (!before.entries.has(id)) compareEntry(id);
+    });
     // A key that is absent on one side has another status there: it is found missing or extra already.
     if (differences.size === 0 && !isMoving) compareStatus();
-    compare(
-      wholeAnswer.order,
-      (source) => (isSameOrder(source.order, here.order) ? null : 'order'),
-      ({ order }) => (order ?? []).join('\n'),
-    );
+    if (!(yield* isSameOrder(after, here)) && !(yield* isSameOrder(before, here))) {
+      compare(
+        wholeAnswer.order,
+        () => 'order',
+        ({ entries }) => [...entries.keys()].join('\n'),
+      );
+    }
     compare(
       wholeAnswer.index,
       (source) => (source.index > 0 === here.index > 0 ? null : 'header'),
@@ -145,12 +167,19 @@ function isRefused({ status }: NormalizedAnswer): boolean {
   return status === 403;
 }
 
-/** Compares the order of the entries that both lists have. Undefined: the order of a list means nothing. */
-function isSameOrder(a: readonly string[] | undefined, b: readonly string[] | undefined): boolean {
-  if (a === undefined || b === undefined) return true;
-  const [inA, inB] = [new Set(a), new Set(b)];
-  const [left, right] = [a.filter((id) => inB.has(id)), b.filter((id) => inA.has(id))];
-  return left.every((id, at) => id === right[at]);
+/** Compares the order of the entries that both lists have. */
+function* isSameOrder(a: NormalizedAnswer, b: NormalizedAnswer): Steps<boolean> {
+  if (!a.isOrdered || !b.isOrdered) return true;
+  const shared: string[] = [];
+  yield* eachInSlices(a.entries.keys(), namesAtOnce, (id) => {
+    if (b.entries.has(id)) shared.push(id);
+  });
+  // All of them are found only if they come in this order.
+  let found = 0;
+  yield* eachInSlices(b.entries.keys(), namesAtOnce, (id) => {
+    if (id === shared[found]) found += 1;
+  });
+  return found === shared.length;
 }
 
 function isSameType(source: NormalizedAnswer, here: NormalizedAnswer): boolean {
@@ -162,4 +191,8 @@ function fingerprintOf(entry: NormalizedEntry | undefined): string {
   if (entry === undefined) return '';
   const { content, flags, session, lockIndex, version } = entry;
   return JSON.stringify([content, flags, session, lockIndex, version ?? null]);
+}
+
+function digest(text: string): string {
+  return createHash('sha256').update(text).digest('base64');
 }

@@ -5,6 +5,9 @@ import {
   type JsonObject,
   type JsonValue,
 } from '../../../../compat/wire/go-json.ts';
+import type { Steps } from '../../../../src/kernel/steps.ts';
+import { eachInSlices, entriesAtOnce, namesAtOnce } from '../../../ports/slices.ts';
+import { ArraySlicer } from '../../../source/read/decode-in-slices.ts';
 import { isGatewayKey } from '../../../source/rules/gateway-keys.ts';
 import type { Question } from './question.ts';
 
@@ -40,8 +43,8 @@ export interface NormalizedAnswer {
   readonly index: number;
   readonly contentType: string | undefined;
   readonly entries: ReadonlyMap<string, NormalizedEntry>;
-  /** Ids of the entries in the order of the answer. Undefined: the order means nothing. */
-  readonly order: readonly string[] | undefined;
+  /** Whether the order of the entries means something. */
+  readonly isOrdered: boolean;
   /** Entries that the ignore rules leave out as a whole. Where both sides differ in them, the answer counts as ignored. */
   readonly leftOut: string;
 }
@@ -54,39 +57,76 @@ export interface NormalizeContext {
 }
 
 /** Undefined: the body is not what this endpoint answers, but for instance a proxy's error page. */
-export function normalizeAnswer(
+export function* normalizeAnswer(
   question: Question,
   answer: SideAnswer,
   context: NormalizeContext,
-): NormalizedAnswer | undefined {
-  const { status, index } = answer;
+): Steps<NormalizedAnswer | undefined> {
+  const { status, index, body } = answer;
   const contentType = answer.contentType?.split(';', 1)[0]?.trim().toLowerCase();
   const none: NormalizedAnswer = {
     ...{ status, index, contentType },
-    ...{ entries: new Map(), order: undefined, leftOut: '' },
+    ...{ entries: new Map(), isOrdered: false, leftOut: '' },
   };
   // For a key that is not there 404 is the true answer, without entries.
   if (status === 404 && question.of === 'kv') return none;
-  if (status !== 200) return { ...none, entries: new Map([['', textEntry(textOf(answer.body))]]) };
-  if (question.form === 'kv-raw') return { ...none, entries: rawEntry(question, answer, context) };
-  const json = parseJson(textOf(answer.body));
-  if (!json.ok) return undefined;
-  const value = json.value;
+  if (status !== 200) return { ...none, entries: new Map([['', textEntry(textOf(body))]]) };
+  const content = yield* contentOf(question, answer, context);
+  return content && { ...none, ...content };
+}
+
+/** The answer with one of its entries at most: what is worth keeping of a long one. */
+export function withEntry(answer: NormalizedAnswer, id: string): NormalizedAnswer {
+  const entry = answer.entries.get(id);
+  return { ...answer, entries: new Map(entry === undefined ? [] : [[id, entry]]), leftOut: '' };
+}
+
+type Content = Pick<NormalizedAnswer, 'entries' | 'isOrdered' | 'leftOut'>;
+
+/** An entry of the catalog is rendered three times. */
+const catalogEntriesAtOnce = 8;
+
+function* contentOf(
+  question: Question,
+  answer: SideAnswer,
+  context: NormalizeContext,
+): Steps<Content | undefined> {
+  const { body } = answer;
   switch (question.form) {
+    case 'kv-raw':
+      return { entries: rawEntry(question, answer, context), isOrdered: false, leftOut: '' };
     case 'kv-entries':
-      return Array.isArray(value) ? { ...none, ...keyEntries(value, context) } : undefined;
+      return yield* keyEntries(body, context);
     case 'kv-names':
-      return Array.isArray(value) ? { ...none, ...nameEntries(value) } : undefined;
+      return yield* nameEntries(body);
     case 'catalog-list':
-      return Array.isArray(value) ? { ...none, ...catalogEntries(question, value, context) } : undefined;
-    case 'catalog-services':
-      return isJsonObject(value) ? { ...none, ...serviceNames(value) } : undefined;
-    case 'catalog-node':
-      return { ...none, ...nodeEntries(value, context) };
+      return yield* catalogEntries(question, body, context);
+    case 'catalog-services': {
+      const json = parseJson(textOf(body));
+      return json.ok && isJsonObject(json.value) ? yield* serviceNames(json.value) : undefined;
+    }
+    case 'catalog-node': {
+      const json = parseJson(textOf(body));
+      return json.ok ? yield* nodeEntries(json.value, context) : undefined;
+    }
   }
 }
 
-type Content = Pick<NormalizedAnswer, 'entries' | 'order' | 'leftOut'>;
+/** Decodes an array slice by slice, and uses `size` of its items in a step. False: the body is no array. */
+function* eachItem(body: SideAnswer['body'], size: number, use: (item: JsonValue) => void): Steps<boolean> {
+  function* useSlice(text: string): Steps<boolean> {
+    const json = parseJson(text);
+    if (!json.ok || !Array.isArray(json.value)) return false;
+    yield* eachInSlices(json.value, size, use);
+    return true;
+  }
+  const slicer = new ArraySlicer();
+  for (const text of slicer.add(typeof body === 'string' ? Buffer.from(body) : body)) {
+    if (!(yield* useSlice(text))) return false;
+    yield;
+  }
+  return yield* useSlice(slicer.rest());
+}
 
 function rawEntry(
   question: Question,
@@ -95,16 +135,16 @@ function rawEntry(
 ): ReadonlyMap<string, NormalizedEntry> {
   const key = question.key ?? '';
   const { body, index } = answer;
-  const content = (typeof body === 'string' ? Buffer.from(body) : Buffer.from(body)).toString('base64');
+  const content = Buffer.from(body).toString('base64');
   const version = context.versionHere === undefined ? index : context.versionHere(key, index);
   return new Map([[key, { ...textEntry(content), version }]]);
 }
 
-function keyEntries(list: readonly JsonValue[], context: NormalizeContext): Content {
+function* keyEntries(body: SideAnswer['body'], context: NormalizeContext): Steps<Content | undefined> {
   const entries = new Map<string, NormalizedEntry>();
   const leftOut: string[] = [];
-  for (const item of list) {
-    if (!isJsonObject(item)) continue;
+  const isList = yield* eachItem(body, entriesAtOnce, (item) => {
+    if (!isJsonObject(item)) return;
     const {
       Key: key,
       Value: value,
@@ -116,77 +156,84 @@ function keyEntries(list: readonly JsonValue[], context: NormalizeContext): Cont
     const name = shownText(key);
     if (isGatewayKey(name)) {
       leftOut.push(name);
-      continue;
+      return;
     }
     const content = typeof value === 'string' ? value : '';
     const index = Number(shown ?? 0);
     entries.set(name, {
       content,
-      strict: value === null ? content : `=${content}`,
+      strict: value === '' ? '=' : content,
       flags: shownText(flags ?? 0),
       session: typeof session === 'string' ? session : '',
       lockIndex: Number(lockIndex ?? 0),
       version: context.versionHere === undefined ? index : context.versionHere(name, index),
       length: Math.floor((content.length * 3) / 4),
     });
-  }
-  return { entries, order: [...entries.keys()], leftOut: leftOut.join('\n') };
+  });
+  return isList ? { entries, isOrdered: true, leftOut: leftOut.join('\n') } : undefined;
 }
 
-function nameEntries(list: readonly JsonValue[]): Content {
-  const names = list.map(String);
-  const kept = names.filter((name) => !isGatewayKey(name));
-  const leftOut = names.filter(isGatewayKey).join('\n');
-  return { entries: new Map(kept.map((name) => [name, textEntry('')])), order: kept, leftOut };
-}
-
-function catalogEntries(question: Question, list: readonly JsonValue[], context: NormalizeContext): Content {
+function* nameEntries(body: SideAnswer['body']): Steps<Content | undefined> {
   const entries = new Map<string, NormalizedEntry>();
   const leftOut: string[] = [];
-  const order: string[] = [];
-  for (const item of list) {
+  const entry = textEntry('');
+  const isList = yield* eachItem(body, namesAtOnce, (item) => {
+    const name = shownText(item);
+    if (isGatewayKey(name)) leftOut.push(name);
+    else entries.set(name, entry);
+  });
+  return isList ? { entries, isOrdered: true, leftOut: leftOut.join('\n') } : undefined;
+}
+
+function* catalogEntries(
+  question: Question,
+  body: SideAnswer['body'],
+  context: NormalizeContext,
+): Steps<Content | undefined> {
+  const entries = new Map<string, NormalizedEntry>();
+  const leftOut: string[] = [];
+  const isList = yield* eachItem(body, catalogEntriesAtOnce, (item) => {
     const object = isJsonObject(item) ? item : { value: item };
     const { node, service, check } = namesIn(object);
     if (context.gatewayNodes.has(node) || isSourceServer(object)) {
       leftOut.push(comparedText(object));
-      continue;
+      return;
     }
     let id = `${node}/${service}/${check}`;
     while (entries.has(id)) id += '+';
     entries.set(id, catalogEntry(object));
-    order.push(id);
-  }
-  if (question.near) leftOut.push(order.join('\n'));
-  return { entries, order: undefined, leftOut: leftOut.toSorted().join('\n') };
+  });
+  if (question.near) leftOut.push([...entries.keys()].join('\n'));
+  return isList ? { entries, isOrdered: false, leftOut: leftOut.toSorted().join('\n') } : undefined;
 }
 
-function serviceNames(services: JsonObject): Content {
+function* serviceNames(services: JsonObject): Steps<Content> {
   const entries = new Map<string, NormalizedEntry>();
-  for (const [name, tags] of Object.entries(services)) {
-    if (name === 'consul') continue;
+  yield* eachInSlices(Object.keys(services), entriesAtOnce, (name) => {
+    const tags = services[name];
     const sorted = Array.isArray(tags) ? tags.map(String).toSorted() : [];
-    entries.set(name, textEntry(JSON.stringify(sorted)));
-  }
-  return { entries, order: undefined, leftOut: renderJson(services['consul'] ?? null) };
+    if (name !== 'consul') entries.set(name, textEntry(JSON.stringify(sorted)));
+  });
+  return { entries, isOrdered: false, leftOut: renderJson(services['consul'] ?? null) };
 }
 
 /** The endpoints answer `null`, or a node with its services: in an object by id, or in a list. */
-function nodeEntries(value: JsonValue, context: NormalizeContext): Content {
+function* nodeEntries(value: JsonValue, context: NormalizeContext): Steps<Content> {
   const entries = new Map<string, NormalizedEntry>();
-  if (!isJsonObject(value) || !isJsonObject(value['Node'])) return { entries, order: undefined, leftOut: '' };
+  if (!isJsonObject(value) || !isJsonObject(value['Node'])) return { entries, isOrdered: false, leftOut: '' };
   if (context.gatewayNodes.has(shownText(value['Node']['Node']).toLowerCase())) {
-    return { entries, order: undefined, leftOut: comparedText(value) };
+    return { entries, isOrdered: false, leftOut: comparedText(value) };
   }
   entries.set('node', catalogEntry(value['Node']));
   const services = value['Services'];
   const list = Array.isArray(services) ? services : isJsonObject(services) ? Object.values(services) : [];
   const leftOut: string[] = [];
-  for (const service of list) {
-    if (!isJsonObject(service)) continue;
+  yield* eachInSlices(list, catalogEntriesAtOnce, (service) => {
+    if (!isJsonObject(service)) return;
     if (isSourceServer(service)) leftOut.push(comparedText(service));
     else entries.set(`service/${shownText(service['ID'])}`, catalogEntry(service));
-  }
-  return { entries, order: undefined, leftOut: leftOut.toSorted().join('\n') };
+  });
+  return { entries, isOrdered: false, leftOut: leftOut.toSorted().join('\n') };
 }
 
 function namesIn(object: JsonObject): { node: string; service: string; check: string } {

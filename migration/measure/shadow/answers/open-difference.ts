@@ -6,7 +6,7 @@ import {
   type Recheck,
   type RecheckStep,
 } from '../../rules/recheck.ts';
-import { differs, type Differences, type Verdict } from './compare-answers.ts';
+import { differs, mayBePartial, type Differences, type Verdict } from './compare-answers.ts';
 
 /** An answer that differed and is looked at again. */
 export interface OpenDifference {
@@ -40,10 +40,18 @@ export function lookAgain(
   return { outcome, openMs, difference: { kind: differs(entries).difference, entries, recheck } };
 }
 
+/** Whether a later look still finds the difference. */
+export function isFoundAgain({ entries }: OpenDifference, verdict: Verdict): boolean {
+  return verdict.kind === 'differs' && findAgain(entries, verdict).found !== 'cleared';
+}
+
 function findAgain(before: Differences, verdict: Verdict): { found: Found; entries: Differences } {
   if (verdict.kind === 'undecided') return { found: 'changed', entries: before };
   const now = verdict.kind === 'differs' ? verdict.entries : new Map<string, never>();
   const still = new Map([...now].filter(([id]) => before.has(id)));
+  // The entries that differ now may have differed all along, beyond those that were kept.
+  if (still.size === 0 && now.size > 0 && (mayBePartial(before) || mayBePartial(now)))
+    return { found: 'changed', entries: now };
   if (still.size === 0) return { found: 'cleared', entries: still };
   const unchanged = new Map(
     [...still].filter(([id, { source, here }]) => {

@@ -1,31 +1,41 @@
 import { createHash } from 'node:crypto';
+import type { Steps } from '../../../../src/kernel/steps.ts';
+import { eachInSlices, entriesAtOnce } from '../../../ports/slices.ts';
 import type { NormalizedAnswer } from '../answers/normalize.ts';
 import { LruMap } from '../load/lru-map.ts';
 
 /** Guess. */
 const questionsMax = 5_000;
 
+interface Seen {
+  readonly fingerprint: string;
+  readonly index: number;
+  readonly readMs: number;
+}
+
 /**
  * Finds changes of an answer that would not wake a blocking query. Such a query waits for an index above the one that its
  * client knows, so the index has to grow whenever the content changes.
  */
 export class MissedWakes {
-  readonly #seen = new LruMap<{ readonly fingerprint: string; readonly index: number }>(questionsMax);
+  readonly #seen = new LruMap<Seen>(questionsMax);
 
-  /** Whether a change since the last answer to this question was missed; undefined: nothing changed. */
-  check(questionId: string, answer: NormalizedAnswer): boolean | undefined {
-    const fingerprint = fingerprintOf(answer);
+  /** Whether a change since the last answer to this question was missed; undefined: nothing changed, or that answer is newer. */
+  *check(questionId: string, answer: NormalizedAnswer, readMs: number): Steps<boolean | undefined> {
+    const fingerprint = yield* fingerprintOf(answer);
     const before = this.#seen.get(questionId);
-    this.#seen.set(questionId, { fingerprint, index: answer.index });
+    // Comparisons overtake each other.
+    if (before !== undefined && readMs < before.readMs) return undefined;
+    this.#seen.set(questionId, { fingerprint, index: answer.index, readMs });
     if (before === undefined || before.fingerprint === fingerprint) return undefined;
     return answer.index <= before.index;
   }
 }
 
-function fingerprintOf({ status, entries }: NormalizedAnswer): string {
+function* fingerprintOf({ status, entries }: NormalizedAnswer): Steps<string> {
   const hash = createHash('sha256').update(String(status));
-  for (const [id, { content, flags, session, lockIndex }] of entries) {
+  yield* eachInSlices(entries, entriesAtOnce, ([id, { content, flags, session, lockIndex }]) => {
     hash.update(JSON.stringify([id, content, flags, session, lockIndex]));
-  }
+  });
   return hash.digest('base64');
 }

@@ -11,6 +11,7 @@ import {
 } from '../../../../../migration/measure/shadow/answers/normalize.ts';
 import { compareAnswers } from '../../../../../migration/measure/shadow/answers/compare-answers.ts';
 import { asQuestion, readKindOf } from '../../../../../migration/measure/shadow/answers/question.ts';
+import { atOnce } from '../../../../../src/kernel/steps.ts';
 import { apiRequest } from '../../../../support/state.ts';
 import { facts } from '../../report/synthetic.ts';
 import { Rig } from '../rig.ts';
@@ -29,7 +30,7 @@ function normalized(url: string, body: unknown, more: Partial<SideAnswer> = {}):
     contentType: 'application/json',
     ...more,
   };
-  const found = normalizeAnswer(question, answer, { gatewayNodes });
+  const found = atOnce(normalizeAnswer(question, answer, { gatewayNodes }));
   if (found === undefined) throw new Error('no such answer');
   return found;
 }
@@ -82,7 +83,7 @@ describe('answers of the catalog', () => {
     ['with one entry too many have an extra one', [], [check('a', 'passing')], 'extra'],
   ])('%s', (_, source, here, expected) => {
     const [left, right] = [normalized(url, source), normalized(url, here)];
-    const verdict = compareAnswers(left, right, left);
+    const verdict = atOnce(compareAnswers(left, right, left));
     expect(verdict.kind === 'differs' ? verdict.difference : verdict.kind).toBe(expected);
   });
 
@@ -91,15 +92,18 @@ describe('answers of the catalog', () => {
       normalized(url, [check('a', status)]),
     );
     if (a === undefined || b === undefined || c === undefined) throw new Error('no answer');
-    expect(compareAnswers(a, c, b).kind).toBe('undecided');
-    expect(compareAnswers(a, a, b).kind).toBe('matched');
-    expect(compareAnswers(a, b, b).kind).toBe('matched');
+    expect(atOnce(compareAnswers(a, c, b)).kind).toBe('undecided');
+    expect(atOnce(compareAnswers(a, a, b)).kind).toBe('matched');
+    expect(atOnce(compareAnswers(a, b, b)).kind).toBe('matched');
   });
 
   test('differ by status from an error', () => {
     const source = normalized(url, [], {});
     const here = normalized(url, 'x', { status: 400 });
-    expect(compareAnswers(source, here, source)).toMatchObject({ kind: 'differs', difference: 'status' });
+    expect(atOnce(compareAnswers(source, here, source))).toMatchObject({
+      kind: 'differs',
+      difference: 'status',
+    });
   });
 });
 
