@@ -280,6 +280,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       view: store,
       turns,
     }),
+    inTurn: (work) => turns.run('listing what is held for migrate copy', work),
     mirrorDigest,
     agent: agent.port,
     migration: migration.port,

@@ -1,9 +1,12 @@
+import type { Steps } from '../../src/kernel/steps.ts';
 import { compareUtf8, prefixEnd } from '../../src/kernel/utf8-order.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { mirrorName, mirrorState, type MirrorApplied, type MirrorRecord } from '../../src/state/mirror.ts';
+import { rowsInPages } from '../../src/state/scan-rows.ts';
 import type { ReadView, Row } from '../../src/state/store.ts';
 import { keySeparator } from '../../src/state/catalog-key.ts';
 import type { Caller } from '../acl/access-control.ts';
+import { each, inTurns } from '../watch/in-turns.ts';
 import { GoFields } from '../wire/go-json.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../wire/http.ts';
 import { decodeJsonBody } from '../wire/json-body.ts';
@@ -55,7 +58,7 @@ function stateRoute({ query }: ApiRequest, context: RouteContext): RouteResult {
  * GET /v1/grapevine/mirror/held?source=&kind=&prefix=&after=&limit= — versions and digests of registers, tombstones
  * included.
  */
-function heldRoute({ query, caller }: ApiRequest, { view, mirrorDigest }: RouteContext): RouteResult {
+function heldRoute({ query, caller }: ApiRequest, { view, mirrorDigest, inTurn }: RouteContext): RouteResult {
   const problem = sourceProblem(query.get('source'));
   if (problem !== undefined) return problem;
   const kind = query.get('kind');
@@ -65,10 +68,15 @@ function heldRoute({ query, caller }: ApiRequest, { view, mirrorDigest }: RouteC
     return failure(400, `Invalid limit: 1 to ${pageMax} is allowed`);
   }
   const page = { prefix: query.get('prefix'), after: query.get('after'), limit };
-  const held = kind === 'kv' ? heldKv(view, page, mirrorDigest) : heldCatalog(view, kind, page, mirrorDigest);
-  // Whoever copies or compares takes what is missing for absent: a page is whole, or refused.
-  const refusal = held.some(({ Key }) => !mayRead(caller, kind, Key)) ? lacksOnPage(caller, kind) : undefined;
-  return refusal ?? json({ Entries: held.slice(0, limit), More: held.length > limit }, query.has('pretty'));
+  const reply = (held: readonly HeldEntry[]): Reply => {
+    // Whoever copies or compares takes what is missing for absent: a page is whole, or refused.
+    if (held.some(({ Key }) => !mayRead(caller, kind, Key))) return lacksOnPage(caller, kind);
+    return json({ Entries: held.slice(0, limit), More: held.length > limit }, query.has('pretty'));
+  };
+  const steps =
+    kind === 'kv' ? heldKv(view, page, mirrorDigest) : heldCatalog(view, kind, page, mirrorDigest);
+  const held = inTurns(steps, inTurn, digestsPerTurn);
+  return held instanceof Promise ? { kind: 'deferred', reply: held.then(reply) } : reply(held);
 }
 
 /** Entries of the catalog are named by node and id, from which the service does not follow: they take the right on all services. */
@@ -111,46 +119,45 @@ interface HeldEntry {
   readonly Digest: string;
 }
 
-/** Rows per read while digests are computed. A value may have half a megabyte. */
-const rowsAtOnce = 32;
+const digestsPerTurn = 32;
 
 /** Up to `limit` + 1 entries, so that the caller can tell whether there are more. */
-function heldKv(view: ReadView, { prefix, after, limit }: Page, digest: MirrorDigest): readonly HeldEntry[] {
+function* heldKv(
+  view: ReadView,
+  { prefix, after, limit }: Page,
+  digest: MirrorDigest,
+): Steps<readonly HeldEntry[]> {
   const entries: HeldEntry[] = [];
-  const to = prefixEnd(prefix);
-  let from = compareUtf8(after, prefix) >= 0 && after !== '' ? successor(after) : prefix;
-  while (entries.length <= limit) {
-    const rows = [...view.range(Kind.kv, from, to, Math.min(rowsAtOnce, limit + 1 - entries.length))];
-    for (const row of rows) entries.push(entryOf('kv', row, digest));
-    const last = rows.at(-1);
-    if (last === undefined) break;
-    from = successor(last.key);
+  const from = compareUtf8(after, prefix) >= 0 && after !== '' ? `${after}\0` : prefix;
+  for (const row of rowsInPages(view, Kind.kv, from, prefixEnd(prefix))) {
+    if (entries.push(entryOf('kv', row, digest)) > limit) break;
+    yield;
   }
   return entries;
-}
-
-/** The smallest key greater than this one. */
-function successor(key: string): string {
-  return `${key}\0`;
 }
 
 /**
  * As `heldKv`, for catalog entries. Their registers are sorted by lower-case names, pages by names as written, so
  * each page reads all registers below the prefix. Digests are computed for the page only.
  */
-function heldCatalog(
+function* heldCatalog(
   view: ReadView,
   kind: Exclude<MirrorKindName, 'kv'>,
   { prefix, after, limit }: Page,
   digest: MirrorDigest,
-): readonly HeldEntry[] {
+): Steps<readonly HeldEntry[]> {
   const { from, to } = catalogRange(kind, prefix);
-  return [...view.range(mirrorKinds[kind], from, to)]
-    .map((row) => ({ key: wireKey(kind, row), row }))
-    .filter(({ key }) => key.startsWith(prefix) && (after === '' || compareUtf8(key, after) > 0))
-    .toSorted((a, b) => compareUtf8(a.key, b.key))
-    .slice(0, limit + 1)
-    .map(({ row }) => entryOf(kind, row, digest));
+  const first: { readonly key: string; readonly row: Row }[] = [];
+  yield* each(rowsInPages(view, mirrorKinds[kind], from, to), (row) => {
+    const key = wireKey(kind, row);
+    if (!key.startsWith(prefix) || (after !== '' && compareUtf8(key, after) <= 0)) return;
+    // Both orders are nearly the same, so the search from the end is short.
+    first.splice(first.findLastIndex((other) => compareUtf8(other.key, key) <= 0) + 1, 0, { key, row });
+    first.splice(limit + 1);
+  });
+  const entries: HeldEntry[] = [];
+  yield* each(first, ({ row }) => entries.push(entryOf(kind, row, digest)));
+  return entries;
 }
 
 /** The key of a register as this API writes it. */

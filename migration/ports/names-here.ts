@@ -20,6 +20,7 @@ export async function namesHere(
   prefix: string,
   separator?: string,
   isWanted: (name: string) => boolean = () => true,
+  withTombstones = false,
 ): Promise<readonly string[]> {
   const names: string[] = [];
   const open = (from: string): KeyScan => view.scanKeys(Kind.kv, from, prefixEnd(prefix));
@@ -29,10 +30,11 @@ export async function namesHere(
     for (let page = scan.next(), pages = 1; page !== undefined; page = scan.next(), pages++) {
       let directory: string | undefined;
       for (const { key, live } of page) {
-        const cut = live && separator !== undefined ? key.indexOf(separator, prefix.length) : -1;
+        const counts = live || withTombstones;
+        const cut = counts && separator !== undefined ? key.indexOf(separator, prefix.length) : -1;
         directory = cut < 0 ? undefined : key.slice(0, cut + (separator?.length ?? 0));
         const name = directory ?? key;
-        if (live && name !== names.at(-1) && isWanted(name)) names.push(name);
+        if (counts && name !== names.at(-1) && isWanted(name)) names.push(name);
       }
       if (pages % pagesOfScan === 0) {
         scan.close();

@@ -2,14 +2,12 @@ import type { OriginId } from '../crdt/log-entry.ts';
 import { headOf, parseRanges } from '../crdt/seq-ranges.ts';
 import { prefixEnd } from '../kernel/utf8-order.ts';
 import { Kind } from '../state/kinds.ts';
+import { rowsInPages } from '../state/scan-rows.ts';
 import type { Row } from '../state/store.ts';
 import type { ZoneValue } from '../state/values.ts';
 import { externalNodes, type Zone, type Zones } from '../state/zones.ts';
 import type { Origin } from './origins.ts';
 import type { ReplicaCore } from './replica-core.ts';
-
-/** Rows that are in memory at once, with their values. */
-const rowsAtOnce = 256;
 
 /** A held register that is a conflict now, with its origin and the zone that it violates. */
 export interface InvalidatedRow {
@@ -150,13 +148,8 @@ function searchUnawareGrants(search: Search, core: ReplicaCore, zone: Zone, befo
 function* rowsIn(core: ReplicaCore, prefix: string): Iterable<Row> {
   yield* core.store.range(Kind.migration, '', undefined);
   if (prefix !== externalNodes) {
-    for (let from = prefix; ;) {
-      const rows = [...core.store.range(Kind.kv, from, prefixEnd(prefix), rowsAtOnce)];
-      const last = rows.at(-1);
-      if (last === undefined) return;
-      yield* rows;
-      from = `${last.key}\0`;
-    }
+    yield* rowsInPages(core.store, Kind.kv, prefix, prefixEnd(prefix));
+    return;
   }
   for (const kind of [Kind.node, Kind.service, Kind.check, Kind.coordinate, Kind.preparedQuery]) {
     yield* core.store.range(kind, '', undefined);

@@ -9,6 +9,7 @@ import { getAcl } from './acl/values.ts';
 import { Kind } from './kinds.ts';
 import { defaultSourceTerm } from './mirror.ts';
 import type { Refusal } from './refusal.ts';
+import { rowsInPages } from './scan-rows.ts';
 import { isGatewayVersion } from './own-node-version.ts';
 import { sessionValue } from './session-health.ts';
 import { getSession } from './sessions.ts';
@@ -63,12 +64,12 @@ export function* applyRestore(scope: WriteScope, command: Restore): Steps<Restor
       yield* restoreKeys(scope, command.archive, command.diff, counts);
       continue;
     }
-    for (const row of rowsOf(command.archive, kind)) {
+    for (const row of rowsInPages(command.archive, kind)) {
       yield;
       const restored = restorable(scope, row);
       if (restored !== undefined && !isKept(row)) writeRow(scope, restored, counts);
     }
-    for (const row of rowsOf(scope.view, kind)) {
+    for (const row of rowsInPages(scope.view, kind)) {
       yield;
       if (row.value === null || isKept(row)) continue;
       const archived = command.archive.get(kind, row.key);
@@ -108,7 +109,7 @@ function* restoreKeys(
 function keptRows(scope: WriteScope, { archive, ownNode, archiveNode }: Restore): (row: Row) => boolean {
   const nodes = new Set([ownNode.toLowerCase(), archiveNode.toLowerCase()]);
   for (const view of [archive, scope.view]) {
-    for (const row of rowsOf(view, Kind.node)) if (isGatewayVersion(row)) nodes.add(row.key);
+    for (const row of rowsInPages(view, Kind.node)) if (isGatewayVersion(row)) nodes.add(row.key);
   }
   return (row) => {
     if (row.kind === Kind.kv || row.kind === Kind.preparedQuery || row.kind === Kind.acl) return false;
@@ -164,25 +165,10 @@ function restoreSealingKeys(scope: WriteScope, archive: ReadView): void {
 
 /** Restores the progress of copying from a source, which must match the restored registers. */
 function restoreMirrorProgress(scope: WriteScope, archive: ReadView): void {
-  for (const row of rowsOf(archive, Kind.copyProgress)) {
+  for (const row of rowsInPages(archive, Kind.copyProgress)) {
     if (row.value !== null) scope.put(Kind.copyProgress, row.key, row.value, row.ix);
   }
-  for (const row of rowsOf(scope.view, Kind.copyProgress)) {
+  for (const row of rowsInPages(scope.view, Kind.copyProgress)) {
     if (!archive.get(Kind.copyProgress, row.key)?.value) scope.delete(Kind.copyProgress, row.key);
-  }
-}
-
-/** Rows per page. A value may have half a megabyte. */
-const rowsAtOnce = 32;
-
-/** All rows of a kind, read page by page, so that the store may change between two rows. */
-function* rowsOf(view: ReadView, kind: Kind): Generator<Row, void, undefined> {
-  let from = '';
-  for (;;) {
-    const rows = [...view.range(kind, from, undefined, rowsAtOnce)];
-    yield* rows;
-    const last = rows.at(-1);
-    if (last === undefined) return;
-    from = `${last.key}\0`;
   }
 }

@@ -252,3 +252,22 @@ test('a page of what is held is whole or refused: a copy would take what is miss
   expect((await page('app/')).status).toBe(200);
   expect((await page('')).status).toBe(403);
 });
+
+test.each(['kv', 'node'])(
+  'a long page of what is held of kind %s is made in many turns, in the order of bytes',
+  async (kind) => {
+    let turns = 0;
+    const inTurn = (work: () => void): Promise<void> => {
+      turns += 1;
+      return Promise.resolve().then(work);
+    };
+    fixture = new StateFixture({ mirrorDigest, inTurn });
+    const names = Array.from({ length: 600 }, (_, at) => `${at % 2 === 0 ? 'n' : 'N'}${at}`);
+    const record = (name: string): object =>
+      kind === 'kv' ? kv(name) : { ...kv(name), Kind: kind, Value: { Node: name, Address: '127.0.0.1' } };
+    await apply(names.map(record));
+    const { Entries, More } = await held(kind, { limit: '400' });
+    expect([Entries.map(({ Key }) => Key), More]).toEqual([names.toSorted().slice(0, 400), true]);
+    expect(turns).toBeGreaterThan(10);
+  },
+);

@@ -1,11 +1,12 @@
 import { rowDigest } from '../../../../compat/routes/mirror-digest.ts';
 import { prefixEnd } from '../../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
+import { rowsInPages } from '../../../../src/state/scan-rows.ts';
 import type { ReadView, Row } from '../../../../src/state/store.ts';
 import { mirrorDigest } from '../../../source/rules/digest.ts';
 import type { Held } from '../../rules/held.ts';
 import type { EncodedEntry } from '../../../source/read/decode-kv.ts';
-import { nextTurn } from '../../../ports/slices.ts';
+import { eachInSlices, nextTurn, stepByStep } from '../../../ports/slices.ts';
 
 /** Rows that are read at once: their values are in memory while they are digested. */
 const rowsAtOnce = 64;
@@ -70,14 +71,8 @@ export class HeldCache {
   async #readAll(): Promise<void> {
     const { prefix, tree } = this.#place;
     const to = tree ? prefixEnd(prefix) : `${prefix}\0`;
-    for (let from = prefix; ;) {
-      const rows = [...this.#view.range(Kind.kv, from, to, rowsAtOnce)];
-      for (const row of rows) this.#held.set(row.key, heldOf(row, 0));
-      const last = rows.at(-1);
-      if (last === undefined || rows.length < rowsAtOnce) break;
-      from = `${last.key}\0`;
-      await nextTurn();
-    }
+    const rows = rowsInPages(this.#view, Kind.kv, prefix, to);
+    await stepByStep(eachInSlices(rows, rowsAtOnce, (row) => this.#held.set(row.key, heldOf(row, 0))));
     this.#loaded = true;
   }
 

@@ -39,19 +39,18 @@ export class LeafPlanner {
     const leaves: PlannedLeaf[] = [];
     let total = 0;
     const count = (many: number): number => (total += many);
-    for await (const leaf of this.pieces(prefix, count)) {
+    // A comparison goes through the tombstones of a leaf, too.
+    const sides = [this.#namesThere(), this.#namesHere(true)];
+    for await (const leaf of planLeaves(prefix, sides, this.namesMax, count)) {
       // The names of a large tree are not needed again.
       leaves.push(total > namesResizedMax ? { ...leaf, names: [] } : leaf);
     }
     return { leaves: await this.#resized(prefix, leaves, total), total };
   }
 
-  /** The same, leaf by leaf, with the names of each. `count` is called with the number of names in each answer. */
-  pieces(
-    prefix: string,
-    count: (names: number) => void = () => undefined,
-  ): AsyncGenerator<PlannedLeaf, void, undefined> {
-    return planLeaves(prefix, [this.#namesThere(), this.#namesHere()], this.#sizer.namesMax, count);
+  /** The leaves of the live keys below a prefix, one by one, with the names of each. */
+  pieces(prefix: string): AsyncGenerator<PlannedLeaf, void, undefined> {
+    return planLeaves(prefix, [this.#namesThere(), this.#namesHere(false)], this.namesMax, () => undefined);
   }
 
   /** Leaves below a prefix that cover no keys of other rules. */
@@ -99,11 +98,11 @@ export class LeafPlanner {
     return this.#owns(name) || name === gatewayKeys;
   }
 
-  #namesHere(): NameSource {
+  #namesHere(withTombstones: boolean): NameSource {
     const { view } = this.#deps.gateway;
     return {
-      names: (below) => namesHere(view, below, undefined, this.#owns),
-      children: (below) => namesHere(view, below, '/', (name) => this.#mayOwn(name)),
+      names: (below) => namesHere(view, below, undefined, this.#owns, withTombstones),
+      children: (below) => namesHere(view, below, '/', (name) => this.#mayOwn(name), withTombstones),
     };
   }
 }

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { kvRoutes } from '../../../../../compat/routes/kv.ts';
 import { Kind } from '../../../../../src/state/kinds.ts';
 import { mirrorState } from '../../../../../src/state/mirror.ts';
 import type { FakeSource } from '../fake-source.ts';
@@ -93,6 +94,16 @@ describe('the tail of keys', () => {
     source.delete(...Object.keys(keys).slice(0, 36));
     await caughtUp(fixture);
     await sleep(300);
+    expect(fixture.tail.status()).toMatchObject({ rules: [{ leaves: 3 }] });
+  });
+
+  test('plans leaves by the tombstones here, too, so that no comparison goes through all of them', async () => {
+    const fixture = start({ limits: { leafNamesMax: 20, joinedRowsMax: 20 } });
+    for (let at = 0; at < 45; at += 1)
+      fixture.state.request(kvRoutes, 'PUT', `/v1/kv/app/${at % 3}/k${at}`, 'v');
+    fixture.state.request(kvRoutes, 'DELETE', '/v1/kv/app/?recurse');
+    fixture.step('kv', '', 'mirror');
+    await caughtUp(fixture);
     expect(fixture.tail.status()).toMatchObject({ rules: [{ leaves: 3 }] });
   });
 
