@@ -2,13 +2,15 @@ import { Resolver } from 'node:dns/promises';
 import type { Report } from '../migration/measure/report/model.ts';
 import { isSampled } from '../migration/measure/shadow/load/sampling.ts';
 import { must } from '../src/kernel/assert.ts';
+import type { Phase } from '../src/state/migration-phases.ts';
 import type { AgentProcess } from '../test/support/agent-process.ts';
 import { startGateway } from '../test/support/gateway-process.ts';
 import { startRealConsul } from '../test/support/real-consul.ts';
 import { ask } from './ask.ts';
+import { entriesPerNode, fillCatalog, registerNode } from './catalog.ts';
 import { startJoining, untilHasAll } from './joining.ts';
 import { forgetPeak, residentMib } from './memory.ts';
-import { measureBackfill, untilCopied } from './migration/backfill.ts';
+import { measureBackfill, tailOf, untilCopied } from './migration/backfill.ts';
 import { fill, keyAt, prefix } from './migration/keys.ts';
 import {
   pause,
@@ -23,7 +25,7 @@ import { holdsOf, probed } from './probe.ts';
 // Everything that a gateway does with a whole tree, once for each number of keys among the arguments: how long it takes, and
 // for how long it holds the event loop at most. The slowest GET of another client shows what comes of that.
 //
-//   GRAPEVINE_BENCH_HOLDS  `serving`, `collecting`, `catalog` or `moving` alone
+//   GRAPEVINE_BENCH_HOLDS  `serving`, `collecting`, `catalog`, `moving` or `movingCatalog` alone
 //   GRAPEVINE_BENCH_WRITES writes a second during a cutover and a way back (10)
 
 const only = process.env['GRAPEVINE_BENCH_HOLDS'];
@@ -31,6 +33,8 @@ const writesPerSecond = Number(process.env['GRAPEVINE_BENCH_WRITES'] ?? 10);
 const tree = `/v1/kv/${prefix}`;
 const getTree = JSON.stringify([{ KV: { Verb: 'get-tree', Key: prefix } }]);
 const migration = '/v1/grapevine/migration';
+/** The catalog has a node in place of so many keys. */
+const keysPerNode = 100;
 
 /** The time of each work with the first number of keys. */
 const firstMs = new Map<string, number>();
@@ -49,7 +53,7 @@ for (const keys of process.argv.slice(2).map(Number)) {
     'peak memory',
   ]);
   printLine(Array.from({ length: 7 }, () => '---'));
-  for (const [name, part] of Object.entries({ serving, collecting, catalog, moving })) {
+  for (const [name, part] of Object.entries({ serving, collecting, catalog, moving, movingCatalog })) {
     if (only === undefined || only === name) await part(keys);
   }
 }
@@ -98,28 +102,9 @@ async function collecting(keys: number): Promise<void> {
   await gateway.stop();
 }
 
-/** One instance with a check for every 20 keys, five on a node. Two of the five are of one large service, the others of ten instances. */
 async function catalog(keys: number): Promise<void> {
   const gateway = await startGateway({ args: ['-log-level=warn'], env: probed() });
-  for (let node = 0; node < keys / 100; node++) {
-    const Node = `node-${node}`;
-    const instances = Array.from({ length: 5 }, (_, nth) => {
-      const ID = `service-${Math.floor(node / 10)}-${nth}`;
-      const Service = nth < 2 ? 'large' : ID;
-      return [
-        {
-          Service: {
-            Verb: 'set',
-            Node,
-            Service: { ID, Service, Address: `127.1.${node >> 8}.${node & 255}`, Tags: ['a', 'b'], Port: 80 },
-          },
-        },
-        { Check: { Verb: 'set', Check: { Node, CheckID: ID, Name: ID, ServiceID: ID, Status: 'passing' } } },
-      ];
-    });
-    const ops = [{ Node: { Verb: 'set', Node: { Node, Address: '127.0.0.1' } } }, ...instances.flat()];
-    await ask(gateway, 'PUT', '/v1/txn', JSON.stringify(ops));
-  }
+  await fillCatalog(gateway, keys / keysPerNode);
   const paths = [
     'catalog/nodes',
     'catalog/services',
@@ -156,7 +141,7 @@ async function moving(keys: number): Promise<void> {
       writes += 1;
       void ask(gateway, 'PUT', `/v1/kv/${keyAt((writes * 618_033) % keys)}`, phase);
     }, 1000 / writesPerSecond);
-    const { heldMs, calledOff } = await step(migrating.client, prefix, phase);
+    const { heldMs, calledOff } = await step(migrating.client, { prefix }, phase);
     clearInterval(writer);
     held.push(
       `the step to ${phase} held writes for ${heldMs} ms, and was called off ${calledOff} times before`,
@@ -183,6 +168,40 @@ async function moving(keys: number): Promise<void> {
     },
   });
   console.log(`\nBeside ${writesPerSecond} writes a second all over the tree, ${held.join('; ')}.`);
+  await Promise.all([migrating.stop(), source.stop()]);
+}
+
+async function movingCatalog(keys: number): Promise<void> {
+  const nodes = keys / keysPerNode;
+  const source = await startRealConsul({ args: ['-log-level=warn'] });
+  await fillCatalog(source, nodes);
+  const config = { limits: { lag: '30s', hold: '10s' }, shadow: { requests_per_second: 1000 } };
+  const migrating = await startMigratingGateway(source.url, config, probed());
+  const { gateway, client } = migrating;
+  const heldMs = new Map<Phase, number | null>();
+  const rule = { kind: 'catalog', prefix: '' } as const;
+  const walk = async (...phases: readonly Phase[]): Promise<void> => {
+    for (const phase of phases) heldMs.set(phase, (await step(client, rule, phase)).heldMs);
+  };
+  // The source has a node of its own, with a check.
+  const untilHas = (count: number): Promise<void> =>
+    until(`${count} nodes are copied`, 300, async () => {
+      const { backfilled, items } = await tailOf(client, 'catalog', '');
+      return backfilled && Math.floor(items / entriesPerNode) === count;
+    });
+  await migrating.walk('beside/', ['mirror', 'dual', 'shadow', 'local-reads']);
+  await measure(gateway, {
+    'moving the catalog: copying': () => walk('mirror').then(() => untilHas(nodes)),
+    'moving the catalog: a node comes': () => registerNode(source, nodes).then(() => untilHas(nodes + 1)),
+    'moving the catalog: a node goes': async () => {
+      await ask(source, 'PUT', '/v1/catalog/deregister', JSON.stringify({ Node: `node-${nodes}` }));
+      await untilHas(nodes);
+    },
+    'moving the catalog: comparing': () => ask(gateway, 'PUT', `${migration}/verify`, JSON.stringify(rule)),
+    'moving the catalog: the cutover': () => walk('dual', 'shadow', 'local-reads', 'cutover'),
+    'moving the catalog: the way back': () => registerNode(gateway, nodes).then(() => walk('local-reads')),
+  });
+  console.log(`\nThe cutover of ${nodes} nodes held registrations for ${heldMs.get('cutover')} ms.`);
   await Promise.all([migrating.stop(), source.stop()]);
 }
 

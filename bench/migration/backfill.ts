@@ -20,7 +20,7 @@ export async function measureBackfill(migrating: MigratingGateway, keys: number)
 export async function untilCopied({ client }: MigratingGateway, keys: number): Promise<number> {
   const startedMs = performance.now();
   for (;;) {
-    const { backfilled, items } = await tailOf(client);
+    const { backfilled, items } = await tailOf(client, 'kv', prefix);
     if (backfilled && items >= keys) break;
     if (performance.now() - startedMs > Math.max(120_000, keys))
       throw new Error(`not copied in time: ${items} of ${keys}`);
@@ -32,14 +32,22 @@ export async function untilCopied({ client }: MigratingGateway, keys: number): P
 interface Status {
   readonly gateways: readonly {
     readonly status: {
-      readonly rules: readonly { readonly prefix: string; readonly tail: TailStatus | null }[];
+      readonly rules: readonly {
+        readonly kind: string;
+        readonly prefix: string;
+        readonly tail: TailStatus | null;
+      }[];
     } | null;
   }[];
 }
 
-async function tailOf(client: MigratingGateway['client']): Promise<TailStatus> {
+export async function tailOf(
+  client: MigratingGateway['client'],
+  kind: 'kv' | 'catalog',
+  under: string,
+): Promise<TailStatus> {
   const status = await client.json<Status>('/v1/grapevine/migration/status');
-  const rule = status.gateways[0]?.status?.rules.find((each) => each.prefix === prefix);
+  const rule = status.gateways[0]?.status?.rules.find((each) => each.kind === kind && each.prefix === under);
   return rule?.tail ?? { backfilled: false, items: 0 };
 }
 

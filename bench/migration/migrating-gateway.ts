@@ -30,7 +30,7 @@ export async function startMigratingGateway(
     gateway,
     client,
     walk: async (prefix, to) => {
-      for (const phase of to) await step(client, prefix, phase);
+      for (const phase of to) await step(client, { prefix }, phase);
     },
     stop: async () => {
       client.close();
@@ -76,13 +76,13 @@ function startGateway(migration: object, env: Readonly<Record<string, string>>):
 /** Orders a step until it is made. Answers how long it held writes, and how often it was called off. */
 export async function step(
   client: FleetClient,
-  prefix: string,
+  rule: { readonly kind?: 'catalog'; readonly prefix: string },
   phase: Phase,
 ): Promise<{ heldMs: number | null; calledOff: number }> {
   const made = { heldMs: null as number | null, calledOff: 0 };
   let last = '';
-  await until(`${phase} of ${prefix}`, 120, async () => {
-    const order = { prefix, phase, reason: 'a bench has no time', override: phase === 'cutover' };
+  await until(`${phase} of ${JSON.stringify(rule)}`, 120, async () => {
+    const order = { ...rule, phase, reason: 'a bench has no time', override: phase === 'cutover' };
     const answer = await client.put(`${base}/step`, JSON.stringify(order));
     last = answer.text;
     if (answer.status !== 200) return false;
