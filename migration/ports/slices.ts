@@ -7,6 +7,8 @@ import type { Scan } from '../../src/state/store.ts';
 
 /** How many entries are decoded, digested or looked up in one slice. */
 export const entriesAtOnce = 128;
+/** How many entries of the catalog are digested or rendered in one slice. */
+export const catalogEntriesAtOnce = 32;
 /** How many names are compared or filtered in one slice. */
 export const namesAtOnce = 1024;
 /** How many bytes are copied in one slice. */
@@ -33,16 +35,6 @@ export async function stepByStep<T>(steps: Steps<T>): Promise<T> {
   for (let step = steps.next(); ; step = steps.next()) {
     if (step.done === true) return step.value;
     await nextTurn();
-  }
-}
-
-/** One step for every `size` items. */
-export function* eachInSlices<T>(items: Iterable<T>, size: number, use: (item: T) => void): Steps<void> {
-  let count = 0;
-  for (const item of items) {
-    if (count > 0 && count % size === 0) yield;
-    count += 1;
-    use(item);
   }
 }
 

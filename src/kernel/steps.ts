@@ -8,3 +8,13 @@ export function atOnce<T>(steps: Steps<T>): T {
     if (step.done === true) return step.value;
   }
 }
+
+/** One step for every `size` items. */
+export function* eachInSlices<T>(items: Iterable<T>, size: number, use: (item: T) => void): Steps<void> {
+  let count = 0;
+  for (const item of items) {
+    if (count > 0 && count % size === 0) yield;
+    count += 1;
+    use(item);
+  }
+}

@@ -1,8 +1,12 @@
+import { isJsonObject } from '../../../compat/wire/go-json.ts';
 import { gatewayNodeMeta } from '../../source/rules/gateway-nodes.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { topic } from '../../../src/state/topics.ts';
 import type { Row } from '../../../src/state/store.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
+import { nextTurn, stepByStep } from '../../ports/slices.ts';
+import { decodeInSlices } from '../../source/read/decode-in-slices.ts';
+import { decodeObjects } from '../../source/read/decode.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
 import { changedHere, gatewayNodes } from '../rules/wanted-nodes.ts';
 import { QueryExport } from './query-export.ts';
@@ -219,7 +223,9 @@ class CatalogExport implements CatalogExportPart {
   async #reconcile(all: boolean): Promise<void> {
     const { gateway } = this.#context;
     const own = gatewayNodes(gateway.view, gateway.gateways());
-    const changed = all ? changedHere(gateway.view, this.#options.isDecidedHere) : undefined;
+    const changed = all
+      ? await stepByStep(changedHere(gateway.view, this.#options.isDecidedHere))
+      : undefined;
     if (gateway.monoMs() - this.#verifiedMs >= verifyMs) {
       this.#entries.verify();
       this.#queries.verify();
@@ -248,10 +254,12 @@ class CatalogExport implements CatalogExportPart {
       ...{ method: 'GET', path: '/v1/catalog/nodes?consistent', token: this.#token },
     });
     if (answer.kind !== 'answer' || answer.status !== 200) throw new Error(describeAnswer(answer));
-    const nodes = JSON.parse(answer.body.toString('utf8')) as unknown;
-    if (!Array.isArray(nodes)) return [];
-    return (nodes as { Node?: unknown; Meta?: Record<string, unknown> | null }[]).flatMap(({ Node, Meta }) =>
-      typeof Node === 'string' && typeof Meta?.[gatewayNodeMeta] === 'string' ? [Node] : [],
+    const nodes = await decodeInSlices(answer.body, decodeObjects);
+    if (!nodes.ok) throw new Error(`the source's list of nodes cannot be read: ${nodes.error}`);
+    return nodes.value.flatMap(({ Node, Meta = null }) =>
+      typeof Node === 'string' && isJsonObject(Meta) && typeof Meta[gatewayNodeMeta] === 'string'
+        ? [Node]
+        : [],
     );
   }
 
@@ -265,8 +273,11 @@ async function someAtOnce<T>(all: readonly T[], work: (each: T) => Promise<void>
   const left = [...all];
   const worker = async (): Promise<void> => {
     try {
-      // oxlint-disable-next-line no-await-in-loop -- one after the other
-      for (let next = left.shift(); next !== undefined; next = left.shift()) await work(next);
+      for (let next = left.shift(); next !== undefined; next = left.shift()) {
+        // Work that finds nothing to send does not let the event loop turn.
+        // oxlint-disable-next-line no-await-in-loop -- one after the other
+        await work(next).then(nextTurn);
+      }
     } finally {
       left.length = 0;
     }

@@ -1,6 +1,8 @@
 import { gatewayNodeMeta, gatewayNodePrefix } from '../../source/rules/gateway-nodes.ts';
 import { renderCheck, renderNodeService } from '../../../compat/wire/catalog-json.ts';
 import { isJsonObject, type JsonObject, type JsonValue } from '../../../compat/wire/go-json.ts';
+import { eachInSlices, type Steps } from '../../../src/kernel/steps.ts';
+import { keySeparator } from '../../../src/state/catalog-key.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { isGatewayVersion } from '../../../src/state/own-node-version.ts';
 import {
@@ -13,7 +15,7 @@ import {
 } from '../../../src/state/catalog.ts';
 import { serfHealth } from '../../../src/state/find-check.ts';
 import { decodeJsonBody } from '../../../compat/wire/json-body.ts';
-import type { ReadView, Row } from '../../../src/state/store.ts';
+import type { ReadView, Row, RowView } from '../../../src/state/store.ts';
 import type { NodeValue } from '../../../src/state/values.ts';
 
 /** A node as the source is to show it. */
@@ -66,27 +68,35 @@ export function gatewayNodes(
  * The nodes that were registered, changed or removed here after the catalog's cutover. The source is told of them, so that there
  * is a way back. `isHere`: whether a row was decided here.
  */
-export function changedHere(
+export function* changedHere(
   view: ReadView,
   isHere: (row: Row) => boolean,
-): { readonly nodes: readonly WantedNode[]; readonly removed: readonly RemovedEntry[] } {
-  const nodes = new Map<string, WantedNode>();
-  const removed: RemovedEntry[] = [];
-  for (const kind of [Kind.node, Kind.service, Kind.check]) {
-    for (const row of view.range(kind, '', undefined)) {
-      if (isGatewayVersion(row) || !isHere(row)) continue;
-      const [nodeKey = '', id = ''] = row.key.split('\u0001');
-      if (row.value === null) {
-        removed.push({ node: nodeKey, kind, id });
-        continue;
-      }
-      const holder = getNode(view, nodeKey);
-      if (holder === undefined || nodes.has(nodeKey)) continue;
-      nodes.set(nodeKey, wantedNode(view, nodeValue(holder)));
+): Steps<{ readonly nodes: readonly WantedNode[]; readonly removed: readonly RemovedEntry[] }> {
+  const kinds = [Kind.node, Kind.service, Kind.check];
+  const frozen = view.freeze(kinds);
+  try {
+    const changed = new Set<string>();
+    const removed: RemovedEntry[] = [];
+    for (const kind of kinds) {
+      yield* eachInSlices(frozen.range(kind, '', undefined), rowsPerStep, (row) => {
+        if (isGatewayVersion(row) || !isHere(row)) return;
+        const [node = '', id = ''] = row.key.split(keySeparator);
+        if (row.value === null) removed.push({ node, kind, id });
+        else changed.add(node);
+      });
     }
+    const nodes: WantedNode[] = [];
+    yield* eachInSlices(changed, nodesPerStep, (node) => {
+      const holder = getNode(frozen, node);
+      if (holder !== undefined) nodes.push(wantedNode(frozen, nodeValue(holder)));
+    });
+    return { nodes, removed };
+  } finally {
+    frozen.close();
   }
-  return { nodes: [...nodes.values()], removed };
 }
+
+const [rowsPerStep, nodesPerStep] = [128, 2];
 
 export interface RemovedEntry {
   /** In lower case, as registers have it. */
@@ -95,7 +105,7 @@ export interface RemovedEntry {
   readonly id: string;
 }
 
-function wantedNode(view: ReadView, value: NodeValue): WantedNode {
+function wantedNode(view: RowView, value: NodeValue): WantedNode {
   const { node: name, id, address, taggedAddresses, meta } = value;
   return {
     name,

@@ -1,3 +1,4 @@
+import { atOnce } from '../../../src/kernel/steps.ts';
 import type { JsonObject, JsonValue } from '../../../compat/wire/go-json.ts';
 import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
 import { canonicalCatalogValue, type CatalogKind } from '../../source/rules/canonical.ts';
@@ -91,12 +92,8 @@ async function copyNode(
     const evidence: ForkEvidence[] = [];
     plan = kinds.map((kind) => {
       const seen = { items: items.items[kind], index: items.index[kind] };
-      const verdict = agreeOnCatalog(
-        run.timeline,
-        0,
-        without(held[kind], items.left[kind]),
-        differences[kind],
-        seen,
+      const verdict = atOnce(
+        agreeOnCatalog(run.timeline, 0, without(held[kind], items.left[kind]), differences[kind], seen),
       );
       if (verdict.kind === 'fork') {
         evidence.push(...verdict.evidence);
@@ -136,8 +133,8 @@ async function deleteGoneNodes(
     if (back.has(name)) continue;
     const held = heldByNode.get(name) ?? noneHeld();
     for (const kind of kinds) {
-      const difference = compareCatalog(run.timeline, 0, held[kind], []);
-      const verdict = agreeOnCatalog(run.timeline, 0, held[kind], difference, { items: [], index });
+      const difference = atOnce(compareCatalog(run.timeline, 0, held[kind], []));
+      const verdict = atOnce(agreeOnCatalog(run.timeline, 0, held[kind], difference, { items: [], index }));
       absent.push(...difference.absent.map((key) => ({ kind, key })));
       if (verdict.kind === 'fork') evidence.push(...verdict.evidence);
       else deletes.push(...verdict.tombstones.map((tombstone) => ({ kind, ...tombstone })));
@@ -227,7 +224,7 @@ function compareAll(
   items: NodeItems,
 ): Record<CatalogKind, CatalogDifference> {
   const difference = (kind: CatalogKind): CatalogDifference =>
-    compareCatalog(run.timeline, 0, without(held[kind], items.left[kind]), items.items[kind]);
+    atOnce(compareCatalog(run.timeline, 0, without(held[kind], items.left[kind]), items.items[kind]));
   return { node: difference('node'), service: difference('service'), check: difference('check') };
 }
 

@@ -1,3 +1,4 @@
+import { eachInSlices, type Steps } from '../../../src/kernel/steps.ts';
 import type { ForkEvidence, Tombstone } from './leaf-decision.ts';
 import type { ReadMeta } from '../../source/read/consul-reader.ts';
 import type { Held, Listed } from './held.ts';
@@ -18,20 +19,32 @@ export type CatalogDifference = {
   readonly suspects: readonly string[];
 };
 
+/** How many entries are looked up in one step. */
+const entriesPerStep = 1024;
+
+export function* byKey<T extends { readonly key: string }>(
+  entries: readonly T[],
+): Steps<ReadonlyMap<string, T>> {
+  const found = new Map<string, T>();
+  yield* eachInSlices(entries, entriesPerStep, (entry) => found.set(entry.key, entry));
+  return found;
+}
+
 /** `term`: what `SourceTermOf` says of the catalog. */
-export function compareCatalog(
+export function* compareCatalog(
   timeline: number,
   term: number,
   held: readonly Held[],
   items: readonly Listed[],
-): CatalogDifference {
-  const heldByKey = new Map(held.map((entry) => [entry.key, entry]));
-  const listed = new Set(items.map((item) => item.key));
+): Steps<CatalogDifference> {
+  const heldByKey = yield* byKey(held);
+  const listed = yield* byKey(items);
   const upserts: string[] = [];
   const unchanged: string[] = [];
   const kept: string[] = [];
   const suspects: string[] = [];
-  for (const item of items) {
+  const absent: string[] = [];
+  yield* eachInSlices(items, entriesPerStep, (item) => {
     const known = heldByKey.get(item.key);
     if (known === undefined || known.term < term) upserts.push(item.key);
     else if (known.term > term) kept.push(item.key);
@@ -39,9 +52,11 @@ export function compareCatalog(
     else if (item.stamp > known.stamp) upserts.push(item.key);
     else if (!known.deleted && item.digest === known.digest) unchanged.push(item.key);
     else suspects.push(item.key);
-  }
-  const absent = held.filter((entry) => entry.term <= term && !entry.deleted && !listed.has(entry.key));
-  return { upserts, unchanged, kept, absent: absent.map((entry) => entry.key), suspects };
+  });
+  yield* eachInSlices(held, entriesPerStep, (entry) => {
+    if (entry.term <= term && !entry.deleted && !listed.has(entry.key)) absent.push(entry.key);
+  });
+  return { upserts, unchanged, kept, absent, suspects };
 }
 
 export type CatalogVerdict =
@@ -65,22 +80,22 @@ export type SecondReading = {
  * Decides by two consistent readings. The second says what to write. Deleted is what both lack, at the index of the second.
  * Contradictions count where both have them.
  */
-export function agreeOnCatalog(
+export function* agreeOnCatalog(
   timeline: number,
   term: number,
   held: readonly Held[],
   first: CatalogDifference,
   second: SecondReading,
-): CatalogVerdict {
-  const difference = compareCatalog(timeline, term, held, second.items);
-  const heldByKey = new Map(held.map((entry) => [entry.key, entry]));
-  const stamps = new Map(second.items.map((item) => [item.key, item.stamp]));
+): Steps<CatalogVerdict> {
+  const difference = yield* compareCatalog(timeline, term, held, second.items);
+  const heldByKey = yield* byKey(held);
+  const listed = yield* byKey(second.items);
   const evidence: ForkEvidence[] = [];
   const firstSuspects = new Set(first.suspects);
   for (const key of difference.suspects) {
     const known = heldByKey.get(key);
     if (known === undefined || !firstSuspects.has(key)) continue;
-    const sourceIndex = stamps.get(key) ?? 0;
+    const sourceIndex = listed.get(key)?.stamp ?? 0;
     const lower = sourceIndex < known.stamp;
     const equal = known.deleted ? 'same-index-was-deleted' : 'same-index-other-bytes';
     evidence.push({ key, heldStamp: known.stamp, sourceIndex, why: lower ? 'lower-index' : equal });

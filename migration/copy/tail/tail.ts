@@ -133,7 +133,9 @@ class LiveTail implements Tail {
       throw new Error(`nothing under ${JSON.stringify(prefix)} is copied from the source`);
     const ends = await Promise.all(
       tails.map((tail) =>
-        tail instanceof CatalogTail ? tail.compareNow(waitMs) : tail.compareNow(prefix, waitMs, isHeld),
+        tail instanceof CatalogTail
+          ? tail.compareNow(waitMs, isHeld)
+          : tail.compareNow(prefix, waitMs, isHeld),
       ),
     );
     return {

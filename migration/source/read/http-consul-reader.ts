@@ -108,7 +108,7 @@ export class HttpConsulReader implements ConsulReader {
   readonly nodes = async (): Promise<NodesAnswer> => {
     const path = '/v1/catalog/nodes?consistent';
     const answer = await this.#requests.getWhole(path, this.#bounds.other);
-    const objects = this.#requests.decode(decodeObjects(bodyText(answer)), path);
+    const objects = this.#requests.decode(await decodeInSlices(answer.body, decodeObjects), path);
     return { meta: metaOf(answer), names: objects.map((object) => stringOf(object, 'Node')) };
   };
 
@@ -182,7 +182,7 @@ export class HttpConsulReader implements ConsulReader {
 
   async #objects(path: string): Promise<readonly JsonObject[]> {
     const answer = await this.#requests.getWhole(path, this.#bounds.other);
-    return this.#requests.decode(decodeObjects(bodyText(answer)), path);
+    return this.#requests.decode(await decodeInSlices(answer.body, decodeObjects), path);
   }
 
   /**

@@ -1,17 +1,22 @@
 import { rowDigest } from '../../../../compat/routes/mirror-digest.ts';
 import { isJsonObject, type JsonObject } from '../../../../compat/wire/go-json.ts';
 import type { Version } from '../../../../src/crdt/version.ts';
+import { eachInSlices, type Steps } from '../../../../src/kernel/steps.ts';
 import { Kind, ownNodeTerm } from '../../../../src/state/kinds.ts';
 import { mirrorName } from '../../../../src/state/mirror.ts';
 import { sourceTimelineOf } from '../../../../src/state/own-node-version.ts';
+import { rowsInPages } from '../../../../src/state/scan-rows.ts';
 import type { ReadView, Row } from '../../../../src/state/store.ts';
+import { entriesAtOnce, namesAtOnce, stepByStep } from '../../../ports/slices.ts';
 import type { ReadMeta } from '../../../source/read/consul-reader.ts';
-import { canonicalCatalogValue, type CatalogKind } from '../../../source/rules/canonical.ts';
-import { digestCatalog, mirrorDigest } from '../../../source/rules/digest.ts';
+import type { CatalogKind } from '../../../source/rules/canonical.ts';
+import { mirrorDigest } from '../../../source/rules/digest.ts';
 import { gatewayNodeMeta } from '../../../source/rules/gateway-nodes.ts';
 import { absenceIndex } from '../../rules/catalog-decision.ts';
-import type { Held, Listed } from '../../rules/held.ts';
-import type { CatalogItem, TailReader } from '../reader/tail-reader.ts';
+import type { Held } from '../../rules/held.ts';
+import type { TailReader } from '../reader/tail-reader.ts';
+import { entriesOf, type CatalogEntry } from './catalog-entries.ts';
+import type { Instances } from './instances.ts';
 
 export const catalogKinds = ['node', 'service', 'check'] as const;
 
@@ -21,10 +26,14 @@ export function byKind<T>(of: (kind: CatalogKind) => T): ByKind<T> {
   return { node: of('node'), service: of('service'), check: of('check') };
 }
 
-export const kindNumbers = { node: Kind.node, service: Kind.service, check: Kind.check } as const;
-const servicesAtOnce = 8;
+/** As `byKind`, with one step in each turn of the event loop. */
+export async function byKindInSteps<T>(of: (kind: CatalogKind) => Steps<T>): Promise<ByKind<T>> {
+  const node = await stepByStep(of('node'));
+  const service = await stepByStep(of('service'));
+  return { node, service, check: await stepByStep(of('check')) };
+}
 
-export type CatalogEntry = Listed & { readonly created: number; readonly value: JsonObject };
+export const kindNumbers = { node: Kind.node, service: Kind.service, check: Kind.check } as const;
 
 /** All entries of one kind. */
 export interface CatalogReading {
@@ -37,37 +46,33 @@ export interface CatalogReading {
 /** Reads the source's catalog without the nodes that are not copied. */
 export async function readCatalog(
   reader: TailReader,
+  instances: Instances,
   isCopied: (node: string) => boolean,
   signal: AbortSignal,
 ): Promise<ByKind<CatalogReading>> {
-  const options = { signal };
-  // The names come first. An instance of a service that is registered after them is missing here, but is newer than their index.
-  const names = await reader.serviceNames(options);
-  const services: CatalogItem[] = [];
-  const wanted = names.names.filter((name) => name !== 'consul');
-  let { filtered, knownLeader } = names.meta;
-  for (let at = 0; at < wanted.length; at += servicesAtOnce) {
-    const some = wanted.slice(at, at + servicesAtOnce);
-    for (const answer of await Promise.all(some.map((name) => reader.service(name, options)))) {
-      services.push(...answer.items);
-      filtered ||= answer.meta.filtered;
-      knownLeader &&= answer.meta.knownLeader;
-    }
+  const services = await instances.read(signal);
+  const checks = await reader.checks({ signal });
+  const nodes = await reader.nodes({ signal });
+  function* copied(): Steps<ByKind<readonly CatalogEntry[]>> {
+    const entries = byKind((): CatalogEntry[] => []);
+    // The nodes were read last. An entry without its node was just registered or removed, and is seen the next time.
+    const known = new Set<string>();
+    yield* entriesOf('node', nodes.items, (entry) => {
+      if (isOfGateway(entry.value) || !isCopied(entry.node)) return;
+      known.add(entry.node);
+      entries.node.push(entry);
+    });
+    yield* eachInSlices(services.entries, namesAtOnce, (entry) => {
+      if (known.has(entry.node)) entries.service.push(entry);
+    });
+    yield* entriesOf('check', checks.items, (entry) => {
+      if (known.has(entry.node) && entry.value['ServiceName'] !== 'consul') entries.check.push(entry);
+    });
+    return entries;
   }
-  const checks = await reader.checks(options);
-  const nodes = await reader.nodes(options);
-  const all = {
-    node: nodes,
-    service: { items: services, meta: { index: names.meta.index, filtered, knownLeader } },
-    check: { items: checks.items.filter(({ raw }) => raw['ServiceName'] !== 'consul'), meta: checks.meta },
-  };
-  // The nodes were read last. An entry without its node was just registered or removed, and is seen the next time.
-  const known = new Set(nodes.items.filter(({ raw }) => !isOfGateway(raw)).map(({ node }) => node));
-  return byKind((kind) => {
-    const { items, meta } = all[kind];
-    const copied = items.filter(({ node }) => known.has(node) && isCopied(node));
-    return { entries: copied.map((item) => entryOf(kind, item)), meta, index: absenceIndex(meta) };
-  });
+  const entries = await stepByStep(copied());
+  const metas = { node: nodes.meta, service: services.meta, check: checks.meta };
+  return byKind((kind) => ({ entries: entries[kind], meta: metas[kind], index: absenceIndex(metas[kind]) }));
 }
 
 /** What this replica has of the nodes that are copied. `term`: what `SourceTermOf` says of the catalog. */
@@ -75,18 +80,18 @@ export function heldCatalog(
   view: ReadView,
   term: number,
   isCopied: (node: string) => boolean,
-): ByKind<readonly Held[]> {
-  return byKind((kind) => {
+): Promise<ByKind<readonly Held[]>> {
+  return byKindInSteps(function* (kind) {
     const held: Held[] = [];
-    for (const row of view.range(kindNumbers[kind], '', undefined)) {
+    yield* eachInSlices(rowsInPages(view, kindNumbers[kind]), entriesAtOnce, (row) => {
       const key = mirrorName(row);
       const node = kind === 'node' ? key : key.slice(0, key.indexOf('/'));
-      if (!isCopied(node)) continue;
+      if (!isCopied(node)) return;
       const { timeline, stamp, term: heldTerm } = heldVersion(row, term);
       const deleted = row.value === null;
       const digest = deleted ? '' : rowDigest(kind, row, mirrorDigest);
       held.push({ key, term: heldTerm, timeline, stamp, deleted, digest, storedAt: 0 });
-    }
+    });
     return held;
   });
 }
@@ -107,10 +112,4 @@ function heldVersion(row: Row, term: number): Version {
 function isOfGateway(node: JsonObject): boolean {
   const meta = node['Meta'];
   return isJsonObject(meta) && Object.hasOwn(meta, gatewayNodeMeta);
-}
-
-function entryOf(kind: CatalogKind, { raw, node, id, createIndex, modifyIndex }: CatalogItem): CatalogEntry {
-  const value = canonicalCatalogValue(kind, raw);
-  const key = kind === 'node' ? node : `${node}/${id}`;
-  return { key, stamp: modifyIndex, created: createIndex, value, digest: digestCatalog(kind, value) };
 }

@@ -1,9 +1,11 @@
 import { decodeRecord } from '../../../../compat/routes/mirror-decode.ts';
 import { GoFields, type JsonObject } from '../../../../compat/wire/go-json.ts';
+import { eachInSlices, type Steps } from '../../../../src/kernel/steps.ts';
 import type { MirrorRecord } from '../../../../src/state/mirror.ts';
+import { catalogEntriesAtOnce, entriesAtOnce } from '../../../ports/slices.ts';
 import type { CatalogKind } from '../../../source/rules/canonical.ts';
 import { mirrorDigest } from '../../../source/rules/digest.ts';
-import type { CatalogDifference } from '../../rules/catalog-decision.ts';
+import { byKey, type CatalogDifference } from '../../rules/catalog-decision.ts';
 import type { Held } from '../../rules/held.ts';
 import type { Tombstone } from '../../rules/leaf-decision.ts';
 import { catalogKinds, type ByKind, type CatalogReading } from './both-catalogs.ts';
@@ -21,13 +23,13 @@ export interface CatalogRecords {
 }
 
 /** The records that carry out a plan. `onRefused` is called for an entry that cannot be copied. */
-export function catalogRecords(
+export function* catalogRecords(
   plan: ByKind<CatalogPlan>,
   readings: ByKind<CatalogReading>,
   held: ByKind<readonly Held[]>,
   gatewayNodes: ReadonlySet<string>,
   onRefused: (kind: CatalogKind, key: string, why: string) => void,
-): CatalogRecords {
+): Steps<CatalogRecords> {
   const records: MirrorRecord[] = [];
   const copied = new Set<MirrorRecord>();
   const context = { gatewayNodes, valueBytesMax: 0, digest: mirrorDigest };
@@ -39,20 +41,24 @@ export function catalogRecords(
   };
   // Checks go before services, and services before nodes: no reader sees a check without its service.
   for (const kind of catalogKinds.toReversed()) {
-    for (const { key, stamp } of plan[kind].deletes) add(kind, key, { Stamp: stamp, Deleted: true });
+    yield* eachInSlices(plan[kind].deletes, entriesAtOnce, ({ key, stamp }) =>
+      add(kind, key, { Stamp: stamp, Deleted: true }),
+    );
   }
   for (const kind of catalogKinds) {
-    const entries = new Map(readings[kind].entries.map((entry) => [entry.key, entry]));
-    const heldByKey = new Map(held[kind].map((entry) => [entry.key, entry]));
-    for (const key of plan[kind].difference.upserts) {
+    const { upserts } = plan[kind].difference;
+    if (upserts.length === 0) continue;
+    const entries = yield* byKey(readings[kind].entries);
+    const heldByKey = yield* byKey(held[kind]);
+    yield* eachInSlices(upserts, catalogEntriesAtOnce / 2, (key) => {
       const entry = entries.get(key);
-      if (entry === undefined) continue;
+      if (entry === undefined) return;
       const { stamp, created, value, digest } = entry;
       const record = add(kind, key, { Stamp: stamp, Created: created, Value: value });
       const known = heldByKey.get(key);
       const isSame = known !== undefined && !known.deleted && known.digest === digest;
       if (record !== undefined && !isSame) copied.add(record);
-    }
+    });
   }
   return { records, copied };
 }

@@ -1,4 +1,5 @@
 import type { PhaseRule } from '../../../../src/state/migration-phases.ts';
+import { stepByStep } from '../../../ports/slices.ts';
 import type { ReadOptions } from '../../../source/read/consul-reader.ts';
 import type { CatalogKind } from '../../../source/rules/canonical.ts';
 import { isNodeNameMirrored } from '../../../source/rules/key-rules.ts';
@@ -13,15 +14,23 @@ import { describe, isUnreachable, orAborted, pauseAfterFailure, wasInterrupted }
 import { noCounts, type TailCounts } from '../keys/kv-cursor.ts';
 import type { BreakerQuestion } from '../keys/leaf-state.ts';
 import { untilOthersCaughtUp } from '../replication-backlog.ts';
-import { byKind, catalogKinds, heldCatalog, readCatalog, type ByKind } from './both-catalogs.ts';
+import {
+  byKind,
+  byKindInSteps,
+  catalogKinds,
+  heldCatalog,
+  readCatalog,
+  type ByKind,
+} from './both-catalogs.ts';
 import { hiddenEntries } from './hidden-entries.ts';
+import { Instances } from './instances.ts';
 import { PreparedQueryCopy } from './prepared-query-copy.ts';
 import { catalogRecords, type CatalogPlan, type CatalogRecords } from './catalog-records.ts';
 
 /**
  * Copies the catalog, and then each change. It waits by four blocking queries, whatever the number of services: for the nodes,
  * for all checks, for the names of services, and for prepared queries. The status of checks, which changes most, comes whole with one of them.
- * Instances have no list of their own, so they are read service by service, after any of them has changed.
+ * Instances have no list of their own, so those services are read that have changed.
  */
 export class CatalogTail {
   readonly rule: PhaseRule;
@@ -41,6 +50,7 @@ export class CatalogTail {
   withheld = 0;
   readonly #deps: TailDeps;
   readonly #commits: Committer;
+  readonly #instances: Instances;
   readonly #queries: PreparedQueryCopy;
   readonly #stop = new AbortController();
   /** The indexes to wait from. */
@@ -54,6 +64,7 @@ export class CatalogTail {
   constructor(rule: PhaseRule, deps: TailDeps) {
     this.rule = rule;
     this.#deps = deps;
+    this.#instances = new Instances(deps.reader);
     this.#queries = new PreparedQueryCopy(deps);
     this.#commits = new Committer({
       propose: (command) => deps.gateway.propose(command),
@@ -90,6 +101,7 @@ export class CatalogTail {
     this.compared = false;
     this.comparedAtMs = -1;
     this.verifiedThroughIndex = 0;
+    this.#instances.forget();
     this.#interrupt();
   }
 
@@ -103,15 +115,19 @@ export class CatalogTail {
     return true;
   }
 
-  /** Resolves once a reading that began after this call was compared. */
-  async compareNow(waitMs: number): Promise<{ entries: number; changed: number }> {
+  /** Resolves once a reading that began after this call was compared. Unless writes are held, it asks for every service. */
+  async compareNow(waitMs: number, isHeld: boolean): Promise<{ entries: number; changed: number }> {
     const { gateway } = this.#deps;
     const startMs = gateway.monoMs();
     const before = this.counts.copied + this.counts.deleted;
+    if (!isHeld) this.#instances.forget();
     this.#interrupt();
     while (this.comparedAtMs < startMs) {
       if (gateway.monoMs() - startMs > waitMs || this.#stop.signal.aborted) {
-        throw new Error(`the catalog was not compared in time: ${this.problem ?? 'the source is slow'}`);
+        const slow = isHeld
+          ? 'it is large, or the source is slow (-hold 10s gives it longer)'
+          : 'the source is slow';
+        throw new Error(`the catalog was not compared in time: ${this.problem ?? slow}`);
       }
       await gateway.clock.sleep(20, this.#stop.signal);
     }
@@ -181,11 +197,13 @@ export class CatalogTail {
     const isCopied = (node: string): boolean =>
       !gatewayNodes.has(node.toLowerCase()) && isNodeNameMirrored(node);
     // Before the source is asked, so that its answer can be held against all of it.
-    const held = heldCatalog(gateway.view, term, isCopied);
+    const held = await heldCatalog(gateway.view, term, isCopied);
     const startMs = gateway.monoMs();
-    const first = await readCatalog(reader, isCopied, signal);
+    const first = await readCatalog(reader, this.#instances, isCopied, signal);
     for (const kind of catalogKinds) this.#indexes[kind] = first[kind].meta.index ?? 0;
-    const differences = byKind((kind) => compareCatalog(timeline, term, held[kind], first[kind].entries));
+    const differences = await byKindInSteps((kind) =>
+      compareCatalog(timeline, term, held[kind], first[kind].entries),
+    );
     let readings = first;
     let plan = byKind((kind): CatalogPlan => ({ difference: differences[kind], deletes: [] }));
     if (
@@ -196,17 +214,19 @@ export class CatalogTail {
         hidesSilently(source())
           ? hiddenEntries(reader, gateway.view, missing, signal)
           : byKind(() => new Set<string>());
+      // A contradiction counts only if the source says it twice.
+      if (differences.service.suspects.length > 0) this.#instances.forget();
       // Before and after the second reading: the token had the rights while it was made.
       const before = await findHidden();
-      const second = await readCatalog(reader, isCopied, signal);
+      const second = await readCatalog(reader, this.#instances, isCopied, signal);
       const after = await findHidden();
       readings = second;
       const evidence: ForkEvidence[] = [];
-      plan = byKind((kind) => {
+      plan = await byKindInSteps(function* (kind) {
         const index = first[kind].index === null ? null : second[kind].index;
         const hidden = new Set([...before[kind], ...after[kind]]);
         const seen = { items: second[kind].entries, index, hidden };
-        const verdict = agreeOnCatalog(timeline, term, held[kind], differences[kind], seen);
+        const verdict = yield* agreeOnCatalog(timeline, term, held[kind], differences[kind], seen);
         if (verdict.kind === 'plan') return { difference: verdict.difference, deletes: verdict.tombstones };
         evidence.push(...verdict.evidence);
         return { difference: differences[kind], deletes: [] };
@@ -216,24 +236,26 @@ export class CatalogTail {
         throw new Outdated('forked');
       }
     }
-    if (timeline !== this.#deps.timeline() || phases.catalog?.step !== this.rule.step)
-      throw new Outdated('over');
-    if (this.#deps.paused() !== undefined) return;
+    const mayGoOn = (): boolean => {
+      if (timeline !== this.#deps.timeline() || phases.catalog?.step !== this.rule.step)
+        throw new Outdated('over');
+      return this.#deps.paused() === undefined;
+    };
+    if (!mayGoOn()) return;
     this.withheld = sumOf((kind) => {
       const deleted = new Set(plan[kind].deletes.map(({ key }) => key));
-      const missingTwice = plan[kind].difference.absent.filter((key) =>
-        differences[kind].absent.includes(key),
-      );
-      return missingTwice.filter((key) => !deleted.has(key)).length;
+      const missingFirst = new Set(differences[kind].absent);
+      return plan[kind].difference.absent.filter((key) => missingFirst.has(key) && !deleted.has(key)).length;
     });
     const allowed = this.#weighed(plan, held);
     if (allowed === undefined) return;
-    await this.#commit(
-      timeline,
+    const records = await stepByStep(
       catalogRecords(allowed, readings, held, gatewayNodes, (kind, key, why) =>
         gateway.log.warn({ kind, key, why }, 'left at the source'),
       ),
     );
+    if (!mayGoOn()) return;
+    await this.#commit(timeline, records);
     this.#allowed = 0;
     await this.#commit(timeline, await this.#queries.compare(timeline, term, signal));
     this.items = sumOf((kind) => readings[kind].entries.length) + this.#queries.items;

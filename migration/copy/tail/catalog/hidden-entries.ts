@@ -1,10 +1,13 @@
+import { eachInSlices, type Steps } from '../../../../src/kernel/steps.ts';
 import { checkValue, serviceValue } from '../../../../src/state/catalog.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import { mirrorName } from '../../../../src/state/mirror.ts';
+import { rowsInPages } from '../../../../src/state/scan-rows.ts';
 import type { ReadView, Row } from '../../../../src/state/store.ts';
+import { entriesAtOnce } from '../../../ports/slices.ts';
 import type { CatalogKind } from '../../../source/rules/canonical.ts';
 import type { CatalogResource, TailReader } from '../reader/tail-reader.ts';
-import { byKind, catalogKinds, kindNumbers, type ByKind } from './both-catalogs.ts';
+import { byKind, byKindInSteps, catalogKinds, kindNumbers, type ByKind } from './both-catalogs.ts';
 
 /**
  * Of entries that an answer lacks, those that the gateways' token may not read at the source. They may be hidden, and not gone.
@@ -16,7 +19,7 @@ export async function hiddenEntries(
   missing: ByKind<readonly string[]>,
   signal: AbortSignal,
 ): Promise<ByKind<ReadonlySet<string>>> {
-  const needs = byKind((kind) => resourcesOf(view, kind, new Set(missing[kind])));
+  const needs = await byKindInSteps((kind) => resourcesOf(view, kind, new Set(missing[kind])));
   const all = new Map<string, CatalogResource>();
   for (const kind of catalogKinds)
     for (const resources of needs[kind].values())
@@ -34,21 +37,21 @@ export async function hiddenEntries(
 }
 
 /** What a token must be able to read to see these entries. */
-function resourcesOf(
+function* resourcesOf(
   view: ReadView,
   kind: CatalogKind,
   keys: ReadonlySet<string>,
-): ReadonlyMap<string, readonly CatalogResource[]> {
+): Steps<ReadonlyMap<string, readonly CatalogResource[]>> {
   const found = new Map<string, readonly CatalogResource[]>();
   if (keys.size === 0) return found;
-  for (const row of view.range(kindNumbers[kind], '', undefined)) {
-    if (row.value === null) continue;
+  yield* eachInSlices(rowsInPages(view, kindNumbers[kind]), entriesAtOnce, (row) => {
+    if (row.value === null) return;
     const key = mirrorName(row);
-    if (!keys.has(key)) continue;
+    if (!keys.has(key)) return;
     const node: CatalogResource = { resource: 'node', name: key.split('/', 1)[0] ?? '' };
     const service = serviceOf(row);
     found.set(key, service === '' ? [node] : [node, { resource: 'service', name: service }]);
-  }
+  });
   return found;
 }
 

@@ -1,3 +1,4 @@
+import { atOnce } from '../../../../src/kernel/steps.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import type { MirrorRecord } from '../../../../src/state/mirror.ts';
 import { preparedQueryValue } from '../../../../src/state/prepared-queries.ts';
@@ -58,7 +59,7 @@ export class PreparedQueryCopy {
   async compare(timeline: number, term: number, signal: AbortSignal): Promise<CatalogRecords> {
     const held = heldQueries(this.#deps.gateway.view);
     const first = await this.#read(signal);
-    const difference = compareCatalog(timeline, term, held, first.queries);
+    const difference = atOnce(compareCatalog(timeline, term, held, first.queries));
     const absent = difference.absent.filter((key) => !first.left.has(key));
     const deletes = absent.length === 0 ? [] : await this.#gone(timeline, term, held, absent, signal);
     const gone = new Set(deletes.map(({ key }) => key));
@@ -93,15 +94,17 @@ export class PreparedQueryCopy {
     const before = await this.#hidden(absent, signal);
     const second = await this.#read(signal);
     const after = await this.#hidden(absent, signal);
-    const verdict = agreeOnCatalog(
-      timeline,
-      term,
-      held,
-      { upserts: [], unchanged: [], kept: [], absent, suspects: [] },
-      {
-        ...{ items: second.queries, index: absenceIndex(second.meta) },
-        hidden: new Set([...before, ...after, ...second.left.keys()]),
-      },
+    const verdict = atOnce(
+      agreeOnCatalog(
+        timeline,
+        term,
+        held,
+        { upserts: [], unchanged: [], kept: [], absent, suspects: [] },
+        {
+          ...{ items: second.queries, index: absenceIndex(second.meta) },
+          hidden: new Set([...before, ...after, ...second.left.keys()]),
+        },
+      ),
     );
     if (verdict.kind === 'fork') return [];
     return verdict.tombstones.map(({ key, stamp }) => goneQueryRecord(key, stamp));

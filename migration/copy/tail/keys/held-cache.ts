@@ -1,4 +1,5 @@
 import { rowDigest } from '../../../../compat/routes/mirror-digest.ts';
+import { eachInSlices } from '../../../../src/kernel/steps.ts';
 import { prefixEnd } from '../../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import { rowsInPages } from '../../../../src/state/scan-rows.ts';
@@ -6,7 +7,7 @@ import type { ReadView, Row } from '../../../../src/state/store.ts';
 import { mirrorDigest } from '../../../source/rules/digest.ts';
 import type { Held } from '../../rules/held.ts';
 import type { EncodedEntry } from '../../../source/read/decode-kv.ts';
-import { eachInSlices, nextTurn, stepByStep } from '../../../ports/slices.ts';
+import { nextTurn, stepByStep } from '../../../ports/slices.ts';
 
 /** Rows that are read at once: their values are in memory while they are digested. */
 const rowsAtOnce = 64;

@@ -1,6 +1,14 @@
 import { isJsonObject, type JsonObject } from '../../../../compat/wire/go-json.ts';
-import type { ConsulReader, PointRead, ReadOptions, SourceSelf } from '../../../source/read/consul-reader.ts';
+import { ok } from '../../../../src/kernel/result.ts';
+import type {
+  ConsulReader,
+  PointRead,
+  ReadMeta,
+  ReadOptions,
+  SourceSelf,
+} from '../../../source/read/consul-reader.ts';
 import { bodyText, ConsulRequests, isConsul404, metaOf } from '../../../source/read/consul-requests.ts';
+import { decodeInSlices } from '../../../source/read/decode-in-slices.ts';
 import { decodeKvEntries, encodeEntry } from '../../../source/read/decode-kv.ts';
 import { decodeCatalogEntry, decodeObject, decodeObjects, stringOf } from '../../../source/read/decode.ts';
 import { defaultBounds, HttpConsulReader } from '../../../source/read/http-consul-reader.ts';
@@ -8,12 +16,14 @@ import { encodeKeyPath } from '../../../source/rules/key-rules.ts';
 import { isNameRefusal, UrlNames } from '../../../source/read/url-names.ts';
 import { gatewayKeys } from '../../../source/rules/gateway-keys.ts';
 import { decodeList, type DecodedList } from './decode-list.ts';
-import { isUnnameable } from '../../../source/http/connection.ts';
+import { ConnectionError, isUnnameable } from '../../../source/http/connection.ts';
 import type { FailoverConnections } from './failover-connections.ts';
 import type {
   CatalogItem,
   CatalogList,
   CatalogResource,
+  InstanceVersion,
+  InstanceVersions,
   KeyList,
   ServiceNames,
   TailReader,
@@ -114,6 +124,17 @@ export class HttpTailReader implements TailReader {
   readonly service = (name: string, options: ReadOptions): Promise<CatalogList> =>
     this.#catalog(`/v1/health/service/${encodeURIComponent(name)}`, options, 'service');
 
+  /** The endpoint is meant for Consul's UI. So nothing is copied from it, and no failure of it stops the copy. */
+  readonly instanceVersions = async (options: ReadOptions): Promise<InstanceVersions | undefined> => {
+    try {
+      const { meta, items } = await this.#list('/v1/internal/ui/nodes', options, versionsOn);
+      return { meta, versions: items };
+    } catch (error) {
+      if (error instanceof ConnectionError && error.kind !== 'aborted') return undefined;
+      throw error;
+    }
+  };
+
   readonly preparedQueries = (options: ReadOptions): Promise<CatalogList> =>
     this.#catalog('/v1/query', options, 'query');
 
@@ -186,14 +207,26 @@ export class HttpTailReader implements TailReader {
     });
   }
 
-  async #catalog(
+  #catalog(
     path: string,
     options: ReadOptions,
     kind: 'node' | 'service' | 'check' | 'query',
   ): Promise<CatalogList> {
+    return this.#list(path, options, (object) => [this.#catalogItem(object, kind, path)]);
+  }
+
+  /** Reads a list of objects, and keeps what `itemsOf` makes of each. */
+  async #list<T>(
+    path: string,
+    options: ReadOptions,
+    itemsOf: (object: JsonObject) => readonly T[],
+  ): Promise<{ readonly meta: ReadMeta; readonly items: readonly T[] }> {
     const answer = await this.#requests.getWhole(`${path}?consistent`, defaultBounds.other, options);
-    const objects = this.#requests.decode(decodeObjects(bodyText(answer)), path);
-    return { meta: metaOf(answer), items: objects.map((object) => this.#catalogItem(object, kind, path)) };
+    const items = await decodeInSlices(answer.body, (text) => {
+      const objects = decodeObjects(text);
+      return objects.ok ? ok(objects.value.flatMap(itemsOf)) : objects;
+    });
+    return { meta: metaOf(answer), items: this.#requests.decode(items, path) };
   }
 
   #catalogItem(object: JsonObject, kind: 'node' | 'service' | 'check' | 'query', path: string): CatalogItem {
@@ -210,4 +243,12 @@ export class HttpTailReader implements TailReader {
     const id = kind === 'node' ? '' : stringOf(object, 'CheckID');
     return { ...entry, node: stringOf(object, 'Node'), id };
   }
+}
+
+function versionsOn(node: JsonObject): readonly InstanceVersion[] {
+  const services = node['Services'];
+  return (Array.isArray(services) ? services : []).filter(isJsonObject).map((service) => ({
+    ...{ node: stringOf(node, 'Node'), id: stringOf(service, 'ID'), service: stringOf(service, 'Service') },
+    modifyIndex: Number(service['ModifyIndex']),
+  }));
 }

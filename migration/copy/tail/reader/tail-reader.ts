@@ -27,6 +27,8 @@ export interface TailReader extends Pick<ConsulReader, 'address' | 'keys' | 'get
   readonly serviceNames: (options: ReadOptions) => Promise<ServiceNames>;
   /** The instances of one service. */
   readonly service: (name: string, options: ReadOptions) => Promise<CatalogList>;
+  /** The versions of all instances, by one request. Undefined: the source does not tell them. */
+  readonly instanceVersions: (options: ReadOptions) => Promise<InstanceVersions | undefined>;
   readonly preparedQueries: (options: ReadOptions) => Promise<CatalogList>;
   /** Whether the token has these rights, in their order. All false: the source does not tell. */
   readonly mayRead: (
@@ -66,3 +68,7 @@ export type CatalogItem = CatalogEntry & { readonly node: string; readonly id: s
 export type CatalogList = { readonly meta: ReadMeta; readonly items: readonly CatalogItem[] };
 
 export type ServiceNames = { readonly meta: ReadMeta; readonly names: readonly string[] };
+
+export type InstanceVersion = Pick<CatalogItem, 'node' | 'id' | 'modifyIndex'> & { readonly service: string };
+
+export type InstanceVersions = { readonly meta: ReadMeta; readonly versions: readonly InstanceVersion[] };

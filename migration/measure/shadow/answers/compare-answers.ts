@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import type { Steps } from '../../../../src/kernel/steps.ts';
-import { eachInSlices, namesAtOnce } from '../../../ports/slices.ts';
+import { eachInSlices, type Steps } from '../../../../src/kernel/steps.ts';
+import { namesAtOnce } from '../../../ports/slices.ts';
 import type { MismatchKind } from '../../evidence/snapshot.ts';
 import type { NormalizedEntry, NormalizedAnswer } from './normalize.ts';
 

@@ -5,8 +5,8 @@ import {
   type JsonObject,
   type JsonValue,
 } from '../../../../compat/wire/go-json.ts';
-import type { Steps } from '../../../../src/kernel/steps.ts';
-import { eachInSlices, entriesAtOnce, namesAtOnce } from '../../../ports/slices.ts';
+import { eachInSlices, type Steps } from '../../../../src/kernel/steps.ts';
+import { entriesAtOnce, namesAtOnce } from '../../../ports/slices.ts';
 import { ArraySlicer } from '../../../source/read/decode-in-slices.ts';
 import { isGatewayKey } from '../../../source/rules/gateway-keys.ts';
 import type { Question } from './question.ts';
@@ -84,7 +84,7 @@ export function withEntry(answer: NormalizedAnswer, id: string): NormalizedAnswe
 type Content = Pick<NormalizedAnswer, 'entries' | 'isOrdered' | 'leftOut'>;
 
 /** An entry of the catalog is rendered three times. */
-const catalogEntriesAtOnce = 8;
+const renderedAtOnce = 8;
 
 function* contentOf(
   question: Question,
@@ -192,7 +192,7 @@ function* catalogEntries(
 ): Steps<Content | undefined> {
   const entries = new Map<string, NormalizedEntry>();
   const leftOut: string[] = [];
-  const isList = yield* eachItem(body, catalogEntriesAtOnce, (item) => {
+  const isList = yield* eachItem(body, renderedAtOnce, (item) => {
     const object = isJsonObject(item) ? item : { value: item };
     const { node, service, check } = namesIn(object);
     if (context.gatewayNodes.has(node) || isSourceServer(object)) {
@@ -228,7 +228,7 @@ function* nodeEntries(value: JsonValue, context: NormalizeContext): Steps<Conten
   const services = value['Services'];
   const list = Array.isArray(services) ? services : isJsonObject(services) ? Object.values(services) : [];
   const leftOut: string[] = [];
-  yield* eachInSlices(list, catalogEntriesAtOnce, (service) => {
+  yield* eachInSlices(list, renderedAtOnce, (service) => {
     if (!isJsonObject(service)) return;
     if (isSourceServer(service)) leftOut.push(comparedText(service));
     else entries.set(`service/${shownText(service['ID'])}`, catalogEntry(service));

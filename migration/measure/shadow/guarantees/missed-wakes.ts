@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import type { Steps } from '../../../../src/kernel/steps.ts';
-import { eachInSlices, entriesAtOnce } from '../../../ports/slices.ts';
+import { eachInSlices, type Steps } from '../../../../src/kernel/steps.ts';
+import { entriesAtOnce } from '../../../ports/slices.ts';
 import type { NormalizedAnswer } from '../answers/normalize.ts';
 import { LruMap } from '../load/lru-map.ts';
 

@@ -152,6 +152,12 @@ export class FakeSource implements TailReader {
       ask,
       this.serviceItems.filter((item) => item.name === name),
     );
+  readonly instanceVersions: TailReader['instanceVersions'] = async (ask) => {
+    await this.#wait(ask, () => this.catalogIndex);
+    const versions = this.serviceItems.map((item) => ({ ...item, service: item.name }));
+    return { meta: this.#meta(this.catalogIndex), versions };
+  };
+
   readonly serviceNames: TailReader['serviceNames'] = async (ask) => {
     await this.#wait(ask, () => this.catalogIndex);
     return {

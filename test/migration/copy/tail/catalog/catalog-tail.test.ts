@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { Kind } from '../../../../../src/state/kinds.ts';
 import { mirrorName } from '../../../../../src/state/mirror.ts';
@@ -104,6 +105,37 @@ describe('the tail of the catalog', () => {
     expect(names(Kind.node)).toEqual(['server-1', 'web-1']);
     expect(names(Kind.service)).toEqual(['web-1/web']);
     expect(names(Kind.check)).toEqual(['server-1/serfHealth', 'web-1/serfHealth']);
+  });
+
+  test.each([
+    ['does not tell', undefined],
+    ['may be stale', { index: 1, knownLeader: true, filtered: false }],
+    ['has no leader', { index: 1e9, knownLeader: false, filtered: false }],
+  ])('reads every service where the list of their versions %s', async (_, meta) => {
+    for (let at = 0; at < 20; at++) register('host', `service-${at}`, 80);
+    await mirrored();
+    const old = await source.current.instanceVersions({});
+    Object.assign(source.current, { instanceVersions: () => Promise.resolve(meta && { ...old, meta }) });
+    drop('host', 'service-7');
+    source.current.touchCatalog();
+    await until(() => names(Kind.service).length === 19);
+    expect(names(Kind.service)).not.toContain('host/service-7');
+  });
+
+  test('digests a small part of a large catalog in each turn of the event loop', async () => {
+    for (let at = 0; at < 600; at++) register(`host-${at}`, 'web', 80);
+    await mirrored();
+    // Each digest begins with the entries of an object.
+    const digests = jest.spyOn(Object, 'fromEntries');
+    const perTurn: number[] = [];
+    const compared = fixture.tail.compareNow('catalog', '', 30_000).then(() => 'done');
+    while ((await Promise.race([compared, setImmediate()])) !== 'done') {
+      perTurn.push(digests.mock.calls.length);
+      digests.mockClear();
+    }
+    digests.mockRestore();
+    expect(perTurn.reduce((sum, count) => sum + count)).toBeGreaterThan(1_800);
+    expect(Math.max(...perTurn)).toBeLessThan(500);
   });
 
   test('deletes nothing after one reading', async () => {
