@@ -1,7 +1,6 @@
 import type { ProxiedRequest, ProxiedReply } from '../../../compat/http/interceptor.ts';
 import type { ApiRequest } from '../../../compat/wire/http.ts';
 import { getNode } from '../../../src/state/catalog.ts';
-import { Kind } from '../../../src/state/kinds.ts';
 import { canonicalSessionId, sessionIdProblem } from '../../../src/state/session-id.ts';
 import { sessionValue } from '../../../src/state/session-health.ts';
 import { getSession } from '../../../src/state/sessions.ts';
@@ -9,8 +8,10 @@ import type { SessionValue } from '../../../src/state/values.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
 import { upstreamRequest } from '../../source/proxy/upstream-request.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
+import { inSlices } from '../../ports/slices.ts';
 import { sessionModeOf, type SessionMode } from '../rules/session-mode.ts';
 import { SourceSessions, type SourceSession } from './source-sessions.ts';
+import { Twins } from './twins.ts';
 
 /** Answers requests about sessions while keys move. */
 export interface SessionStrategy {
@@ -43,6 +44,7 @@ class Pairs implements SessionPairs {
   readonly #context: PartContext;
   readonly #proxy: SourceProxy;
   readonly #source: SourceSessions;
+  readonly #twins: Twins;
   readonly #stops: (() => void)[] = [];
   #mode: SessionMode = 'none';
   #looping: Promise<void> | undefined;
@@ -57,7 +59,9 @@ class Pairs implements SessionPairs {
     this.#context = context;
     this.#proxy = proxy;
     this.#source = new SourceSessions(proxy, context.settings.source?.token ?? '');
-    context.gateway.metrics.gauge('sessions.paired', () => this.#twins().length);
+    this.#twins = new Twins(context.gateway.view);
+    this.#stops.push(context.gateway.onCommit((touched) => this.#twins.committed(touched)));
+    context.gateway.metrics.gauge('sessions.paired', () => this.#twins.ids.size);
   }
 
   start(): void {
@@ -82,7 +86,7 @@ class Pairs implements SessionPairs {
   status(): object {
     return {
       mode: this.#mode,
-      paired: this.#twins().length,
+      paired: this.#twins.ids.size,
       complete: this.#pairedAt !== undefined,
       problem: this.#problem ?? null,
     };
@@ -145,7 +149,7 @@ class Pairs implements SessionPairs {
 
   #isAtWork(): boolean {
     if (this.#stopped || !this.#context.copier.isHere) return false;
-    return this.#mode === 'paired' || this.#twins().length > 0;
+    return this.#mode === 'paired' || this.#twins.ids.size > 0;
   }
 
   async #loop(): Promise<void> {
@@ -187,11 +191,13 @@ class Pairs implements SessionPairs {
     if (list.kind === 'untrusted') return this.#troubled(list.why);
     const listed = new Map(list.sessions.map((session) => [session.id, session]));
     await this.#endMissing(list.sessions);
-    for (const twin of this.#twins()) {
-      const session = listed.get(twin.id);
+    for (const id of [...this.#twins.ids]) {
+      const [session, row] = [listed.get(id), getSession(view, id)];
+      if (session === undefined || row === undefined) continue;
+      const twin = sessionValue(row);
       const node = getNode(view, twin.node) === undefined ? nodeName : twin.node;
       // oxlint-disable-next-line no-await-in-loop -- few, once
-      if (session !== undefined) await this.#put({ ...valueOf(session, node), ttl: session.ttl });
+      await this.#put({ ...valueOf(session, node), ttl: session.ttl });
     }
     this.#problem = undefined;
     return 0;
@@ -199,11 +205,14 @@ class Pairs implements SessionPairs {
 
   async #makeTwins(sessions: readonly SourceSession[]): Promise<void> {
     const { view, nodeName } = this.#context.gateway;
-    await Promise.all(
-      sessions
-        .filter(({ id, name }) => name !== canaryName && getSession(view, id) === undefined)
-        .map((session) => this.#put({ ...valueOf(session, nodeName), paired: true })),
-    );
+    const unpaired = sessions.filter(({ id, name }) => name !== canaryName && !this.#twins.ids.has(id));
+    for await (const slice of inSlices(unpaired)) {
+      await Promise.all(
+        slice
+          .filter(({ id }) => getSession(view, id) === undefined)
+          .map((session) => this.#put({ ...valueOf(session, nodeName), paired: true })),
+      );
+    }
   }
 
   /**
@@ -212,26 +221,19 @@ class Pairs implements SessionPairs {
    */
   async #endMissing(sessions: readonly SourceSession[]): Promise<void> {
     const listed = new Set(sessions.map(({ id }) => id));
-    const missing = this.#twins().filter(({ id }) => !listed.has(id));
+    const missing = [...this.#twins.ids].filter((id) => !listed.has(id));
     if (missing.length === 0) return;
     if (this.#canary === undefined || !listed.has(this.#canary)) {
       this.#canary = undefined;
       this.#troubled('the list of sessions lacks our own: nothing is ended by it');
       return;
     }
-    for (const { id } of missing) {
+    for (const id of missing) {
       // oxlint-disable-next-line no-await-in-loop -- few, and each is asked about by itself
       const look = await this.#source.info(id);
       // oxlint-disable-next-line no-await-in-loop
       if (look.kind === 'sessions' && look.sessions.length === 0) await this.#end([id]);
     }
-  }
-
-  #twins(): readonly SessionValue[] {
-    return [...this.#context.gateway.view.range(Kind.session, '', undefined)]
-      .filter((row) => row.value !== null)
-      .map(sessionValue)
-      .filter((session) => session.paired === true);
   }
 
   async #put(session: SessionValue): Promise<void> {

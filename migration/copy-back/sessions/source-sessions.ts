@@ -1,7 +1,9 @@
 import { z } from 'zod';
+import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import type { SessionValue } from '../../../src/state/values.ts';
 import { canonicalSessionId, sessionIdProblem } from '../../../src/state/session-id.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
+import { decodeInSlices } from '../../source/read/decode-in-slices.ts';
 
 /** A session as Consul 1.8 and later show it. */
 const sessionForm = z.object({
@@ -19,7 +21,7 @@ const sessionForm = z.object({
   TTL: z.string().max(64).default(''),
 });
 
-const listForm = z.array(sessionForm).max(1_000_000);
+const listForm = z.array(sessionForm);
 
 export interface SourceSession {
   readonly id: string;
@@ -69,7 +71,7 @@ export class SourceSessions {
       body,
     });
     if (answer.kind !== 'answer' || answer.status !== 200) return undefined;
-    const parsed = z.object({ ID: sessionForm.shape.ID }).safeParse(jsonOf(answer.body));
+    const parsed = z.object({ ID: sessionForm.shape.ID }).safeParse(jsonOf(answer.body.toString()));
     return parsed.success ? canonicalSessionId(parsed.data.ID) : undefined;
   }
 
@@ -96,23 +98,29 @@ export class SourceSessions {
     if (answer.header('x-consul-results-filtered-by-acls') === 'true') {
       return untrusted('the token may not see all sessions: give it session_prefix "" { policy = "read" }');
     }
-    const parsed = listForm.safeParse(jsonOf(answer.body));
-    if (!parsed.success) return untrusted('an answer that is no list of sessions');
-    const sessions = parsed.data.map(({ ID, Name, Node, LockDelay, Behavior, TTL }) => ({
+    const sessions = await decodeInSlices(answer.body, decodeSessions);
+    return sessions.ok ? { kind: 'sessions', sessions: sessions.value, index } : untrusted(sessions.error);
+  }
+}
+
+function decodeSessions(text: string): Result<readonly SourceSession[], string> {
+  const parsed = listForm.safeParse(jsonOf(text));
+  if (!parsed.success) return err('an answer that is no list of sessions');
+  return ok(
+    parsed.data.map(({ ID, Name, Node, LockDelay, Behavior, TTL }) => ({
       node: Node,
       ...{ id: canonicalSessionId(ID), name: Name, lockDelayNs: LockDelay, behavior: Behavior, ttl: TTL },
-    }));
-    return { kind: 'sessions', sessions, index };
-  }
+    })),
+  );
 }
 
 function untrusted(why: string): SessionList {
   return { kind: 'untrusted', why };
 }
 
-function jsonOf(body: Uint8Array): unknown {
+function jsonOf(text: string): unknown {
   try {
-    return JSON.parse(Buffer.from(body).toString('utf8'));
+    return JSON.parse(text);
   } catch {
     return undefined;
   }

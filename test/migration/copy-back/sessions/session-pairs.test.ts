@@ -1,4 +1,4 @@
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import type { ProxiedReply } from '../../../../compat/http/interceptor.ts';
 import { SourceProxy } from '../../../../migration/source/proxy/source-proxy.ts';
 import {
@@ -7,6 +7,7 @@ import {
 } from '../../../../migration/copy-back/sessions/session-pairs.ts';
 import { sessionModeOf } from '../../../../migration/copy-back/rules/session-mode.ts';
 import { must } from '../../../../src/kernel/assert.ts';
+import { Kind } from '../../../../src/state/kinds.ts';
 import { sessionValue } from '../../../../src/state/session-health.ts';
 import { getSession } from '../../../../src/state/sessions.ts';
 import { apiRequest as ask } from '../../../support/state.ts';
@@ -88,6 +89,18 @@ describeRealConsul('sessions beside a real Consul', () => {
   };
   const created = async (body: object): Promise<string> =>
     (JSON.parse((await put('/v1/session/create', JSON.stringify(body))).text) as { ID: string }).ID;
+
+  test('the number of twins follows each session that comes and goes, without another read of all', async () => {
+    const paired = (): number => (must(pairs.status?.()) as { paired: number }).paired;
+    await pairs.ready(10_000);
+    const before = paired();
+    const range = jest.spyOn(gateway.view, 'range');
+    const id = await created({});
+    const during = paired();
+    await put(`/v1/session/destroy/${id}`);
+    expect([during, paired()]).toEqual([before + 1, before]);
+    expect(range.mock.calls.filter(([kind]) => kind === Kind.session)).toEqual([]);
+  });
 
   test('a session that is made through the gateway is at the source, and at once here under the same id', async () => {
     const id = await created({ Name: 'job', LockDelay: '3s', TTL: '20s', Behavior: 'delete' });
