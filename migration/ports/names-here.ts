@@ -2,7 +2,7 @@ import { must } from '../../src/kernel/assert.ts';
 import { prefixEnd } from '../../src/kernel/utf8-order.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { KeyScan, ReadView } from '../../src/state/store.ts';
-import { entriesAtOnce, nextTurn } from './slices.ts';
+import { nextTurn } from './slices.ts';
 
 export function isLiveHere(view: ReadView, key: string): boolean {
   return (view.get(Kind.kv, key)?.value ?? null) !== null;
@@ -26,7 +26,6 @@ export async function namesHere(
   const open = (from: string): KeyScan => view.scanKeys(Kind.kv, from, prefixEnd(prefix));
   let scan = open(prefix);
   try {
-    let rows = 0;
     for (let page = scan.next(), pages = 1; page !== undefined; page = scan.next(), pages++) {
       let directory: string | undefined;
       for (const { key, live } of page) {
@@ -41,8 +40,8 @@ export async function namesHere(
         scan = open(`${must(page.at(-1)).key}\0`);
       }
       if (directory !== undefined) scan.skipTo(prefixEnd(directory));
-      rows += page.length;
-      if (rows > entriesAtOnce) await nextTurn();
+      // The first pages are small.
+      if (pages > 2) await nextTurn();
     }
     return names;
   } finally {

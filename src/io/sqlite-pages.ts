@@ -1,5 +1,6 @@
 import type { Statement } from './sql.ts';
 import type { Kind } from '../state/kinds.ts';
+import { PageSize } from '../state/scan-rows.ts';
 import type { KeyRow, ScannedRow } from '../state/store.ts';
 
 /** Keys in a page without values, for each row of one with values. */
@@ -9,30 +10,6 @@ const keysPerRow = 4;
 const smallBytesMax = 4096;
 
 const ofRange = 'FROM registers WHERE kind = ? AND key >= ?';
-
-/** SQLite reads the values of all rows that it passes, also where nobody asks for them: so many bytes at once. */
-const passedBytesMax = 512 * 1024;
-
-/** How many rows the next page of a scan has: fewer where values are large. */
-export class Pace {
-  readonly #rowsMax: number;
-  #rows: number;
-
-  constructor(rowsMax: number) {
-    this.#rowsMax = rowsMax;
-    this.#rows = Math.min(rowsMax, 16);
-  }
-
-  get rows(): number {
-    return this.#rows;
-  }
-
-  /** `bytes`: of the values of all rows that SQLite passed. */
-  passed(rows: number, bytes: number): void {
-    const fitting = Math.floor((passedBytesMax * rows) / (bytes + 1));
-    this.#rows = Math.min(Math.max(fitting, 1), 4 * this.#rows, this.#rowsMax);
-  }
-}
 
 /**
  * Reads pages of a range. SQLite puts all rows of a page into one text and one blob: to fetch them one by one would take four
@@ -48,8 +25,8 @@ export class SqlitePages {
   }
 
   /** For the pages of one scan. */
-  pace(of: 'rows' | 'keys'): Pace {
-    return new Pace(of === 'rows' ? this.#rowsPerPage : keysPerRow * this.#rowsPerPage);
+  sizeOfPages(of: 'rows' | 'keys'): PageSize {
+    return new PageSize(of === 'rows' ? this.#rowsPerPage : keysPerRow * this.#rowsPerPage);
   }
 
   /** The first rows of a range, tombstones included, about `bytesMax` at most, and at least one. */
@@ -57,7 +34,7 @@ export class SqlitePages {
     kind: Kind,
     from: string,
     to: string | undefined,
-    pace: Pace,
+    pageSize: PageSize,
     bytesMax: number,
   ): readonly ScannedRow[] {
     const [keys, numbers, values] = this.#page(
@@ -65,14 +42,14 @@ export class SqlitePages {
         "CAST(group_concat(small, '') AS BLOB)",
       `key, create_index, modify_index, coalesce(length(value), -1) AS size,
        CASE WHEN length(value) <= ${smallBytesMax} THEN value END AS small`,
-      ...([kind, from, to, pace.rows] as const),
+      ...([kind, from, to, pageSize.rows] as const),
     ) as [string, string | null, Uint8Array | null];
     const rows: ScannedRow[] = [];
     if (numbers === null) return rows;
     const facts = JSON.parse(numbers) as number[];
     let passed = 0;
-    for (let size = 2; size < facts.length; size += 3) passed += Math.max(0, facts[size] as number);
-    pace.passed(facts.length / 3, passed);
+    for (let at = 2; at < facts.length; at += 3) passed += Math.max(0, facts[at] as number);
+    pageSize.passed(facts.length / 3, passed);
     let at = 0;
     let bytes = 0;
     for (const key of JSON.parse(keys) as string[]) {
@@ -97,15 +74,21 @@ export class SqlitePages {
   }
 
   /** The first keys of a range, tombstones included. */
-  keys(kind: Kind, from: string, to: string | undefined, pace: Pace, limit = Infinity): readonly KeyRow[] {
+  keys(
+    kind: Kind,
+    from: string,
+    to: string | undefined,
+    pageSize: PageSize,
+    limit = Infinity,
+  ): readonly KeyRow[] {
     const [keys, numbers, passed] = this.#page(
       "json_group_array(key), '[' || group_concat(modify_index || ',' || live) || ']', total(size)",
       'key, modify_index, value IS NOT NULL AS live, length(value) AS size',
-      ...([kind, from, to, Math.min(limit, pace.rows)] as const),
+      ...([kind, from, to, Math.min(limit, pageSize.rows)] as const),
     ) as [string, string | null, number];
     if (numbers === null) return [];
     const facts = JSON.parse(numbers) as number[];
-    pace.passed(facts.length / 2, passed);
+    pageSize.passed(facts.length / 2, passed);
     return (JSON.parse(keys) as string[]).map((key, at) => ({
       key,
       live: facts[2 * at + 1] === 1,

@@ -40,8 +40,8 @@ import { SqliteSideTables } from './sqlite-side-tables.ts';
 import { SqliteSliced } from './sqlite-sliced.ts';
 import { openDatabase, type SqliteOptions } from './sqlite-open.ts';
 
-/** More than one log entry has, whose rows may be put twice. */
-const unwrittenMax = 256;
+/** More than one log entry has, whose rows may be put twice. A large value is written at once. */
+const [unwrittenMax, unwrittenValueBytesMax] = [256, 16 * 1024];
 
 /**
  * The store in a SQLite database. A transaction is on disk when `transact` returns. Errors of
@@ -110,17 +110,17 @@ export class SqliteStore implements Store {
 
   scan(kind: Kind, from: string, to: string | undefined, at?: number): Scan<ScannedRow> {
     const { pages } = this.#connection;
-    const pace = pages.pace('rows');
+    const size = pages.sizeOfPages('rows');
     const page = (key: string, bytesMax: number): readonly ScannedRow[] =>
-      pages.rows(kind, key, to, pace, bytesMax);
+      pages.rows(kind, key, to, size, bytesMax);
     return this.#connection.scans.open({ kind, from, to }, { page, of: (row) => row }, at);
   }
 
   scanKeys(kind: Kind, from: string, to: string | undefined, at?: number): KeyScan {
     const { pages } = this.#connection;
-    const pace = pages.pace('keys');
+    const size = pages.sizeOfPages('keys');
     const page = (key: string, _bytesMax: number, limit?: number): readonly KeyRow[] =>
-      pages.keys(kind, key, to, pace, limit);
+      pages.keys(kind, key, to, size, limit);
     return this.#connection.scans.open({ kind, from, to }, { page, of: keyRowOf }, at);
   }
 
@@ -327,7 +327,8 @@ export class SqliteStore implements Store {
     this.#pages += (row.value?.length ?? 0) / pageBytes;
     this.#sliced?.written(row.kind, row.key);
     this.#unwritten.set(row.kind, row.key, row);
-    if (this.#unwritten.size >= unwrittenMax) this.#write();
+    if (this.#unwritten.size >= unwrittenMax || (row.value?.length ?? 0) > unwrittenValueBytesMax)
+      this.#write();
     this.#connection.cache.set(row);
     if (row.modifyIndex > this.tableIndex(row.kind))
       this.#connection.tableIndexes[row.kind] = row.modifyIndex;

@@ -54,17 +54,17 @@ export class SqliteThread implements Sql {
     };
   }
 
-  /** Most callers stop after the first rows. */
+  /** Most callers stop after the first rows, which may be large. */
   *#iterate(
     sql: string,
     shape: StatementRequest['shape'],
     parameters: readonly unknown[],
   ): Iterable<unknown> {
     const page = this.prepare(`${sql} LIMIT ? OFFSET ?`, shape);
-    for (let offset = 0; ; offset += rowsPerPage) {
-      const rows = page.all(...parameters, rowsPerPage, offset);
+    for (let offset = 0, limit = 4; ; offset += limit, limit = Math.min(4 * limit, rowsPerPage)) {
+      const rows = page.all(...parameters, limit, offset);
       yield* rows;
-      if (rows.length < rowsPerPage) return;
+      if (rows.length < limit) return;
     }
   }
 

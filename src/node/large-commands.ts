@@ -12,6 +12,8 @@ import type { Swim } from '../swim/swim.ts';
 
 /** Deleting a tree of so many keys takes about 10 ms. */
 const largeTreeKeys = 500;
+/** A scan needs more pages for fewer keys only where their values are large, which take long to delete, too. */
+const largeTreePages = 8;
 
 export type Decided = (outcome: CommandOutcome, now: Instant) => void;
 
@@ -86,7 +88,7 @@ function haveManyKeys(view: ReadView, prefixes: readonly string[]): boolean {
   let keys = 0;
   return prefixes.some((prefix) => {
     const scan = view.scanKeys(Kind.kv, prefix, prefixEnd(prefix));
-    while (keys < largeTreeKeys) {
+    for (let pages = 0; keys < largeTreeKeys && pages < largeTreePages; pages++) {
       const page = scan.next();
       if (page === undefined) return false;
       keys += page.length;

@@ -23,6 +23,9 @@ import { ReplicaCore, type ReplicaOptions } from './replica-core.ts';
 
 export type { ReplicaOptions } from './replica-core.ts';
 
+/** Other gateways merge a log entry at once, and 128 values may have 64 MiB. */
+const restoredEntryBytesMax = 1024 * 1024;
+
 /** What one command did. */
 export interface Step {
   readonly outcome: CommandOutcome;
@@ -130,6 +133,7 @@ export class Replica implements ReplicatedLog {
     const refusal = ownershipRefusal(core, command);
     if (refusal !== undefined) return { outcome: refusal };
     const scope = core.scope(now, highestOfKeys(this.#store, command) + versionSpacing - 1);
+    if (command.kind === 'restore') scope.entryBytesMax = restoredEntryBytesMax;
     const [steps, keys] = [decideInSteps(core, scope, command), new ManyKeys()];
     let step = steps.next();
     for (; step.done !== true; step = steps.next()) yield scope.moveKeysTo(keys);

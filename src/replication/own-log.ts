@@ -12,6 +12,7 @@ import { secondUs } from './stability.ts';
  */
 const broadcastMax = 4096;
 const broadcastRecordsMax = 512;
+const broadcastBytesMax = 1 << 20;
 const readBytesMax = 32 << 10;
 
 /**
@@ -76,13 +77,21 @@ export class OwnLog {
   read(range: SeqRange): readonly LogEntry[] {
     const entries: LogEntry[] = [];
     let { to } = range;
-    let records = 0;
-    while (to >= range.from && entries.length < broadcastMax && records < broadcastRecordsMax) {
+    let [records, bytes] = [0, 0];
+    while (
+      to >= range.from &&
+      entries.length < broadcastMax &&
+      records < broadcastRecordsMax &&
+      bytes < broadcastBytesMax
+    ) {
       const read = this.#log.read(this.#log.origin, { from: range.from, to }, broadcastMax, readBytesMax);
       const last = read.at(-1);
       if (last === undefined) break;
       entries.push(...read);
-      for (const entry of read) records += entry.records.length;
+      for (const entry of read) {
+        records += entry.records.length;
+        for (const { value } of entry.records) bytes += value?.length ?? 0;
+      }
       to = last.seq - 1;
     }
     return entries.toReversed();

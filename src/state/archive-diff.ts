@@ -40,9 +40,10 @@ export class ArchiveDiff {
 
   #compare(): boolean {
     const [archived, held] = this.#sides;
-    for (let rows = 0; rows < rowsPerStep; rows++) {
+    for (let [rows, bytes] = [0, 0]; rows < rowsPerStep && bytes < bytesPerStep; rows++) {
       const [a, b] = [archived.row, held.row];
       if (a === undefined && b === undefined) return false;
+      bytes += (a?.value?.length ?? 0) + (b?.value?.length ?? 0);
       const order = a === undefined ? 1 : b === undefined ? -1 : compareUtf8(a.key, b.key);
       if (order === 0 && a?.value && b?.value && isSame(a.value, b.value)) {
         this.#same += 1;
@@ -72,7 +73,7 @@ export class ArchiveDiff {
   }
 }
 
-const rowsPerStep = 250;
+const [rowsPerStep, bytesPerStep] = [250, 1024 * 1024];
 
 function includes(sorted: readonly string[], key: string): boolean {
   let [low, high] = [0, sorted.length];

@@ -1,3 +1,4 @@
+import { pagesOf } from './scan-rows.ts';
 import { Kind } from './kinds.ts';
 import { refused, type Refusal } from './refusal.ts';
 import { canonicalSessionId, sessionIdProblem } from './session-id.ts';
@@ -142,20 +143,12 @@ export function deleteKv(scope: WriteScope, command: KvDelete): KvOutcome {
   return { kind: 'kv', applied: true };
 }
 
-/** What is read of a tree at once: rows, fewer where values are large, which may have half a megabyte. */
-const [rowsAtOnceMin, rowsAtOnceMax, bytesAtOnce] = [32, 128, 4 * 1024 * 1024];
+/** The rows of a tree that are deleted in one step, at most. */
+const rowsAtOnce = 128;
 
 export function* deleteTree(scope: WriteScope, prefix: string): Steps<KvOutcome> {
-  const to = prefixEnd(prefix);
-  let rowsAtOnce = rowsAtOnceMin;
-  for (let from: string | undefined = prefix; from !== undefined;) {
-    const rows: readonly Row[] = [...scope.view.range(Kind.kv, from, to, rowsAtOnce)];
+  for (const rows of pagesOf(scope.view, Kind.kv, prefix, prefixEnd(prefix), rowsAtOnce)) {
     for (const row of rows) scope.deleteHeld(row);
-    const bytes = rows.reduce((sum, { value }) => sum + (value?.length ?? 0), 1);
-    const fitting = Math.floor((bytesAtOnce * rows.length) / bytes);
-    rowsAtOnce = Math.min(Math.max(fitting, rowsAtOnceMin), rowsAtOnceMax);
-    const last = rows.at(-1);
-    from = last && `${last.key}\0`;
     yield;
   }
   return { kind: 'kv', applied: true };

@@ -77,10 +77,13 @@ export interface WriteRights {
 export class WriteScope {
   readonly #context: WriterContext;
   readonly #touched = new Set<string>();
-  /** Number of replicated writes of this gateway. */
+  /** Number of replicated writes of this gateway. An entry that has ended early counts as full. */
   #written = 0;
   /** Those of the log entry that is not full yet. */
   #own: Pick<Row, 'kind' | 'key' | 'seq'>[] = [];
+  #ownBytes = 0;
+  /** A log entry also ends once its values have so many bytes. Other gateways may then show a part of a few writes. */
+  entryBytesMax = Infinity;
   /** Number of writes that are not logged here: local registers, and records of other gateways. */
   #otherWritten = 0;
   readonly stamp: Stamp;
@@ -378,7 +381,9 @@ export class WriteScope {
       this.#written += 1;
       this.#own.push({ kind, key, seq: row.seq });
       // Before its last row is put, while the store has the others at hand.
-      if (this.#written % registersPerEntryMax === 0) {
+      this.#ownBytes += value?.length ?? 0;
+      if (this.#written % registersPerEntryMax === 0 || this.#ownBytes >= this.entryBytesMax) {
+        [this.#written, this.#ownBytes] = [this.entryCount * registersPerEntryMax, 0];
         row = { ...row, beside: this.#recordSize(this.#own.splice(0)) };
       }
     } else {

@@ -213,3 +213,39 @@ test('a gateway with its state in memory deletes the tree at once', async () => 
   loop.stop();
   inMemory.close();
 });
+
+test('a tree of few large values is deleted in slices, and stays one log entry', async () => {
+  const { gateway, loop } = driven;
+  const { replica } = gateway;
+  gateway.transact(() => {
+    for (let key = 0; key < 40; key++) replica.step(put(`large/${key}`, 'x'.repeat(400_000)), gateway.now);
+  });
+  const [head, slices] = [replica.headSeq, jest.spyOn(replica, 'stepWithPauses')];
+  await new Promise((resolve) => loop.propose({ ...deleteTree, prefix: 'large/' }, resolve));
+  expect([slices.mock.calls.length, replica.headSeq - head]).toEqual([1, 1]);
+  expect([...store.range(Kind.kv, 'large/', 'large0')].map(({ value }) => value)).toEqual(
+    Array(40).fill(null),
+  );
+});
+
+test('a restore of large values makes log entries of about a megabyte, without gaps and each with its size', async () => {
+  const archived = new Gateway('b', new MemoryStore()).found();
+  archived.transact(() => {
+    for (let key = 10; key < 30; key++)
+      archived.replica.step(put(`large/${key}`, 'x'.repeat(400_000)), archived.now);
+  });
+  const { replica } = driven.gateway;
+  const head = replica.headSeq;
+  await new Promise((resolve) =>
+    driven.loop.propose({ ...restore, archive: archived.replica.view }, resolve),
+  );
+  const rows = [...store.range(Kind.kv, '', undefined)];
+  const entries = [...new Set(rows.map(({ seq }) => seq))]
+    .toSorted((a, b) => a - b)
+    .map((seq) => [seq, rows.filter((row) => row.seq === seq)] as const);
+  expect(entries.map(([seq]) => seq - head)).toEqual(entries.map((_, at) => at + 1));
+  expect(entries.at(-1)?.[0]).toBe(replica.headSeq);
+  expect(Math.max(...entries.map(([, entry]) => entry.filter(({ value }) => value !== null).length))).toBe(3);
+  for (const [, entry] of entries)
+    expect(entry.map(({ beside }) => beside + 1)).toEqual(entry.map(() => entry.length));
+});

@@ -3,6 +3,7 @@ import { Kind } from '../../../src/state/kinds.ts';
 import { sourceIndexOf } from '../../../src/state/source-index.ts';
 import { sourceKey } from '../../../src/state/migration-rules.ts';
 import type { MigrationKind, PhaseRule } from '../../../src/state/migration-phases.ts';
+import { pagesOf } from '../../../src/state/scan-rows.ts';
 import type { ReadView, Row } from '../../../src/state/store.ts';
 import type { Zones } from '../../../src/state/zones.ts';
 import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
@@ -89,11 +90,8 @@ export class ChangedSinceSweep {
     const { view, zones, ruleOf, turn } = this.#context;
     const end = kind === Kind.kv ? prefixEnd(rule.prefix) : undefined;
     let count = 0;
-    for (let from = rule.prefix; ;) {
-      let rows = 0;
-      for (const row of view.range(kind, from, end, pageRows)) {
-        rows += 1;
-        from = `${row.key}\0`;
+    for (const page of pagesOf(view, kind, rule.prefix, end, pageRows)) {
+      for (const row of page) {
         if (kind === Kind.kv) {
           const own = ruleOf(row.key);
           // A rule with a longer prefix decides the key.
@@ -101,10 +99,10 @@ export class ChangedSinceSweep {
         }
         if (hasChangedSince(zones(), row, sweep)) count += 1;
       }
-      if (rows < pageRows) return count;
       // oxlint-disable-next-line no-await-in-loop -- one page after the other
       await turn();
     }
+    return count;
   }
 }
 

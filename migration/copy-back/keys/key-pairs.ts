@@ -18,7 +18,7 @@ export interface KeyPair {
 /** What an answer should come to. Guesses. */
 const bytesAim = 1024 * 1024;
 const namesCeiling = 4096;
-/** Callers look up several registers for each pair. */
+/** Callers look up several registers for each pair. Large values make that slower. */
 const pairsAtOnce = 48;
 
 /**
@@ -38,7 +38,7 @@ export async function* keyPairs(
   const sides = [namesOfReader(reader), here];
   for await (const leaf of planLeaves(prefix, sides, sizer.namesMax, () => {})) {
     try {
-      yield* inSlices(await pairsOf(reader, view, leaf, sizer), pairsAtOnce);
+      yield* inSlices(await pairsOf(reader, view, leaf, sizer), Math.min(pairsAtOnce, sizer.namesMax()));
     } catch (error) {
       // Nobody can write such keys there, this gateway neither.
       if (!isUnnameable(error)) throw error;
@@ -67,6 +67,7 @@ async function pairsOf(
     // oxlint-disable-next-line no-await-in-loop -- large values, one by one
     const answer = await reader.get(key);
     if (answer.kind === 'denied') throw new Error('the token may not read all keys below the prefix');
+    sizer.learn(1, answer.entry?.value.length ?? 0);
     pairs.push({ key, there: answer.entry ?? undefined, index: reliableIndex(answer.meta) });
   }
   return pairs;

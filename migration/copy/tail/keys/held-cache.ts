@@ -2,7 +2,7 @@ import { rowDigest } from '../../../../compat/routes/mirror-digest.ts';
 import { eachInSlices } from '../../../../src/kernel/steps.ts';
 import { prefixEnd } from '../../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
-import { rowsInPages } from '../../../../src/state/scan-rows.ts';
+import { pagesOf } from '../../../../src/state/scan-rows.ts';
 import type { ReadView, Row } from '../../../../src/state/store.ts';
 import { mirrorDigest } from '../../../source/rules/digest.ts';
 import type { Held } from '../../rules/held.ts';
@@ -72,8 +72,9 @@ export class HeldCache {
   async #readAll(): Promise<void> {
     const { prefix, tree } = this.#place;
     const to = tree ? prefixEnd(prefix) : `${prefix}\0`;
-    const rows = rowsInPages(this.#view, Kind.kv, prefix, to);
-    await stepByStep(eachInSlices(rows, rowsAtOnce, (row) => this.#held.set(row.key, heldOf(row, 0))));
+    const read = (page: readonly Row[]): void =>
+      page.forEach((row) => this.#held.set(row.key, heldOf(row, 0)));
+    await stepByStep(eachInSlices(pagesOf(this.#view, Kind.kv, prefix, to, rowsAtOnce), 1, read));
     this.#loaded = true;
   }
 
