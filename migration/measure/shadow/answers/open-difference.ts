@@ -13,6 +13,8 @@ export interface OpenDifference {
   readonly kind: MismatchKind;
   /** Entries that have differed ever since, without a change on either side. */
   readonly entries: Differences;
+  /** Other entries may have differed ever since, too. */
+  readonly isPartial: boolean;
   readonly recheck: Recheck;
 }
 
@@ -21,7 +23,12 @@ export function openDifference(
   nowMs: number,
   delaysMs: readonly number[],
 ): OpenDifference {
-  return { kind: difference, entries, recheck: startRecheck(nowMs, delaysMs) };
+  return {
+    kind: difference,
+    entries,
+    isPartial: mayBePartial(entries),
+    recheck: startRecheck(nowMs, delaysMs),
+  };
 }
 
 /**
@@ -34,24 +41,27 @@ export function lookAgain(
   nowMs: number,
   delaysMs: readonly number[],
 ): Omit<RecheckStep, 'recheck'> & { readonly difference: OpenDifference } {
-  const { found, entries } = findAgain(open.entries, verdict);
+  const { found, entries, isPartial = open.isPartial } = findAgain(open, verdict);
   const { outcome, openMs, recheck } = nextRecheck(open.recheck, found, nowMs, delaysMs);
   if (outcome === 'transient' || outcome === 'indeterminate') return { outcome, openMs, difference: open };
-  return { outcome, openMs, difference: { kind: differs(entries).difference, entries, recheck } };
+  return { outcome, openMs, difference: { kind: differs(entries).difference, entries, isPartial, recheck } };
 }
 
 /** Whether a later look still finds the difference. */
-export function isFoundAgain({ entries }: OpenDifference, verdict: Verdict): boolean {
-  return verdict.kind === 'differs' && findAgain(entries, verdict).found !== 'cleared';
+export function isFoundAgain(open: OpenDifference, verdict: Verdict): boolean {
+  return verdict.kind === 'differs' && findAgain(open, verdict).found !== 'cleared';
 }
 
-function findAgain(before: Differences, verdict: Verdict): { found: Found; entries: Differences } {
+function findAgain(
+  { entries: before, isPartial }: OpenDifference,
+  verdict: Verdict,
+): { found: Found; entries: Differences; isPartial?: boolean } {
   if (verdict.kind === 'undecided') return { found: 'changed', entries: before };
   const now = verdict.kind === 'differs' ? verdict.entries : new Map<string, never>();
   const still = new Map([...now].filter(([id]) => before.has(id)));
   // The entries that differ now may have differed all along, beyond those that were kept.
-  if (still.size === 0 && now.size > 0 && (mayBePartial(before) || mayBePartial(now)))
-    return { found: 'changed', entries: now };
+  if (still.size === 0 && now.size > 0 && (isPartial || mayBePartial(now)))
+    return { found: 'changed', entries: now, isPartial: mayBePartial(now) };
   if (still.size === 0) return { found: 'cleared', entries: still };
   const unchanged = new Map(
     [...still].filter(([id, { source, here }]) => {

@@ -74,6 +74,16 @@ describe('a shadow read of a long list', () => {
     expect(counts()).toMatchObject({ transient: 0, persistent: 1 });
   });
 
+  test('is not called transient either where those first entries arrive in two parts', async () => {
+    read(list);
+    await rig.idle();
+    rig.copy(...entries.slice(10, -1));
+    await looksOf(2);
+    rig.copy(...entries.slice(0, 10));
+    await looksOf(36);
+    expect(counts()).toMatchObject({ transient: 0, persistent: 1 });
+  });
+
   test('is transient where all entries arrive', async () => {
     read(list);
     await rig.idle();
