@@ -1,6 +1,7 @@
 import type { ProxiedRequest, ProxiedReply } from '../../../compat/http/interceptor.ts';
 import type { ApiRequest } from '../../../compat/wire/http.ts';
 import { getNode } from '../../../src/state/catalog.ts';
+import { Kind } from '../../../src/state/kinds.ts';
 import { canonicalSessionId, sessionIdProblem } from '../../../src/state/session-id.ts';
 import { sessionValue } from '../../../src/state/session-health.ts';
 import { getSession } from '../../../src/state/sessions.ts';
@@ -95,17 +96,19 @@ class Pairs implements SessionPairs {
   async ready(waitMs: number): Promise<void> {
     const { gateway } = this.#context;
     const endMs = gateway.monoMs() + waitMs;
+    const askedAt = gateway.view.highestIndex();
     const list = await this.#source.list(0);
     if (list.kind === 'untrusted') throw new Error(`the sessions of the source cannot be read: ${list.why}`);
-    await this.#makeTwins(list.sessions);
+    await this.#makeTwins(list.sessions, askedAt);
     if (gateway.monoMs() > endMs) throw new Error('the sessions of the source did not get here in time');
   }
 
   async adopt(id: string): Promise<void> {
     if (this.#mode !== 'paired' || sessionIdProblem(id) !== undefined) return;
     if (getSession(this.#context.gateway.view, id) !== undefined) return;
+    const askedAt = this.#context.gateway.view.highestIndex();
     const list = await this.#source.info(canonicalSessionId(id));
-    if (list.kind === 'sessions') await this.#makeTwins(list.sessions);
+    if (list.kind === 'sessions') await this.#makeTwins(list.sessions, askedAt);
   }
 
   intercept(request: ApiRequest): ProxiedRequest | undefined {
@@ -171,11 +174,12 @@ class Pairs implements SessionPairs {
     this.#canary ??= await this.#source.create(canaryName);
     const woken = new AbortController();
     this.#wake = () => woken.abort();
+    const askedAt = this.#context.gateway.view.highestIndex();
     const list = await this.#source.list(index, woken.signal);
     if (woken.signal.aborted) return 0;
     if (list.kind === 'untrusted') return this.#troubled(list.why);
     // Where the source seems to decide all keys, twins stay all the same: this gateway may have missed a cutover.
-    if (this.#mode === 'paired') await this.#makeTwins(list.sessions);
+    if (this.#mode === 'paired') await this.#makeTwins(list.sessions, askedAt);
     await this.#endMissing(list.sessions);
     this.#problem = undefined;
     if (this.#mode === 'paired') this.#pairedAt = list.index;
@@ -203,14 +207,17 @@ class Pairs implements SessionPairs {
     return 0;
   }
 
-  async #makeTwins(sessions: readonly SourceSession[]): Promise<void> {
+  /** `askedAt`: the highest index here when the source was asked. Its answer may still have a session that has ended since. */
+  async #makeTwins(sessions: readonly SourceSession[], askedAt: number): Promise<void> {
     const { view, nodeName } = this.#context.gateway;
+    const isMissing = ({ id }: SourceSession): boolean => {
+      const row = view.get(Kind.session, id);
+      return row === undefined || (row.value === null && row.modifyIndex <= askedAt);
+    };
     const unpaired = sessions.filter(({ id, name }) => name !== canaryName && !this.#twins.ids.has(id));
     for await (const slice of inSlices(unpaired)) {
       await Promise.all(
-        slice
-          .filter(({ id }) => getSession(view, id) === undefined)
-          .map((session) => this.#put({ ...valueOf(session, nodeName), paired: true })),
+        slice.filter(isMissing).map((session) => this.#put({ ...valueOf(session, nodeName), paired: true })),
       );
     }
   }

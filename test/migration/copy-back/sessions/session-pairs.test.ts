@@ -102,6 +102,18 @@ describeRealConsul('sessions beside a real Consul', () => {
     expect(range.mock.calls.filter(([kind]) => kind === Kind.session)).toEqual([]);
   });
 
+  test('a session that ends while a list of the source is under way does not get its twin again', async () => {
+    const id = await created({});
+    const askSource = proxy.ask.bind(proxy);
+    jest.spyOn(proxy, 'ask').mockImplementation(async (question) => {
+      const answer = await askSource(question);
+      if (question.path === '/v1/session/list?consistent') await put(`/v1/session/destroy/${id}`);
+      return answer;
+    });
+    await pairs.ready(10_000);
+    expect(twin(id)).toBeUndefined();
+  });
+
   test('a session that is made through the gateway is at the source, and at once here under the same id', async () => {
     const id = await created({ Name: 'job', LockDelay: '3s', TTL: '20s', Behavior: 'delete' });
     expect(twin(id)).toMatchObject({
