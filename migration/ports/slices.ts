@@ -30,11 +30,12 @@ function takeTurn(): void {
   if (waiting.length > 0) setImmediate(takeTurn);
 }
 
-/** Does the first step now, and one in each turn of the event loop. Each step is a slice. */
-export async function stepByStep<T>(steps: Steps<T>): Promise<T> {
+/** Does the first step now, and one in each turn of the event loop. Each step is a slice. `signal`: only for steps that keep nothing open. */
+export async function stepByStep<T>(steps: Steps<T>, signal?: AbortSignal): Promise<T> {
   for (let step = steps.next(); ; step = steps.next()) {
     if (step.done === true) return step.value;
     await nextTurn();
+    signal?.throwIfAborted();
   }
 }
 

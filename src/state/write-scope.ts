@@ -300,12 +300,12 @@ export class WriteScope {
   /** Answers how to forget the writes that follow. */
   #undoing(): () => void {
     const [touched, own] = [[...this.#touched], [...this.#own]];
-    const [written, otherWritten] = [this.#written, this.#otherWritten];
+    const [written, otherWritten, ownBytes] = [this.#written, this.#otherWritten, this.#ownBytes];
     return () => {
       this.#touched.clear();
       for (const name of touched) this.#touched.add(name);
       this.#written = written;
-      this.#own = own;
+      [this.#own, this.#ownBytes] = [own, ownBytes];
       this.#otherWritten = otherWritten;
     };
   }

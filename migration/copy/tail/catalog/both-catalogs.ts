@@ -27,10 +27,13 @@ export function byKind<T>(of: (kind: CatalogKind) => T): ByKind<T> {
 }
 
 /** As `byKind`, with one step in each turn of the event loop. */
-export async function byKindInSteps<T>(of: (kind: CatalogKind) => Steps<T>): Promise<ByKind<T>> {
-  const node = await stepByStep(of('node'));
-  const service = await stepByStep(of('service'));
-  return { node, service, check: await stepByStep(of('check')) };
+export async function byKindInSteps<T>(
+  of: (kind: CatalogKind) => Steps<T>,
+  signal?: AbortSignal,
+): Promise<ByKind<T>> {
+  const node = await stepByStep(of('node'), signal);
+  const service = await stepByStep(of('service'), signal);
+  return { node, service, check: await stepByStep(of('check'), signal) };
 }
 
 export const kindNumbers = { node: Kind.node, service: Kind.service, check: Kind.check } as const;
@@ -70,7 +73,7 @@ export async function readCatalog(
     });
     return entries;
   }
-  const entries = await stepByStep(copied());
+  const entries = await stepByStep(copied(), signal);
   const metas = { node: nodes.meta, service: services.meta, check: checks.meta };
   return byKind((kind) => ({ entries: entries[kind], meta: metas[kind], index: absenceIndex(metas[kind]) }));
 }
@@ -80,6 +83,7 @@ export function heldCatalog(
   view: ReadView,
   term: number,
   isCopied: (node: string) => boolean,
+  signal: AbortSignal,
 ): Promise<ByKind<readonly Held[]>> {
   return byKindInSteps(function* (kind) {
     const held: Held[] = [];
@@ -93,7 +97,7 @@ export function heldCatalog(
       held.push({ key, term: heldTerm, timeline, stamp, deleted, digest, storedAt: 0 });
     });
     return held;
-  });
+  }, signal);
 }
 
 /**

@@ -157,7 +157,11 @@ export class CatalogTail {
         if (!signal.aborted) await this.#change(signal);
       } catch (error) {
         if (this.#stop.signal.aborted) return;
-        if (error instanceof Outdated || (own.signal.aborted && wasInterrupted(error))) continue;
+        if (
+          error instanceof Outdated ||
+          (own.signal.aborted && (error === signal.reason || wasInterrupted(error)))
+        )
+          continue;
         if (isUnreachable(error)) this.#deps.recheckSource();
         this.problem = describe(error);
         await pauseAfterFailure(tries, gateway, signal);
@@ -197,7 +201,7 @@ export class CatalogTail {
     const isCopied = (node: string): boolean =>
       !gatewayNodes.has(node.toLowerCase()) && isNodeNameMirrored(node);
     // Before the source is asked, so that its answer can be held against all of it.
-    const held = await heldCatalog(gateway.view, term, isCopied);
+    const held = await heldCatalog(gateway.view, term, isCopied, signal);
     const startMs = gateway.monoMs();
     const first = await readCatalog(reader, this.#instances, isCopied, signal);
     for (const kind of catalogKinds) this.#indexes[kind] = first[kind].meta.index ?? 0;
