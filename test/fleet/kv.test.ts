@@ -246,8 +246,13 @@ describe('keys of several owners, through any gateway', () => {
       await untilEqual(fleet);
       expect(await counterProblems(fleet.gateways)).toEqual([]);
       for (const gateway of fleet.gateways) {
-        const { code, stdout, stderr } = await gateway.cli('status');
-        expect([code, stdout + stderr]).toEqual([0, expect.stringContaining('g3')]);
+        // A gateway that has just started again may not have heard of every writer yet.
+        let status = await gateway.cli('status');
+        for (const endMs = Date.now() + 5000; status.code === 3 && Date.now() < endMs;)
+          status = await gateway.cli('status');
+        const text = status.stdout + status.stderr;
+        expect(status.code === 0 ? '' : text).toBe('');
+        expect(text).toContain('g3');
       }
     },
     testMsMax,
