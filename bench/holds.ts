@@ -153,11 +153,12 @@ async function moving(keys: number): Promise<void> {
     'a move: the plan': () => ask(gateway, 'GET', `${migration}/plan`),
     'a move: copying': () => measureBackfill(migrating, keys),
     'a move: comparing': () => ask(gateway, 'PUT', `${migration}/verify`, JSON.stringify({ prefix })),
+    // Before the shadow read, whose reports let the gateway keep what it has counted.
+    'a move: the report': () => ask(gateway, 'GET', `${migration}/report`),
     'a move: two steps': () => walk(prefix, ['dual', 'shadow']),
     'a move: a shadow read of 5,000 keys': () => shadowRead(migrating),
     'a move: the step to local reads': () => walk(prefix, ['local-reads']),
     'a move: a list that spans phases': () => ask(gateway, 'GET', '/v1/kv/?recurse'),
-    'a move: the report': () => ask(gateway, 'GET', `${migration}/report`),
     'a move: the cutover': () => move('cutover'),
     'a move: the way back': () => move('local-reads'),
     'a move: copying after it': () => untilCopied(migrating, keys),
