@@ -246,10 +246,7 @@ describe('keys of several owners, through any gateway', () => {
       await untilEqual(fleet);
       expect(await counterProblems(fleet.gateways)).toEqual([]);
       for (const gateway of fleet.gateways) {
-        // A gateway that has just started again may not have heard of every writer yet.
-        let status = await gateway.cli('status');
-        for (const endMs = Date.now() + 5000; status.code === 3 && Date.now() < endMs;)
-          status = await gateway.cli('status');
+        const status = await gateway.cli('status');
         const text = status.stdout + status.stderr;
         expect(status.code === 0 ? '' : text).toBe('');
         expect(text).toContain('g3');
