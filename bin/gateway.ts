@@ -16,7 +16,7 @@ import { KeyChanges } from '../compat/watch/key-changes.ts';
 import { LiveQueries } from '../compat/watch/live-queries.ts';
 import { isLive } from '../compat/fleet/member-status.ts';
 import type { DnsServer } from '../compat/dns/dns-server.ts';
-import { sessionTtlMs } from '../compat/routes/session-decode.ts';
+import { sessionTtlMs } from '../compat/routes/session/decode.ts';
 import { mirrorDigest } from '../migration/source/rules/digest.ts';
 import { Kind } from '../src/state/kinds.ts';
 import { instant } from '../src/io/clock.ts';

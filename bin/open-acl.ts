@@ -11,7 +11,7 @@ import type { AgentConfig } from '../compat/config/agent-config.ts';
 import type { FleetPort } from '../compat/fleet/fleet-port.ts';
 import type { GossipFleet } from '../compat/fleet/gossip-fleet.ts';
 import { isLive } from '../compat/fleet/member-status.ts';
-import type { AclPort } from '../compat/routes/acl-port.ts';
+import type { AclPort } from '../compat/routes/acl/acl-port.ts';
 import type { GatewayFacts } from '../compat/routes/context.ts';
 import { goTimeMs } from '../compat/wire/go-time.ts';
 import type { Log } from '../src/io/logging.ts';

@@ -8,7 +8,7 @@ import { PeerServices } from '../compat/fleet/peer-services.ts';
 import { GossipFleet } from '../compat/fleet/gossip-fleet.ts';
 import { decideGossip } from '../compat/config/decide-gossip.ts';
 import type { GatewayFacts } from '../compat/routes/context.ts';
-import { sessionTtlMs } from '../compat/routes/session-decode.ts';
+import { sessionTtlMs } from '../compat/routes/session/decode.ts';
 import { registersPerEntryMax, type OriginId } from '../src/crdt/log-entry.ts';
 import { instant } from '../src/io/clock.ts';
 import { openTransport, type GossipTransport, type Received } from '../src/io/gossip-transport.ts';

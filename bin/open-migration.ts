@@ -3,7 +3,7 @@ import { noAccessControl, type AccessControl } from '../compat/acl/access-contro
 import type { AgentConfig, MigrationConfig } from '../compat/config/agent-config.ts';
 import type { AskRemote } from '../compat/dns/remote-catalog.ts';
 import type { Interceptor } from '../compat/http/interceptor.ts';
-import type { MigrationPort } from '../compat/routes/migration-port.ts';
+import type { MigrationPort } from '../compat/routes/grapevine/migration-port.ts';
 import type { MigrationSettings } from '../migration/ports/parts.ts';
 import { parseAddress, type TlsSettings } from '../migration/source/http/address.ts';
 import { trustMachineAuthorities } from '../src/io/machine-authorities.ts';

@@ -7,10 +7,10 @@ import type { SnapshotPort } from '../snapshot/snapshot-port.ts';
 import type { InTurn } from '../watch/in-turns.ts';
 import type { KeyChanges } from '../watch/key-changes.ts';
 import type { WaitLimits } from '../wire/read-options.ts';
-import type { AclPort } from './acl-port.ts';
-import type { MigrationPort } from './migration-port.ts';
-import type { MirrorDigest } from './mirror-digest.ts';
-import type { SessionRenewals } from './session-renewals.ts';
+import type { AclPort } from './acl/acl-port.ts';
+import type { MigrationPort } from './grapevine/migration-port.ts';
+import type { MirrorDigest } from './grapevine/mirror-digest.ts';
+import type { SessionRenewals } from './session/renewals.ts';
 
 /** Names and addresses of this gateway, as answers show them. */
 export interface GatewayFacts {

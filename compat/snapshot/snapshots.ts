@@ -9,7 +9,7 @@ import { ArchiveDiff } from '../../src/state/archive-diff.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { Command, CommandOutcome, Propose } from '../../src/state/command.ts';
 import type { GatewayFacts } from '../routes/context.ts';
-import { serverAddress } from '../routes/server-address.ts';
+import { serverAddress } from '../routes/operator/server-address.ts';
 import { notOwnedText } from '../wire/refusal-reply.ts';
 import { renderMeta, stateName } from './archive-format.ts';
 import { readArchive } from './archive-reader.ts';

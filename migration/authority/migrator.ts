@@ -1,6 +1,6 @@
 import type { AccessControl } from '../../compat/acl/access-control.ts';
 import type { Interceptor } from '../../compat/http/interceptor.ts';
-import type { MigrationPort } from '../../compat/routes/migration-port.ts';
+import type { MigrationPort } from '../../compat/routes/grapevine/migration-port.ts';
 import { callerOf } from '../../compat/routes/rights.ts';
 import { jsonType, type Reply } from '../../compat/wire/http.ts';
 import { Kind } from '../../src/state/kinds.ts';

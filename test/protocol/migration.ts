@@ -1,7 +1,7 @@
 import { defaultAclSettings } from '../../compat/acl/acl-settings.ts';
 import { decode, encode } from '@msgpack/msgpack';
 import type { RouteContext } from '../../compat/routes/context.ts';
-import { kvRoutes } from '../../compat/routes/kv.ts';
+import { kvRoutes } from '../../compat/routes/kv/kv.ts';
 import type { Route } from '../../compat/routes/route.ts';
 import type { Reply } from '../../compat/wire/http.ts';
 import { ClientRequests } from '../../migration/authority/client-requests.ts';

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { tokenListing } from '../../compat/routes/acl-common.ts';
+import { tokenListing } from '../../compat/routes/acl/common.ts';
 import { beginAlone } from '../../compat/routes/begin-alone.ts';
 import { inTurns } from '../../compat/watch/in-turns.ts';
 import { piecesOf } from '../support/pieces.ts';

@@ -1,4 +1,4 @@
-import type { MigrationAnswer } from '../../../compat/routes/migration-port.ts';
+import type { MigrationAnswer } from '../../../compat/routes/grapevine/migration-port.ts';
 import type { MigrationKind, PhaseRule } from '../../../src/state/migration-phases.ts';
 import type { Zones } from '../../../src/state/zones.ts';
 import type { EvidenceSnapshot } from '../../measure/evidence/snapshot.ts';

@@ -4,7 +4,7 @@ import type {
   MigrationOrder,
   MigrationPort,
   MigrationQuestion,
-} from '../../../compat/routes/migration-port.ts';
+} from '../../../compat/routes/grapevine/migration-port.ts';
 import { authorityOf } from '../../../src/state/migration-phases.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import type { ConsulReader } from '../../source/read/consul-reader.ts';

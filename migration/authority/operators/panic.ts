@@ -1,4 +1,4 @@
-import type { MigrationAnswer } from '../../../compat/routes/migration-port.ts';
+import type { MigrationAnswer } from '../../../compat/routes/grapevine/migration-port.ts';
 import { authorityOf, type PhaseRule } from '../../../src/state/migration-phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { PanickedRules } from '../fleet/panicked-rules.ts';

@@ -1,4 +1,4 @@
-import { decodeTxn } from '../../../compat/routes/txn-decode.ts';
+import { decodeTxn } from '../../../compat/routes/txn/decode.ts';
 import {
   failure,
   type ApiRequest,

@@ -1,4 +1,4 @@
-import { decodeRecord, mirrorKinds } from '../../../compat/routes/mirror-decode.ts';
+import { decodeRecord, mirrorKinds } from '../../../compat/routes/grapevine/mirror-decode.ts';
 import { GoFields } from '../../../compat/wire/go-json.ts';
 import { checksOfNode, checkValue, getNode, servicesOfNode } from '../../../src/state/catalog.ts';
 import { mirrorName, type MirrorRecord } from '../../../src/state/mirror.ts';

@@ -3,7 +3,7 @@ import type {
   MigrationAnswer,
   MigrationOrder,
   MigrationQuestion,
-} from '../../../compat/routes/migration-port.ts';
+} from '../../../compat/routes/grapevine/migration-port.ts';
 import { deniedText } from '../../../compat/routes/rights.ts';
 import type { Overview } from '../operators/gate-overview.ts';
 import type { Plan, PlanProgress } from '../operators/plan.ts';

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import type { MirrorDigest } from '../../../compat/routes/mirror-digest.ts';
+import type { MirrorDigest } from '../../../compat/routes/grapevine/mirror-digest.ts';
 import type { JsonObject } from '../../../compat/wire/go-json.ts';
 import { canonicalCatalogValue, canonicalText, comparedPart, type CatalogKind } from './canonical.ts';
 

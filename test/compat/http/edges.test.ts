@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { healthRoutes } from '../../../compat/routes/health.ts';
-import { kvRoutes } from '../../../compat/routes/kv.ts';
+import { healthRoutes } from '../../../compat/routes/catalog/health.ts';
+import { kvRoutes } from '../../../compat/routes/kv/kv.ts';
 import { HttpFixture } from './http-fixture.ts';
 
 let gateway: HttpFixture;

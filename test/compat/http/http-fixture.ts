@@ -7,7 +7,7 @@ import type { DispatcherOptions } from '../../../compat/http/dispatcher-options.
 import { noAccessControl } from '../../../compat/acl/access-control.ts';
 import { createExpressApp } from '../../../compat/http/express-app.ts';
 import { HttpServer, type HttpServerOptions } from '../../../compat/http/server.ts';
-import { kvRoutes } from '../../../compat/routes/kv.ts';
+import { kvRoutes } from '../../../compat/routes/kv/kv.ts';
 import type { RouteContext } from '../../../compat/routes/context.ts';
 import type { Route } from '../../../compat/routes/route.ts';
 import type { KeyChangesOptions } from '../../../compat/watch/key-changes.ts';

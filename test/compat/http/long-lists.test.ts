@@ -4,7 +4,7 @@ import { gunzipSync } from 'node:zlib';
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { unrestricted } from '../../../compat/acl/access-control.ts';
 import { BodyStore } from '../../../compat/http/body-store.ts';
-import { readTree } from '../../../compat/routes/kv-lists.ts';
+import { readTree } from '../../../compat/routes/kv/lists.ts';
 import { KeptPages } from '../../../compat/watch/kept-pages.ts';
 import type { StoredBody } from '../../../compat/wire/http.ts';
 import { SqliteStore } from '../../../src/io/sqlite-store.ts';

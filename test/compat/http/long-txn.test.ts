@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { callerWith, unrestricted, type Caller } from '../../../compat/acl/access-control.ts';
 import { authorizerOf } from '../../../compat/acl/authorizer.ts';
 import { parseRules } from '../../../compat/acl/rules.ts';
-import { txnRoutes } from '../../../compat/routes/txn.ts';
+import { txnRoutes } from '../../../compat/routes/txn/txn.ts';
 import type { Write } from '../../../compat/wire/http.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { put } from '../../node/machine.ts';

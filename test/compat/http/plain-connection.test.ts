@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
-import { healthRoutes } from '../../../compat/routes/health.ts';
-import { kvRoutes } from '../../../compat/routes/kv.ts';
+import { healthRoutes } from '../../../compat/routes/catalog/health.ts';
+import { kvRoutes } from '../../../compat/routes/kv/kv.ts';
 import { get, HttpFixture, putText } from './http-fixture.ts';
 
 // Plain requests are answered on the socket, all others by Node's HTTP server. Clients must not be able to tell.

@@ -3,7 +3,7 @@ import { callerWith, type AccessControl, type Resolution } from '../../../compat
 import { authorizerOf } from '../../../compat/acl/authorizer.ts';
 import { parseRules } from '../../../compat/acl/rules.ts';
 import { packRequest } from '../../../compat/http/datacenter-forwarding.ts';
-import { migrationRoutes } from '../../../compat/routes/migration.ts';
+import { migrationRoutes } from '../../../compat/routes/grapevine/migration.ts';
 import { needsOperator } from '../../../compat/routes/rights.ts';
 import type { Route } from '../../../compat/routes/route.ts';
 import { routeTable } from '../../../compat/routes/table.ts';

@@ -1,7 +1,7 @@
 import { must } from '../../../src/kernel/assert.ts';
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
-import { kvRoutes } from '../../../compat/routes/kv.ts';
+import { kvRoutes } from '../../../compat/routes/kv/kv.ts';
 import { LiveQueries, type SharedAnswer } from '../../../compat/watch/live-queries.ts';
 import type { Read } from '../../../compat/wire/http.ts';
 import { Kind } from '../../../src/state/kinds.ts';

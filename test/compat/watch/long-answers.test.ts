@@ -4,7 +4,7 @@ import { must } from '../../../src/kernel/assert.ts';
 import { beforeAll, LiveQueries, type SharedAnswer } from '../../../compat/watch/live-queries.ts';
 import type { InTurn } from '../../../compat/watch/in-turns.ts';
 import type { LongAnswer, Read, StoredBody } from '../../../compat/wire/http.ts';
-import { readKeys, readTree } from '../../../compat/routes/kv-lists.ts';
+import { readKeys, readTree } from '../../../compat/routes/kv/lists.ts';
 import { unrestricted } from '../../../compat/acl/access-control.ts';
 import { MemoryStore } from '../../../src/io/memory-store.ts';
 import type { Command } from '../../../src/state/command.ts';

@@ -1,4 +1,4 @@
-import { rowDigest } from '../../../../compat/routes/mirror-digest.ts';
+import { rowDigest } from '../../../../compat/routes/grapevine/mirror-digest.ts';
 import { isJsonObject, type JsonObject } from '../../../../compat/wire/go-json.ts';
 import type { Version } from '../../../../src/crdt/version.ts';
 import { eachInSlices, type Steps } from '../../../../src/kernel/steps.ts';

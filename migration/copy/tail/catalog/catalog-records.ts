@@ -1,4 +1,4 @@
-import { decodeRecord } from '../../../../compat/routes/mirror-decode.ts';
+import { decodeRecord } from '../../../../compat/routes/grapevine/mirror-decode.ts';
 import { GoFields, type JsonObject } from '../../../../compat/wire/go-json.ts';
 import { eachInSlices, type Steps } from '../../../../src/kernel/steps.ts';
 import type { MirrorRecord } from '../../../../src/state/mirror.ts';

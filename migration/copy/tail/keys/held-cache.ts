@@ -1,4 +1,4 @@
-import { rowDigest } from '../../../../compat/routes/mirror-digest.ts';
+import { rowDigest } from '../../../../compat/routes/grapevine/mirror-digest.ts';
 import { eachInSlices } from '../../../../src/kernel/steps.ts';
 import { prefixEnd } from '../../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../../src/state/kinds.ts';

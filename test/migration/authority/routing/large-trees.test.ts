@@ -1,8 +1,8 @@
 import { text } from 'node:stream/consumers';
 import { expect, test } from '@jest/globals';
 import { unrestricted } from '../../../../compat/acl/access-control.ts';
-import { readTree } from '../../../../compat/routes/kv-lists.ts';
-import { kvRoutes } from '../../../../compat/routes/kv.ts';
+import { readTree } from '../../../../compat/routes/kv/lists.ts';
+import { kvRoutes } from '../../../../compat/routes/kv/kv.ts';
 import { deleteInParts, relay } from '../../../../migration/authority/dual-write/relay.ts';
 import { ListMerge } from '../../../../migration/authority/routing/merge-list.ts';
 import { ownReplyOf } from '../../../../migration/authority/routing/replies.ts';

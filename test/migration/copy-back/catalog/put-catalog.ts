@@ -1,4 +1,4 @@
-import { catalogRoutes } from '../../../../compat/routes/catalog.ts';
+import { catalogRoutes } from '../../../../compat/routes/catalog/catalog.ts';
 import type { LiveGateway } from '../../../support/live-gateway.ts';
 import { apiRequest } from '../../../support/state.ts';
 

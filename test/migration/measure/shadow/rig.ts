@@ -1,8 +1,8 @@
 import { decode, encode } from '@msgpack/msgpack';
-import { catalogRoutes } from '../../../../compat/routes/catalog.ts';
-import { healthRoutes } from '../../../../compat/routes/health.ts';
-import { kvRoutes } from '../../../../compat/routes/kv.ts';
-import { txnRoutes } from '../../../../compat/routes/txn.ts';
+import { catalogRoutes } from '../../../../compat/routes/catalog/catalog.ts';
+import { healthRoutes } from '../../../../compat/routes/catalog/health.ts';
+import { kvRoutes } from '../../../../compat/routes/kv/kv.ts';
+import { txnRoutes } from '../../../../compat/routes/txn/txn.ts';
 import type { ApiRequest } from '../../../../compat/wire/http.ts';
 import { kvAbsence, kvRecord } from '../../../../migration/source/rules/kv-record.ts';
 import type { GatewayMember, GatewayPort } from '../../../../migration/ports/gateway-port.ts';

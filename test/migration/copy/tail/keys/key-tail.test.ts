@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { kvRoutes } from '../../../../../compat/routes/kv.ts';
+import { kvRoutes } from '../../../../../compat/routes/kv/kv.ts';
 import { Kind } from '../../../../../src/state/kinds.ts';
 import { mirrorState } from '../../../../../src/state/mirror.ts';
 import type { FakeSource } from '../fake-source.ts';

@@ -1,0 +1,41 @@
+import type { AclCommand } from '../../../src/state/acl/commands.ts';
+import type { CommandOutcome } from '../../../src/state/command.ts';
+import type { AgentTokens } from '../../acl/agent-tokens.ts';
+import type { DownPolicy } from '../../acl/acl-settings.ts';
+import type { LoginMethods } from '../../acl/login/login-methods.ts';
+import type { DefaultPolicy } from '../../acl/authorizer.ts';
+import type { ApiRequest, Reply } from '../../wire/http.ts';
+
+/** The fleet's own access control lists, for the endpoints that show and change them. */
+export interface AclPort {
+  /** Whether they are in force: `acl.enabled`, and no source Consul's ACLs count. */
+  readonly isOn: boolean;
+  readonly defaultPolicy: DefaultPolicy;
+  readonly downPolicy: DownPolicy;
+  readonly keyListPolicy: boolean;
+  readonly agentTokens: Pick<AgentTokens, 'get' | 'set'>;
+  /** There is no other gateway: nothing can be missing here. */
+  readonly isAlone: boolean;
+  /** Resolves once all is here that any gateway had logged, or with the reason why that is not known. */
+  catchUp(): Promise<string | undefined>;
+  /** Why nothing may be written now, for the operator: a secret would reach somebody who must not have it. */
+  writeProblem(): string | undefined;
+  /** Why it is not known whether the fleet was bootstrapped. */
+  bootstrapProblem(): string | undefined;
+  /** This gateway has received the lists of its fleet. */
+  readonly isComplete: boolean;
+  /** This gateway can neither seal nor open secrets. */
+  readonly needsServer: boolean;
+  /** The answer of the nearest server. Rejects where there is none. */
+  askServer(request: ApiRequest): Promise<Reply>;
+  /** Set while this server asks others for keys that open secrets. */
+  readonly fetchingKeys: Promise<void> | undefined;
+  /** What clients log in with; loaded when somebody asks. */
+  loginMethods(): Promise<LoginMethods>;
+  /** Seals the secrets of a command, and has it decided. */
+  propose(command: AclCommand): Promise<CommandOutcome>;
+  /** The number in the file that allows to bootstrap once more; 0: there is none. */
+  resetIndex(): number;
+  /** Removes that file. */
+  resetDone(): void;
+}

@@ -1,0 +1,173 @@
+import { err, ok, type Result } from '../../../src/kernel/result.ts';
+import type { AclGrantsOrder, AclLink } from '../../../src/state/acl/links.ts';
+import { canonicalSessionId } from '../../../src/state/session-id.ts';
+import { isIdentityName } from '../../acl/identities.ts';
+import { templates } from '../../acl/templates.ts';
+import { nsPerSecond } from '../../wire/go-duration.ts';
+import { GoFields, isJsonObject, type JsonValue } from '../../wire/go-json.ts';
+import { failure, type Reply } from '../../wire/http.ts';
+import { decodeJsonBody } from '../../wire/json-body.ts';
+
+// Bodies of requests that change access control lists. Refusals have the newest Consul's words.
+
+/** Consul's limits for the life of a token that expires. */
+export const lifeNsMin = 60 * nsPerSecond;
+export const lifeNsMax = 24 * 3600 * nsPerSecond;
+
+const links = ['ID', 'Name'];
+const grantFields = ['Policies', 'ServiceIdentities', 'NodeIdentities', 'TemplatedPolicies'];
+/** What answers show beside that; clients send a whole answer back to change it. */
+const shownFields = ['CreateIndex', 'ModifyIndex', 'Hash'];
+
+export const bodyFields = {
+  token: [
+    ...[
+      'AccessorID',
+      'SecretID',
+      'ID',
+      'Description',
+      ...grantFields,
+      'Roles',
+      'Local',
+      'AuthMethod',
+      'Rules',
+    ],
+    ...['ExpirationTime', 'ExpirationTTL', 'CreateTime', 'Legacy', ...shownFields],
+  ],
+  policy: ['ID', 'Name', 'Description', 'Rules', 'Datacenters', ...shownFields],
+  role: ['ID', 'Name', 'Description', ...grantFields, ...shownFields],
+  authMethod: [
+    ...['Name', 'Type', 'DisplayName', 'Description', 'MaxTokenTTL', 'TokenLocality', 'Config'],
+    ...shownFields,
+  ],
+  bindingRule: [
+    ...['ID', 'Description', 'AuthMethod', 'Selector', 'BindType', 'BindName', 'BindVars'],
+    ...shownFields,
+  ],
+  login: ['AuthMethod', 'BearerToken', 'Meta'],
+} as const;
+
+/** Reads a JSON body. `what` begins the refusal. A field that there is not is refused: it may be one that takes rights away. */
+export function decodeAclBody(
+  body: Uint8Array,
+  what: string,
+  known: readonly string[],
+): Result<GoFields, Reply> {
+  const parsed = decodeJsonBody(body);
+  if (!parsed.ok) return err(failure(400, `${what}: ${parsed.error}`));
+  const fields = new GoFields(parsed.value, '');
+  const names = isJsonObject(parsed.value) ? Object.keys(parsed.value) : [];
+  const stranger = names.find((name) => !known.some((each) => each.toLowerCase() === name.toLowerCase()));
+  if (stranger !== undefined) fields.fail(`json: unknown field ${JSON.stringify(stranger)}`);
+  return fields.problem === undefined ? ok(fields) : err(failure(400, `${what}: ${fields.problem}`));
+}
+
+export function linksOf(fields: GoFields, name: 'Policies' | 'Roles'): readonly AclLink[] {
+  return itemsOf(fields, name, (item) => {
+    const [id = '', called = ''] = links.map((each) => item.string(each));
+    return { id, name: called };
+  });
+}
+
+/** What a token or a role is to grant. `on` names it in refusals. */
+export function decodeGrants(
+  fields: GoFields,
+  on: 'token' | 'role',
+  isLocal: boolean,
+): Result<AclGrantsOrder, string> {
+  const serviceIdentities = merged(
+    itemsOf(fields, 'ServiceIdentities', (item) => ({
+      name: item.string('ServiceName'),
+      datacenters: item.strings('Datacenters'),
+    })),
+  );
+  const nodeIdentities = unique(
+    itemsOf(fields, 'NodeIdentities', (item) => ({
+      name: item.string('NodeName'),
+      datacenter: item.string('Datacenter'),
+    })),
+  );
+  const templatedPolicies = itemsOf(fields, 'TemplatedPolicies', (item) => ({
+    template: item.string('TemplateName'),
+    name: item.object('ACLTemplatedPolicyVariables', 'TemplateVariables')?.string('Name') ?? '',
+    datacenters: item.strings('Datacenters'),
+  }));
+  const problem =
+    serviceIdentities.map((each) => serviceProblem(each, on, isLocal)).find(Boolean) ??
+    nodeIdentities.map((each) => nodeProblem(each, on)).find(Boolean) ??
+    templatedPolicies.map(templateProblem).find(Boolean);
+  if (problem !== undefined) return err(problem);
+  return ok({ policies: linksOf(fields, 'Policies'), serviceIdentities, nodeIdentities, templatedPolicies });
+}
+
+/** Each service once, in the order of their names. One that is given without datacenters counts in all. */
+function merged(identities: AclGrantsOrder['serviceIdentities']): AclGrantsOrder['serviceIdentities'] {
+  const byName = new Map<string, readonly string[]>();
+  for (const { name, datacenters } of identities) {
+    const held = byName.get(name);
+    const isEverywhere = datacenters.length === 0 || held?.length === 0;
+    byName.set(name, isEverywhere ? [] : [...new Set([...(held ?? []), ...datacenters])].toSorted());
+  }
+  return [...byName]
+    .map(([name, datacenters]) => ({ name, datacenters }))
+    .toSorted((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+function unique(identities: AclGrantsOrder['nodeIdentities']): AclGrantsOrder['nodeIdentities'] {
+  const byText = new Map(identities.map((each) => [`${each.name}\0${each.datacenter}`, each]));
+  return [...byText].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, each]) => each);
+}
+
+function serviceProblem(
+  { name, datacenters }: AclGrantsOrder['serviceIdentities'][number],
+  on: string,
+  isLocal: boolean,
+): string | undefined {
+  if (name === '') return `Service identity is missing the service name field on this ${on}`;
+  const quoted = JSON.stringify(name);
+  if (!isIdentityName(name)) {
+    return `Service identity ${quoted} has an invalid name. Only alphanumeric characters, '-' and '_' are allowed`;
+  }
+  return isLocal && datacenters.length > 0
+    ? `Service identity ${quoted} cannot specify a list of datacenters on a local token`
+    : undefined;
+}
+
+function nodeProblem(
+  { name, datacenter }: AclGrantsOrder['nodeIdentities'][number],
+  on: string,
+): string | undefined {
+  if (name === '') return `Node identity is missing the node name field on this ${on}`;
+  if (datacenter === '') return `Node identity is missing the datacenter field on this ${on}`;
+  return isIdentityName(name)
+    ? undefined
+    : "Node identity has an invalid name. Only alphanumeric characters, '-' and '_' are allowed";
+}
+
+function templateProblem({
+  template,
+  name,
+}: AclGrantsOrder['templatedPolicies'][number]): string | undefined {
+  if (template === '') return 'templated policy is missing the template name field';
+  const held = templates.get(template);
+  if (held === undefined) return `no such ACL templated policy with Name ${JSON.stringify(template)}`;
+  if (!held.takesName) return undefined;
+  return isIdentityName(name)
+    ? undefined
+    : `templated policy ${JSON.stringify(template)} needs TemplateVariables with a valid Name`;
+}
+
+/** The objects of a list, read as Go reads them. What is wrong in one is wrong with the whole: it could take rights away. */
+export function itemsOf<T>(fields: GoFields, name: string, read: (item: GoFields) => T): readonly T[] {
+  return fields.array(name).map((value: JsonValue) => {
+    const item = new GoFields(value, name);
+    const found = read(item);
+    if (item.problem !== undefined) fields.fail(item.problem);
+    return found;
+  });
+}
+
+/** An id in the path and one in the body are the same, whatever their case. */
+export function sameId(a: string, b: string): boolean {
+  return canonicalSessionId(a) === canonicalSessionId(b);
+}

@@ -1,0 +1,40 @@
+import type { ApiRequest, Reply } from '../../wire/http.ts';
+import type { RouteContext } from '../context.ts';
+import { lacks } from '../rights.ts';
+
+type Agent = Pick<RouteContext, 'agent' | 'gateway'>;
+
+/** The secret that came with a request; '' where it has the gateway's default token, or none. */
+export function ownTokenOf({ token }: ApiRequest, acl: RouteContext['acl']): string {
+  return token === acl?.agentTokens.get('default') ? '' : token;
+}
+
+/** What a caller lacks to change the service that has this id now; ids compare without case, as where they are changed. */
+export function lacksForService(
+  { caller }: ApiRequest,
+  { agent }: Pick<RouteContext, 'agent'>,
+  id: string,
+): Reply | undefined {
+  if (caller.shares === '') return undefined;
+  const held = withId(agent.local.services(), id);
+  return held && lacks(caller, 'service', 'write', held.service);
+}
+
+/** A check takes the right on its service, or on this node where it has none. */
+export function lacksForCheck(request: ApiRequest, context: Agent, serviceId: string): Reply | undefined {
+  if (serviceId !== '') return lacksForService(request, context, serviceId);
+  return lacks(request.caller, 'node', 'write', context.gateway.nodeName);
+}
+
+/** The same for the check that has this id now. */
+export function lacksForHeldCheck(request: ApiRequest, context: Agent, id: string): Reply | undefined {
+  if (request.caller.shares === '') return undefined;
+  const held = withId(context.agent.local.checks(), id);
+  return held && lacksForCheck(request, context, held.serviceId);
+}
+
+function withId<T>(all: ReadonlyMap<string, T>, id: string): T | undefined {
+  const wanted = id.toLowerCase();
+  for (const [key, value] of all) if (key.toLowerCase() === wanted) return value;
+  return undefined;
+}

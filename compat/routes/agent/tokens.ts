@@ -1,0 +1,33 @@
+import { agentTokenName } from '../../acl/agent-tokens.ts';
+import { empty, failure, type ApiRequest, type RouteResult } from '../../wire/http.ts';
+import { needsAclOn } from '../acl/common.ts';
+import { decodeAclBody } from '../acl/decode.ts';
+import type { RouteContext } from '../context.ts';
+import { needsAgent } from '../rights.ts';
+import type { Route } from '../route.ts';
+
+/** PUT /v1/agent/token/:name — sets a token that this gateway itself holds. */
+function setRoute({ rest, body }: ApiRequest, { acl }: RouteContext): RouteResult {
+  const decoded = decodeAclBody(body, 'Request decode failed', ['Token']);
+  if (!decoded.ok) return decoded.error;
+  const secret = decoded.value.string('Token');
+  const { problem } = decoded.value;
+  if (problem !== undefined) return failure(400, `Request decode failed: ${problem}`);
+  const name = agentTokenName(rest);
+  if (name === undefined) return failure(404, `Token ${JSON.stringify(rest)} is unknown`);
+  acl?.agentTokens.set(name, secret);
+  return empty;
+}
+
+export const agentTokenRoutes: readonly Route[] = [
+  {
+    path: '/v1/agent/token/',
+    methods: { PUT: setRoute },
+    guard: (request, context) => needsAclOn(request, context) ?? needsAgent(request, context),
+    common: 'none',
+    state: 'differs',
+    note:
+      '`agent` and `replication` are kept and have no effect: a gateway needs no token to register its own node, and all gateways ' +
+      'have the same lists.',
+  },
+];

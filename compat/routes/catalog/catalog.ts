@@ -1,0 +1,325 @@
+import {
+  allServiceTags,
+  findNode,
+  IndexMax,
+  tableIndex,
+  type Instance,
+  type ServiceTags,
+} from '../../../src/state/catalog-reads.ts';
+import { nodeValue, servicesOfNode, serviceValue } from '../../../src/state/catalog.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import { topic } from '../../../src/state/topics.ts';
+import { catalogKey } from '../../../src/state/catalog-key.ts';
+import type { Steps } from '../../../src/kernel/steps.ts';
+import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
+import { knownDatacenters } from '../../fleet/datacenters.ts';
+import { nodeServiceShape, nodeShape, serviceNodeShape } from '../../filter/endpoint-shapes.ts';
+import { renderNode, renderNodeService, renderServiceNode } from '../../wire/catalog-json.ts';
+import { renderJsonString } from '../../wire/go-json.ts';
+import { failure, json, type ApiRequest, type RouteResult } from '../../wire/http.ts';
+import {
+  collected,
+  each,
+  eachLive,
+  enclosed,
+  readInSteps,
+  type JsonSteps,
+  type OpenRows,
+} from '../../wire/stepped-answer.ts';
+import { deregisterRoute, registerRoute } from './write.ts';
+import {
+  jsonAnswer,
+  catalogRead,
+  listOf,
+  matchesMeta,
+  matchesTags,
+  parseSelection,
+  selected,
+  type Rendered,
+  type Selection,
+} from './selection.ts';
+import { finderOf, type Lookup } from './instances.ts';
+import type { RouteContext } from '../context.ts';
+import { Visible } from '../rights.ts';
+import type { Route } from '../route.ts';
+import { nodesByKey } from './whole-catalog.ts';
+
+const missingService = failure(400, 'Missing service name');
+const missingNode = failure(400, 'Missing node name');
+
+/**
+ * GET /v1/catalog/datacenters — never blocks, as in Consul. With `?cached` the answer has X-Cache, though it is
+ * never cached.
+ */
+function datacentersRoute({ query }: ApiRequest, { gateway, agent }: RouteContext): RouteResult {
+  const reply = json(knownDatacenters(gateway.datacenter, agent.fleet), query.has('pretty'));
+  return query.has('cached') ? { ...reply, headers: { 'X-Cache': 'MISS' } } : reply;
+}
+
+/** GET /v1/catalog/nodes */
+function nodesRoute(request: ApiRequest, context: RouteContext): RouteResult {
+  const parsed = parseSelection(request, context, nodeShape);
+  if (!parsed.ok) return parsed.error;
+  const selection = parsed.value;
+  const { datacenter } = context.gateway;
+  const { caller } = request;
+  const key = `nodes:${caller.shares}:${selection.key}`;
+  const nodes = readInSteps(key, selection.pretty, function* (view, dependencies, open) {
+    dependencies.add(topic.nodes);
+    const index = tableIndex(view, Kind.node);
+    const visible = new Visible(caller);
+    const rows = eachLive(open(Kind.node), (row) => {
+      const node = nodeValue(row);
+      if (!visible.sees('node', node.node) || !matchesMeta(selection, node.meta)) return undefined;
+      return { node: node.node, json: renderNode(node, datacenter, row) };
+    });
+    yield* listOf(selected(view, dependencies, selection, rows));
+    return { index, ...visible.headers };
+  });
+  return { ...nodes, effectiveConsistency: true };
+}
+
+/** GET /v1/catalog/services — tags by service name. As since Consul 1.14, a filter is applied to instances. */
+function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult {
+  const parsed = parseSelection(request, context, serviceNodeShape);
+  if (!parsed.ok) return parsed.error;
+  const selection = parsed.value;
+  const { caller } = request;
+  const key = `services:${caller.shares}:${selection.key}`;
+  const services = readInSteps(key, selection.pretty, function* (view, dependencies, open) {
+    dependencies.add(topic.services);
+    const visible = new Visible(caller);
+    const { keep, nodeMeta } = selection;
+    const needsNodes = keep !== undefined || nodeMeta.size > 0;
+    if (needsNodes) dependencies.add(topic.nodes);
+    const index = needsNodes ? tableIndex(view, Kind.service, Kind.node) : tableIndex(view, Kind.service);
+    const instances = yield* needsNodes
+      ? selectedInstances(open, visible, selection, context.gateway.datacenter)
+      : allServiceTags(view, open(Kind.service));
+    const tagsOf = new Map<string, Set<string>>();
+    yield* each(instances, ({ service, tags }) => {
+      if (!visible.sees('service', service)) return;
+      const held = tagsOf.get(service);
+      if (held === undefined) tagsOf.set(service, new Set(tags));
+      else for (const tag of tags) held.add(tag);
+    });
+    yield* enclosed('{}', renderTags(tagsOf));
+    return { index, ...visible.headers };
+  });
+  return { ...services, effectiveConsistency: true };
+}
+
+/** The instances that a filter and their nodes' metadata leave. */
+function* selectedInstances(
+  open: OpenRows,
+  visible: Visible,
+  { keep, nodeMeta }: Selection,
+  datacenter: string,
+): Steps<Iterable<ServiceTags>> {
+  const rows = open(Kind.service);
+  const nodes = yield* nodesByKey(open(Kind.node));
+  const instances: ServiceTags[] = [];
+  yield* eachLive(rows, (row) => {
+    const service = serviceValue(row);
+    // A filter must not tell of what is hidden.
+    if (!visible.sees('service', service.service)) return;
+    const node = nodes.get(catalogKey(service.node));
+    if (node === undefined || !matchesMeta({ nodeMeta }, node.value.meta)) return;
+    if (keep?.(JSON.parse(renderServiceNode(service, node.value, datacenter, row))) === false) return;
+    instances.push(service);
+  });
+  return instances;
+}
+
+/** The names are sorted, as Go renders maps. Consul's order of tags is random; here it is that of the instances. */
+function renderTags(tagsOf: ReadonlyMap<string, ReadonlySet<string>>): Iterable<string> {
+  return each([...tagsOf.keys()].toSorted(compareUtf8), (name) => {
+    const tags = [...(tagsOf.get(name) ?? [])].map(renderJsonString);
+    return `${renderJsonString(name)}:[${tags.join(',')}]`;
+  });
+}
+
+/** GET /v1/catalog/service/:service */
+function serviceRoute(request: ApiRequest, context: RouteContext, lookup: Lookup = 'service'): RouteResult {
+  const name = request.rest;
+  if (name === '') return missingService;
+  const parsed = parseSelection(request, context, serviceNodeShape);
+  if (!parsed.ok) return parsed.error;
+  const selection = parsed.value;
+  const { datacenter } = context.gateway;
+  const { caller } = request;
+  const key = `${lookup}:${caller.shares}:${selection.key}:${name}`;
+  return catalogRead(key, selection.pretty, function* (view, dependencies, open) {
+    const index = new IndexMax();
+    const visible = new Visible(caller);
+    const instances = yield* finderOf(lookup, context.view, open)(view, dependencies, index, name);
+    const rows = each(instances, (instance) => {
+      const { node, value, row } = instance;
+      if (lookup === 'connect' && !visible.sees('service', name)) return undefined;
+      if (!visible.seesInstance(value.service, node.value.node) || !wanted(selection, instance))
+        return undefined;
+      return { node: node.value.node, json: renderServiceNode(value, node.value, datacenter, row) };
+    });
+    yield* listOf(selected(view, dependencies, selection, rows));
+    return { index: index.orTableIndex(view, Kind.service), ...visible.headers };
+  });
+}
+
+function wanted(selection: Selection, { value, node }: Instance): boolean {
+  return matchesTags(selection, value.tags) && matchesMeta(selection, node.value.meta);
+}
+
+/** GET /v1/catalog/node/:node — services by id; `null` for an unknown node. */
+function nodeRoute(request: ApiRequest, context: RouteContext): RouteResult {
+  // Consul looks for the right on the name here, but by the id: a rule for "web" hides its instance "web1".
+  return nodeServices(request, context, { route: 'node', rightOn: 'id', unknown: 'null' }, (services) => {
+    const byId = services.toSorted((a, b) => compareUtf8(a.id, b.id));
+    return enclosed(
+      '{}',
+      each(byId, ({ id, json: text }) => `${renderJsonString(id)}:${text}`),
+    );
+  });
+}
+
+/** GET /v1/catalog/node-services/:node — services as a list, `null` when the node has none. */
+function nodeServicesRoute(request: ApiRequest, context: RouteContext): RouteResult {
+  const form = {
+    route: 'node-services',
+    rightOn: 'service',
+    unknown: '{"Node":null,"Services":null}',
+  } as const;
+  return nodeServices(request, context, form, (services, filtered) =>
+    services.length === 0 && !filtered ? ['null'] : listOf(services),
+  );
+}
+
+interface NodeForm {
+  readonly route: string;
+  readonly rightOn: 'id' | 'service';
+  /** The answer for an unknown node. */
+  readonly unknown: string;
+}
+
+interface RenderedService extends Rendered {
+  readonly id: string;
+}
+
+function nodeServices(
+  request: ApiRequest,
+  context: RouteContext,
+  { route, rightOn, unknown }: NodeForm,
+  render: (services: readonly RenderedService[], filtered: boolean) => JsonSteps | readonly string[],
+): RouteResult {
+  const name = request.rest;
+  if (name === '') return missingNode;
+  const parsed = parseSelection(request, context, nodeServiceShape);
+  if (!parsed.ok) return parsed.error;
+  const { key, pretty, keep } = parsed.value;
+  const { datacenter } = context.gateway;
+  const { caller } = request;
+  const readKey = `${route}:${caller.shares}:${key}:${name.toLowerCase()}`;
+  return catalogRead(readKey, pretty, function* (view, dependencies) {
+    const index = new IndexMax();
+    const visible = new Visible(caller);
+    const node = yield* findNode(view, dependencies, index, name);
+    if (node === undefined || !visible.sees('node', node.value.node)) {
+      yield unknown;
+      return { index: index.orTableIndex(view, Kind.node, Kind.service), ...visible.headers };
+    }
+    index.add(node.row);
+    const services = eachLive(index.adding(servicesOfNode(view, node.value.node)), (row) => {
+      const value = serviceValue(row);
+      if (!visible.sees('service', value[rightOn])) return undefined;
+      const text = renderNodeService(value, row);
+      return keep?.(JSON.parse(text)) === false ? undefined : { node: value.node, id: value.id, json: text };
+    });
+    yield `{"Node":${renderNode(node.value, datacenter, node.row)},"Services":`;
+    yield* render(yield* collected(services), keep !== undefined);
+    yield '}';
+    return { index: index.orTableIndex(view, Kind.node), ...visible.headers };
+  });
+}
+
+/**
+ * The answer of an endpoint of Consul's service mesh, which is always empty here. As in Consul, its index is 1.
+ * Blocking queries wait until their time is over.
+ */
+export function meshRoute(missing: string, body = '[]'): Route['methods'] {
+  const missingName = failure(400, missing);
+  return {
+    GET: (request) => {
+      if (request.rest === '') return missingName;
+      const pretty = request.query.has('pretty');
+      return {
+        kind: 'read',
+        key: `mesh:${body}:${pretty}`,
+        evaluate: () => jsonAnswer(body, pretty, 1),
+        effectiveConsistency: true,
+      };
+    },
+  };
+}
+
+const noMesh = 'No service mesh: the answer is always empty.';
+
+export const catalogRoutes: readonly Route[] = [
+  { path: '/v1/catalog/register', methods: { PUT: registerRoute }, common: 'none', state: 'same' },
+  {
+    path: '/v1/catalog/deregister',
+    methods: { PUT: deregisterRoute },
+    common: 'none',
+    state: 'same',
+  },
+  {
+    path: '/v1/catalog/datacenters',
+    ignoresToken: true,
+    methods: { GET: datacentersRoute },
+    common: 'read',
+    enterprise: 'ignored',
+    state: 'same',
+  },
+  {
+    path: '/v1/catalog/nodes',
+    methods: { GET: nodesRoute },
+    common: 'read',
+    enterprise: 'partition-refused',
+    state: 'same',
+  },
+  {
+    path: '/v1/catalog/services',
+    methods: { GET: servicesRoute },
+    common: 'read',
+    cached: true,
+    state: 'differs',
+    note: '`filter` works, as in newer versions of Consul; 1.8.7 ignores it.',
+  },
+  {
+    path: '/v1/catalog/service/',
+    methods: { GET: serviceRoute },
+    common: 'read',
+    cached: true,
+    state: 'same',
+  },
+  { path: '/v1/catalog/node/', methods: { GET: nodeRoute }, common: 'read', state: 'same' },
+  {
+    path: '/v1/catalog/node-services/',
+    methods: { GET: nodeServicesRoute },
+    common: 'read',
+    state: 'same',
+  },
+  {
+    path: '/v1/catalog/connect/',
+    methods: { GET: (request, context) => serviceRoute(request, context, 'connect') },
+    common: 'read',
+    cached: true,
+    state: 'differs',
+    note: 'Finds the proxies and native instances that were registered. There is no service mesh behind them.',
+  },
+  {
+    path: '/v1/catalog/gateway-services/',
+    methods: meshRoute('Missing gateway name', 'null'),
+    common: 'read',
+    state: 'differs',
+    note: noMesh,
+  },
+];

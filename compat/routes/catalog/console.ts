@@ -1,0 +1,258 @@
+import {
+  allChecksOfNode,
+  catalogKinds,
+  findNode,
+  IndexMax,
+  tableIndex,
+} from '../../../src/state/catalog-reads.ts';
+import { checkValue, nodeValue, servicesOfNode, serviceValue } from '../../../src/state/catalog.ts';
+import { sessionValue } from '../../../src/state/session-health.ts';
+import { catalogKey, keySeparator } from '../../../src/state/catalog-key.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import type { RowView, ScannedRow } from '../../../src/state/store.ts';
+import { topic } from '../../../src/state/topics.ts';
+import type { NodeValue, ServiceValue, SessionValue } from '../../../src/state/values.ts';
+import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
+import { checkServiceNodeShape } from '../../filter/endpoint-shapes.ts';
+import { renderCheck, renderNode, renderNodeService } from '../../wire/catalog-json.ts';
+import { renderJson, renderJsonString } from '../../wire/go-json.ts';
+import { failure, type ApiRequest, type RouteResult } from '../../wire/http.ts';
+import {
+  each,
+  eachLive,
+  enclosed,
+  frozenRead,
+  readInSteps,
+  type JsonSteps,
+  type OpenRows,
+} from '../../wire/stepped-answer.ts';
+import { parseSelection } from './selection.ts';
+import type { RouteContext } from '../context.ts';
+import { Visible } from '../rights.ts';
+import type { Route } from '../route.ts';
+import { grouped, nodesByKey, openChecks, type Scanned } from './whole-catalog.ts';
+
+// What the pages of a gateway show, and Consul's own console: many services or nodes in one answer.
+
+function keyOf({ caller, query }: ApiRequest, name: string): string {
+  return `console-${name}:${caller.shares}:${query.has('pretty') ? 'pretty' : ''}`;
+}
+
+/** A read that depends on all of the catalog. */
+function wholeRead(
+  request: ApiRequest,
+  name: string,
+  body: (open: OpenRows, visible: Visible) => JsonSteps,
+): RouteResult {
+  return readInSteps(keyOf(request, name), request.query.has('pretty'), function* (view, dependencies, open) {
+    for (const table of [topic.nodes, topic.services, topic.checks]) dependencies.add(table);
+    const index = tableIndex(view, Kind.node, Kind.service, Kind.check, Kind.memberHealth);
+    const visible = new Visible(request.caller);
+    yield* body(open, visible);
+    return { index, ...visible.headers };
+  });
+}
+
+/**
+ * GET /v1/internal/ui/services — each service, with counts of its instances and of their checks by status. A filter is
+ * applied to instances, as `/v1/health/service` shows them.
+ */
+function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult {
+  const parsed = parseSelection(request, context, checkServiceNodeShape);
+  if (!parsed.ok) return parsed.error;
+  const { keep, key } = parsed.value;
+  const { datacenter } = context.gateway;
+  return wholeRead(request, `services:${key}`, function* (open, visible) {
+    const [serviceRows, checkRows] = [open(Kind.service), openChecks(open)];
+    const nodes = yield* nodesByKey(keep === undefined ? [] : open(Kind.node));
+    // Those of a node itself are under an empty service.
+    const checks = yield* grouped(checkRows, (row) => catalogKey(nodeKeyOf(row), checkValue(row).serviceId));
+    const summaries = new Map<string, Summary>();
+    yield* eachLive(serviceRows, (row) => {
+      const value = serviceValue(row);
+      if (!visible.seesInstance(value.service, value.node)) return;
+      const found = ['', value.id].flatMap((id) => checks.get(catalogKey(value.node, id)) ?? []);
+      if (keep?.(wholeInstance(nodes.get(nodeKeyOf(row)), { row, value }, found, datacenter)) === false)
+        return;
+      const summary = summaries.get(value.service) ?? new Summary(value.service);
+      summaries.set(value.service, summary);
+      summary.add(
+        value,
+        found.map((check) => checkValue(check).status),
+      );
+    });
+    const sorted = [...summaries.values()].toSorted((a, b) => compareUtf8(a.name, b.name));
+    yield* enclosed(
+      '[]',
+      each(sorted, (summary) => JSON.stringify(summary.toJson())),
+    );
+  });
+}
+
+/** The key of the node that a service or a check is on. */
+function nodeKeyOf({ key }: ScannedRow): string {
+  return key.slice(0, key.indexOf(keySeparator));
+}
+
+function wholeInstance(
+  node: Scanned<NodeValue> | undefined,
+  { row, value }: Scanned<ServiceValue>,
+  checks: readonly ScannedRow[],
+  datacenter: string,
+): object {
+  return {
+    Node: node === undefined ? {} : JSON.parse(renderNode(node.value, datacenter, node.row)),
+    Service: JSON.parse(renderNodeService(value, row)),
+    Checks: checks.map((check) => JSON.parse(renderCheck(checkValue(check), check))),
+  };
+}
+
+class Summary {
+  readonly name: string;
+  readonly #tags = new Set<string>();
+  /** One for each instance. */
+  readonly #nodes: string[] = [];
+  readonly #externalSources = new Set<string>();
+  readonly #checks = new Map<string, number>();
+  #instances = 0;
+
+  constructor(name: string) {
+    this.name = name;
+  }
+
+  add({ node, tags, meta }: ServiceValue, statuses: readonly string[]): void {
+    this.#instances += 1;
+    this.#nodes.push(node);
+    for (const tag of tags) this.#tags.add(tag);
+    const source = meta?.['external-source'];
+    if (source !== undefined) this.#externalSources.add(source);
+    for (const status of statuses) this.#checks.set(status, (this.#checks.get(status) ?? 0) + 1);
+  }
+
+  toJson(): object {
+    return {
+      Name: this.name,
+      Tags: listOrNull(this.#tags),
+      Nodes: this.#nodes,
+      InstanceCount: this.#instances,
+      ChecksPassing: this.#checks.get('passing') ?? 0,
+      ChecksWarning: this.#checks.get('warning') ?? 0,
+      ChecksCritical: this.#checks.get('critical') ?? 0,
+      ExternalSources: listOrNull(this.#externalSources),
+      GatewayConfig: {},
+    };
+  }
+}
+
+/** Go shows a list that was never filled as null. */
+function listOrNull(values: ReadonlySet<string>): readonly string[] | null {
+  return values.size === 0 ? null : [...values].toSorted(compareUtf8);
+}
+
+/** GET /v1/internal/ui/nodes — every node with its services and checks. */
+function nodesRoute(request: ApiRequest, context: RouteContext): RouteResult {
+  return wholeRead(request, 'nodes', function* (open, visible) {
+    const [nodeRows, serviceRows, checkRows] = [open(Kind.node), open(Kind.service), openChecks(open)];
+    const services = yield* grouped(serviceRows, nodeKeyOf);
+    const checks = yield* grouped(checkRows, nodeKeyOf);
+    const nodes = eachLive(nodeRows, (row) => {
+      const value = nodeValue(row);
+      if (!visible.sees('node', value.node)) return undefined;
+      const node = { row, value, services: services.get(row.key) ?? [], checks: checks.get(row.key) ?? [] };
+      return renderWhole(node, visible, context);
+    });
+    yield* enclosed('[]', nodes);
+  });
+}
+
+/** GET /v1/internal/ui/node/:node — one node with its services and checks. */
+function nodeRoute(request: ApiRequest, context: RouteContext): RouteResult {
+  const name = request.rest;
+  if (name === '') return failure(400, 'Missing node name');
+  const key = keyOf(request, `node:${name.toLowerCase()}`);
+  return frozenRead(key, request.query.has('pretty'), catalogKinds, function* (view, dependencies) {
+    const visible = new Visible(request.caller);
+    const index = new IndexMax();
+    const node = yield* findNode(view, dependencies, index, name);
+    if (node === undefined || !visible.sees('node', node.value.node)) {
+      const nothing = { status: 404, contentType: undefined };
+      return { ...nothing, index: index.orTableIndex(view, Kind.node), ...visible.headers };
+    }
+    const services = index.adding(servicesOfNode(view, node.value.node));
+    const checks = index.adding(allChecksOfNode(view, node.value.node));
+    yield* renderWhole({ ...node, services, checks }, visible, context);
+    return { index: index.orTableIndex(view, Kind.node), ...visible.headers };
+  });
+}
+
+interface WholeNode extends Scanned<NodeValue> {
+  readonly services: Iterable<ScannedRow>;
+  readonly checks: Iterable<ScannedRow>;
+}
+
+function* renderWhole(node: WholeNode, visible: Visible, { gateway }: RouteContext): JsonSteps {
+  const services = eachLive(node.services, (row) => {
+    const service = serviceValue(row);
+    return visible.sees('service', service.service) ? renderNodeService(service, row) : undefined;
+  });
+  const checks = eachLive(node.checks, (row) => {
+    const check = checkValue(row);
+    return visible.seesCheck(check.serviceName, node.value.node) ? renderCheck(check, row) : undefined;
+  });
+  yield `${renderNode(node.value, gateway.datacenter, node.row).slice(0, -1)},"Services":`;
+  yield* enclosed('[]', services);
+  yield ',"Checks":';
+  yield* enclosed('[]', checks);
+  yield '}';
+}
+
+/** GET /v1/grapevine/locks — every live session, with the keys that it holds. */
+function locksRoute(request: ApiRequest): RouteResult {
+  const [key, kinds] = [keyOf(request, 'locks'), [Kind.session, Kind.kv]];
+  const locks = frozenRead(key, request.query.has('pretty'), kinds, function* (view, dependencies) {
+    dependencies.add(topic.sessions);
+    dependencies.add(topic.keyPrefix(''));
+    const visible = new Visible(request.caller);
+    const sessions = eachLive(view.range(Kind.session, '', undefined), (row) => {
+      const session = sessionValue(row);
+      return visible.sees('session', session.node) ? renderHolder(view, session, visible) : undefined;
+    });
+    yield* enclosed('[]', sessions);
+    return { index: tableIndex(view, ...kinds), ...visible.headers };
+  });
+  return { ...locks, scope: { kind: 'sessions' } };
+}
+
+function* renderHolder(
+  view: RowView,
+  { id, name, node, ttl, behavior }: SessionValue,
+  visible: Visible,
+): JsonSteps {
+  const keys = eachLive(view.byIndex(Kind.kv, id), ({ key }) =>
+    visible.sees('key', key) ? renderJsonString(key) : undefined,
+  );
+  yield `${renderJson({ Session: id, Name: name, Node: node, TTL: ttl, Behavior: behavior }).slice(0, -1)},"Keys":`;
+  yield* enclosed('[]', keys);
+  yield '}';
+}
+
+const note = 'Fields that newer Consuls add for the service mesh are left out.';
+
+export const consoleRoutes: readonly Route[] = [
+  {
+    path: '/v1/grapevine/locks',
+    methods: { GET: locksRoute },
+    common: 'read',
+    state: 'differs',
+    note: "Grapevine's own, not Consul's: sessions with the keys that they hold.",
+  },
+  {
+    path: '/v1/internal/ui/services',
+    methods: { GET: servicesRoute },
+    common: 'read',
+    state: 'differs',
+    note,
+  },
+  { path: '/v1/internal/ui/nodes', methods: { GET: nodesRoute }, common: 'read', state: 'differs', note },
+  { path: '/v1/internal/ui/node/', methods: { GET: nodeRoute }, common: 'read', state: 'differs', note },
+];

@@ -1,0 +1,238 @@
+import {
+  allChecksOfNode,
+  IndexMax,
+  tableIndex,
+  withChecks,
+  type InstanceWithChecks,
+} from '../../../src/state/catalog-reads.ts';
+import { catalogKey } from '../../../src/state/catalog-key.ts';
+import { checkValue, getService, nodeFloorKey } from '../../../src/state/catalog.ts';
+import type { Dependencies } from '../../../src/state/topics.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import type { Row, RowView } from '../../../src/state/store.ts';
+import { topic } from '../../../src/state/topics.ts';
+import { checkServiceNodeShape, healthCheckShape } from '../../filter/endpoint-shapes.ts';
+import { renderCheck, renderNode, renderNodeService } from '../../wire/catalog-json.ts';
+import { parseGoBool } from '../../wire/go-numbers.ts';
+import { failure, type ApiRequest, type RouteResult } from '../../wire/http.ts';
+import { collected, each, eachLive, readInSteps } from '../../wire/stepped-answer.ts';
+import { meshRoute } from './catalog.ts';
+import {
+  catalogRead,
+  listOf,
+  matchesMeta,
+  matchesTags,
+  nodeMatcher,
+  parseSelection,
+  selected,
+  type Rendered,
+  type Selection,
+} from './selection.ts';
+import { finderOf, type Lookup } from './instances.ts';
+import type { RouteContext } from '../context.ts';
+import { lacks, Visible } from '../rights.ts';
+import type { Route } from '../route.ts';
+import { nodesByKey, openChecks } from './whole-catalog.ts';
+
+// Reads of checks wake also when a service is registered with other values, as in Consul. Clients such as fabio wait for
+// the checks alone, and then ask for the addresses and ports of the services.
+
+/** GET /v1/health/node/:node — all checks of a node. */
+function nodeRoute(request: ApiRequest, context: RouteContext): RouteResult {
+  const node = request.rest;
+  if (node === '') return failure(400, 'Missing node name');
+  return checksRead(request, context, `health-node:${node.toLowerCase()}`, (view, dependencies, index) => {
+    dependencies.add(topic.node(node));
+    index.add(view.get(Kind.indexFloor, nodeFloorKey(node)));
+    return { rows: allChecksOfNode(view, node), onNode: () => true };
+  });
+}
+
+/** GET /v1/health/checks/:service — the checks of a service's instances, without those of their nodes. */
+function checksRoute(request: ApiRequest, context: RouteContext): RouteResult {
+  const service = request.rest;
+  if (service === '') return failure(400, 'Missing service name');
+  const name = service.toLowerCase();
+  return checksRead(request, context, `health-checks:${name}`, (view, dependencies, index, selection) => {
+    dependencies.add(topic.service(name));
+    index.add(view.get(Kind.indexFloor, name));
+    return {
+      rows: view.byIndex(Kind.check, name),
+      onNode: nodeMatcher(view, dependencies, index, selection),
+    };
+  });
+}
+
+/** GET /v1/health/state/:state — `any`, or the exact status of a check. */
+function stateRoute(request: ApiRequest, context: RouteContext): RouteResult {
+  const state = request.rest;
+  if (state === '') return failure(400, 'Missing check state');
+  const parsed = parseSelection(request, context, healthCheckShape);
+  if (!parsed.ok) return parsed.error;
+  const selection = parsed.value;
+  const key = `health-state:${state}:${request.caller.shares}:${selection.key}`;
+  const checks = readInSteps(key, selection.pretty, function* (view, dependencies, open) {
+    const needsNodes = selection.nodeMeta.size > 0;
+    dependencies.add(state === 'any' ? topic.checks : topic.checksInState(state));
+    dependencies.add(topic.memberChecks);
+    dependencies.add(topic.services);
+    if (needsNodes) dependencies.add(topic.nodes);
+    const index = tableIndex(
+      view,
+      Kind.service,
+      Kind.check,
+      Kind.memberHealth,
+      ...(needsNodes ? [Kind.node] : []),
+    );
+    const visible = new Visible(request.caller);
+    const all = openChecks(open);
+    const nodes = yield* nodesByKey(needsNodes ? open(Kind.node) : []);
+    const rows = eachLive(all, (row) => {
+      const check = checkValue(row);
+      const isShown =
+        (state === 'any' || check.status === state) &&
+        matchesMeta(selection, nodes.get(catalogKey(check.node))?.value.meta ?? null) &&
+        visible.seesCheck(check.serviceName, check.node);
+      return isShown ? { node: check.node, json: renderCheck(check, row) } : undefined;
+    });
+    yield* listOf(selected(view, dependencies, selection, rows));
+    return { index, ...visible.headers };
+  });
+  return { ...checks, effectiveConsistency: true };
+}
+
+function checksRead(
+  request: ApiRequest,
+  context: RouteContext,
+  key: string,
+  find: (
+    view: RowView,
+    dependencies: Dependencies,
+    index: IndexMax,
+    selection: Selection,
+  ) => { readonly rows: Iterable<Row>; readonly onNode: (node: string) => boolean },
+): RouteResult {
+  const parsed = parseSelection(request, context, healthCheckShape);
+  if (!parsed.ok) return parsed.error;
+  const selection = parsed.value;
+  const readKey = `${key}:${request.caller.shares}:${selection.key}`;
+  return catalogRead(readKey, selection.pretty, function* (view, dependencies) {
+    const index = new IndexMax();
+    const visible = new Visible(request.caller);
+    const { rows, onNode } = find(view, dependencies, index, selection);
+    const checks = eachLive(index.adding(rows), (row) => {
+      const check = checkValue(row);
+      // An instance that registers again, on another port say, wakes those who wait for its checks.
+      if (check.serviceId !== '') index.add(getService(view, check.node, check.serviceId));
+      const isShown = onNode(check.node) && visible.seesCheck(check.serviceName, check.node);
+      return isShown ? { node: check.node, json: renderCheck(check, row) } : undefined;
+    });
+    yield* listOf(selected(view, dependencies, selection, checks));
+    return { index: index.orTableIndex(view, Kind.check, Kind.memberHealth), ...visible.headers };
+  });
+}
+
+/** GET /v1/health/service/:service — instances with their node, its checks and their own. */
+function serviceRoute(request: ApiRequest, context: RouteContext, lookup: Lookup = 'service'): RouteResult {
+  const { rest: service, query } = request;
+  if (service === '') return failure(400, 'Missing service name');
+  // As since Consul 1.16.
+  const denied = lookup === 'connect' ? lacks(request.caller, 'service', 'read', service) : undefined;
+  if (denied !== undefined) return denied;
+  const parsed = parseSelection(request, context, checkServiceNodeShape);
+  if (!parsed.ok) return parsed.error;
+  const selection = parsed.value;
+  let passingOnly = false;
+  if (query.has('passing')) {
+    const given = query.get('passing');
+    const truth = given === '' ? true : parseGoBool(given);
+    if (truth === undefined) return failure(400, 'Invalid value for ?passing');
+    passingOnly = truth;
+  }
+  const { datacenter } = context.gateway;
+  const { caller } = request;
+  const key = `health-${lookup}:${caller.shares}:${passingOnly ? 'p' : ''}:${selection.key}:${service.toLowerCase()}`;
+  return catalogRead(key, selection.pretty, function* (view, dependencies, open) {
+    const index = new IndexMax();
+    const visible = new Visible(caller);
+    const all = yield* finderOf(lookup, context.view, open)(view, dependencies, index, service);
+    const seen = each(all, (instance) =>
+      visible.seesInstance(instance.value.service, instance.node.value.node) ? instance : undefined,
+    );
+    const instances = yield* withChecks(view, index, yield* collected(seen));
+    const rows = each(instances, (instance) => renderInstance(instance, selection, datacenter));
+    const kept = selected(view, dependencies, selection, rows);
+    yield* listOf(passingOnly ? passingOf(yield* collected(kept)) : kept);
+    return {
+      index: index.orTableIndex(view, Kind.service, Kind.check, Kind.memberHealth),
+      ...visible.headers,
+    };
+  });
+}
+
+interface RenderedInstance extends Rendered {
+  readonly passing: boolean;
+}
+
+/** Undefined: it lacks a selected tag, or its node the metadata. */
+function renderInstance(
+  { row, value, node, checks }: InstanceWithChecks,
+  selection: Selection,
+  datacenter: string,
+): RenderedInstance | undefined {
+  if (!matchesTags(selection, value.tags) || !matchesMeta(selection, node.value.meta)) return undefined;
+  const shown = checks.map((check) => renderCheck(check.value, check.row)).join(',');
+  return {
+    node: node.value.node,
+    json: `{"Node":${renderNode(node.value, datacenter, node.row)},"Service":${renderNodeService(value, row)},"Checks":[${shown}]}`,
+    passing: checks.every((check) => check.value.status === 'passing'),
+  };
+}
+
+/**
+ * Removes instances that are not passing. As in Consul, the last remaining one takes the place of each that is
+ * removed, because clients see that order.
+ */
+function passingOf(rows: readonly RenderedInstance[]): readonly RenderedInstance[] {
+  const kept = [...rows];
+  for (let i = 0; i < kept.length;) {
+    if (kept[i]?.passing === true) {
+      i += 1;
+      continue;
+    }
+    const last = kept.pop();
+    if (last !== undefined && i < kept.length) kept[i] = last;
+  }
+  return kept;
+}
+
+const noMesh = 'No service mesh: the answer is always empty.';
+
+export const healthRoutes: readonly Route[] = [
+  { path: '/v1/health/node/', methods: { GET: nodeRoute }, common: 'read', state: 'same' },
+  { path: '/v1/health/checks/', methods: { GET: checksRoute }, common: 'read', state: 'same' },
+  { path: '/v1/health/state/', methods: { GET: stateRoute }, common: 'read', state: 'same' },
+  {
+    path: '/v1/health/service/',
+    methods: { GET: serviceRoute },
+    common: 'read',
+    cached: true,
+    state: 'same',
+  },
+  {
+    path: '/v1/health/connect/',
+    methods: { GET: (request, context) => serviceRoute(request, context, 'connect') },
+    common: 'read',
+    cached: true,
+    state: 'differs',
+    note: 'Finds the proxies and native instances that were registered. There is no service mesh behind them.',
+  },
+  {
+    path: '/v1/health/ingress/',
+    methods: meshRoute('Missing service name'),
+    common: 'read',
+    cached: true,
+    state: 'differs',
+    note: noMesh,
+  },
+];

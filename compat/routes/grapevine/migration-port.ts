@@ -1,0 +1,33 @@
+import type { Caller } from '../../acl/access-control.ts';
+
+/** What operators can read about a migration over HTTP. */
+export type MigrationQuestion = 'status' | 'gates' | 'plan' | 'quarantine' | 'report' | 'samples';
+
+/** What operators can change in a migration over HTTP. */
+export type MigrationOrder =
+  | 'step'
+  | 'pause'
+  | 'resume'
+  | 'breaker'
+  | 'panic'
+  | 'verify'
+  | 'repair'
+  | 'rehearse'
+  | 'quarantine-drop'
+  | 'accept-source';
+
+/** `body`: JSON, or with a status of 400 or higher a message. */
+export interface MigrationAnswer {
+  readonly status: number;
+  readonly body: unknown;
+}
+
+/** The migration as routes use it. It validates parameters and bodies itself, and names to the caller what that one may see. */
+export interface MigrationPort {
+  ask(
+    what: MigrationQuestion,
+    query: Readonly<Record<string, string>>,
+    caller: Caller,
+  ): Promise<MigrationAnswer>;
+  order(what: MigrationOrder, body: unknown, caller: Caller): Promise<MigrationAnswer>;
+}

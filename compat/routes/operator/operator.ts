@@ -1,0 +1,264 @@
+import type { Steps } from '../../../src/kernel/steps.ts';
+import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
+import { serviceValue } from '../../../src/state/catalog.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import type { ReadView } from '../../../src/state/store.ts';
+import { topic } from '../../../src/state/topics.ts';
+import { consulVersion } from '../../agent/own-catalog-entries.ts';
+import { isLive, serfStatus, serverAddressOf } from '../../fleet/member-status.ts';
+import type { MemberView } from '../../fleet/fleet-port.ts';
+import { goTime } from '../../wire/go-time.ts';
+import { failure, json, jsonBody, jsonType, type ApiRequest, type RouteResult } from '../../wire/http.ts';
+import { eachLive, readInSteps, type OpenRows } from '../../wire/stepped-answer.ts';
+import { deferredReply } from '../deferred-reply.ts';
+import type { RouteContext } from '../context.ts';
+import { needsOperator } from '../rights.ts';
+import type { Handler, Route } from '../route.ts';
+
+// Tools read these endpoints to learn whether a cluster is healthy. Grapevine has no Raft and no autopilot: the
+// gateways are shown as healthy servers, and nothing can be changed here.
+
+/** Shown as Raft's term. Tools only check that there is one. */
+const term = 1;
+
+function raftConfiguration({ query }: ApiRequest, context: RouteContext): RouteResult {
+  const leader = leaderId(context);
+  const servers = gateways(context).map((member) => ({
+    ID: member.facts.id,
+    Node: member.facts.name,
+    Address: serverAddressOf(member),
+    Leader: member.facts.id === leader,
+    ProtocolVersion: '3',
+    Voter: true,
+  }));
+  return deferredReply(json({ Servers: servers, Index: 0 }, query.has('pretty')));
+}
+
+/** All gateways that have not left, by name. */
+function gateways({ agent }: RouteContext): readonly MemberView[] {
+  return agent.fleet
+    .members('lan')
+    .filter(({ state }) => state !== 'left')
+    .toSorted((a, b) => compareUtf8(a.facts.name, b.facts.name));
+}
+
+/**
+ * Node id of the gateway that owns the root zone; undefined while it cannot be reached, or if the datacenter is not
+ * founded.
+ */
+function leaderId({ agent }: RouteContext): string | undefined {
+  if (agent.cluster.leader() === '') return undefined;
+  return agent.fleet.zones().find(({ prefix }) => prefix === '')?.ownerId;
+}
+
+/** Consul's defaults. */
+const autopilotDefaults = {
+  CleanupDeadServers: true,
+  LastContactThreshold: '200ms',
+  MaxTrailingLogs: 250,
+  MinQuorum: 0,
+  ServerStabilizationTime: '10s',
+  RedundancyZoneTag: '',
+  DisableUpgradeMigration: false,
+  UpgradeVersionTag: '',
+};
+
+function autopilotConfiguration({ query }: ApiRequest, context: RouteContext): RouteResult {
+  const index = context.view.get(Kind.zone, '')?.createIndex ?? 1;
+  const configuration = { ...autopilotDefaults, CreateIndex: index, ModifyIndex: index };
+  return deferredReply(json(configuration, query.has('pretty')));
+}
+
+function autopilotHealth({ query }: ApiRequest, context: RouteContext): RouteResult {
+  const leader = leaderId(context);
+  const servers = gateways(context).map((member) => ({
+    ID: member.facts.id,
+    Name: member.facts.name,
+    Address: serverAddressOf(member),
+    SerfStatus: statusText(member),
+    Version: consulVersion,
+    Leader: member.facts.id === leader,
+    LastContact: '0s',
+    LastTerm: term,
+    LastIndex: highestIndex(context.view),
+    Healthy: isHealthy(member, leader),
+    Voter: true,
+    StableSince: stableSince(context),
+  }));
+  const healthy = leader !== undefined && servers.every((server) => server.Healthy);
+  const health = { Healthy: healthy, FailureTolerance: 0, Servers: servers };
+  const pretty = query.has('pretty');
+  // Consul answers 429 when the cluster is not healthy, so that load balancers can ask here.
+  return deferredReply({
+    kind: 'reply',
+    status: healthy ? 200 : 429,
+    body: jsonBody(health, pretty),
+    contentType: jsonType,
+  });
+}
+
+/** Since Consul 1.9. */
+function autopilotState({ query }: ApiRequest, context: RouteContext): RouteResult {
+  const leader = leaderId(context);
+  const members = gateways(context);
+  const servers = members.map((member) => ({
+    ID: member.facts.id,
+    Name: member.facts.name,
+    Address: serverAddressOf(member),
+    NodeStatus: statusText(member),
+    Version: consulVersion,
+    LastContact: '0s',
+    LastTerm: term,
+    LastIndex: highestIndex(context.view),
+    Healthy: isHealthy(member, leader),
+    StableSince: stableSince(context),
+    Meta: member.facts.id === context.gateway.nodeId ? context.gateway.nodeMeta : {},
+    Status: member.facts.id === leader ? 'leader' : 'voter',
+    NodeType: 'voter',
+  }));
+  const state = {
+    Healthy: leader !== undefined && servers.every((server) => server.Healthy),
+    FailureTolerance: 0,
+    OptimisticFailureTolerance: 0,
+    Servers: Object.fromEntries(servers.map((server) => [server.ID, server])),
+    Leader: leader ?? '',
+    Voters: servers.map((server) => server.ID),
+  };
+  return deferredReply(json(state, query.has('pretty')));
+}
+
+/** A gateway is healthy if it is alive and writes are possible in the datacenter. */
+function isHealthy(member: MemberView, leader: string | undefined): boolean {
+  return leader !== undefined && isLive(member);
+}
+
+function statusText(member: MemberView): string {
+  return ['none', 'alive', 'leaving', 'left', 'failed'][serfStatus(member)] ?? 'none';
+}
+
+/** GET /v1/operator/usage — since Consul 1.14. */
+function usageRoute({ query }: ApiRequest, { gateway }: RouteContext): RouteResult {
+  const pretty = query.has('pretty');
+  return readInSteps(`operator-usage${pretty ? '-p' : ''}`, pretty, function* (view, dependencies, open) {
+    dependencies.add(topic.nodes);
+    dependencies.add(topic.services);
+    const index = Math.max(view.tableIndex(Kind.node), view.tableIndex(Kind.service));
+    const usage = { [gateway.datacenter]: yield* countServices(open) };
+    yield jsonBody({ Usage: usage, Index: index, LastContact: 0, KnownLeader: true }, false);
+    return { index };
+  });
+}
+
+function* countServices(open: OpenRows): Steps<object> {
+  const [serviceRows, nodeRows] = [open(Kind.service), open(Kind.node)];
+  const names = new Set<string>();
+  const mesh: Record<string, number> = {
+    'api-gateway': 0,
+    'connect-native': 0,
+    'connect-proxy': 0,
+    'ingress-gateway': 0,
+    'mesh-gateway': 0,
+    'terminating-gateway': 0,
+  };
+  let instances = 0;
+  let billable = 0;
+  yield* eachLive(serviceRows, (row) => {
+    const { service, extra } = serviceValue(row);
+    const { Kind: kind, Connect: connect } = (extra === '' ? {} : JSON.parse(extra)) as MeshExtra;
+    names.add(service.toLowerCase());
+    instances += 1;
+    if (kind !== undefined && Object.hasOwn(mesh, kind)) mesh[kind] = (mesh[kind] ?? 0) + 1;
+    else if (service !== 'consul') billable += 1;
+    if (connect?.Native === true) mesh['connect-native'] = (mesh['connect-native'] ?? 0) + 1;
+  });
+  let nodes = 0;
+  yield* eachLive(nodeRows, () => void (nodes += 1));
+  return {
+    Nodes: nodes,
+    Services: names.size,
+    ServiceInstances: instances,
+    ConnectServiceInstances: mesh,
+    BillableServiceInstances: billable,
+  };
+}
+
+interface MeshExtra {
+  readonly Kind?: string;
+  readonly Connect?: { readonly Native?: boolean };
+}
+
+/** When the root zone was granted: since then writes are possible. */
+function stableSince({ view, nowMs }: RouteContext): string {
+  const stamp = view.get(Kind.zone, '')?.stamp;
+  return goTime(stamp === undefined ? nowMs() : Math.floor(stamp / 1000));
+}
+
+function highestIndex(view: ReadView): number {
+  return Math.max(1, ...Object.values(Kind).map((kind) => view.tableIndex(kind)));
+}
+
+const noRaft: Handler = () =>
+  failure(501, 'Grapevine has no Raft: a gateway that is gone is removed with force-leave');
+const noAutopilot: Handler = () => failure(501, 'Grapevine has no autopilot: there is nothing to configure');
+export const operatorRoutes: readonly Route[] = [
+  {
+    path: '/v1/operator/raft/configuration',
+    guard: needsOperator,
+    methods: { GET: raftConfiguration },
+    common: 'dc',
+    enterprise: 'ignored',
+    state: 'differs',
+    note: 'There is no Raft: shows the gateways as voters, and the owner of the root zone as the leader.',
+  },
+  {
+    path: '/v1/operator/raft/peer',
+    guard: needsOperator,
+    methods: { DELETE: noRaft },
+    common: 'none',
+    state: 'refused',
+    note: 'There is no Raft: 501. A gateway that is gone is removed by force-leave.',
+  },
+  {
+    path: '/v1/operator/raft/transfer-leader',
+    guard: needsOperator,
+    methods: { POST: noRaft },
+    common: 'none',
+    state: 'refused',
+    note: 'There is no Raft, and no leader to change: 501.',
+  },
+  {
+    path: '/v1/operator/autopilot/configuration',
+    guard: needsOperator,
+    methods: { GET: autopilotConfiguration, PUT: noAutopilot },
+    common: 'dc',
+    enterprise: 'ignored',
+    state: 'differs',
+    note: "There is no autopilot: GET shows Consul's defaults, PUT is refused.",
+  },
+  {
+    path: '/v1/operator/autopilot/health',
+    guard: needsOperator,
+    methods: { GET: autopilotHealth },
+    common: 'dc',
+    enterprise: 'ignored',
+    state: 'differs',
+    note: 'Healthy (200, else 429) while all gateways live and the owner of the root zone can be reached.',
+  },
+  {
+    path: '/v1/operator/autopilot/state',
+    guard: needsOperator,
+    methods: { GET: autopilotState },
+    common: 'dc',
+    enterprise: 'ignored',
+    state: 'differs',
+    note: 'Shows the gateways, as autopilot/health does.',
+  },
+  {
+    path: '/v1/operator/usage',
+    guard: needsOperator,
+    methods: { GET: usageRoute },
+    common: 'read',
+    state: 'differs',
+    note: 'Counts this datacenter only.',
+  },
+];

@@ -1,0 +1,69 @@
+import { Kind } from '../../../src/state/kinds.ts';
+import { empty, failure, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
+import { deferredReply } from '../deferred-reply.ts';
+import type { RouteContext } from '../context.ts';
+import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
+import { needsAclWrite } from '../rights.ts';
+import type { Route } from '../route.ts';
+
+const everything = { kind: 'prefix', prefix: '' } as const;
+
+/** GET /v1/snapshot — a tar.gz archive of a consistent copy of the state. */
+function saveRoute(request: ApiRequest, context: RouteContext): RouteResult {
+  // Checked here as well, because saving starts at once.
+  if (isOtherDatacenter(request, context)) return deferredReply(noPathToDatacenter);
+  const { knownLeader, lastContactMs } = context.freshness?.(everything) ?? {
+    knownLeader: true,
+    lastContactMs: 0,
+  };
+  const index = Math.max(1, ...Object.values(Kind).map((kind) => context.view.tableIndex(kind)));
+  return {
+    kind: 'download',
+    contentType: 'application/x-gzip',
+    headers: {
+      'X-Consul-Index': String(index),
+      'X-Consul-Knownleader': String(knownLeader),
+      'X-Consul-Lastcontact': String(lastContactMs),
+    },
+    open: context.snapshots.save(),
+  };
+}
+
+/** PUT /v1/snapshot — verifies an archive, then replaces the state of the datacenter with its content. */
+function restoreRoute(request: ApiRequest, context: RouteContext): RouteResult {
+  if (isOtherDatacenter(request, context)) return deferredReply(noPathToDatacenter);
+  return { kind: 'deferred', reply: restore(request, context) };
+}
+
+async function restore(request: ApiRequest, context: RouteContext): Promise<Reply> {
+  const outcome = await context.snapshots.restore(request.stream ?? bytesOf(request.body));
+  return outcome.kind === 'restored' ? empty : failure(500, outcome.message);
+}
+
+async function* bytesOf(body: Uint8Array): AsyncGenerator<Uint8Array, void, undefined> {
+  yield body;
+}
+
+const archives = {
+  guard: needsAclWrite,
+  methods: { GET: saveRoute, PUT: restoreRoute },
+  common: 'read',
+  enterprise: 'ignored',
+  streamsBody: true,
+  state: 'differs',
+} as const satisfies Partial<Route>;
+
+export const snapshotRoutes: readonly Route[] = [
+  {
+    path: '/v1/snapshot',
+    ...archives,
+    note:
+      'Consul and Grapevine restore only their own archives. While the source of a migration decides everything, its ' +
+      'archive is answered; while it decides a part, the request is refused.',
+  },
+  {
+    path: '/v1/grapevine/snapshot',
+    ...archives,
+    note: "Grapevine's own, not Consul's: always the archive of what the gateways hold, also during a migration.",
+  },
+];

@@ -1,0 +1,124 @@
+import type { Freshness, ReadScope } from '../../fleet/fleet-port.ts';
+import { renderDefinition } from '../../prepared-query/definition.ts';
+import type { Executed } from '../../prepared-query/execution.ts';
+import { lookUp } from '../../prepared-query/lookup.ts';
+import { indentJson } from '../../wire/go-indent.ts';
+import { renderJson, renderJsonString } from '../../wire/go-json.ts';
+import { failure, jsonType, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
+import { notOwnedText } from '../../wire/refusal-reply.ts';
+import type { RouteContext } from '../context.ts';
+import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
+import { deferredReply } from '../deferred-reply.ts';
+import { isListed, shownTo } from './rights.ts';
+import { deniedText, Visible } from '../rights.ts';
+
+const notFound = failure(404, 'Query not found');
+const catalogScope: ReadScope = { kind: 'catalog' };
+
+/** GET /v1/query/:id-or-name/execute */
+export function executeRoute(request: ApiRequest, context: RouteContext, idOrName: string): RouteResult {
+  // What is found here would not be sent.
+  if (isOtherDatacenter(request, context)) return deferredReply(noPathToDatacenter);
+  const problem = parameterProblem(request);
+  if (problem !== undefined) return problem;
+  const { query, caller, token } = request;
+  const consistency = query.has('consistent') ? 'consistent' : query.has('stale') ? 'stale' : 'default';
+  const execute = (): Executed | Promise<Executed> =>
+    context.preparedQueries.execute({
+      ...{ idOrName, caller, token, consistency },
+      near: query.get('near'),
+      clientIp: clientIpOf(request),
+      limit: Number(query.get('limit')),
+    });
+  const answer = async (): Promise<Reply> => {
+    const refusal = await unconfirmed(request, context);
+    return refusal ?? executedReply(await execute(), request, context);
+  };
+  return { kind: 'deferred', reply: answer() };
+}
+
+function executedReply(executed: Executed, request: ApiRequest, context: RouteContext): Reply {
+  if (executed.kind === 'unknown') return notFound;
+  if (executed.kind === 'failed') return refusedRead(executed.status, executed.message);
+  const { query, instances, datacenter, failovers } = executed;
+  const nodes = instances.map((instance) => instance.json()).join(',');
+  const body =
+    `{"Service":${renderJsonString(query.service.service)},"Nodes":[${nodes}],` +
+    `"DNS":${renderJson({ TTL: query.dnsTtl })},"Datacenter":${renderJsonString(datacenter)},` +
+    `"Failovers":${failovers}`;
+  return withFreshness(body, request, context);
+}
+
+/** GET /v1/query/:id-or-name/explain — the query that a name leads to, with its template rendered. */
+export function explainRoute(request: ApiRequest, context: RouteContext, idOrName: string): RouteResult {
+  if (isOtherDatacenter(request, context)) return deferredReply(noPathToDatacenter);
+  const problem = parameterProblem(request);
+  if (problem !== undefined) return problem;
+  const { caller } = request;
+  const answer = async (): Promise<Reply> => {
+    const refusal = await unconfirmed(request, context);
+    if (refusal !== undefined) return refusal;
+    const found = lookUp(context.view, idOrName);
+    if (found.kind === 'unknown') return notFound;
+    if (found.kind === 'failed') return refusedRead(500, found.message);
+    const { query, row } = found;
+    if (!isListed(new Visible(caller), caller, query)) {
+      return refusedRead(403, deniedText(caller, 'query', 'read', query.name));
+    }
+    return withFreshness(`{"Query":${renderDefinition(shownTo(caller, query), row)}`, request, context);
+  };
+  return { kind: 'deferred', reply: answer() };
+}
+
+function parameterProblem({ query }: ApiRequest): RouteResult | undefined {
+  const limit = query.get('limit');
+  if (!/^([+-]?\d{1,15})?$/.test(limit)) {
+    const why = `strconv.Atoi: parsing ${JSON.stringify(limit)}: invalid syntax`;
+    return deferredReply(failure(500, `Bad limit: ${why}`));
+  }
+  if (!query.has('connect') || query.get('connect') === 'false') return undefined;
+  return deferredReply(failure(501, 'connect needs the service mesh, which gateways do not have'));
+}
+
+/** For `?consistent`: the refusal, if an owner does not confirm that this replica has everything. */
+async function unconfirmed({ query }: ApiRequest, { agent }: RouteContext): Promise<Reply | undefined> {
+  if (!query.has('consistent')) return undefined;
+  const confirmation = await agent.fleet.confirm(catalogScope);
+  return confirmation.kind === 'confirmed'
+    ? undefined
+    : refusedRead(500, notOwnedText({ ...confirmation, kind: 'not-owned' }));
+}
+
+/** The address that the client has, also behind a proxy. */
+function clientIpOf(request: ApiRequest): string {
+  const forwarded = request.header('x-forwarded-for')?.split(',', 1)[0]?.trim() ?? '';
+  return (forwarded || request.remoteAddress).replace(/^::ffff:/, '');
+}
+
+function refusedRead(status: number, message: string): Reply {
+  const headers = { 'X-Consul-Index': '1', 'X-Consul-Knownleader': 'false', 'X-Consul-Lastcontact': '0' };
+  return { ...failure(status, message), headers };
+}
+
+/** Ends a body with how fresh it is, and says the same in headers. `body` lacks its last bracket. */
+function withFreshness(body: string, { query }: ApiRequest, { freshness }: RouteContext): Reply {
+  const { knownLeader, lastContactMs }: Freshness = query.has('consistent')
+    ? { knownLeader: true, lastContactMs: 0 }
+    : (freshness?.(catalogScope) ?? { knownLeader: true, lastContactMs: 0 });
+  const level = query.has('consistent') ? 'consistent' : query.has('stale') ? 'stale' : 'leader';
+  const whole =
+    `${body},"Index":0,"LastContact":${Math.round(lastContactMs * 1e6)},"KnownLeader":${knownLeader},` +
+    `"ConsistencyLevel":"${level}"}`;
+  return {
+    kind: 'reply',
+    status: 200,
+    body: query.has('pretty') ? indentJson(whole) : whole,
+    contentType: jsonType,
+    headers: {
+      'X-Consul-Index': '1',
+      'X-Consul-Knownleader': String(knownLeader),
+      'X-Consul-Lastcontact': String(lastContactMs),
+      'X-Consul-Effective-Consistency': level,
+    },
+  };
+}

@@ -1,0 +1,202 @@
+import { IndexMax } from '../../../src/state/catalog-reads.ts';
+import type { CommandOutcome } from '../../../src/state/command.ts';
+import type { Dependencies } from '../../../src/state/topics.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import { canonicalSessionId, sessionIdProblem } from '../../../src/state/session-id.ts';
+import { sessionValue } from '../../../src/state/session-health.ts';
+import { getSession } from '../../../src/state/sessions.ts';
+import type { Row, RowView, ScannedRow } from '../../../src/state/store.ts';
+import { topic } from '../../../src/state/topics.ts';
+import type { Caller } from '../../acl/access-control.ts';
+import { indentJson } from '../../wire/go-indent.ts';
+import { renderJson } from '../../wire/go-json.ts';
+import { failure, json, jsonType } from '../../wire/http.ts';
+import type { ApiRequest, DeferredReply, Read, Reply, RouteResult } from '../../wire/http.ts';
+import { refusalReply } from '../../wire/refusal-reply.ts';
+import { deferredReply, failedRead } from '../deferred-reply.ts';
+import { eachLive, enclosed, frozenRead, readInSteps, type JsonSteps } from '../../wire/stepped-answer.ts';
+import type { RouteContext } from '../context.ts';
+import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
+import { lacks, Visible } from '../rights.ts';
+import type { Route } from '../route.ts';
+import { decodeSession, sessionTtlMs } from './decode.ts';
+
+/** The node by which rights on a session go: of one that came from the source of a migration, its node there. */
+function nodeOfRights(row: ScannedRow): string {
+  const { sourceNode, node } = sessionValue(row);
+  return sourceNode ?? node;
+}
+
+const missingSession = failure(400, 'Missing session');
+
+function createRoute(request: ApiRequest, context: RouteContext): RouteResult {
+  const session = decodeSession(request.body, {
+    id: context.newId(),
+    node: context.gateway.nodeName,
+    ttlMsMin: context.limits.sessionTtlMsMin,
+  });
+  if (!session.ok) return session.error;
+  const { id, node } = session.value;
+  const refusal = lacks(request.caller, 'session', 'write', node);
+  if (refusal !== undefined) return refusal;
+  return {
+    kind: 'write',
+    command: { kind: 'session-create', session: session.value },
+    reply: (outcome) => created(outcome, id, request.query.has('pretty')),
+  };
+}
+
+function created(outcome: CommandOutcome, id: string, pretty: boolean): Reply {
+  if (outcome.kind === 'refused' || outcome.kind === 'not-owned') return refusalReply(outcome);
+  return json({ ID: id }, pretty);
+}
+
+/** PUT /v1/session/destroy/:id — `true`, also for an unknown session. */
+function destroyRoute({ rest: id, query, caller }: ApiRequest, { view }: RouteContext): RouteResult {
+  // With ACLs Consul fails earlier, where it looks for the session's node.
+  const problem = idProblem(id, caller.shares === '' ? '' : 'Session lookup failed: ');
+  if (problem !== undefined) return problem;
+  const held = getSession(view, canonicalSessionId(id));
+  const refusal = held && lacks(caller, 'session', 'write', nodeOfRights(held));
+  if (refusal !== undefined) return refusal;
+  return {
+    kind: 'write',
+    command: { kind: 'session-destroy', id: canonicalSessionId(id) },
+    reply: (outcome) => {
+      if (outcome.kind === 'refused' || outcome.kind === 'not-owned') return refusalReply(outcome);
+      return json(true, query.has('pretty'));
+    },
+  };
+}
+
+function renewRoute(request: ApiRequest, context: RouteContext): RouteResult {
+  const { rest: id, query } = request;
+  const problem = idProblem(id);
+  if (problem !== undefined) return problem;
+  // A renewal takes effect at once, so the datacenter must be checked first.
+  if (isOtherDatacenter(request, context)) return deferredReply(noPathToDatacenter);
+  const row = getSession(context.view, id);
+  const gone = failure(404, `Session id '${id}' not found`);
+  if (row === undefined) return deferredReply(gone);
+  const refusal = lacks(request.caller, 'session', 'write', nodeOfRights(row));
+  if (refusal !== undefined) return refusal;
+  const done: Reply = {
+    kind: 'reply',
+    status: 200,
+    body: list([row], query.has('pretty')),
+    contentType: jsonType,
+  };
+  if (sessionTtlMs(sessionValue(row).ttl) === 0) return deferredReply(done);
+  const renewed = context.sessions.renew(canonicalSessionId(id));
+  if (typeof renewed === 'boolean') return deferredReply(renewed ? done : gone);
+  return { kind: 'deferred', reply: renewed.then((is) => (is ? done : gone)) };
+}
+
+function infoRoute({ rest: id, query, caller }: ApiRequest): RouteResult {
+  if (id === '') return missingSession;
+  const problem = sessionIdProblem(id);
+  if (problem !== undefined) return failedRead(500, problem);
+  const pretty = query.has('pretty');
+  const key = canonicalSessionId(id);
+  return read(caller, `info:${key}`, pretty, (view, dependencies) => {
+    dependencies.add(topic.session(key));
+    const row = view.get(Kind.session, key);
+    return row?.value ? [row] : [];
+  });
+}
+
+function nodeRoute({ rest: node, query, caller }: ApiRequest): RouteResult {
+  if (node === '') return failure(400, 'Missing node name');
+  return read(caller, `node:${node.toLowerCase()}`, query.has('pretty'), (view, dependencies) => {
+    dependencies.add(topic.sessionsOfNode(node));
+    return view.byIndex(Kind.session, node.toLowerCase());
+  });
+}
+
+function listRoute({ query, caller }: ApiRequest): RouteResult {
+  const pretty = query.has('pretty');
+  const all = readInSteps(
+    `sessions:${pretty}:${caller.shares}`,
+    pretty,
+    function* (view, dependencies, open) {
+      dependencies.add(topic.sessions);
+      const index = view.tableIndex(Kind.session);
+      const visible = new Visible(caller);
+      yield* renderSeen(open(Kind.session), visible);
+      return { index, ...visible.headers };
+    },
+  );
+  return { ...all, scope: { kind: 'sessions' } };
+}
+
+/** `find` answers sessions in the order of their ids, tombstones among them. */
+function read(
+  caller: Caller,
+  key: string,
+  pretty: boolean,
+  find: (view: RowView, dependencies: Dependencies) => Iterable<Row>,
+): Read {
+  const readKey = `session-${pretty ? 'p' : ''}:${caller.shares}:${key}`;
+  const sessions = frozenRead(readKey, pretty, [Kind.session], function* (view, dependencies) {
+    const [index, visible] = [new IndexMax(), new Visible(caller)];
+    yield* renderSeen(index.adding(find(view, dependencies)), visible);
+    return { index: index.orTableIndex(view, Kind.session), ...visible.headers };
+  });
+  return { ...sessions, scope: { kind: 'sessions' } };
+}
+
+function renderSeen(rows: Iterable<ScannedRow>, visible: Visible): JsonSteps {
+  const seen = eachLive(rows, (row) =>
+    visible.sees('session', nodeOfRights(row)) ? renderSession(row) : undefined,
+  );
+  return enclosed('[]', seen);
+}
+
+function list(rows: readonly Row[], pretty: boolean): string {
+  const body = `[${rows.map(renderSession).join(',')}]`;
+  return pretty ? indentJson(body) : body;
+}
+
+function renderSession(row: ScannedRow): string {
+  const session = sessionValue(row);
+  return renderJson({
+    ID: session.id,
+    Name: session.name,
+    Node: session.node,
+    LockDelay: session.lockDelayNs,
+    Behavior: session.behavior,
+    TTL: session.ttl,
+    NodeChecks: session.nodeChecks,
+    ServiceChecks:
+      session.serviceChecks?.map(({ id, namespace }) => ({ ID: id, Namespace: namespace })) ?? null,
+    Checks: session.checks,
+    CreateIndex: row.createIndex,
+    ModifyIndex: row.modifyIndex,
+  });
+}
+
+/** Consul's refusal of a session id. It is deferred, because Consul's agent checks the datacenter first. */
+function idProblem(id: string, before = ''): Reply | DeferredReply | undefined {
+  if (id === '') return missingSession;
+  const problem = sessionIdProblem(id);
+  return problem === undefined ? undefined : deferredReply(failure(500, before + problem));
+}
+
+export const sessionRoutes: readonly Route[] = [
+  { path: '/v1/session/create', methods: { PUT: createRoute }, common: 'dc', state: 'same' },
+  {
+    path: '/v1/session/destroy/',
+    methods: { PUT: destroyRoute },
+    common: 'dc',
+    state: 'same',
+  },
+  {
+    path: '/v1/session/renew/',
+    methods: { PUT: renewRoute },
+    common: 'dc',
+    state: 'same',
+  },
+  { path: '/v1/session/info/', methods: { GET: infoRoute }, common: 'read', state: 'same' },
+  { path: '/v1/session/node/', methods: { GET: nodeRoute }, common: 'read', state: 'same' },
+  { path: '/v1/session/list', methods: { GET: listRoute }, common: 'read', state: 'same' },
+];

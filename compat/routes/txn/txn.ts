@@ -1,0 +1,251 @@
+import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
+import { getNodeById, checkValue, nodeValue, serviceValue } from '../../../src/state/catalog.ts';
+import type { CommandOutcome } from '../../../src/state/command.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import type { Refusal } from '../../../src/state/refusal.ts';
+import type { ReadView } from '../../../src/state/store.ts';
+import {
+  isReadOnly,
+  readTxn,
+  treeOf,
+  type Txn,
+  type TxnOp,
+  type TxnOutcome,
+  type TxnResult,
+} from '../../../src/state/txn.ts';
+import { readZones, zoneOfKey } from '../../../src/state/zones.ts';
+import type { Freshness, ReadScope } from '../../fleet/fleet-port.ts';
+import { renderCheck, renderNode, renderNodeService } from '../../wire/catalog-json.ts';
+import { indentJson } from '../../wire/go-indent.ts';
+import { renderJson, renderJsonString } from '../../wire/go-json.ts';
+import {
+  failure,
+  jsonType,
+  type ApiRequest,
+  type Reply,
+  type RouteResult,
+  type Write,
+} from '../../wire/http.ts';
+import { renderKvEntry } from '../../wire/kv-json.ts';
+import { refusalReply } from '../../wire/refusal-reply.ts';
+import {
+  beginInSteps,
+  each,
+  eachLive,
+  enclosed,
+  type AnswerSteps,
+  type JsonSteps,
+  type OpenRows,
+} from '../../wire/stepped-answer.ts';
+import type { RouteContext } from '../context.ts';
+import type { Route } from '../route.ts';
+import { decodeTxn } from './decode.ts';
+import { seesResult, txnDenials } from './rights.ts';
+
+/** PUT /v1/txn — applies all operations of the body or none. */
+function txnRoute(request: ApiRequest, context: RouteContext): RouteResult {
+  const decoded = decodeTxn(request.body, context.limits);
+  if (!decoded.ok) return decoded.error;
+  const txn: Txn = { kind: 'txn', ops: decoded.value };
+  const readOnly = isReadOnly(txn);
+  const scopes = scopesOf(txn.ops);
+  const answer = (outcome: CommandOutcome): Reply => {
+    if (outcome.kind === 'refused') return refusalReply(outcome);
+    if (outcome.kind === 'not-owned') return notOwned(context.view, txn, outcome);
+    if (outcome.kind !== 'txn') return failure(500, `unexpected outcome ${outcome.kind}`);
+    const results = outcome.results.filter((result) => seesResult(request.caller, result));
+    return render(
+      { ...outcome, results },
+      context,
+      readOnly ? scopes : undefined,
+      request.query.has('pretty'),
+    );
+  };
+  const denials = txnDenials(request.caller, txn.ops);
+  if (denials.length > 0) return answer({ kind: 'txn', results: [], errors: denials });
+  const write: Write = { kind: 'write', command: txn, ...(readOnly ? { scopes } : {}), reply: answer };
+  if (!readOnly) return write;
+  return {
+    ...write,
+    begin: () => {
+      const { results, errors } = readTxn(context.view, txn);
+      if (errors.length > 0) return answer({ kind: 'txn', results: [], errors });
+      return beginInSteps(context.view, request.query.has('pretty'), (open) =>
+        readAnswer(request, context, { ops: txn.ops, results }, open),
+      );
+    },
+  };
+}
+
+/** The answer to a transaction that only reads and has not failed. `results`: see `readTxn`. */
+function* readAnswer(
+  { caller }: ApiRequest,
+  context: RouteContext,
+  { ops, results }: Pick<Txn, 'ops'> & { readonly results: readonly (readonly TxnResult[])[] },
+  open: OpenRows,
+): AnswerSteps {
+  const { fields, headers } = freshnessOf(context, scopesOf(ops));
+  const parts = ops.map((op, at) => {
+    const prefix = treeOf(op);
+    if (prefix === undefined) {
+      return each(results[at] ?? [], (result) =>
+        seesResult(caller, result) ? renderResult(result, context.gateway.datacenter) : undefined,
+      );
+    }
+    return eachLive(open(Kind.kv, prefix, prefixEnd(prefix)), (row) =>
+      caller.rights.allows('key', row.key, 'read') ? `{"KV":${renderKvEntry(row)}}` : undefined,
+    );
+  });
+  yield '{"Results":';
+  yield* enclosed('[]', chained(parts));
+  yield `,"Errors":null,${fields}}`;
+  return { index: 0, headers };
+}
+
+function* chained(parts: readonly JsonSteps[]): JsonSteps {
+  for (const part of parts) yield* part;
+}
+
+/** The scopes that the operations read. */
+function scopesOf(ops: readonly TxnOp[]): readonly ReadScope[] {
+  return ops.map((op): ReadScope => {
+    if (op.kind !== 'kv') return { kind: 'catalog' };
+    return op.verb === 'get-tree' ? { kind: 'prefix', prefix: op.key } : { kind: 'key', key: op.key };
+  });
+}
+
+/** The freshness of the whole answer: that of its oldest part. */
+function worst(context: RouteContext, scopes: readonly ReadScope[]): Freshness {
+  let all: Freshness = { knownLeader: true, lastContactMs: 0 };
+  for (const scope of scopes) {
+    const part = context.freshness?.(scope) ?? all;
+    all = {
+      knownLeader: all.knownLeader && part.knownLeader,
+      lastContactMs: Math.max(all.lastContactMs, part.lastContactMs),
+    };
+  }
+  return all;
+}
+
+/** What Consul adds to the answer when nothing is written. LastContact is in nanoseconds in the body, and Index always 0. */
+function freshnessOf(
+  context: RouteContext,
+  scopes: readonly ReadScope[],
+): { readonly fields: string; readonly headers: Readonly<Record<string, string>> } {
+  const { knownLeader, lastContactMs } = worst(context, scopes);
+  return {
+    fields: `"Index":0,"LastContact":${lastContactMs * 1e6},"KnownLeader":${knownLeader},"ConsistencyLevel":""`,
+    headers: { 'X-Consul-Knownleader': String(knownLeader), 'X-Consul-Lastcontact': String(lastContactMs) },
+  };
+}
+
+function render(
+  outcome: Exclude<TxnOutcome, Refusal>,
+  context: RouteContext,
+  /** Scopes of a transaction that only reads; undefined for one that writes. */
+  readScopes: readonly ReadScope[] | undefined,
+  pretty: boolean,
+): Reply {
+  const { results, errors } = outcome;
+  const { datacenter } = context.gateway;
+  const hasFailed = errors.length > 0;
+  const parts = [
+    `"Results":${hasFailed ? 'null' : `[${results.map((result) => renderResult(result, datacenter)).join(',')}]`}`,
+    `"Errors":${hasFailed ? renderErrors(errors) : 'null'}`,
+  ];
+  const freshness = readScopes && freshnessOf(context, readScopes);
+  if (freshness !== undefined) parts.push(freshness.fields);
+  const body = `{${parts.join(',')}}`;
+  const reply: Reply = {
+    kind: 'reply',
+    status: hasFailed ? 409 : 200,
+    body: pretty ? indentJson(body) : body,
+    contentType: jsonType,
+  };
+  return freshness === undefined ? reply : { ...reply, headers: freshness.headers };
+}
+
+/** Nothing was applied. */
+function failed(errors: readonly { readonly opIndex: number; readonly what: string }[]): Reply {
+  const body = `{"Results":null,"Errors":${renderErrors(errors)}}`;
+  return { kind: 'reply', status: 409, body, contentType: jsonType };
+}
+
+function renderErrors(errors: readonly { readonly opIndex: number; readonly what: string }[]): string {
+  return renderJson(errors.map(({ opIndex, what }) => ({ OpIndex: opIndex, What: what })));
+}
+
+function renderResult(result: TxnResult, datacenter: string): string {
+  switch (result.kind) {
+    case 'kv':
+      return `{"KV":${renderKvEntry(result.row, result.withValue)}}`;
+    case 'kv-empty':
+      return (
+        `{"KV":{"LockIndex":0,"Key":${renderJsonString(result.key)},"Flags":0,"Value":null,` +
+        `"CreateIndex":0,"ModifyIndex":0}}`
+      );
+    case 'node':
+      return `{"Node":${renderNode(nodeValue(result.row), datacenter, result.row)}}`;
+    case 'service': {
+      const service = serviceValue(result.row);
+      return `{"Service":${bareNull(renderNodeService(service, result.row), '"Tags":', service.tags)}}`;
+    }
+    case 'check': {
+      const check = checkValue(result.row);
+      return `{"Check":${bareNull(renderCheck(check, result.row), '"ServiceTags":', check.serviceTags)}}`;
+    }
+  }
+}
+
+/** Renders an empty list as null, as Consul does only in transactions. */
+function bareNull(entry: string, name: string, items: readonly string[]): string {
+  return items.length === 0 ? entry.replace(`${name}[]`, `${name}null`) : entry;
+}
+
+/**
+ * The refusal of a transaction whose keys this gateway does not own. Keys of several owners cannot be written
+ * atomically: answered with 409 like a failed operation, with both owners named. Keys that all belong to one other
+ * gateway are refused like any write.
+ */
+function notOwned(view: ReadView, txn: Txn, outcome: Extract<Refusal, { kind: 'not-owned' }>): Reply {
+  const zones = readZones(view);
+  const owned = txn.ops.map((op) => ({ op, zone: zoneOfKey(zones, op.kind === 'kv' ? op.key : '') }));
+  const first = owned[0];
+  const other = owned.findIndex(({ zone }) => zone?.ownerId !== first?.zone?.ownerId);
+  const second = owned[other];
+  if (first === undefined || second === undefined) return refusalReply(outcome);
+  const what =
+    `${nameOf(second.op)} belongs to ${ownerOf(view, second.zone?.ownerId)}, but ${nameOf(first.op)} to ` +
+    `${ownerOf(view, first.zone?.ownerId)}: a transaction needs all of its keys under one owner`;
+  return failed([{ opIndex: other, what }]);
+}
+
+function nameOf(op: TxnOp): string {
+  return op.kind === 'kv' ? `key ${JSON.stringify(op.key)}` : 'the catalog of external nodes';
+}
+
+function ownerOf(view: ReadView, id: string | undefined): string {
+  if (id === undefined) return 'nobody';
+  const row = getNodeById(view, id);
+  return row === undefined ? id : `${nodeValue(row).node} (${id})`;
+}
+
+/** The limit of the whole body is at least that of one value, as in Consul. */
+function bodyBytesMax({ limits }: RouteContext): number {
+  return Math.max(limits.txnBytesMax, limits.kvValueBytesMax);
+}
+
+export const txnRoutes: readonly Route[] = [
+  {
+    path: '/v1/txn',
+    methods: { PUT: txnRoute },
+    common: 'read',
+    enterprise: 'ignored',
+    bodyBytesMax,
+    bodySetting: 'txn_max_req_len',
+    state: 'same',
+    note:
+      'Up to 128 operations, as in Consul since 1.14. A service keeps its tagged addresses, proxy and mesh settings, ' +
+      'which 1.8.7 loses here.',
+  },
+];
