@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 // `clients` builds clients with Go and Maven, and wants the machine for itself. `npx jest <file>` runs a file of any part.
 const slow = JSON.parse(readFileSync(new URL('test/slow.json', import.meta.url), 'utf8'));
 
-// As src/io/sqlite-open.ts does, which in a test reaches only a copy of the environment.
+// As src/io/store/sqlite/open.ts does, which in a test reaches only a copy of the environment.
 process.env.SQLITE_USE_URI = '1';
 
 const clients = 'test/clients/programs/*.test.ts';

@@ -3,7 +3,7 @@ import { connect, isIPv6, type Socket } from 'node:net';
 import { flatMetricName } from '../compat/agent/flat-metric-name.ts';
 import type { Measurement, MetricSink } from '../compat/agent/metric-sink.ts';
 import type { CollectorConfig } from '../compat/config/agent-config.ts';
-import type { Log } from '../src/io/logging.ts';
+import type { Log } from '../src/io/host/logging.ts';
 
 // The protocols of statsd, statsite and DogStatsD, as Consul speaks them. The packages for them open a lost connection no more,
 // or need a compiler.

@@ -14,7 +14,7 @@ import { isLive } from '../compat/fleet/member-status.ts';
 import type { AclPort } from '../compat/routes/acl/acl-port.ts';
 import type { GatewayFacts } from '../compat/routes/context.ts';
 import { goTimeMs } from '../compat/wire/go-time.ts';
-import type { Log } from '../src/io/logging.ts';
+import type { Log } from '../src/io/host/logging.ts';
 import { StartupError } from '../src/kernel/startup-error.ts';
 import { inTurns, type InTurn } from '../compat/watch/in-turns.ts';
 import type { DriveLoop } from '../src/runtime/drive-loop.ts';

@@ -6,7 +6,7 @@ import type { AskRemote } from '../compat/dns/remote-catalog.ts';
 import type { PreparedQueries } from '../compat/prepared-query/execution.ts';
 import type { DnsServer, DnsServerOptions } from '../compat/dns/dns-server.ts';
 import type { Freshness, ReadScope } from '../compat/fleet/fleet-port.ts';
-import type { Log } from '../src/io/logging.ts';
+import type { Log } from '../src/io/host/logging.ts';
 import type { InTurn } from '../compat/watch/in-turns.ts';
 import type { DriveLoop } from '../src/runtime/drive-loop.ts';
 import type { ReadView } from '../src/state/store.ts';

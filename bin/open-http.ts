@@ -15,7 +15,7 @@ import type { RouteContext } from '../compat/routes/context.ts';
 import { routeTable } from '../compat/routes/table.ts';
 import type { LiveQueries } from '../compat/watch/live-queries.ts';
 import { err, ok, type Result } from '../src/kernel/result.ts';
-import type { Log, Logging } from '../src/io/logging.ts';
+import type { Log, Logging } from '../src/io/host/logging.ts';
 import type { LoopHolds } from '../src/runtime/loop-holds.ts';
 import type { Replica } from '../src/node/replica.ts';
 import { openUi } from './open-ui.ts';

@@ -9,8 +9,8 @@ import {
   ensureDataDir,
   loadNodeId,
   loadOrigin,
-} from '../src/io/data-dir.ts';
-import { SqliteStore } from '../src/io/sqlite-store.ts';
+} from '../src/io/host/data-dir.ts';
+import { SqliteStore } from '../src/io/store/sqlite/store.ts';
 import { Replica } from '../src/node/replica.ts';
 
 export interface State {

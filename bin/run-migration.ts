@@ -10,7 +10,7 @@ import { openMigrator, type Migrator } from '../migration/authority/migrator.ts'
 import type { GatewayPort, PartLog, PartMetrics } from '../migration/ports/gateway-port.ts';
 import type { OriginId } from '../src/crdt/log-entry.ts';
 import { contiguousHead } from '../src/crdt/seq-ranges.ts';
-import type { Log } from '../src/io/logging.ts';
+import type { Log } from '../src/io/host/logging.ts';
 import { routeTable } from '../compat/routes/table.ts';
 import { evidenceFile } from '../migration/measure/shadow/evidence-store.ts';
 import type { Replica } from '../src/node/replica.ts';

@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { checkWithoutService, readDefinitions } from '../compat/agent/configured-definitions.ts';
 import type { AgentConfig } from '../compat/config/agent-config.ts';
 import { decideGossip } from '../compat/config/decide-gossip.ts';
-import { databaseFile } from '../src/io/data-dir.ts';
-import { keyringFile } from '../src/io/keyring-file.ts';
+import { databaseFile } from '../src/io/host/data-dir.ts';
+import { keyringFile } from '../src/io/gossip/keyring-file.ts';
 import { tlsOnReload } from './open-http.ts';
 import { migrationSettings } from './open-migration.ts';
 

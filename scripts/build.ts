@@ -10,7 +10,7 @@ const out = 'dist';
 const sqlite = 'node_modules/better-sqlite3';
 
 const bundle = await rolldown({
-  input: { 'bin/grapevine': 'bin/grapevine.ts', 'lib/sqlite-thread-main': 'src/io/sqlite-thread-main.ts' },
+  input: { 'bin/grapevine': 'bin/grapevine.ts', 'lib/thread-main': 'src/io/store/sqlite/thread-main.ts' },
   platform: 'node',
   plugins: [
     {

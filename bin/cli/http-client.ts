@@ -175,7 +175,7 @@ function firstSet(...values: readonly (string | undefined)[]): string | undefine
 async function loadHttps(): Promise<typeof httpRequest> {
   const [{ request }, { trustMachineAuthorities }] = await Promise.all([
     import('node:https'),
-    import('../../src/io/machine-authorities.ts'),
+    import('../../src/io/host/machine-authorities.ts'),
   ]);
   trustMachineAuthorities();
   return request;

@@ -174,7 +174,7 @@ async function runOn(command: (host: Host) => Promise<number>): Promise<void> {
   const [{ systemClock }, { progressDisplay }, { trustMachineAuthorities }] = await Promise.all([
     import('../../migration/ports/clock.ts'),
     import('../../migration/terminal/progress-display.ts'),
-    import('../../src/io/machine-authorities.ts'),
+    import('../../src/io/host/machine-authorities.ts'),
   ]);
   allowSlowAddresses();
   trustMachineAuthorities();

@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod/mini';
-import { replaceFile } from '../../src/io/replace-file.ts';
+import { replaceFile } from '../../src/io/host/replace-file.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import type { AclSettings } from './acl-settings.ts';
 

@@ -1,5 +1,5 @@
 import type { ChannelCredentials, Client, ServiceError } from '@grpc/grpc-js';
-import { trustMachineAuthorities } from '../../src/io/machine-authorities.ts';
+import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import type { CheckDefinition } from './definition.ts';
 import type { Probe, ProbeResult } from './probe.ts';
 import { networkTimeoutMs } from './probe-tcp.ts';

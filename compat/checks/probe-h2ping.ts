@@ -1,5 +1,5 @@
 import { isIP } from 'node:net';
-import { trustMachineAuthorities } from '../../src/io/machine-authorities.ts';
+import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import { startDeadline } from './deadline.ts';
 import type { CheckDefinition } from './definition.ts';
 import { goNetworkError, splitHostPort } from './go-errors.ts';

@@ -2,7 +2,7 @@ import { type IncomingMessage, request as requestHttp, type RequestOptions } fro
 import { connect, isIP } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { createGunzip } from 'node:zlib';
-import { trustMachineAuthorities } from '../../src/io/machine-authorities.ts';
+import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import { startDeadline, type Deadline } from './deadline.ts';
 import type { CheckDefinition } from './definition.ts';
 import { goNetworkError } from './go-errors.ts';

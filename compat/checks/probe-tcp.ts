@@ -1,6 +1,6 @@
 import { connect as connectTcp, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { trustMachineAuthorities } from '../../src/io/machine-authorities.ts';
+import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import { nsPerMs } from '../wire/go-duration.ts';
 import { startDeadline } from './deadline.ts';
 import type { CheckDefinition } from './definition.ts';

@@ -1,6 +1,6 @@
 import { execFile, type ExecFileException } from 'node:child_process';
 import { promisify } from 'node:util';
-import { trustMachineAuthorities } from '../../src/io/machine-authorities.ts';
+import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import { parseArguments, type CloudArguments } from './arguments.ts';
 
 type Provider = (args: CloudArguments) => Promise<readonly string[]>;

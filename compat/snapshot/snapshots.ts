@@ -1,8 +1,8 @@
 import { mkdirSync, mkdtempSync, rmdirSync, rmSync } from 'node:fs';
 import { rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { damage, openArchiveDatabase } from '../../src/io/archive-database.ts';
-import { schemaVersion } from '../../src/io/sqlite-open.ts';
+import { damage, openArchiveDatabase } from '../../src/io/store/sqlite/archive-database.ts';
+import { schemaVersion } from '../../src/io/store/sqlite/open.ts';
 import { encode } from '../../src/kernel/codec.ts';
 import type { Turns } from '../../src/runtime/turns.ts';
 import { ArchiveDiff } from '../../src/state/archive-diff.ts';

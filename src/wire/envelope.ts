@@ -1,4 +1,4 @@
-// The format of every datagram and of every frame of a stream. Encryption is in src/io/gossip-seal.ts.
+// The format of every datagram and of every frame of a stream. Encryption is in src/io/gossip/seal.ts.
 //
 //   0      magic 0x67
 //   1      version of the envelope

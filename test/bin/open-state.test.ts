@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { openState } from '../../bin/open-state.ts';
-import { databaseFile } from '../../src/io/data-dir.ts';
+import { databaseFile } from '../../src/io/host/data-dir.ts';
 import { configOf } from '../packaging/docker-files.ts';
 
 test('a database that is put back as soon as the gateway has opened its own is noticed', async () => {

@@ -3,7 +3,7 @@ import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { SqliteStore } from '../../src/io/sqlite-store.ts';
+import { SqliteStore } from '../../src/io/store/sqlite/store.ts';
 import { sealedBy, sealingKeys } from '../../src/state/acl/secrets.ts';
 import { getAcl } from '../../src/state/acl/values.ts';
 import { FleetProcess, type FleetGateway } from '../support/fleet-process.ts';

@@ -1,5 +1,5 @@
 import type { OriginId } from '../../src/crdt/log-entry.ts';
-import { MemoryStore } from '../../src/io/memory-store.ts';
+import { MemoryStore } from '../support/memory-store.ts';
 import { Replica, type Step } from '../../src/node/replica.ts';
 import type { CatalogRegister, MemberHealth } from '../../src/state/catalog.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';

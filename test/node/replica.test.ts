@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
-import { SqliteStore } from '../../src/io/sqlite-store.ts';
+import { SqliteStore } from '../../src/io/store/sqlite/store.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { Command } from '../../src/state/command.ts';
 import type { Row } from '../../src/state/store.ts';

@@ -205,7 +205,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'conflicts grow without a bound',
-    file: 'src/io/sqlite-side-tables.ts',
+    file: 'src/io/store/sqlite/side-tables.ts',
     change: ['id - conflictsMax', '0'],
     caughtBy: ['io/stores', 'of more conflicts'],
   },

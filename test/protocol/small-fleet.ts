@@ -1,4 +1,4 @@
-import { MemoryStore } from '../../src/io/memory-store.ts';
+import { MemoryStore } from '../support/memory-store.ts';
 import type { Effect, Input } from '../../src/node/machine-port.ts';
 import type { Message } from '../../src/node/message.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';

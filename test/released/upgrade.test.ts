@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import Database from 'better-sqlite3';
-import { databaseFile } from '../../src/io/data-dir.ts';
+import { databaseFile } from '../../src/io/host/data-dir.ts';
 import { must } from '../../src/kernel/assert.ts';
 import type { FleetAnswer } from '../support/fleet-client.ts';
 import { FleetProcess } from '../support/fleet-process.ts';

@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { must } from '../../src/kernel/assert.ts';
 import type { Lane } from '../../src/wire/lane.ts';
-import { MemoryStore } from '../../src/io/memory-store.ts';
+import { MemoryStore } from '../support/memory-store.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { rowOf } from '../support/store-model.ts';
 import { cities, oneWayMs, type City } from './lib/cities.ts';

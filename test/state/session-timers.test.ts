@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
-import { MemoryStore } from '../../src/io/memory-store.ts';
+import { MemoryStore } from '../support/memory-store.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { SessionTimers } from '../../src/state/session-timers.ts';
 import { topic } from '../../src/state/topics.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { MemoryStore } from '../../src/io/memory-store.ts';
+import { MemoryStore } from '../support/memory-store.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { WriteScope } from '../../src/state/write-scope.ts';
 import { instantAt } from '../support/instant-at.ts';

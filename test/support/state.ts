@@ -11,7 +11,7 @@ import { LiveQueries } from '../../compat/watch/live-queries.ts';
 import type { Answer, ApiRequest, Method, Reply, RouteResult } from '../../compat/wire/http.ts';
 import { Query } from '../../compat/wire/query.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
-import { MemoryStore } from '../../src/io/memory-store.ts';
+import { MemoryStore } from './memory-store.ts';
 import { Replica, type Step } from '../../src/node/replica.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { Agent } from 'node:https';
-import { trustMachineAuthorities } from '../../../src/io/machine-authorities.ts';
+import { trustMachineAuthorities } from '../../../src/io/host/machine-authorities.ts';
 import { TailBuffer } from '../../checks/bounded-output.ts';
 import type { WatchHandler } from '../../config/resolve-watches.ts';
 

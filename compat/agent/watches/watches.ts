@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { WatchConfig } from '../../config/resolve-watches.ts';
 import { parseJson, renderJson } from '../../wire/go-json.ts';
-import type { Log } from '../../../src/io/logging.ts';
+import type { Log } from '../../../src/io/host/logging.ts';
 import { runHandler } from './watch-handler.ts';
 import { dataOf, pathOf } from './watch-request.ts';
 

@@ -12,7 +12,7 @@ import type { Route } from '../../../compat/routes/route.ts';
 import type { JsonObject } from '../../../compat/wire/go-json.ts';
 import type { Method, Reply, RouteResult } from '../../../compat/wire/http.ts';
 import type { OriginId } from '../../../src/crdt/log-entry.ts';
-import { MemoryStore } from '../../../src/io/memory-store.ts';
+import { MemoryStore } from '../../support/memory-store.ts';
 import type { LogLevel, LogLine } from '../../../src/kernel/log-line.ts';
 import { Replica } from '../../../src/node/replica.ts';
 import { DriveLoop } from '../../../src/runtime/drive-loop.ts';

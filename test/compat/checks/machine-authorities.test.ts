@@ -6,7 +6,10 @@ import { emptyCheck } from '../../../compat/checks/definition.ts';
 import { grpcProbe } from '../../../compat/checks/probe-grpc.ts';
 import { httpProbe } from '../../../compat/checks/probe-http.ts';
 import { tcpProbe } from '../../../compat/checks/probe-tcp.ts';
-import { renewMachineAuthorities, trustMachineAuthorities } from '../../../src/io/machine-authorities.ts';
+import {
+  renewMachineAuthorities,
+  trustMachineAuthorities,
+} from '../../../src/io/host/machine-authorities.ts';
 import { TestAuthority } from '../../support/certificates.ts';
 import { listen, startWebServer } from './servers.ts';
 

@@ -2,7 +2,7 @@ import { unrestricted } from '../../../compat/acl/access-control.ts';
 import type { DnsConfig } from '../../../compat/config/agent-config.ts';
 import { startDnsServer, type DnsServer, type DnsServerOptions } from '../../../compat/dns/dns-server.ts';
 import type { OriginId } from '../../../src/crdt/log-entry.ts';
-import { MemoryStore } from '../../../src/io/memory-store.ts';
+import { MemoryStore } from '../../support/memory-store.ts';
 import { Replica } from '../../../src/node/replica.ts';
 import type { Command } from '../../../src/state/command.ts';
 import type { ReadView } from '../../../src/state/store.ts';

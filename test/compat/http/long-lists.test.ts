@@ -7,7 +7,7 @@ import { BodyStore } from '../../../compat/http/body-store.ts';
 import { readTree } from '../../../compat/routes/kv/lists.ts';
 import { KeptPages } from '../../../compat/watch/kept-pages.ts';
 import type { StoredBody } from '../../../compat/wire/http.ts';
-import { SqliteStore } from '../../../src/io/sqlite-store.ts';
+import { SqliteStore } from '../../../src/io/store/sqlite/store.ts';
 import { Turns } from '../../../src/runtime/turns.ts';
 import { Machine, put } from '../../node/machine.ts';
 import { get, HttpFixture } from './http-fixture.ts';

@@ -1,4 +1,4 @@
-import { MemoryStore } from '../../../src/io/memory-store.ts';
+import { MemoryStore } from '../../support/memory-store.ts';
 import { Turns } from '../../../src/runtime/turns.ts';
 import { createHash } from 'node:crypto';
 import {
@@ -19,7 +19,7 @@ import fc from 'fast-check';
 import { pack } from 'tar-stream';
 import { readArchive } from '../../../compat/snapshot/archive-reader.ts';
 import { Snapshots } from '../../../compat/snapshot/snapshots.ts';
-import { SqliteStore } from '../../../src/io/sqlite-store.ts';
+import { SqliteStore } from '../../../src/io/store/sqlite/store.ts';
 import { Replica } from '../../../src/node/replica.ts';
 import type { OriginId } from '../../../src/crdt/log-entry.ts';
 import type { Command, CommandOutcome } from '../../../src/state/command.ts';

@@ -6,7 +6,7 @@ import type { InTurn } from '../../../compat/watch/in-turns.ts';
 import type { LongAnswer, Read, StoredBody } from '../../../compat/wire/http.ts';
 import { readKeys, readTree } from '../../../compat/routes/kv/lists.ts';
 import { unrestricted } from '../../../compat/acl/access-control.ts';
-import { MemoryStore } from '../../../src/io/memory-store.ts';
+import { MemoryStore } from '../../support/memory-store.ts';
 import type { Command } from '../../../src/state/command.ts';
 import { Machine, put } from '../../node/machine.ts';
 

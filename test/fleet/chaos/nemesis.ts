@@ -1,6 +1,6 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { databaseFile } from '../../../src/io/data-dir.ts';
+import { databaseFile } from '../../../src/io/host/data-dir.ts';
 import type { FleetGateway, FleetProcess } from '../../support/fleet-process.ts';
 import type { Rng } from '../../sim/lib/rng.ts';
 import { pause } from './clients.ts';

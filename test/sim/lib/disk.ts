@@ -1,4 +1,4 @@
-import { MemoryStore } from '../../../src/io/memory-store.ts';
+import { MemoryStore } from '../../support/memory-store.ts';
 import type { Row } from '../../../src/state/store.ts';
 
 /** Methods of the store that change nothing themselves. */

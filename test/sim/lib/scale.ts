@@ -1,4 +1,4 @@
-import { MemoryStore } from '../../../src/io/memory-store.ts';
+import { MemoryStore } from '../../support/memory-store.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Row } from '../../../src/state/store.ts';
 import { bootMachine, knownMembers } from './boot.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { MemoryStore } from '../../../../src/io/memory-store.ts';
+import { MemoryStore } from '../../../support/memory-store.ts';
 import { ask } from '../../../support/ask.ts';
 import { StateFixture } from '../../../support/state.ts';
 

@@ -1,0 +1,24 @@
+import { closeSync, fsyncSync, mkdirSync, openSync, renameSync, writeFileSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { StartupError } from '../../kernel/startup-error.ts';
+
+/**
+ * Replaces a file of the data directory as a whole: after a crash it has the old text or the new one, and when this
+ * returns the new one is on disk. Only its owner may read it.
+ * @throws StartupError when it cannot be written
+ */
+export function replaceFile(file: string, text: string): void {
+  try {
+    mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
+    const fresh = `${file}.new`;
+    writeFileSync(fresh, text, { mode: 0o600, flush: true });
+    renameSync(fresh, file);
+    const dir = openSync(dirname(file), 'r');
+    fsyncSync(dir);
+    closeSync(dir);
+  } catch (error) {
+    throw new StartupError(
+      `cannot write ${file}: ${(error as Error).message}: check space, ownership and permissions of data_dir`,
+    );
+  }
+}

@@ -1,0 +1,65 @@
+import type { Row } from '../../state/store.ts';
+import { RegisterMap } from './register-map.ts';
+
+/** Memory of an entry without its key and value, in bytes. Guess. */
+const entryBytes = 300;
+
+/** Rows with larger values are not cached: reading them again is cheaper. Guess. */
+const valueBytesMax = 2048;
+
+/**
+ * Rows that were read or written lately, so that a write does not have to ask SQLite for the row that it replaces.
+ * There are two generations: when the young one is full it becomes the old one, and the rows of the old one that were
+ * not read meanwhile are dropped. The store writes through the cache and clears it on every rollback, so it always
+ * agrees with the transaction.
+ */
+export class RowCache {
+  readonly #bytesMax: number;
+  #young = new RegisterMap<Row | null>();
+  #old = new RegisterMap<Row | null>();
+  #youngBytes = 0;
+
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax;
+  }
+
+  /** `null`: there is no such row. Undefined: not known. */
+  get(kind: number, key: string): Row | null | undefined {
+    const young = this.#young.get(kind, key);
+    if (young !== undefined) return young;
+    const old = this.#old.get(kind, key);
+    if (old !== undefined) this.#add(kind, key, old);
+    return old;
+  }
+
+  set(row: Row): void {
+    const { kind, key, value } = row;
+    if (value !== null && value.length > valueBytesMax) {
+      this.#young.delete(kind, key);
+      this.#old.delete(kind, key);
+    } else {
+      this.#add(kind, key, row);
+    }
+  }
+
+  setMissing(kind: number, key: string): void {
+    this.#add(kind, key, null);
+  }
+
+  clear(): void {
+    this.#young = new RegisterMap();
+    this.#old = new RegisterMap();
+    this.#youngBytes = 0;
+  }
+
+  #add(kind: number, key: string, row: Row | null): void {
+    const before = this.#young.get(kind, key);
+    if (before === undefined) this.#youngBytes += entryBytes + 2 * key.length;
+    this.#youngBytes += (row?.value?.length ?? 0) - (before?.value?.length ?? 0);
+    this.#young.set(kind, key, row);
+    if (this.#youngBytes <= this.#bytesMax / 2) return;
+    this.#old = this.#young;
+    this.#young = new RegisterMap();
+    this.#youngBytes = 0;
+  }
+}

@@ -1,0 +1,103 @@
+import type { Sql, Statement } from './sql.ts';
+import { Scans } from '../range-scan.ts';
+import { RowCache } from '../row-cache.ts';
+import { SqlitePages } from './pages.ts';
+
+/** Memory of the row cache. Guess. */
+const rowCacheBytesMax = 4 * 1024 * 1024;
+
+/** A connection to the database, and what is kept in memory of the state that it shows. */
+export class SqliteConnection {
+  readonly cache = new RowCache(rowCacheBytesMax);
+  readonly scans = new Scans();
+  readonly pages: SqlitePages;
+  readonly #rowsPerPage: number | undefined;
+  readonly #statements = new Map<string, Statement>();
+  #db: Sql;
+  #tableIndexes: number[] | undefined;
+  /** Set during a transaction. */
+  #tableIndexesBefore: number[] | undefined;
+
+  constructor(db: Sql, rowsPerPage: number | undefined) {
+    this.#db = db;
+    this.#rowsPerPage = rowsPerPage;
+    this.pages = new SqlitePages((sql) => this.statement(sql), rowsPerPage);
+  }
+
+  get inTransaction(): boolean {
+    return this.#tableIndexesBefore !== undefined;
+  }
+
+  /** Whether SQLite has rolled back by itself, as it does on a full or failing disk. */
+  get isAborted(): boolean {
+    return this.#db.inTransaction === false;
+  }
+
+  begin(): void {
+    this.statement('BEGIN IMMEDIATE').run();
+    this.#tableIndexesBefore = this.tableIndexes.slice();
+  }
+
+  commit(): void {
+    this.statement('COMMIT').run();
+    this.committed();
+  }
+
+  committed(): void {
+    this.#tableIndexesBefore = undefined;
+  }
+
+  rollBack(): void {
+    this.cache.clear();
+    this.#tableIndexes = this.#tableIndexesBefore;
+    this.#tableIndexesBefore = undefined;
+    if (!this.isAborted) this.statement('ROLLBACK').run();
+  }
+
+  /** By kind, with holes for kinds without rows. The first use reads all rows. */
+  get tableIndexes(): number[] {
+    if (this.#tableIndexes !== undefined) return this.#tableIndexes;
+    const indexes: number[] = [];
+    const rows = this.statement(tableIndexesSql).raw().all() as [number, number][];
+    for (const [kind, index] of rows) indexes[kind] = index;
+    return (this.#tableIndexes = indexes);
+  }
+
+  set tableIndexes(indexes: number[]) {
+    this.#tableIndexes = indexes;
+  }
+
+  statement(sql: string): Statement {
+    let statement = this.#statements.get(sql);
+    if (statement === undefined) this.#statements.set(sql, (statement = this.#db.prepare(plannedOnce(sql))));
+    return statement;
+  }
+
+  /** Another object for the same connection, without scans. */
+  successor(): SqliteConnection {
+    const successor = new SqliteConnection(this.#db, this.#rowsPerPage);
+    successor.tableIndexes = this.tableIndexes.slice();
+    return successor;
+  }
+
+  /** This object and its scans go on with another connection, which shows the same state. */
+  moveTo(db: Sql): void {
+    this.#db = db;
+    this.#statements.clear();
+  }
+}
+
+/**
+ * SQLite plans a query anew with each call where a bare parameter bounds a range or is a LIMIT, which takes ten times as long as
+ * a short read. A unary plus changes no value, and hides it from the planner.
+ */
+function plannedOnce(sql: string): string {
+  return sql.startsWith('SELECT') ? sql.replaceAll('?', '+?') : sql;
+}
+
+/** The highest index of each kind's rows, and of those that were removed. */
+const tableIndexesSql = `SELECT kind, max(highest) FROM (
+    SELECT kind, max(modify_index) AS highest FROM registers GROUP BY kind
+    UNION ALL
+    SELECT CAST(replace(name, 'table-index:', '') AS INTEGER), CAST(value AS INTEGER) FROM meta WHERE name LIKE 'table-index:%'
+  ) GROUP BY kind`;

@@ -1,0 +1,186 @@
+import { closeSync, fdatasync, fstatSync, openSync, read, statSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import Database from 'better-sqlite3';
+import { must } from '../../../kernel/assert.ts';
+import type { Sql } from './sql.ts';
+import { SqliteDisk } from './disk.ts';
+import type { OpenDatabase } from './open.ts';
+import { SqliteThread } from './thread.ts';
+
+const copyBytes = 1024 * 1024;
+
+/** How long readers may keep an earlier state. SQLite's log grows meanwhile. */
+const readersMsMax = 120_000;
+
+const pollMs = 20;
+
+/** Between two steps by which a long log is shortened. */
+const shorteningMs = 1000;
+
+/** The connections of a sliced transaction. */
+export interface SlicedConnections {
+  /** Shows the present state, whatever is committed later. */
+  readonly snapshot: Sql;
+  readonly thread: SqliteThread;
+  /** Puts on disk what the store's own connection has committed. The thread flushes by itself. */
+  flush(): void;
+  /** The transaction has ended. The snapshot is closed once nobody reads it. Who takes too long gets an error. */
+  release(isUnused: () => boolean): void;
+}
+
+/** The file of an open database, for those who use it beside its connection. */
+export class SqliteFile {
+  /** Undefined: the state is in memory, or need not outlive a crash. */
+  readonly disk: SqliteDisk | undefined;
+  readonly #open: OpenDatabase;
+  readonly #snapshots = new Set<Database.Database>();
+  /** Stays open as long as the database: a process that closes any descriptor of a file loses its lock on that file. */
+  #descriptor: number | undefined;
+  #thread: SqliteThread | undefined;
+  /** Copies and sliced transactions. While there are any, commits stay in SQLite's log. */
+  #users = 0;
+  #isFlushing = false;
+  /** The next look at a checkpoint, or at a log that is being shortened. */
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(open: OpenDatabase) {
+    this.#open = open;
+    if (open.file !== ':memory:') this.#descriptor = openSync(open.file, 'r+');
+    if (open.lock !== undefined) this.disk = new SqliteDisk(open);
+  }
+
+  /** Call it when a commit of about so many pages is on disk. */
+  checkpointIfDue(pages: number): void {
+    if (!this.#isInUse && this.disk?.isBusy === false && this.disk.isLogLong(pages))
+      this.disk.startCheckpoint(() => this.#shortenLog());
+  }
+
+  /** Undefined: the state is in memory, or the file cannot be opened now. */
+  openSliced(): SlicedConnections | undefined {
+    const snapshot = this.#openSnapshot();
+    if (snapshot === undefined) return undefined;
+    this.#use();
+    this.#snapshots.add(snapshot);
+    const release = (isUnused: () => boolean, leftMs = readersMsMax): void => {
+      if (!isUnused() && leftMs > 0 && snapshot.open) {
+        setTimeout(() => release(isUnused, leftMs - pollMs), pollMs).unref();
+        return;
+      }
+      snapshot.close();
+      this.#snapshots.delete(snapshot);
+      this.#endUse();
+    };
+    const flush = (): void => must(this.disk).flush();
+    return { snapshot, flush, thread: (this.#thread ??= new SqliteThread(snapshot.name)), release };
+  }
+
+  /** Copies the database while it is in use. The copy has all that was committed before the call. */
+  async copy(to: string): Promise<void> {
+    const { disk } = this;
+    if (disk === undefined) {
+      await this.#open.db.backup(to);
+      return;
+    }
+    while (this.#open.db.open && !(await this.#useWhole(disk))) await sleep(pollMs);
+    await writeFile(to, this.#chunks(), { mode: 0o600 }).finally(() => this.#endUse());
+  }
+
+  /** Closes the database. After a failed flush it throws instead: SQLite would delete its log, which the next start needs. */
+  close(): void {
+    this.#thread?.close();
+    for (const snapshot of this.#snapshots) snapshot.close();
+    if (this.#descriptor === undefined) return void this.#open.db.close();
+    this.disk?.hurry();
+    clearTimeout(this.#timer);
+    this.#open.db.close();
+    this.#open.lock?.close();
+    this.disk?.close();
+    closeSync(this.#descriptor);
+    this.#descriptor = undefined;
+  }
+
+  /** Moves all commits into the file, and keeps later ones out of it. Answers false while others use the file. */
+  #useWhole(disk: SqliteDisk): Promise<boolean> {
+    return new Promise((resolve, reject) =>
+      disk.whenIdle(() => {
+        if (this.#isInUse) return resolve(false);
+        disk.startCheckpoint(() => {
+          if (disk.error !== undefined) return reject(disk.error);
+          this.#use();
+          resolve(true);
+        });
+      }),
+    );
+  }
+
+  #openSnapshot(): Database.Database | undefined {
+    if (this.#open.lock === undefined) return undefined;
+    let snapshot: Database.Database | undefined;
+    try {
+      // Somebody has replaced the file, and the gateway will stop for it. The other file must not get this one's log.
+      if (statSync(this.#open.file).ino !== fstatSync(must(this.#descriptor)).ino) return undefined;
+      // Not read-only: such a connection would give up the lock that the process has on the file.
+      snapshot = new Database(this.#open.db.name, { fileMustExist: true });
+      return snapshot.exec('PRAGMA cache_size = -4000; BEGIN; SELECT 1 FROM meta LIMIT 1');
+    } catch {
+      snapshot?.close();
+      return undefined;
+    }
+  }
+
+  get #isInUse(): boolean {
+    return this.#users > 0 || this.#thread !== undefined;
+  }
+
+  #use(): void {
+    clearTimeout(this.#timer);
+    this.#users += 1;
+  }
+
+  #endUse(): void {
+    this.#users -= 1;
+    if (this.#users > 0 || !this.#open.db.open) return;
+    this.#thread?.startCheckpoint(must(this.#descriptor));
+    this.#afterCheckpoint();
+  }
+
+  #afterCheckpoint(): void {
+    if (this.#thread?.isBusy === true) {
+      this.#flush();
+      this.#timer = setTimeout(() => this.#afterCheckpoint(), pollMs).unref();
+      return;
+    }
+    this.#thread?.close();
+    this.#thread = undefined;
+    this.#shortenLog();
+  }
+
+  /** Sends to the disk what a checkpoint has written so far. Else it all goes at the end, and commits wait behind it. */
+  #flush(): void {
+    if (this.#isFlushing) return;
+    this.#isFlushing = true;
+    // SQLite's own flush reports a failing disk.
+    fdatasync(must(this.#descriptor), () => (this.#isFlushing = false));
+  }
+
+  #shortenLog(): void {
+    clearTimeout(this.#timer);
+    if (this.disk?.shortenLog() !== true) return;
+    this.#timer = setTimeout(() => this.#shortenLog(), shorteningMs).unref();
+  }
+
+  /** Each chunk is overwritten by the next one. */
+  async *#chunks(): AsyncIterable<Uint8Array> {
+    const { db } = this.#open;
+    const chunk = Buffer.allocUnsafe(copyBytes);
+    for (let at = 0; db.open;) {
+      const { bytesRead } = await promisify(read)(must(this.#descriptor), chunk, 0, copyBytes, at);
+      if (bytesRead === 0 && db.open) return;
+      at += bytesRead;
+      yield chunk.subarray(0, bytesRead);
+    }
+    throw new Error('the gateway stopped while its database was copied');
+  }
+}

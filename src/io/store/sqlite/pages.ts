@@ -1,0 +1,119 @@
+import type { Statement } from './sql.ts';
+import type { Kind } from '../../../state/kinds.ts';
+import { PageSize } from '../../../state/scan-rows.ts';
+import type { KeyRow, ScannedRow } from '../../../state/store.ts';
+
+/** Keys in a page without values, for each row of one with values. */
+const keysPerRow = 4;
+
+/** Larger values are read one by one, so that a page of them holds no more than it may. */
+const smallBytesMax = 4096;
+
+const ofRange = 'FROM registers WHERE kind = ? AND key >= ?';
+
+/**
+ * Reads pages of a range. SQLite puts all rows of a page into one text and one blob: to fetch them one by one would take four
+ * times as long.
+ */
+export class SqlitePages {
+  readonly #statement: (sql: string) => Statement;
+  readonly #rowsPerPage: number;
+
+  constructor(statement: (sql: string) => Statement, rowsPerPage = 250) {
+    this.#statement = statement;
+    this.#rowsPerPage = rowsPerPage;
+  }
+
+  /** For the pages of one scan. */
+  sizeOfPages(of: 'rows' | 'keys'): PageSize {
+    return new PageSize(of === 'rows' ? this.#rowsPerPage : keysPerRow * this.#rowsPerPage);
+  }
+
+  /** The first rows of a range, tombstones included, about `bytesMax` at most, and at least one. */
+  rows(
+    kind: Kind,
+    from: string,
+    to: string | undefined,
+    pageSize: PageSize,
+    bytesMax: number,
+  ): readonly ScannedRow[] {
+    const [keys, numbers, values] = this.#page(
+      "json_group_array(key), '[' || group_concat(create_index || ',' || modify_index || ',' || size) || ']', " +
+        "CAST(group_concat(small, '') AS BLOB)",
+      `key, create_index, modify_index, coalesce(length(value), -1) AS size,
+       CASE WHEN length(value) <= ${smallBytesMax} THEN value END AS small`,
+      ...([kind, from, to, pageSize.rows] as const),
+    ) as [string, string | null, Uint8Array | null];
+    const rows: ScannedRow[] = [];
+    if (numbers === null) return rows;
+    const facts = JSON.parse(numbers) as number[];
+    let passed = 0;
+    for (let at = 2; at < facts.length; at += 3) passed += Math.max(0, facts[at] as number);
+    pageSize.passed(facts.length / 3, passed);
+    let at = 0;
+    let bytes = 0;
+    for (const key of JSON.parse(keys) as string[]) {
+      const first = 3 * rows.length;
+      const size = facts[first + 2] as number;
+      let value: Uint8Array | null = null;
+      if (size > smallBytesMax) {
+        if (bytes + size > bytesMax && rows.length > 0) return rows;
+        value = this.#value(kind, key);
+      } else if (size >= 0) {
+        value = (values ?? none).subarray(at, (at += size));
+      }
+      bytes += size;
+      rows.push({
+        key,
+        value,
+        createIndex: facts[first] as number,
+        modifyIndex: facts[first + 1] as number,
+      });
+    }
+    return rows;
+  }
+
+  /** The first keys of a range, tombstones included. */
+  keys(
+    kind: Kind,
+    from: string,
+    to: string | undefined,
+    pageSize: PageSize,
+    limit = Infinity,
+  ): readonly KeyRow[] {
+    const [keys, numbers, passed] = this.#page(
+      "json_group_array(key), '[' || group_concat(modify_index || ',' || live) || ']', total(size)",
+      'key, modify_index, value IS NOT NULL AS live, length(value) AS size',
+      ...([kind, from, to, Math.min(limit, pageSize.rows)] as const),
+    ) as [string, string | null, number];
+    if (numbers === null) return [];
+    const facts = JSON.parse(numbers) as number[];
+    pageSize.passed(facts.length / 2, passed);
+    return (JSON.parse(keys) as string[]).map((key, at) => ({
+      key,
+      live: facts[2 * at + 1] === 1,
+      modifyIndex: facts[2 * at] as number,
+    }));
+  }
+
+  #page(
+    groups: string,
+    columns: string,
+    kind: Kind,
+    from: string,
+    to: string | undefined,
+    limit: number,
+  ): unknown {
+    const end = to === undefined ? '' : ' AND key < ?';
+    const sql = `SELECT ${groups} FROM (SELECT ${columns} ${ofRange}${end} ORDER BY key LIMIT ?)`;
+    const statement = this.#statement(sql).raw();
+    return to === undefined ? statement.get(kind, from, limit) : statement.get(kind, from, to, limit);
+  }
+
+  #value(kind: Kind, key: string): Uint8Array {
+    const sql = 'SELECT value FROM registers WHERE kind = ? AND key = ?';
+    return this.#statement(sql).pluck().get(kind, key) as Uint8Array;
+  }
+}
+
+const none = new Uint8Array();

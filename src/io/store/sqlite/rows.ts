@@ -1,0 +1,57 @@
+import type { Kind } from '../../../state/kinds.ts';
+import type { Row } from '../../../state/store.ts';
+
+// Rows as SQLite gives and takes them.
+
+export const columns =
+  'kind, key, term, timeline, stamp, born, origin, seq, beside, ix, create_index AS createIndex, modify_index AS modifyIndex, value';
+
+/** Left to itself, SQLite prefers the primary key, and reads all rows of the kind. */
+export const byIx = 'registers INDEXED BY registers_by_ix';
+
+/** A write changes a page of its table and two of an index, beside the pages of a long value. */
+export const [pagesPerWrite, pageBytes] = [3, 4096];
+
+export const getSql = `SELECT ${columns} FROM registers WHERE kind = ? AND key = ?`;
+
+export const pageByIxSql = `SELECT ${columns} FROM ${byIx} WHERE kind = ? AND ix = ? AND key >= ? ORDER BY key LIMIT ?`;
+
+export interface Query {
+  readonly sql: string;
+  readonly parameters: readonly unknown[];
+}
+
+/** `what`: the columns. */
+export function rangeQuery(
+  what: string,
+  kind: Kind,
+  from: string,
+  to: string | undefined,
+  limit?: number,
+): Query {
+  const sql =
+    `SELECT ${what} FROM registers WHERE kind = ? AND key >= ?${to === undefined ? '' : ' AND key < ?'}` +
+    ` ORDER BY key${limit === undefined ? '' : ' LIMIT ?'}`;
+  return { sql, parameters: [kind, from, to, limit].filter((each) => each !== undefined) };
+}
+
+export const putSql = `INSERT INTO registers (kind, key, term, timeline, stamp, born, origin, seq, beside, ix, create_index, modify_index, value)
+  VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (kind, key) DO UPDATE SET
+  term = excluded.term, timeline = excluded.timeline, stamp = excluded.stamp, born = excluded.born,
+  origin = excluded.origin, seq = excluded.seq, beside = excluded.beside, ix = excluded.ix,
+  create_index = excluded.create_index, modify_index = excluded.modify_index, value = excluded.value`;
+
+export function putParameters(row: Row, value: Uint8Array | null): unknown[] {
+  const { kind, key, term, timeline, stamp, born, origin, seq, beside, ix, createIndex, modifyIndex } = row;
+  return [kind, key, term, timeline, stamp, born, origin, seq, beside, ix, createIndex, modifyIndex, value];
+}
+
+/** V8 keeps up to 64 bytes on its heap, and gives them memory of their own when SQLite looks at them. A copy costs less. */
+const smallValues = Array.from({ length: 65 }, (_, length) => new Uint8Array(new ArrayBuffer(length)));
+
+/** The same bytes, until the next call. */
+export function offHeap(value: Uint8Array): Uint8Array {
+  const copy = smallValues[value.length];
+  copy?.set(value);
+  return copy ?? value;
+}

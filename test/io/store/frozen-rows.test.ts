@@ -1,0 +1,70 @@
+import { afterAll, expect, test } from '@jest/globals';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { MemoryStore } from '../../support/memory-store.ts';
+import { SqliteStore } from '../../../src/io/store/sqlite/store.ts';
+import { must } from '../../../src/kernel/assert.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import type { Row, RowView, Store } from '../../../src/state/store.ts';
+
+const kind = Kind.service;
+const dir = mkdtempSync(join(tmpdir(), 'grapevine-test-frozen-'));
+afterAll(() => rmSync(dir, { recursive: true }));
+
+let stamp = 0;
+
+/** Adds, changes and removes rows all over 701 keys. */
+function write(store: Store, rows: number): true {
+  for (let left = rows; left > 0; left--) {
+    const key = `k${(++stamp * 433) % 701}`;
+    const version = { term: 1, timeline: 0, stamp, born: 1, origin: 0, seq: 0, beside: 0 };
+    const ix = ['a', 'b'][stamp % 3] ?? null;
+    if (stamp % 5 === 0) store.remove(kind, key);
+    else
+      store.put({ ...version, kind, key, ix, value: Uint8Array.of(1), createIndex: 1, modifyIndex: stamp });
+  }
+  return true;
+}
+
+const reads: readonly ((view: RowView) => Iterable<Row | undefined>)[] = [
+  (view) => view.range(kind, '', undefined),
+  (view) => view.range(kind, 'k2', 'k5'),
+  (view) => view.byIndex(kind, 'a'),
+  (view) => Array.from({ length: 701 }, (_, nth) => view.get(kind, `k${nth}`)),
+];
+
+test.each<[string, () => Store]>([
+  ['memory', () => new MemoryStore()],
+  ['SQLite', () => new SqliteStore({ file: ':memory:' })],
+])('a frozen view of %s shows one moment, whatever is written between its rows', (_, open) => {
+  const store = open();
+  store.transact(() => write(store, 600));
+  for (const read of reads) {
+    const [expected, index] = [Array.from(read(store), (row) => row?.stamp), store.tableIndex(kind)];
+    const frozen = store.freeze([kind]);
+    store.transact(() => write(store, 50));
+    expect(Array.from(read(frozen), (row) => store.transact(() => write(store, 2)) && row?.stamp)).toEqual(
+      expected,
+    );
+    expect(frozen.tableIndex(kind)).toBe(index);
+    frozen.close();
+  }
+  store.close();
+});
+
+test('views that were frozen before and during a sliced transaction show nothing of it afterwards', () => {
+  const store = new SqliteStore({ file: join(dir, 'db') });
+  const all = (view: RowView) => reads.map((read) => Array.from(read(view), (row) => row?.stamp));
+  store.transact(() => write(store, 600));
+  const [first, before] = [all(store), store.freeze([kind])];
+  store.transact(() => write(store, 50));
+  const slice = must(store.beginSliced(() => undefined));
+  slice(() => false);
+  const [second, during] = [all(store), store.freeze([kind])];
+  while (!slice(() => write(store, 300)));
+  store.transact(() => write(store, 50));
+  expect([all(before), all(during)]).toEqual([first, second]);
+  expect(all(store)).not.toEqual(second);
+  store.close();
+});
