@@ -1,4 +1,4 @@
-import { phases } from '../src/state/migration-phases.ts';
+import { phases } from '../src/state/migration/phases.ts';
 import { startGateway, type GatewayProcess } from '../test/support/gateway-process.ts';
 import { startRealConsul, type RealConsul } from '../test/support/real-consul.ts';
 import { median } from './percentiles.ts';

@@ -9,7 +9,7 @@ import { databaseFile } from '../src/io/host/data-dir.ts';
 import type { Replica } from '../src/node/replica.ts';
 import type { DriveLoop } from '../src/runtime/drive-loop.ts';
 import { startBeats, type LoopHolds } from '../src/runtime/loop-holds.ts';
-import type { SessionTimers } from '../src/state/session-timers.ts';
+import type { SessionTimers } from '../src/state/sessions/timers.ts';
 
 export interface GatewayParts {
   readonly replica: Replica;

@@ -29,7 +29,7 @@ import { startHousekeeping } from '../src/runtime/housekeeping.ts';
 import { LoopHolds } from '../src/runtime/loop-holds.ts';
 import { Turns } from '../src/runtime/turns.ts';
 import { SessionExpiry } from '../src/runtime/session-expiry.ts';
-import { SessionTimers } from '../src/state/session-timers.ts';
+import { SessionTimers } from '../src/state/sessions/timers.ts';
 import { gatewayFacts } from './gateway-facts.ts';
 import { startMetrics } from './gateway-metrics.ts';
 import { ownApi } from './own-api.ts';

@@ -21,7 +21,7 @@ import type { DriveLoop } from '../src/runtime/drive-loop.ts';
 import { unseal } from '../src/state/acl/secrets.ts';
 import { findAcl, getAcl, tokensOver } from '../src/state/acl/values.ts';
 import type { Command, CommandOutcome, Propose } from '../src/state/command.ts';
-import { migrationSource, phaseRules } from '../src/state/migration-rules.ts';
+import { migrationSource, phaseRules } from '../src/state/migration/rules.ts';
 import type { Store } from '../src/state/store.ts';
 import { topic } from '../src/state/topics.ts';
 import { handOn } from './other-datacenter.ts';

@@ -14,7 +14,7 @@ import type { Log } from '../src/io/host/logging.ts';
 import { routeTable } from '../compat/routes/table.ts';
 import { evidenceFile } from '../migration/measure/shadow/evidence-store.ts';
 import type { Replica } from '../src/node/replica.ts';
-import { zoneOfKey } from '../src/state/zones.ts';
+import { zoneOfKey } from '../src/state/zones/zones.ts';
 import type { Fleet } from './open-fleet.ts';
 
 export interface MigrationParts {

@@ -2,10 +2,10 @@ import { packRenewal, unpackRenewal } from '../compat/fleet/peer-services.ts';
 import { notOwnedText } from '../compat/wire/refusal-reply.ts';
 import { renewalMsMax } from '../src/node/lost-sessions.ts';
 import { Kind } from '../src/state/kinds.ts';
-import type { SessionTimers } from '../src/state/session-timers.ts';
-import { getSession } from '../src/state/sessions.ts';
+import type { SessionTimers } from '../src/state/sessions/timers.ts';
+import { getSession } from '../src/state/sessions/sessions.ts';
 import type { ReadView } from '../src/state/store.ts';
-import { zoneOfKey } from '../src/state/zones.ts';
+import { zoneOfKey } from '../src/state/zones/zones.ts';
 import type { Fleet } from './open-fleet.ts';
 
 /** How long the gateway that created a session has to answer that it renewed it. */

@@ -1,5 +1,5 @@
 import type { StepReport } from '../../migration/authority/steps/step-coordinator.ts';
-import type { Phase } from '../../src/state/migration-phases.ts';
+import type { Phase } from '../../src/state/migration/phases.ts';
 import { FleetClient } from '../../test/support/fleet-client.ts';
 import { startAgent } from '../../test/support/agent-process.ts';
 import { gatewayCommand, type GatewayProcess } from '../../test/support/gateway-process.ts';

@@ -8,7 +8,7 @@ import {
 } from '../../migration/authority/operators/verification.ts';
 import type { Gate } from '../../migration/authority/steps/gates.ts';
 import { shellWord } from '../../migration/terminal/format.ts';
-import { phases } from '../../src/state/migration-phases.ts';
+import { phases } from '../../src/state/migration/phases.ts';
 import { columns, count, duration, printable } from './table.ts';
 
 // The texts that the commands of a live migration print.

@@ -1,5 +1,5 @@
-import { checksOfNode, checkValue, getNode, getService } from '../../src/state/catalog.ts';
-import { serfHealth } from '../../src/state/find-check.ts';
+import { checksOfNode, checkValue, getNode, getService } from '../../src/state/catalog/catalog.ts';
+import { serfHealth } from '../../src/state/catalog/find-check.ts';
 import type { CommitListener } from '../../src/runtime/drive-loop.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';

@@ -11,11 +11,11 @@ import {
   serviceValue,
   type CatalogCommand,
   type CatalogRegister,
-} from '../../src/state/catalog.ts';
-import { coordinateSet, type Coordinate } from '../../src/state/coordinates.ts';
+} from '../../src/state/catalog/catalog.ts';
+import { coordinateSet, type Coordinate } from '../../src/state/catalog/coordinates.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { ReadView } from '../../src/state/store.ts';
-import { catalogKey } from '../../src/state/catalog-key.ts';
+import { catalogKey } from '../../src/state/catalog/key.ts';
 import { encodeValue, type CheckValue, type NodeValue, type ServiceValue } from '../../src/state/values.ts';
 import { aliveHealth } from './own-catalog-entries.ts';
 

@@ -1,11 +1,11 @@
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import type { CommitListener } from '../../src/runtime/drive-loop.ts';
-import { getNode, type CatalogCommand } from '../../src/state/catalog.ts';
+import { getNode, type CatalogCommand } from '../../src/state/catalog/catalog.ts';
 import type { Propose } from '../../src/state/command.ts';
-import { coordinateOrigin } from '../../src/state/coordinates.ts';
+import { coordinateOrigin } from '../../src/state/catalog/coordinates.ts';
 import type { LocalCommand } from '../../src/state/local-registers.ts';
 import type { ReadView } from '../../src/state/store.ts';
-import { sourceTimelineOf } from '../../src/state/own-node-version.ts';
+import { sourceTimelineOf } from '../../src/state/catalog/own-node-version.ts';
 import { topic } from '../../src/state/topics.ts';
 import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values.ts';
 import type { Standing } from '../acl/registration-rights.ts';

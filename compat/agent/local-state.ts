@@ -1,4 +1,4 @@
-import { checkValue, getCheck, getService, serviceValue } from '../../src/state/catalog.ts';
+import { checkValue, getCheck, getService, serviceValue } from '../../src/state/catalog/catalog.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { ReadView, Row } from '../../src/state/store.ts';
 import { decodeValue, type CheckValue, type ServiceValue } from '../../src/state/values.ts';

@@ -1,8 +1,8 @@
 import { bytesEqual } from '../../src/kernel/codec.ts';
-import { getNode, nodeValue, type CatalogCommand } from '../../src/state/catalog.ts';
+import { getNode, nodeValue, type CatalogCommand } from '../../src/state/catalog/catalog.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { ReadView } from '../../src/state/store.ts';
-import { catalogKey, keySeparator } from '../../src/state/catalog-key.ts';
+import { catalogKey, keySeparator } from '../../src/state/catalog/key.ts';
 import { encodeValue, type CheckValue } from '../../src/state/values.ts';
 import { isLive } from '../fleet/member-status.ts';
 import type { MemberView } from '../fleet/fleet-port.ts';

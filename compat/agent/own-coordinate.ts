@@ -1,5 +1,5 @@
 import type { Propose } from '../../src/state/command.ts';
-import { coordinateSet, type Coordinate } from '../../src/state/coordinates.ts';
+import { coordinateSet, type Coordinate } from '../../src/state/catalog/coordinates.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { FleetPort } from '../fleet/fleet-port.ts';
 import type { RunnerPorts } from '../checks/runner-ports.ts';

@@ -1,4 +1,4 @@
-import type { CatalogCommand } from '../../src/state/catalog.ts';
+import type { CatalogCommand } from '../../src/state/catalog/catalog.ts';
 import type { Standing, StandingOf } from '../acl/registration-rights.ts';
 import type { LocalCheck, LocalService } from './local-entries.ts';
 import type { LocalState } from './local-state.ts';

@@ -1,6 +1,6 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
-import { keySeparator } from '../../src/state/catalog-key.ts';
-import { metaProblem } from '../../src/state/catalog-meta.ts';
+import { keySeparator } from '../../src/state/catalog/key.ts';
+import { metaProblem } from '../../src/state/catalog/meta.ts';
 import type { ServiceAddress, ServiceValue } from '../../src/state/values.ts';
 import { decodeCheckDefinition, type CheckDefinition } from '../checks/definition.ts';
 import { validateCheck, validateServiceChecks, type CheckPolicy } from '../checks/validate.ts';

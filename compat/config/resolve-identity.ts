@@ -1,4 +1,4 @@
-import { metaPairProblem, metaPairsMax } from '../../src/state/catalog-meta.ts';
+import { metaPairProblem, metaPairsMax } from '../../src/state/catalog/meta.ts';
 import type { AgentConfig } from './agent-config.ts';
 import { showValue } from './problems.ts';
 import type { Settings } from './settings.ts';

@@ -1,8 +1,8 @@
 import type { Steps } from '../../src/kernel/steps.ts';
 import { collected, each } from '../wire/stepped-answer.ts';
 import { isMaintenanceId } from '../agent/local-entries.ts';
-import { IndexMax, instancesOf, namesByAddress, withChecks } from '../../src/state/catalog-reads.ts';
-import { getNode, nodeValue, serviceValue } from '../../src/state/catalog.ts';
+import { IndexMax, instancesOf, namesByAddress, withChecks } from '../../src/state/catalog/reads.ts';
+import { getNode, nodeValue, serviceValue } from '../../src/state/catalog/catalog.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { ReadView, RowView } from '../../src/state/store.ts';

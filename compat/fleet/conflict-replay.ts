@@ -1,6 +1,6 @@
 import { compareVersions } from '../../src/crdt/version.ts';
 import type { Command, CommandOutcome, Propose } from '../../src/state/command.ts';
-import { conflictById, replayOf } from '../../src/state/conflicts.ts';
+import { conflictById, replayOf } from '../../src/state/zones/conflicts.ts';
 import type { ReadView, SetAside } from '../../src/state/store.ts';
 import { notOwnedText } from '../wire/refusal-reply.ts';
 import type { FleetOutcome, ReplayResult } from './fleet-port.ts';

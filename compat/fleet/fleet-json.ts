@@ -1,6 +1,6 @@
-import { keySeparator } from '../../src/state/catalog-key.ts';
+import { keySeparator } from '../../src/state/catalog/key.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import { externalNodes } from '../../src/state/zones.ts';
+import { externalNodes } from '../../src/state/zones/zones.ts';
 import { decodeKv, decodeValue } from '../../src/state/values.ts';
 import { goTime, goTimeMs } from '../wire/go-time.ts';
 import type { JsonValue } from '../wire/go-json.ts';

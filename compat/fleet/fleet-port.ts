@@ -1,5 +1,5 @@
 import type { OriginId } from '../../src/crdt/log-entry.ts';
-import type { Coordinate } from '../../src/state/coordinates.ts';
+import type { Coordinate } from '../../src/state/catalog/coordinates.ts';
 import type { MemberFacts, MemberState } from '../../src/swim/member.ts';
 import type { Endpoint } from '../../src/wire/endpoint.ts';
 
@@ -25,7 +25,7 @@ export interface MemberView {
 export type ZoneCause = 'founded' | 'delegated' | 'placed' | 'taken-over' | 'lent' | 'taken-back';
 
 export interface ZoneView {
-  /** A prefix of keys, or `externalNodes` (src/state/zones.ts). */
+  /** A prefix of keys, or `externalNodes` (src/state/zones/zones.ts). */
   readonly prefix: string;
   /** Node id of the owner. */
   readonly ownerId: string;

@@ -1,6 +1,6 @@
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import type { ReadView } from '../../src/state/store.ts';
-import { readZones } from '../../src/state/zones.ts';
+import { readZones } from '../../src/state/zones/zones.ts';
 import type { MemberFacts } from '../../src/swim/member.ts';
 import { serverTags } from '../agent/server-tags.ts';
 import type { GatewayFacts } from '../routes/context.ts';

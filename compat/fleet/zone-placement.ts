@@ -1,6 +1,6 @@
 import type { ZoneValue } from '../../src/state/values.ts';
-import type { ZonePlace } from '../../src/state/zone-commands.ts';
-import { zoneOfKey } from '../../src/state/zones.ts';
+import type { ZonePlace } from '../../src/state/zones/commands.ts';
+import { zoneOfKey } from '../../src/state/zones/zones.ts';
 
 /** A rule of `grapevine { zones = [...] }`: a zone to create, and the region or gateway to own it. */
 export type ZoneRule =

@@ -1,5 +1,5 @@
 import type { ZoneValue } from '../../src/state/values.ts';
-import { externalNodes, zoneOfKey, zonesUnder } from '../../src/state/zones.ts';
+import { externalNodes, zoneOfKey, zonesUnder } from '../../src/state/zones/zones.ts';
 import type { ReadScope } from './fleet-port.ts';
 
 type Prefixed = Pick<ZoneValue, 'prefix' | 'ownerId' | 'term'>;

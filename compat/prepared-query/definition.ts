@@ -1,5 +1,5 @@
 import { ok } from '../../src/kernel/result.ts';
-import { metaProblem } from '../../src/state/catalog-meta.ts';
+import { metaProblem } from '../../src/state/catalog/meta.ts';
 import type { Row } from '../../src/state/store.ts';
 import type { PreparedQueryValue, ServiceQuery } from '../../src/state/values.ts';
 import { renderStringMap } from '../wire/catalog-json.ts';

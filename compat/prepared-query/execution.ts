@@ -1,8 +1,8 @@
 import type { Steps } from '../../src/kernel/steps.ts';
-import { namesByAddress } from '../../src/state/catalog-reads.ts';
+import { namesByAddress } from '../../src/state/catalog/reads.ts';
 import { shuffled } from '../../src/kernel/shuffle.ts';
-import { nodeValue } from '../../src/state/catalog.ts';
-import { sortedByDistance } from '../../src/state/coordinates.ts';
+import { nodeValue } from '../../src/state/catalog/catalog.ts';
+import { sortedByDistance } from '../../src/state/catalog/coordinates.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { ReadView, RowView } from '../../src/state/store.ts';
 import { topic, type Dependencies } from '../../src/state/topics.ts';

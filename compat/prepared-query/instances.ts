@@ -1,5 +1,5 @@
 import type { Steps } from '../../src/kernel/steps.ts';
-import { IndexMax, instancesOf, withChecks } from '../../src/state/catalog-reads.ts';
+import { IndexMax, instancesOf, withChecks } from '../../src/state/catalog/reads.ts';
 import type { RowView } from '../../src/state/store.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import type { CheckValue, NodeValue, ServiceQuery, ServiceValue } from '../../src/state/values.ts';

@@ -3,8 +3,8 @@ import {
   allPreparedQueries,
   getPreparedQuery,
   preparedQueryValue,
-} from '../../src/state/prepared-queries.ts';
-import { uuidProblem } from '../../src/state/session-id.ts';
+} from '../../src/state/catalog/prepared-queries.ts';
+import { uuidProblem } from '../../src/state/sessions/id.ts';
 import type { ReadView, Row } from '../../src/state/store.ts';
 import type { PreparedQueryValue } from '../../src/state/values.ts';
 import { err, type Result } from '../../src/kernel/result.ts';

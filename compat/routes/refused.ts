@@ -1,4 +1,4 @@
-import { uuidProblem } from '../../src/state/session-id.ts';
+import { uuidProblem } from '../../src/state/sessions/id.ts';
 import {
   failure,
   json,

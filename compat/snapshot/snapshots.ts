@@ -5,7 +5,7 @@ import { damage, openArchiveDatabase } from '../../src/io/store/sqlite/archive-d
 import { schemaVersion } from '../../src/io/store/sqlite/open.ts';
 import { encode } from '../../src/kernel/codec.ts';
 import type { Turns } from '../../src/runtime/turns.ts';
-import { ArchiveDiff } from '../../src/state/archive-diff.ts';
+import { ArchiveDiff } from '../../src/state/restore/archive-diff.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { Command, CommandOutcome, Propose } from '../../src/state/command.ts';
 import type { GatewayFacts } from '../routes/context.ts';

@@ -1,5 +1,5 @@
 import type { Steps } from '../../src/kernel/steps.ts';
-import { catalogKinds } from '../../src/state/catalog-reads.ts';
+import { catalogKinds } from '../../src/state/catalog/reads.ts';
 import type { ReadView, RowView } from '../../src/state/store.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import { FoundTopics } from './found-topics.ts';

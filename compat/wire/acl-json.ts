@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { canonicalSessionId } from '../../src/state/session-id.ts';
+import { canonicalSessionId } from '../../src/state/sessions/id.ts';
 import type { ReadView, Row } from '../../src/state/store.ts';
 import { unseal } from '../../src/state/acl/secrets.ts';
 import { getAcl, type AclEntry, type AclGrants, type AclToken } from '../../src/state/acl/values.ts';

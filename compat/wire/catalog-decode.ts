@@ -1,5 +1,5 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
-import { keySeparator } from '../../src/state/catalog-key.ts';
+import { keySeparator } from '../../src/state/catalog/key.ts';
 import type { CheckValue, NodeValue, ServiceAddress, ServiceValue } from '../../src/state/values.ts';
 import {
   decodeHealthDefinition,

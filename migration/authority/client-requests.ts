@@ -1,4 +1,4 @@
-import type { Zones } from '../../src/state/zones.ts';
+import type { Zones } from '../../src/state/zones/zones.ts';
 import type { SessionStrategy } from '../copy-back/sessions/session-pairs.ts';
 import type { MigrationPart, PartContext } from '../ports/parts.ts';
 import { DualWriter } from './dual-write/dual-writer.ts';

@@ -4,9 +4,9 @@ import type { MigrationPort } from '../../compat/routes/grapevine/migration-port
 import { callerOf } from '../../compat/routes/rights.ts';
 import { jsonType, type Reply } from '../../compat/wire/http.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import { sourceIndexOf } from '../../src/state/source-index.ts';
-import { migrationSource, phaseRules } from '../../src/state/migration-rules.ts';
-import { readerOf } from '../../src/state/migration-phases.ts';
+import { sourceIndexOf } from '../../src/state/migration/source-index.ts';
+import { migrationSource, phaseRules } from '../../src/state/migration/rules.ts';
+import { readerOf } from '../../src/state/migration/phases.ts';
 import { openCatalogExport } from '../copy-back/catalog/catalog-export.ts';
 import { missingRights } from '../copy-back/rights.ts';
 import { openKeyCopyBack } from '../copy-back/keys/key-copy-back.ts';

@@ -1,4 +1,4 @@
-import type { MigrationKind } from '../../src/state/migration-phases.ts';
+import type { MigrationKind } from '../../src/state/migration/phases.ts';
 import type { SourceAsker } from '../source/proxy/source-proxy.ts';
 import { ConsulRequests, bodyText } from '../source/read/consul-requests.ts';
 import { decodeObjects } from '../source/read/decode.ts';

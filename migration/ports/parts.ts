@@ -1,7 +1,7 @@
 import type { Caller } from '../../compat/acl/access-control.ts';
 import type { AclSettings } from '../../compat/acl/acl-settings.ts';
 import type { ApiRequest } from '../../compat/wire/http.ts';
-import type { MigrationKind, MigrationSource, PhaseRule } from '../../src/state/migration-phases.ts';
+import type { MigrationKind, MigrationSource, PhaseRule } from '../../src/state/migration/phases.ts';
 import type { GatewayPort, SourceSettings } from './gateway-port.ts';
 import type { SourceProxy } from '../source/proxy/source-proxy.ts';
 

@@ -1,17 +1,17 @@
-import { checkValue } from '../state/catalog.ts';
+import { checkValue } from '../state/catalog/catalog.ts';
 import { Kind } from '../state/kinds.ts';
-import { releaseHoldings } from '../state/session-end.ts';
-import { sessionValue } from '../state/session-health.ts';
+import { releaseHoldings } from '../state/sessions/end.ts';
+import { sessionValue } from '../state/sessions/health.ts';
 import {
   invalidateSessionsOfCheck,
   invalidateSessionsOfNode,
   updateSessionChecks,
-} from '../state/sessions.ts';
+} from '../state/sessions/sessions.ts';
 import type { Row, SetAside } from '../state/store.ts';
-import { catalogKey, keySeparator } from '../state/catalog-key.ts';
+import { catalogKey, keySeparator } from '../state/catalog/key.ts';
 import type { WriteScope } from '../state/write-scope.ts';
-import { raiseTerm } from '../state/zone-commands.ts';
-import { lends, type Zone } from '../state/zones.ts';
+import { raiseTerm } from '../state/zones/commands.ts';
+import { lends, type Zone } from '../state/zones/zones.ts';
 import { grantContext } from './grants.ts';
 import type { ReplicaCore } from './replica-core.ts';
 

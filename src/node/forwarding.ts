@@ -1,10 +1,10 @@
 import type { Instant } from '../kernel/instant.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import { isFreshIndex } from '../kernel/stamp.ts';
-import { getKv, matchesIndex } from '../state/kv.ts';
+import { getKv, matchesIndex } from '../state/kv/kv.ts';
 import type { Refusal } from '../state/refusal.ts';
 import type { ReadView, Row } from '../state/store.ts';
-import { rowOfOp } from '../state/txn.ts';
+import { rowOfOp } from '../state/kv/txn.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import type { AppliedWaiters } from './applied-waiters.ts';
 import { isForwardable, type ForwardedCommand } from './command-schema.ts';

@@ -1,5 +1,5 @@
 import { coversRanges, noSeqs, rangesText } from '../crdt/seq-ranges.ts';
-import type { MigrationContext } from '../state/migration-commands.ts';
+import type { MigrationContext } from '../state/migration/commands.ts';
 import type { Fence } from '../state/values.ts';
 import type { ReplicaCore } from './replica-core.ts';
 

@@ -5,7 +5,7 @@ import { Kind } from '../state/kinds.ts';
 import { rowsInPages } from '../state/scan-rows.ts';
 import type { Row } from '../state/store.ts';
 import type { ZoneValue } from '../state/values.ts';
-import { externalNodes, type Zone, type Zones } from '../state/zones.ts';
+import { externalNodes, type Zone, type Zones } from '../state/zones/zones.ts';
 import type { Origin } from './origins.ts';
 import type { ReplicaCore } from './replica-core.ts';
 

@@ -4,7 +4,7 @@ import type { Steps } from '../kernel/steps.ts';
 import { prefixEnd } from '../kernel/utf8-order.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import { Kind } from '../state/kinds.ts';
-import type { ManyKeys } from '../state/many-keys.ts';
+import type { ManyKeys } from '../state/kv/many-keys.ts';
 import type { ReadView } from '../state/store.ts';
 import type { Effect, Input, Pool } from './machine-port.ts';
 import type { Replica } from './replica.ts';

@@ -1,5 +1,5 @@
 import type { Instant } from '../kernel/instant.ts';
-import { sessionTtlMultiplier } from '../state/session-timers.ts';
+import { sessionTtlMultiplier } from '../state/sessions/timers.ts';
 import { isLive, type Member } from '../swim/member.ts';
 import type { Replica } from './replica.ts';
 

@@ -1,8 +1,8 @@
 import type { CommandOutcome } from '../state/command.ts';
-import { phases, type PastStep, type PhaseRule } from '../state/migration-phases.ts';
+import { phases, type PastStep, type PhaseRule } from '../state/migration/phases.ts';
 import type { Kind } from '../state/kinds.ts';
 import type { Row } from '../state/store.ts';
-import type { TxnError, TxnResult } from '../state/txn.ts';
+import type { TxnError, TxnResult } from '../state/kv/txn.ts';
 import {
   bytes,
   flag,

@@ -1,19 +1,19 @@
 import { unreachable } from '../kernel/assert.ts';
 import { getAcl } from '../state/acl/values.ts';
-import { getNodeById, nodeValue } from '../state/catalog.ts';
+import { getNodeById, nodeValue } from '../state/catalog/catalog.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
-import { conflictById } from '../state/conflicts.ts';
+import { conflictById } from '../state/zones/conflicts.ts';
 import { isInExternalNodes, Kind } from '../state/kinds.ts';
-import { isGatewayVersion } from '../state/own-node-version.ts';
-import { ruleText } from '../state/migration-commands.ts';
-import { authorityOf, type Phase, type PhaseRule } from '../state/migration-phases.ts';
+import { isGatewayVersion } from '../state/catalog/own-node-version.ts';
+import { ruleText } from '../state/migration/commands.ts';
+import { authorityOf, type Phase, type PhaseRule } from '../state/migration/phases.ts';
 import { refused, type Refusal } from '../state/refusal.ts';
-import { getSession } from '../state/sessions.ts';
+import { getSession } from '../state/sessions/sessions.ts';
 import type { ReadView } from '../state/store.ts';
-import { catalogKey } from '../state/catalog-key.ts';
-import { isReadOnly, type Txn, type TxnOp } from '../state/txn.ts';
+import { catalogKey } from '../state/catalog/key.ts';
+import { isReadOnly, type Txn, type TxnOp } from '../state/kv/txn.ts';
 import { decodeValue, type CheckValue } from '../state/values.ts';
-import { externalNodes, lends, type Zone } from '../state/zones.ts';
+import { externalNodes, lends, type Zone } from '../state/zones/zones.ts';
 import type { ReplicaCore } from './replica-core.ts';
 
 /** Something that a command writes, and the gateway that decides it. */

@@ -3,15 +3,15 @@ import { coversRanges, parseRanges } from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
 import { nextStamp, type GatewayIndex } from '../kernel/stamp.ts';
 import { creatorTerm, deletionsWin, isCatalog, Kind, ownNodeTerm } from '../state/kinds.ts';
-import { nextOwnNodeTimeline } from '../state/own-node-version.ts';
-import { phaseRules, PhaseTable } from '../state/migration-rules.ts';
-import { authorityOf } from '../state/migration-phases.ts';
-import { defaultSourceTerm } from '../state/mirror.ts';
+import { nextOwnNodeTimeline } from '../state/catalog/own-node-version.ts';
+import { phaseRules, PhaseTable } from '../state/migration/rules.ts';
+import { authorityOf } from '../state/migration/phases.ts';
+import { defaultSourceTerm } from '../state/migration/mirror.ts';
 import type { Row, Store } from '../state/store.ts';
 import { topic, withTopics } from '../state/topics.ts';
-import { keySeparator } from '../state/catalog-key.ts';
+import { keySeparator } from '../state/catalog/key.ts';
 import { WriteScope, type ProcessStart, type WriteRights } from '../state/write-scope.ts';
-import { lends, readGrants, Zones, type Zone } from '../state/zones.ts';
+import { lends, readGrants, Zones, type Zone } from '../state/zones/zones.ts';
 import { Origins } from './origins.ts';
 
 export interface ReplicaOptions {

@@ -2,7 +2,7 @@ import { contiguousHead, noSeqs } from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import type { ZoneValue } from '../state/values.ts';
-import { externalNodes, zoneOfKey, zonesUnder } from '../state/zones.ts';
+import { externalNodes, zoneOfKey, zonesUnder } from '../state/zones/zones.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import { AppliedWaiters } from './applied-waiters.ts';
 import { Calls } from './calls.ts';

@@ -2,7 +2,7 @@ import type { ReplicatedRecord } from '../crdt/log-entry.ts';
 import { compareVersions } from '../crdt/version.ts';
 import { isReplicated, type Kind } from '../state/kinds.ts';
 import { quarantineRowsMax, type Row, type SetAside, type SetAsideTable } from '../state/store.ts';
-import type { Verdict, Zone } from '../state/zones.ts';
+import type { Verdict, Zone } from '../state/zones/zones.ts';
 import type { Origin } from './origins.ts';
 import type { FollowUpWrites } from './follow-up-writes.ts';
 import { recordOf } from './log-reader.ts';

@@ -1,6 +1,6 @@
 import type { Instant } from '../kernel/instant.ts';
 import type { Command } from '../state/command.ts';
-import { isReadOnly } from '../state/txn.ts';
+import { isReadOnly } from '../state/kv/txn.ts';
 
 /** When no message has come for this long after the start, no other gateway is there. */
 const silenceMsMax = 1000;

@@ -3,7 +3,7 @@ import { coversRanges, headOf, parseRanges, rangesText, type SeqRanges } from '.
 import type { Instant } from '../kernel/instant.ts';
 import { Kind } from '../state/kinds.ts';
 import { decodeValue, encodeValue, type Fence } from '../state/values.ts';
-import { readGrants, type Zones } from '../state/zones.ts';
+import { readGrants, type Zones } from '../state/zones/zones.ts';
 import type { ReplicaCore } from './replica-core.ts';
 
 /** The logs that the fleet is going to remove, or has just removed. */

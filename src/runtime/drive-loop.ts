@@ -3,7 +3,7 @@ import type { Instant } from '../kernel/instant.ts';
 import type { LargeCommands } from '../node/large-commands.ts';
 import type { Effect, Input } from '../node/machine-port.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
-import type { ManyKeys } from '../state/many-keys.ts';
+import type { ManyKeys } from '../state/kv/many-keys.ts';
 import type { Store } from '../state/store.ts';
 import { topic } from '../state/topics.ts';
 import { DiskWaits } from './disk-waits.ts';

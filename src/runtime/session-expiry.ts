@@ -1,4 +1,4 @@
-import type { SessionTimers } from '../state/session-timers.ts';
+import type { SessionTimers } from '../state/sessions/timers.ts';
 import type { ReadView } from '../state/store.ts';
 import type { DriveLoop } from './drive-loop.ts';
 

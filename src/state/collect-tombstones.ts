@@ -1,5 +1,5 @@
 import { isReplicated } from './kinds.ts';
-import { removeEndedLockDelays } from './lock-delays.ts';
+import { removeEndedLockDelays } from './kv/lock-delays.ts';
 import type { WriteScope } from './write-scope.ts';
 
 /**

@@ -1,17 +1,17 @@
 import type { AclCommand, AclOutcome } from './acl/commands.ts';
-import type { CatalogCommand, CatalogOutcome } from './catalog.ts';
+import type { CatalogCommand, CatalogOutcome } from './catalog/catalog.ts';
 import type { CollectTombstones, Collected } from './collect-tombstones.ts';
-import type { ConflictCommand, ConflictOutcome } from './conflicts.ts';
-import type { KvDelete, KvOutcome, KvPut } from './kv.ts';
+import type { ConflictCommand, ConflictOutcome } from './zones/conflicts.ts';
+import type { KvDelete, KvOutcome, KvPut } from './kv/kv.ts';
 import type { LocalCommand, LocalOutcome } from './local-registers.ts';
-import type { MigrationCommand, MigrationOutcome } from './migration-phases.ts';
-import type { MirrorApply, MirrorOutcome } from './mirror.ts';
-import type { PreparedQueryCommand, PreparedQueryOutcome } from './prepared-queries.ts';
+import type { MigrationCommand, MigrationOutcome } from './migration/phases.ts';
+import type { MirrorApply, MirrorOutcome } from './migration/mirror.ts';
+import type { PreparedQueryCommand, PreparedQueryOutcome } from './catalog/prepared-queries.ts';
 import type { Refusal } from './refusal.ts';
-import type { Restore, RestoreOutcome } from './restore.ts';
-import type { SessionCreate, SessionDestroy, SessionOutcome } from './sessions.ts';
-import type { Txn, TxnOutcome } from './txn.ts';
-import type { ZoneCommand, ZoneOutcome } from './zone-commands.ts';
+import type { Restore, RestoreOutcome } from './restore/restore.ts';
+import type { SessionCreate, SessionDestroy, SessionOutcome } from './sessions/sessions.ts';
+import type { Txn, TxnOutcome } from './kv/txn.ts';
+import type { ZoneCommand, ZoneOutcome } from './zones/commands.ts';
 
 /** Everything that changes state. Commands are data, so that a gateway can send one to the owner of the key. */
 export type Command =

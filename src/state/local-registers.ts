@@ -1,4 +1,4 @@
-import { applyCatalog, type CatalogCommand } from './catalog.ts';
+import { applyCatalog, type CatalogCommand } from './catalog/catalog.ts';
 import { Kind } from './kinds.ts';
 import type { Refusal } from './refusal.ts';
 import type { WriteScope } from './write-scope.ts';

@@ -1,7 +1,7 @@
 import { Kind } from './kinds.ts';
 import type { Row } from './store.ts';
 import { decodeValue, type CheckValue } from './values.ts';
-import { keySeparator } from './catalog-key.ts';
+import { keySeparator } from './catalog/key.ts';
 
 /**
  * Topics connect changes with blocking queries. A query names the topics that its result depends on; a commit names

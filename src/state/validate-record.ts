@@ -2,7 +2,7 @@ import type { ReplicatedRecord } from '../crdt/log-entry.ts';
 import { decode } from '../kernel/codec.ts';
 import { tableOfKey } from './acl/values.ts';
 import { firstLocalKind, Kind } from './kinds.ts';
-import { phases } from './migration-phases.ts';
+import { phases } from './migration/phases.ts';
 
 /**
  * What is wrong with a record from another gateway; undefined when it is valid. A valid record can be read by all

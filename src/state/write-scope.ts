@@ -6,7 +6,7 @@ import { atOnce, type Steps } from '../kernel/steps.ts';
 import { compareVersions, type Version } from '../crdt/version.ts';
 import { registersPerEntryMax, type ReplicatedRecord } from '../crdt/log-entry.ts';
 import { deletionsWin, isCatalog, isReplicated, ownNodeTerm, type Kind } from './kinds.ts';
-import type { ManyKeys } from './many-keys.ts';
+import type { ManyKeys } from './kv/many-keys.ts';
 import type { ReadView, Row, Store } from './store.ts';
 import { touchedTopics } from './topics.ts';
 

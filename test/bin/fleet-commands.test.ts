@@ -5,7 +5,7 @@ import { routeTable } from '../../compat/routes/table.ts';
 import type { RouteContext } from '../../compat/routes/context.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { encodeKv } from '../../src/state/values.ts';
-import { externalNodes } from '../../src/state/zones.ts';
+import { externalNodes } from '../../src/state/zones/zones.ts';
 import { HttpFixture } from '../compat/http/http-fixture.ts';
 import { FakeFleet, memberView, originOf, originView, zoneView } from '../support/fleet.ts';
 import { fleetAgent, StateFixture } from '../support/state.ts';

@@ -3,7 +3,7 @@ import { EntryApplier } from '../../src/replication/entry-applier.ts';
 import { OriginTable } from '../../src/replication/origin-table.ts';
 import { newStats } from '../../src/replication/stats.ts';
 import { contextOf } from '../../src/replication/superseded.ts';
-import { checkValue, getCheck } from '../../src/state/catalog.ts';
+import { checkValue, getCheck } from '../../src/state/catalog/catalog.ts';
 import { sessionTtlMs } from '../../compat/routes/session/decode.ts';
 import { LostSessions } from '../../src/node/lost-sessions.ts';
 import { Kind } from '../../src/state/kinds.ts';

@@ -2,11 +2,11 @@ import { expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { decideLeaf } from '../../migration/copy/rules/leaf-decision.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import { phaseRules, PhaseTable } from '../../src/state/migration-rules.ts';
-import { authorityOf, phases, type Phase } from '../../src/state/migration-phases.ts';
-import type { MirrorRecord } from '../../src/state/mirror.ts';
+import { phaseRules, PhaseTable } from '../../src/state/migration/rules.ts';
+import { authorityOf, phases, type Phase } from '../../src/state/migration/phases.ts';
+import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
 import { decodeKv, encodeKv } from '../../src/state/values.ts';
-import { readGrants, Zones } from '../../src/state/zones.ts';
+import { readGrants, Zones } from '../../src/state/zones/zones.ts';
 import { converge, Gateway } from './fleet.ts';
 import { bytes, put } from './machine.ts';
 

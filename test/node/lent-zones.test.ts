@@ -2,13 +2,13 @@ import { describe, expect, jest, test } from '@jest/globals';
 import type { LogEntry } from '../../src/crdt/log-entry.ts';
 import type { CommandOutcome } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import { sourceIndexOf } from '../../src/state/source-index.ts';
-import { migrationSource, phaseRules } from '../../src/state/migration-rules.ts';
-import { phases, type MigrationStep, type Phase, type PhaseRule } from '../../src/state/migration-phases.ts';
-import type { MirrorRecord } from '../../src/state/mirror.ts';
+import { sourceIndexOf } from '../../src/state/migration/source-index.ts';
+import { migrationSource, phaseRules } from '../../src/state/migration/rules.ts';
+import { phases, type MigrationStep, type Phase, type PhaseRule } from '../../src/state/migration/phases.ts';
+import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
 import { topic } from '../../src/state/topics.ts';
 import { encodeKv } from '../../src/state/values.ts';
-import { externalNodes, readGrants, Zones } from '../../src/state/zones.ts';
+import { externalNodes, readGrants, Zones } from '../../src/state/zones/zones.ts';
 import { converge, Gateway } from './fleet.ts';
 import { bytes, kvOp, put } from './machine.ts';
 

@@ -1,12 +1,12 @@
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { MemoryStore } from '../support/memory-store.ts';
 import { Replica, type Step } from '../../src/node/replica.ts';
-import type { CatalogRegister, MemberHealth } from '../../src/state/catalog.ts';
+import type { CatalogRegister, MemberHealth } from '../../src/state/catalog/catalog.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import { kvEntry, type KvEntry, type PutMode } from '../../src/state/kv.ts';
+import { kvEntry, type KvEntry, type PutMode } from '../../src/state/kv/kv.ts';
 import type { Store } from '../../src/state/store.ts';
-import type { TxnOp } from '../../src/state/txn.ts';
+import type { TxnOp } from '../../src/state/kv/txn.ts';
 import type { CheckValue, ServiceValue, SessionValue } from '../../src/state/values.ts';
 import { instantAt } from '../support/instant-at.ts';
 

@@ -4,7 +4,7 @@ import { forwardedCommand, isForwardable } from '../../src/node/command-schema.t
 import { forwardedOutcome } from '../../src/node/outcome-schema.ts';
 import type { CommandOutcome } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import type { MigrationCommand, MigrationStep, PhaseRule } from '../../src/state/migration-phases.ts';
+import type { MigrationCommand, MigrationStep, PhaseRule } from '../../src/state/migration/phases.ts';
 import { encodeValue } from '../../src/state/values.ts';
 import { recordProblem } from '../../src/state/validate-record.ts';
 import { fromBytes, toBytes } from '../../src/wire/schema.ts';

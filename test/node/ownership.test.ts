@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
-import type { CatalogRegister } from '../../src/state/catalog.ts';
+import type { CatalogRegister } from '../../src/state/catalog/catalog.ts';
 import { Kind, ownNodeTerm } from '../../src/state/kinds.ts';
-import { externalNodes } from '../../src/state/zones.ts';
+import { externalNodes } from '../../src/state/zones/zones.ts';
 import { converge, Gateway } from './fleet.ts';
 import { check, health, kvOp, put, register } from './machine.ts';
 

@@ -7,7 +7,7 @@ import { OriginTable } from '../../src/replication/origin-table.ts';
 import { newStats } from '../../src/replication/stats.ts';
 import { contextOf } from '../../src/replication/superseded.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import type { Phase } from '../../src/state/migration-phases.ts';
+import type { Phase } from '../../src/state/migration/phases.ts';
 import { Gateway } from './fleet.ts';
 import { kvOp, put } from './machine.ts';
 

@@ -1,8 +1,8 @@
 import { expect, test } from '@jest/globals';
 import { Kind } from '../../src/state/kinds.ts';
-import { allPreparedQueries, preparedQueryValue } from '../../src/state/prepared-queries.ts';
+import { allPreparedQueries, preparedQueryValue } from '../../src/state/catalog/prepared-queries.ts';
 import type { PreparedQueryValue, SessionValue } from '../../src/state/values.ts';
-import { externalNodes } from '../../src/state/zones.ts';
+import { externalNodes } from '../../src/state/zones/zones.ts';
 import { converge, Gateway } from './fleet.ts';
 import { register } from './machine.ts';
 

@@ -5,7 +5,7 @@ import { Rpc } from '../../src/node/rpc.ts';
 import type { RpcMessage } from '../../src/node/rpc-messages.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import type { TxnOp } from '../../src/state/txn.ts';
+import type { TxnOp } from '../../src/state/kv/txn.ts';
 import type { Endpoint } from '../../src/wire/endpoint.ts';
 import { converge, Gateway } from './fleet.ts';
 import { check, put, register, serviceOf } from './machine.ts';

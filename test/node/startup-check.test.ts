@@ -8,7 +8,7 @@ import type { PersistedMember } from '../../src/swim/member.ts';
 import { lanProfile } from '../../src/swim/profile.ts';
 import { Disk } from '../sim/lib/disk.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import { kvEntry } from '../../src/state/kv.ts';
+import { kvEntry } from '../../src/state/kv/kv.ts';
 import type { Message } from '../../src/node/message.ts';
 import { put, textOf } from './machine.ts';
 

@@ -4,7 +4,7 @@ import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { hasSeq, type SeqRanges } from '../../src/crdt/seq-ranges.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { decodeKv } from '../../src/state/values.ts';
-import { readGrants, Zones } from '../../src/state/zones.ts';
+import { readGrants, Zones } from '../../src/state/zones/zones.ts';
 import { converge, Gateway } from './fleet.ts';
 import { put } from './machine.ts';
 

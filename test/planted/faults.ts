@@ -103,7 +103,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'a grant carries no lock-delays',
-    file: 'src/state/lock-delays.ts',
+    file: 'src/state/kv/lock-delays.ts',
     change: ['of lockDelays)', 'of [])'],
     caughtBy: ['node/fleet-locks', 'keep their lock-delay'],
   },
@@ -199,7 +199,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'the way back ends lock-delays',
-    file: 'src/state/zone-commands.ts',
+    file: 'src/state/zones/commands.ts',
     change: ['ownerId === nodeId && !lent', 'ownerId === nodeId'],
     caughtBy: ['migration/authority/routing/lent-lock-delays', ''],
   },

@@ -1,4 +1,4 @@
-import type { Phase } from '../../src/state/migration-phases.ts';
+import type { Phase } from '../../src/state/migration/phases.ts';
 import { Migration } from './migration.ts';
 import type { SmallFleet } from './small-fleet.ts';
 

@@ -1,6 +1,6 @@
 import { headOf, parseRanges, rangesText, type SeqRanges } from '../../src/crdt/seq-ranges.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import type { PhaseRule } from '../../src/state/migration-phases.ts';
+import type { PhaseRule } from '../../src/state/migration/phases.ts';
 import { decodeKv, decodeValue, type ZoneValue } from '../../src/state/values.ts';
 
 interface Register {

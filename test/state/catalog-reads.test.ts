@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { catalogRoutes } from '../../compat/routes/catalog/catalog.ts';
 import { healthRoutes } from '../../compat/routes/catalog/health.ts';
-import type { CatalogCommand } from '../../src/state/catalog.ts';
+import type { CatalogCommand } from '../../src/state/catalog/catalog.ts';
 import type { CheckValue, ServiceValue } from '../../src/state/values.ts';
 import { StateFixture } from '../support/state.ts';
 

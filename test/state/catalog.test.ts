@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
-import { getNode, getNodeById, getService, nodeValue } from '../../src/state/catalog.ts';
-import { serfHealth } from '../../src/state/find-check.ts';
-import type { CatalogRegister } from '../../src/state/catalog.ts';
+import { getNode, getNodeById, getService, nodeValue } from '../../src/state/catalog/catalog.ts';
+import { serfHealth } from '../../src/state/catalog/find-check.ts';
+import type { CatalogRegister } from '../../src/state/catalog/catalog.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values.ts';
 import { StateFixture } from '../support/state.ts';

@@ -4,7 +4,7 @@ import {
   distanceSeconds,
   vivaldiSeconds,
   type Coordinate,
-} from '../../src/state/coordinates.ts';
+} from '../../src/state/catalog/coordinates.ts';
 
 const at = (x: number, more: Partial<Coordinate> = {}): Coordinate => ({
   ...coordinateOrigin,

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import type { CommandOutcome } from '../../src/state/command.ts';
-import type { PutMode } from '../../src/state/kv.ts';
+import type { PutMode } from '../../src/state/kv/kv.ts';
 import { check, health, Machine, put, register, textOf } from '../node/machine.ts';
 
 const one = '00000000-0000-4000-8000-00000000000a';

@@ -1,9 +1,9 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { Kind } from '../../src/state/kinds.ts';
-import { mirrorState, type MirrorApplied, type MirrorRecord } from '../../src/state/mirror.ts';
-import { getSession } from '../../src/state/sessions.ts';
-import { catalogKey } from '../../src/state/catalog-key.ts';
+import { mirrorState, type MirrorApplied, type MirrorRecord } from '../../src/state/migration/mirror.ts';
+import { getSession } from '../../src/state/sessions/sessions.ts';
+import { catalogKey } from '../../src/state/catalog/key.ts';
 import { decodeKv, encodeKv, encodeValue, type CheckValue } from '../../src/state/values.ts';
 import { StateFixture } from '../support/state.ts';
 

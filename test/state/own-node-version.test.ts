@@ -7,7 +7,7 @@ import {
   nextOwnNodeTimeline,
   sourceTimelineOf,
   sourceVersionOver,
-} from '../../src/state/own-node-version.ts';
+} from '../../src/state/catalog/own-node-version.ts';
 
 type Held = Version & { readonly value: Uint8Array | null };
 

@@ -1,10 +1,10 @@
 import { describe, expect, jest, test } from '@jest/globals';
 import fc from 'fast-check';
-import { ArchiveDiff } from '../../src/state/archive-diff.ts';
+import { ArchiveDiff } from '../../src/state/restore/archive-diff.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import { kvEntry } from '../../src/state/kv.ts';
-import type { Restored } from '../../src/state/restore.ts';
-import { getSession } from '../../src/state/sessions.ts';
+import { kvEntry } from '../../src/state/kv/kv.ts';
+import type { Restored } from '../../src/state/restore/restore.ts';
+import { getSession } from '../../src/state/sessions/sessions.ts';
 import type { NodeValue, ServiceValue } from '../../src/state/values.ts';
 import { StateFixture } from '../support/state.ts';
 

@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { MemoryStore } from '../support/memory-store.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import { SessionTimers } from '../../src/state/session-timers.ts';
+import { SessionTimers } from '../../src/state/sessions/timers.ts';
 import { topic } from '../../src/state/topics.ts';
 import { encodeValue, type SessionValue } from '../../src/state/values.ts';
 

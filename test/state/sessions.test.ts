@@ -1,8 +1,8 @@
 import { describe, expect, test } from '@jest/globals';
-import { canonicalSessionId, sessionIdProblem } from '../../src/state/session-id.ts';
-import { checkValue, getCheck } from '../../src/state/catalog.ts';
+import { canonicalSessionId, sessionIdProblem } from '../../src/state/sessions/id.ts';
+import { checkValue, getCheck } from '../../src/state/catalog/catalog.ts';
 import type { Row } from '../../src/state/store.ts';
-import { getSession } from '../../src/state/sessions.ts';
+import { getSession } from '../../src/state/sessions/sessions.ts';
 import { decodeKv, type CheckValue, type SessionValue } from '../../src/state/values.ts';
 import { StateFixture } from '../support/state.ts';
 import { Kind } from '../../src/state/kinds.ts';

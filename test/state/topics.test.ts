@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { Kind } from '../../src/state/kinds.ts';
 import type { Row } from '../../src/state/store.ts';
 import { touchedTopics } from '../../src/state/topics.ts';
-import { catalogKey } from '../../src/state/catalog-key.ts';
+import { catalogKey } from '../../src/state/catalog/key.ts';
 import { encodeValue } from '../../src/state/values.ts';
 import { check } from '../node/machine.ts';
 import { rowOf } from '../support/store-model.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { Kind } from '../../src/state/kinds.ts';
-import { isReadOnly, type KvVerb, type TxnOp, type TxnOutcome } from '../../src/state/txn.ts';
+import { isReadOnly, type KvVerb, type TxnOp, type TxnOutcome } from '../../src/state/kv/txn.ts';
 import type { Row } from '../../src/state/store.ts';
 import type { NodeValue } from '../../src/state/values.ts';
 import { StateFixture } from '../support/state.ts';

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { MemoryStore } from '../support/memory-store.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { encodeValue, type ZoneValue } from '../../src/state/values.ts';
-import { readZones, zoneOfKey } from '../../src/state/zones.ts';
+import { readZones, zoneOfKey } from '../../src/state/zones/zones.ts';
 import { rowOf } from '../support/store-model.ts';
 
 function zone(prefix: string): ZoneValue {

@@ -17,7 +17,7 @@ import type {
 } from '../../compat/fleet/fleet-port.ts';
 import { serverTags } from '../../compat/agent/server-tags.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
-import type { Coordinate } from '../../src/state/coordinates.ts';
+import type { Coordinate } from '../../src/state/catalog/coordinates.ts';
 import type { Endpoint } from '../../src/wire/endpoint.ts';
 
 /** A node id from a short name. */

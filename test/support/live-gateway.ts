@@ -3,8 +3,8 @@ import { systemClock } from '../../migration/ports/clock.ts';
 import type { GatewayMember, GatewayPort, SourceSettings } from '../../migration/ports/gateway-port.ts';
 import type { MigrationSettings, PartContext, Phases } from '../../migration/ports/parts.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
-import type { MigrationKind, Phase, PhaseRule } from '../../src/state/migration-phases.ts';
-import { readGrants, Zones } from '../../src/state/zones.ts';
+import type { MigrationKind, Phase, PhaseRule } from '../../src/state/migration/phases.ts';
+import { readGrants, Zones } from '../../src/state/zones/zones.ts';
 import { StateFixture } from './state.ts';
 import { keepBody } from './keep-body.ts';
 

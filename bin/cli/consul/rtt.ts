@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { vivaldiSeconds, type Coordinate } from '../../../src/state/coordinates.ts';
+import { vivaldiSeconds, type Coordinate } from '../../../src/state/catalog/coordinates.ts';
 import { CommandFailure, Misuse, during } from '../failure.ts';
 import { boolFlag } from '../flags.ts';
 import type { Api } from './api.ts';

@@ -1,6 +1,6 @@
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import type { AclGrantsOrder, AclLink } from '../../../src/state/acl/links.ts';
-import { canonicalSessionId } from '../../../src/state/session-id.ts';
+import { canonicalSessionId } from '../../../src/state/sessions/id.ts';
 import { isIdentityName } from '../../acl/identities.ts';
 import { templates } from '../../acl/templates.ts';
 import { nsPerSecond } from '../../wire/go-duration.ts';

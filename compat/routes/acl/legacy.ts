@@ -8,7 +8,7 @@ import {
   type AclToken,
 } from '../../../src/state/acl/values.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import { uuidProblem } from '../../../src/state/session-id.ts';
+import { uuidProblem } from '../../../src/state/sessions/id.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import { parseRules } from '../../acl/rules.ts';
 import { translateRules } from '../../acl/translate-rules.ts';

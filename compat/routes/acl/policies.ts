@@ -1,6 +1,6 @@
 import { findAcl, getAcl, listAcl, type AclPolicy } from '../../../src/state/acl/values.ts';
 import { builtInPolicies } from '../../../src/state/acl/built-in.ts';
-import { canonicalSessionId, uuidProblem } from '../../../src/state/session-id.ts';
+import { canonicalSessionId, uuidProblem } from '../../../src/state/sessions/id.ts';
 import { parseRules } from '../../acl/rules.ts';
 import { listedPolicyJson, policyJson } from '../../wire/acl-json.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';

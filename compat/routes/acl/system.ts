@@ -14,7 +14,7 @@ import { decodeAclBody } from './decode.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import type { Route } from '../route.ts';
-import { uuidProblem } from '../../../src/state/session-id.ts';
+import { uuidProblem } from '../../../src/state/sessions/id.ts';
 
 /** PUT /v1/acl/bootstrap — makes the first token, once for the fleet; it takes no token. */
 async function bootstrapRoute(request: ApiRequest, context: RouteContext, acl: AclPort): Promise<Reply> {

@@ -1,8 +1,8 @@
 import type { AclTakeOver } from '../../../src/state/acl/commands.ts';
 import type { AclGrants } from '../../../src/state/acl/values.ts';
-import { authorityOf } from '../../../src/state/migration-phases.ts';
-import { migrationSource, phaseRules } from '../../../src/state/migration-rules.ts';
-import { canonicalSessionId } from '../../../src/state/session-id.ts';
+import { authorityOf } from '../../../src/state/migration/phases.ts';
+import { migrationSource, phaseRules } from '../../../src/state/migration/rules.ts';
+import { canonicalSessionId } from '../../../src/state/sessions/id.ts';
 import { GoFields, renderJson } from '../../wire/go-json.ts';
 import { parseGoTime } from '../../wire/go-time.ts';
 import { failure, json, type ApiRequest, type Reply } from '../../wire/http.ts';

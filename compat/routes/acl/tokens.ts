@@ -9,7 +9,7 @@ import {
   type AclEntry,
   type AclToken,
 } from '../../../src/state/acl/values.ts';
-import { canonicalSessionId, uuidProblem } from '../../../src/state/session-id.ts';
+import { canonicalSessionId, uuidProblem } from '../../../src/state/sessions/id.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import { listedTokenJson, policyJson, roleJson, tokenJson } from '../../wire/acl-json.ts';
 import { formatGoDuration, nsPerMs } from '../../wire/go-duration.ts';

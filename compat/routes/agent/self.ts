@@ -1,6 +1,6 @@
 import { Kind } from '../../../src/state/kinds.ts';
 import type { ReadView } from '../../../src/state/store.ts';
-import { catalogKey } from '../../../src/state/catalog-key.ts';
+import { catalogKey } from '../../../src/state/catalog/key.ts';
 import { decodeValue, type CoordinateValue } from '../../../src/state/values.ts';
 import { consulVersion, nodeMeta } from '../../agent/own-catalog-entries.ts';
 import { json, type ApiRequest, type RouteResult } from '../../wire/http.ts';

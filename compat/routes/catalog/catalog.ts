@@ -5,11 +5,11 @@ import {
   tableIndex,
   type Instance,
   type ServiceTags,
-} from '../../../src/state/catalog-reads.ts';
-import { nodeValue, servicesOfNode, serviceValue } from '../../../src/state/catalog.ts';
+} from '../../../src/state/catalog/reads.ts';
+import { nodeValue, servicesOfNode, serviceValue } from '../../../src/state/catalog/catalog.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { topic } from '../../../src/state/topics.ts';
-import { catalogKey } from '../../../src/state/catalog-key.ts';
+import { catalogKey } from '../../../src/state/catalog/key.ts';
 import type { Steps } from '../../../src/kernel/steps.ts';
 import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
 import { knownDatacenters } from '../../fleet/datacenters.ts';

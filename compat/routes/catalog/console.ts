@@ -4,10 +4,10 @@ import {
   findNode,
   IndexMax,
   tableIndex,
-} from '../../../src/state/catalog-reads.ts';
-import { checkValue, nodeValue, servicesOfNode, serviceValue } from '../../../src/state/catalog.ts';
-import { sessionValue } from '../../../src/state/session-health.ts';
-import { catalogKey, keySeparator } from '../../../src/state/catalog-key.ts';
+} from '../../../src/state/catalog/reads.ts';
+import { checkValue, nodeValue, servicesOfNode, serviceValue } from '../../../src/state/catalog/catalog.ts';
+import { sessionValue } from '../../../src/state/sessions/health.ts';
+import { catalogKey, keySeparator } from '../../../src/state/catalog/key.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { RowView, ScannedRow } from '../../../src/state/store.ts';
 import { topic } from '../../../src/state/topics.ts';

@@ -5,7 +5,7 @@ import {
   coordinateSet,
   coordinatesOfNode,
   coordinateValue,
-} from '../../../src/state/coordinates.ts';
+} from '../../../src/state/catalog/coordinates.ts';
 import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { topic } from '../../../src/state/topics.ts';

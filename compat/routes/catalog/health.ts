@@ -4,9 +4,9 @@ import {
   tableIndex,
   withChecks,
   type InstanceWithChecks,
-} from '../../../src/state/catalog-reads.ts';
-import { catalogKey } from '../../../src/state/catalog-key.ts';
-import { checkValue, getService, nodeFloorKey } from '../../../src/state/catalog.ts';
+} from '../../../src/state/catalog/reads.ts';
+import { catalogKey } from '../../../src/state/catalog/key.ts';
+import { checkValue, getService, nodeFloorKey } from '../../../src/state/catalog/catalog.ts';
 import type { Dependencies } from '../../../src/state/topics.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Row, RowView } from '../../../src/state/store.ts';

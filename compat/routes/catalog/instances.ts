@@ -4,7 +4,7 @@ import {
   instancesOf,
   type Instance,
   type ServiceTags,
-} from '../../../src/state/catalog-reads.ts';
+} from '../../../src/state/catalog/reads.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import { topic } from '../../../src/state/topics.ts';

@@ -7,7 +7,7 @@ import {
   serviceValue,
   type CatalogDeregister,
   type CatalogRegister,
-} from '../../../src/state/catalog.ts';
+} from '../../../src/state/catalog/catalog.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import { encodeValue, type CheckValue, type NodeValue } from '../../../src/state/values.ts';
 import type { Caller } from '../../acl/access-control.ts';

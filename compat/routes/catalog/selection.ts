@@ -1,6 +1,6 @@
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
-import { catalogKinds, nodeNamed, type IndexMax } from '../../../src/state/catalog-reads.ts';
-import { distancesFrom, nearestFirst } from '../../../src/state/coordinates.ts';
+import { catalogKinds, nodeNamed, type IndexMax } from '../../../src/state/catalog/reads.ts';
+import { distancesFrom, nearestFirst } from '../../../src/state/catalog/coordinates.ts';
 import type { Dependencies } from '../../../src/state/topics.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { RowView } from '../../../src/state/store.ts';

@@ -1,6 +1,6 @@
 import type { Steps } from '../../../src/kernel/steps.ts';
-import { mergedChecks } from '../../../src/state/catalog-reads.ts';
-import { nodeValue } from '../../../src/state/catalog.ts';
+import { mergedChecks } from '../../../src/state/catalog/reads.ts';
+import { nodeValue } from '../../../src/state/catalog/catalog.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { ScannedRow } from '../../../src/state/store.ts';
 import type { NodeValue } from '../../../src/state/values.ts';

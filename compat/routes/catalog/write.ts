@@ -1,5 +1,5 @@
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
-import type { CatalogRegister } from '../../../src/state/catalog.ts';
+import type { CatalogRegister } from '../../../src/state/catalog/catalog.ts';
 import {
   checkNodeId,
   decodeCheck,

@@ -1,9 +1,9 @@
 import { zonesInScope } from '../../fleet/zones-in-scope.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import { authorityOf } from '../../../src/state/migration-phases.ts';
-import { phaseRules, PhaseTable } from '../../../src/state/migration-rules.ts';
-import { sourceIndexOf } from '../../../src/state/source-index.ts';
-import { readGrants, Zones } from '../../../src/state/zones.ts';
+import { authorityOf } from '../../../src/state/migration/phases.ts';
+import { phaseRules, PhaseTable } from '../../../src/state/migration/rules.ts';
+import { sourceIndexOf } from '../../../src/state/migration/source-index.ts';
+import { readGrants, Zones } from '../../../src/state/zones/zones.ts';
 import { decodeKv } from '../../../src/state/values.ts';
 import { memberRow, originRow, zoneRow } from '../../fleet/fleet-json.ts';
 import { goTimeMs } from '../../wire/go-time.ts';

@@ -1,8 +1,8 @@
 import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import type { MirrorRecord } from '../../../src/state/mirror.ts';
-import { catalogKey, keySeparator } from '../../../src/state/catalog-key.ts';
+import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
+import { catalogKey, keySeparator } from '../../../src/state/catalog/key.ts';
 import {
   encodeKv,
   encodeValue,

@@ -1,10 +1,15 @@
 import type { Steps } from '../../../src/kernel/steps.ts';
 import { compareUtf8, prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import { mirrorName, mirrorState, type MirrorApplied, type MirrorRecord } from '../../../src/state/mirror.ts';
+import {
+  mirrorName,
+  mirrorState,
+  type MirrorApplied,
+  type MirrorRecord,
+} from '../../../src/state/migration/mirror.ts';
 import { rowsInPages } from '../../../src/state/scan-rows.ts';
 import type { ReadView, Row } from '../../../src/state/store.ts';
-import { keySeparator } from '../../../src/state/catalog-key.ts';
+import { keySeparator } from '../../../src/state/catalog/key.ts';
 import type { Caller } from '../../acl/access-control.ts';
 import { each, inTurns } from '../../watch/in-turns.ts';
 import { GoFields } from '../../wire/go-json.ts';

@@ -1,6 +1,6 @@
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Caller } from '../../acl/access-control.ts';
-import { externalNodes } from '../../../src/state/zones.ts';
+import { externalNodes } from '../../../src/state/zones/zones.ts';
 import type { FleetOutcome, FleetPort, ReplayResult } from '../../fleet/fleet-port.ts';
 import { conflictRow, quarantineRow, shownKey, zoneRow } from '../../fleet/fleet-json.ts';
 import { renderJson, type GoFields } from '../../wire/go-json.ts';

@@ -1,7 +1,7 @@
 import { ok, type Result } from '../../../src/kernel/result.ts';
 import type { Dependencies } from '../../../src/state/topics.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import { getKv, type PutMode } from '../../../src/state/kv.ts';
+import { getKv, type PutMode } from '../../../src/state/kv/kv.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import { topic } from '../../../src/state/topics.ts';
 import { decodeKv } from '../../../src/state/values.ts';

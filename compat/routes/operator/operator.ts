@@ -1,6 +1,6 @@
 import type { Steps } from '../../../src/kernel/steps.ts';
 import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
-import { serviceValue } from '../../../src/state/catalog.ts';
+import { serviceValue } from '../../../src/state/catalog/catalog.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import { topic } from '../../../src/state/topics.ts';

@@ -5,8 +5,8 @@ import {
   allPreparedQueries,
   getPreparedQuery,
   preparedQueryValue,
-} from '../../../src/state/prepared-queries.ts';
-import { canonicalSessionId, uuidProblem } from '../../../src/state/session-id.ts';
+} from '../../../src/state/catalog/prepared-queries.ts';
+import { canonicalSessionId, uuidProblem } from '../../../src/state/sessions/id.ts';
 import { topic } from '../../../src/state/topics.ts';
 import { decodeDefinition, definitionProblem, renderDefinition } from '../../prepared-query/definition.ts';
 import { refuseForeign } from '../../wire/catalog-decode.ts';

@@ -1,10 +1,10 @@
-import { IndexMax } from '../../../src/state/catalog-reads.ts';
+import { IndexMax } from '../../../src/state/catalog/reads.ts';
 import type { CommandOutcome } from '../../../src/state/command.ts';
 import type { Dependencies } from '../../../src/state/topics.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import { canonicalSessionId, sessionIdProblem } from '../../../src/state/session-id.ts';
-import { sessionValue } from '../../../src/state/session-health.ts';
-import { getSession } from '../../../src/state/sessions.ts';
+import { canonicalSessionId, sessionIdProblem } from '../../../src/state/sessions/id.ts';
+import { sessionValue } from '../../../src/state/sessions/health.ts';
+import { getSession } from '../../../src/state/sessions/sessions.ts';
 import type { Row, RowView, ScannedRow } from '../../../src/state/store.ts';
 import { topic } from '../../../src/state/topics.ts';
 import type { Caller } from '../../acl/access-control.ts';

@@ -1,5 +1,5 @@
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
-import type { CatalogVerb, KvVerb, TxnOp } from '../../../src/state/txn.ts';
+import type { CatalogVerb, KvVerb, TxnOp } from '../../../src/state/kv/txn.ts';
 import {
   checkNodeId,
   decodeCheck,

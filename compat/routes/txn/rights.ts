@@ -1,5 +1,5 @@
-import { checkValue, nodeValue, serviceValue } from '../../../src/state/catalog.ts';
-import type { TxnOp, TxnResult } from '../../../src/state/txn.ts';
+import { checkValue, nodeValue, serviceValue } from '../../../src/state/catalog/catalog.ts';
+import type { TxnOp, TxnResult } from '../../../src/state/kv/txn.ts';
 import type { Caller } from '../../acl/access-control.ts';
 import { deniedText } from '../rights.ts';
 

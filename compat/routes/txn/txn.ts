@@ -1,5 +1,5 @@
 import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
-import { getNodeById, checkValue, nodeValue, serviceValue } from '../../../src/state/catalog.ts';
+import { getNodeById, checkValue, nodeValue, serviceValue } from '../../../src/state/catalog/catalog.ts';
 import type { CommandOutcome } from '../../../src/state/command.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Refusal } from '../../../src/state/refusal.ts';
@@ -12,8 +12,8 @@ import {
   type TxnOp,
   type TxnOutcome,
   type TxnResult,
-} from '../../../src/state/txn.ts';
-import { readZones, zoneOfKey } from '../../../src/state/zones.ts';
+} from '../../../src/state/kv/txn.ts';
+import { readZones, zoneOfKey } from '../../../src/state/zones/zones.ts';
 import type { Freshness, ReadScope } from '../../fleet/fleet-port.ts';
 import { renderCheck, renderNode, renderNodeService } from '../../wire/catalog-json.ts';
 import { indentJson } from '../../wire/go-indent.ts';

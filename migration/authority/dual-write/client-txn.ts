@@ -1,7 +1,7 @@
 import { indentJson } from '../../../compat/wire/go-indent.ts';
 import { isJsonObject, renderJson, type JsonObject, type JsonValue } from '../../../compat/wire/go-json.ts';
 import { jsonType, type Reply } from '../../../compat/wire/http.ts';
-import type { TxnOp } from '../../../src/state/txn.ts';
+import type { TxnOp } from '../../../src/state/kv/txn.ts';
 import type { KvEntry } from '../../source/read/consul-reader.ts';
 import { entryOf, type TxnError } from '../../source/write/consul-txn.ts';
 import { keyTarget, treeTarget, type WriteTarget } from './write-target.ts';

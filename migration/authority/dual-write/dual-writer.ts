@@ -1,7 +1,7 @@
 import { failure, type ApiRequest, type Reply } from '../../../compat/wire/http.ts';
 import type { Command } from '../../../src/state/command.ts';
-import { readerOf, type PhaseRule } from '../../../src/state/migration-phases.ts';
-import type { Zones } from '../../../src/state/zones.ts';
+import { readerOf, type PhaseRule } from '../../../src/state/migration/phases.ts';
+import type { Zones } from '../../../src/state/zones/zones.ts';
 import { OwnWrites } from '../../measure/bypass/own-writes.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';

@@ -1,5 +1,5 @@
 import type { Reply } from '../../../compat/wire/http.ts';
-import type { PhaseRule } from '../../../src/state/migration-phases.ts';
+import type { PhaseRule } from '../../../src/state/migration/phases.ts';
 import { unreachable } from '../../source/proxy/replies.ts';
 import { readKey, type KeyReading } from '../../source/read/read-key.ts';
 import { gatewayKeys } from '../../source/rules/gateway-keys.ts';

@@ -1,5 +1,5 @@
 import { failure, type Reply } from '../../../compat/wire/http.ts';
-import { authorityOf, isDual, type PhaseRule } from '../../../src/state/migration-phases.ts';
+import { authorityOf, isDual, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 
 /** Answers a write whose rule has a later term at the source: this gateway has not heard of a step. */

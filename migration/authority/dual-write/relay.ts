@@ -1,7 +1,7 @@
 import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import type { PhaseRule } from '../../../src/state/migration-phases.ts';
-import type { MirrorRecord } from '../../../src/state/mirror.ts';
+import type { PhaseRule } from '../../../src/state/migration/phases.ts';
+import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { PartContext, Phases } from '../../ports/parts.ts';
 import { pagesInTurns } from '../../ports/slices.ts';

@@ -1,6 +1,6 @@
 import { Kind } from '../../../src/state/kinds.ts';
-import { authorityOf } from '../../../src/state/migration-phases.ts';
-import type { MirrorRecord } from '../../../src/state/mirror.ts';
+import { authorityOf } from '../../../src/state/migration/phases.ts';
+import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import type { OwnWrites } from '../../measure/bypass/own-writes.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { Phases } from '../../ports/parts.ts';

@@ -2,12 +2,12 @@ import { json, failure, type ApiRequest, type Reply } from '../../../compat/wire
 import { parseJson, renderJson, type JsonObject, type JsonValue } from '../../../compat/wire/go-json.ts';
 import type { Command } from '../../../src/state/command.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import type { KvDelete, KvPut } from '../../../src/state/kv.ts';
-import { sourceIndexOf } from '../../../src/state/source-index.ts';
-import type { PhaseRule } from '../../../src/state/migration-phases.ts';
-import type { MirrorRecord } from '../../../src/state/mirror.ts';
-import type { TxnOp } from '../../../src/state/txn.ts';
-import type { Zones } from '../../../src/state/zones.ts';
+import type { KvDelete, KvPut } from '../../../src/state/kv/kv.ts';
+import { sourceIndexOf } from '../../../src/state/migration/source-index.ts';
+import type { PhaseRule } from '../../../src/state/migration/phases.ts';
+import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
+import type { TxnOp } from '../../../src/state/kv/txn.ts';
+import type { Zones } from '../../../src/state/zones/zones.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { Phases } from '../../ports/parts.ts';
 import { upstreamRequest, without, type UpstreamRequest } from '../../source/proxy/upstream-request.ts';

@@ -1,5 +1,5 @@
 import { topic } from '../../../src/state/topics.ts';
-import { readGrants, Zones } from '../../../src/state/zones.ts';
+import { readGrants, Zones } from '../../../src/state/zones/zones.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 
 /** The zones as this replica has them now; read again when one of them changed. */

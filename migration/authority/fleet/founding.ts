@@ -1,4 +1,4 @@
-import type { MigrationSource, SourceAcl } from '../../../src/state/migration-phases.ts';
+import type { MigrationSource, SourceAcl } from '../../../src/state/migration/phases.ts';
 import type { Command } from '../../../src/state/command.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
 import { isKnownCluster, serverIds } from '../../source/cluster/same-cluster.ts';

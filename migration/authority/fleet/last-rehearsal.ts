@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import type { PhaseRule } from '../../../src/state/migration-phases.ts';
+import type { PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { rehearsalPrefix } from '../../source/rules/gateway-keys.ts';
 import { NewestValue } from './newest-value.ts';

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { decode, encode } from '../../../src/kernel/codec.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import type { PhaseRule } from '../../../src/state/migration-phases.ts';
+import type { PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { PhaseFacts } from './replica-phases.ts';
 

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import type { MigrationKind } from '../../../src/state/migration-phases.ts';
+import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 import type { GatewayMember, GatewayPort } from '../../ports/gateway-port.ts';
 import type { Phases } from '../../ports/parts.ts';
 

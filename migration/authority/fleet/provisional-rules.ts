@@ -1,5 +1,5 @@
 import { Kind } from '../../../src/state/kinds.ts';
-import type { PhaseRule } from '../../../src/state/migration-phases.ts';
+import type { PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { ruleAt, type PhaseFacts } from './replica-phases.ts';
 

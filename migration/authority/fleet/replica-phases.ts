@@ -1,5 +1,5 @@
-import { PhaseTable } from '../../../src/state/migration-rules.ts';
-import type { MigrationSource, PhaseRule } from '../../../src/state/migration-phases.ts';
+import { PhaseTable } from '../../../src/state/migration/rules.ts';
+import type { MigrationSource, PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { Phases } from '../../ports/parts.ts';
 
 /** The rules and the source, as the registers have them. */

@@ -1,11 +1,11 @@
 import type { EvidenceSnapshot, SweepEvidence } from '../../measure/evidence/snapshot.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import { sourceIndexOf } from '../../../src/state/source-index.ts';
-import { sourceKey } from '../../../src/state/migration-rules.ts';
-import type { MigrationKind, PhaseRule } from '../../../src/state/migration-phases.ts';
+import { sourceIndexOf } from '../../../src/state/migration/source-index.ts';
+import { sourceKey } from '../../../src/state/migration/rules.ts';
+import type { MigrationKind, PhaseRule } from '../../../src/state/migration/phases.ts';
 import { pagesOf } from '../../../src/state/scan-rows.ts';
 import type { ReadView, Row } from '../../../src/state/store.ts';
-import type { Zones } from '../../../src/state/zones.ts';
+import type { Zones } from '../../../src/state/zones/zones.ts';
 import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { isGatewayKey } from '../../source/rules/gateway-keys.ts';
 

@@ -1,6 +1,6 @@
 import type { MigrationAnswer } from '../../../compat/routes/grapevine/migration-port.ts';
-import type { MigrationKind, PhaseRule } from '../../../src/state/migration-phases.ts';
-import type { Zones } from '../../../src/state/zones.ts';
+import type { MigrationKind, PhaseRule } from '../../../src/state/migration/phases.ts';
+import type { Zones } from '../../../src/state/zones/zones.ts';
 import type { EvidenceSnapshot } from '../../measure/evidence/snapshot.ts';
 import type { Report } from '../../measure/report/model.ts';
 import type { RunFacts } from '../../measure/report/run-facts.ts';

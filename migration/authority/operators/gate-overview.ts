@@ -5,7 +5,7 @@ import {
   type MigrationKind,
   type Phase,
   type PhaseRule,
-} from '../../../src/state/migration-phases.ts';
+} from '../../../src/state/migration/phases.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { gatherGateFacts, type GateFactParts } from '../steps/gate-facts.ts';
 import { gatesOf, type Gate } from '../steps/gates.ts';

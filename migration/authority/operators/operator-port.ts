@@ -5,7 +5,7 @@ import type {
   MigrationPort,
   MigrationQuestion,
 } from '../../../compat/routes/grapevine/migration-port.ts';
-import { authorityOf } from '../../../src/state/migration-phases.ts';
+import { authorityOf } from '../../../src/state/migration/phases.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import type { ConsulReader } from '../../source/read/consul-reader.ts';
 import { rehearsalPrefix } from '../../source/rules/gateway-keys.ts';

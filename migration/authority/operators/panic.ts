@@ -1,5 +1,5 @@
 import type { MigrationAnswer } from '../../../compat/routes/grapevine/migration-port.ts';
-import { authorityOf, type PhaseRule } from '../../../src/state/migration-phases.ts';
+import { authorityOf, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { PanickedRules } from '../fleet/panicked-rules.ts';
 import { ruleAt, type ReplicaPhases } from '../fleet/replica-phases.ts';

@@ -11,7 +11,7 @@ import { queryRemark } from '../../source/rules/query-remarks.ts';
 import { LeafSizer, namesOfReader, planLeaves } from '../../source/read/plan-leaves.ts';
 import type { PlannedLeaf } from '../../source/rules/leaves.ts';
 import { plural } from '../../terminal/format.ts';
-import type { Phase } from '../../../src/state/migration-phases.ts';
+import type { Phase } from '../../../src/state/migration/phases.ts';
 import { missingRights } from '../../copy-back/rights.ts';
 import { mayReadPolicies, readSourceAcl } from '../source-acl/read-acl.ts';
 import type { ConsulReader, KvEntry } from '../../source/read/consul-reader.ts';

@@ -1,4 +1,4 @@
-import { authorityOf, type Phase } from '../../../src/state/migration-phases.ts';
+import { authorityOf, type Phase } from '../../../src/state/migration/phases.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import type { ConsulReader } from '../../source/read/consul-reader.ts';
 import { rehearsalPrefix } from '../../source/rules/gateway-keys.ts';

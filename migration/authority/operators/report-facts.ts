@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import type { PhaseRule } from '../../../src/state/migration-phases.ts';
+import type { PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { KeyCopyBack } from '../../copy-back/keys/key-copy-back.ts';
 import type { BypassControl } from '../../measure/bypass/bypass.ts';
 import type { RunFacts } from '../../measure/report/run-facts.ts';

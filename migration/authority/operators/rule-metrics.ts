@@ -1,4 +1,4 @@
-import { phases as allPhases, type PhaseRule } from '../../../src/state/migration-phases.ts';
+import { phases as allPhases, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { isRehearsalRule } from '../fleet/last-rehearsal.ts';
 import { ownGateFacts, type GateFactParts, type OwnGateFacts } from '../steps/gate-facts.ts';

@@ -1,4 +1,4 @@
-import type { MigrationKind } from '../../../src/state/migration-phases.ts';
+import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 import type { CatalogKind } from '../../source/rules/canonical.ts';
 
 /** How many entries were compared, and how they differ. */

@@ -2,7 +2,7 @@ import { Kind } from '../../../src/state/kinds.ts';
 import { decodeKv } from '../../../src/state/values.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import type { ConsulReader, KvEntry } from '../../source/read/consul-reader.ts';
-import type { MigrationKind } from '../../../src/state/migration-phases.ts';
+import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 import type { CatalogKind } from '../../source/rules/canonical.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { namesOfDifference } from '../../measure/compare/entries.ts';

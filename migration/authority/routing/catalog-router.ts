@@ -2,7 +2,7 @@ import type { ProxiedRequest } from '../../../compat/http/interceptor.ts';
 import { GoFields } from '../../../compat/wire/go-json.ts';
 import type { ApiRequest, Reply, RouteResult } from '../../../compat/wire/http.ts';
 import { decodeJsonBody } from '../../../compat/wire/json-body.ts';
-import { authorityOf, isDual, readerOf } from '../../../src/state/migration-phases.ts';
+import { authorityOf, isDual, readerOf } from '../../../src/state/migration/phases.ts';
 import { inTime } from '../../ports/in-time.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { upstreamRequest } from '../../source/proxy/upstream-request.ts';

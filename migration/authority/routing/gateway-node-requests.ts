@@ -7,7 +7,7 @@ import {
 } from '../../../compat/wire/go-json.ts';
 import type { ApiRequest } from '../../../compat/wire/http.ts';
 import { decodeJsonBody } from '../../../compat/wire/json-body.ts';
-import { getCheck, getService } from '../../../src/state/catalog.ts';
+import { getCheck, getService } from '../../../src/state/catalog/catalog.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { gatewayNodePrefix } from '../../source/rules/gateway-nodes.ts';
 

@@ -7,9 +7,9 @@ import {
   type RouteResult,
 } from '../../../compat/wire/http.ts';
 import type { Command } from '../../../src/state/command.ts';
-import { authorityOf, isDual, readerOf, type PhaseRule } from '../../../src/state/migration-phases.ts';
-import { getSession } from '../../../src/state/sessions.ts';
-import { isReadOnly, type TxnOp } from '../../../src/state/txn.ts';
+import { authorityOf, isDual, readerOf, type PhaseRule } from '../../../src/state/migration/phases.ts';
+import { getSession } from '../../../src/state/sessions/sessions.ts';
+import { isReadOnly, type TxnOp } from '../../../src/state/kv/txn.ts';
 import type { SessionStrategy } from '../../copy-back/sessions/session-pairs.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { ownReply } from '../../source/proxy/replies.ts';

@@ -1,4 +1,4 @@
-import { authorityOf, readerOf, type PhaseRule } from '../../../src/state/migration-phases.ts';
+import { authorityOf, readerOf, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { Phases } from '../../ports/parts.ts';
 
 export type Side = 'source' | 'here';

@@ -1,7 +1,7 @@
 import type { Command, CommandOutcome } from '../../../src/state/command.ts';
-import { lockDelayMsMax } from '../../../src/state/lock-delays.ts';
+import { lockDelayMsMax } from '../../../src/state/kv/lock-delays.ts';
 import { topic } from '../../../src/state/topics.ts';
-import { readZones } from '../../../src/state/zones.ts';
+import { readZones } from '../../../src/state/zones/zones.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 
 /** The delays of an older grant have ended, even where clocks disagree by minutes. They do not run again at each start. */

@@ -3,7 +3,7 @@ import { refusalOf, renewed } from '../../../compat/routes/rights.ts';
 import { jsonType, type ApiRequest, type Reply } from '../../../compat/wire/http.ts';
 import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import { PhaseTable } from '../../../src/state/migration-rules.ts';
+import { PhaseTable } from '../../../src/state/migration/rules.ts';
 import { keyOfTopic } from '../../../src/state/topics.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { chunksInTurns } from '../../source/http/bodies.ts';

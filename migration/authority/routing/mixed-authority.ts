@@ -1,6 +1,6 @@
 import { jsonBody, jsonType, type Reply } from '../../../compat/wire/http.ts';
-import type { PhaseRule } from '../../../src/state/migration-phases.ts';
-import type { TxnOp } from '../../../src/state/txn.ts';
+import type { PhaseRule } from '../../../src/state/migration/phases.ts';
+import type { TxnOp } from '../../../src/state/kv/txn.ts';
 import type { Phases } from '../../ports/parts.ts';
 import { routingOfKey, type KeyRouting, type Side } from './key-routing.ts';
 

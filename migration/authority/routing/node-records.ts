@@ -1,7 +1,7 @@
 import { decodeRecord, mirrorKinds } from '../../../compat/routes/grapevine/mirror-decode.ts';
 import { GoFields } from '../../../compat/wire/go-json.ts';
-import { checksOfNode, checkValue, getNode, servicesOfNode } from '../../../src/state/catalog.ts';
-import { mirrorName, type MirrorRecord } from '../../../src/state/mirror.ts';
+import { checksOfNode, checkValue, getNode, servicesOfNode } from '../../../src/state/catalog/catalog.ts';
+import { mirrorName, type MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import type { ReadView, Row } from '../../../src/state/store.ts';
 import type { CatalogEntry } from '../../source/read/consul-reader.ts';
 import type { SourceNode } from '../../source/read/read-node.ts';

@@ -8,7 +8,7 @@ import {
   isCompared,
   type MigrationKind,
   type PhaseRule,
-} from '../../../src/state/migration-phases.ts';
+} from '../../../src/state/migration/phases.ts';
 import type { SessionStrategy } from '../../copy-back/sessions/session-pairs.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import type { DualWriter } from '../dual-write/dual-writer.ts';

@@ -1,7 +1,7 @@
 import { readScopes } from '../../../compat/http/consistency.ts';
 import type { ProxiedRequest, ProxiedReply } from '../../../compat/http/interceptor.ts';
 import type { Reply } from '../../../compat/wire/http.ts';
-import { authorityOf, isCompared, type PhaseRule } from '../../../src/state/migration-phases.ts';
+import { authorityOf, isCompared, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { upstreamRequest } from '../../source/proxy/upstream-request.ts';
 import { answerHere, type Asked } from '../../../compat/routes/answer-here.ts';

@@ -1,6 +1,6 @@
 import type { ProxiedReply } from '../../../compat/http/interceptor.ts';
 import type { ApiRequest } from '../../../compat/wire/http.ts';
-import type { PhaseRule } from '../../../src/state/migration-phases.ts';
+import type { PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { ObservedRead, PartContext } from '../../ports/parts.ts';
 
 interface Passed {

@@ -1,4 +1,4 @@
-import type { MigrationKind, PhaseRule } from '../../../src/state/migration-phases.ts';
+import type { MigrationKind, PhaseRule } from '../../../src/state/migration/phases.ts';
 import { catalogTarget, mayChangeBelow, type WriteTarget } from '../dual-write/write-target.ts';
 
 interface Request {

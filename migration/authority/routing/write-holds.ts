@@ -1,4 +1,4 @@
-import type { MigrationKind } from '../../../src/state/migration-phases.ts';
+import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 
 interface Hold {
   readonly of: MigrationKind;

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { sourceAcls } from '../../../src/state/migration-phases.ts';
+import { sourceAcls } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { Peers } from '../fleet/peers.ts';
 import type { AclOrigin } from './acl-origin.ts';

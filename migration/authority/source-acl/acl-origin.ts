@@ -1,5 +1,5 @@
 import type { TokenStore } from '../../../compat/acl/token-cache.ts';
-import type { SourceAcl } from '../../../src/state/migration-phases.ts';
+import type { SourceAcl } from '../../../src/state/migration/phases.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
 import { readSourceAcl } from './read-acl.ts';
 import { SourceTokens } from './source-tokens.ts';

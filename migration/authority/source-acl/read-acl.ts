@@ -1,4 +1,4 @@
-import type { SourceAcl } from '../../../src/state/migration-phases.ts';
+import type { SourceAcl } from '../../../src/state/migration/phases.ts';
 import type { SourceAsker } from '../../source/proxy/source-proxy.ts';
 
 /** Whether the source has ACLs, and what they do where no rule decides. Rejects when it does not answer. */

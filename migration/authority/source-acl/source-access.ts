@@ -7,7 +7,7 @@ import {
 import type { AclSettings } from '../../../compat/acl/acl-settings.ts';
 import { authorizerOf, type DefaultPolicy } from '../../../compat/acl/authorizer.ts';
 import { TokenCache } from '../../../compat/acl/token-cache.ts';
-import type { SourceAcl } from '../../../src/state/migration-phases.ts';
+import type { SourceAcl } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { Phases } from '../../ports/parts.ts';
 import type { AclOrigin } from './acl-origin.ts';

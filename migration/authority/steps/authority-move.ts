@@ -1,4 +1,4 @@
-import type { MigrationKind, Phase, PhaseRule } from '../../../src/state/migration-phases.ts';
+import type { MigrationKind, Phase, PhaseRule } from '../../../src/state/migration/phases.ts';
 import { learnMs, type HoldAnswer, type LogPosition } from './step-messages.ts';
 
 // How authority moves: no gateway writes for a moment, every gateway gets everything, the term key at the source rises, and

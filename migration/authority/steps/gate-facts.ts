@@ -4,7 +4,7 @@ import {
   type MigrationKind,
   type Phase,
   type PhaseRule,
-} from '../../../src/state/migration-phases.ts';
+} from '../../../src/state/migration/phases.ts';
 import type { CatalogExportPart } from '../../copy-back/catalog/catalog-export.ts';
 import type { KeyCopyBack } from '../../copy-back/keys/key-copy-back.ts';
 import { isAtSource, locksBelow } from '../../copy-back/keys/source-locks.ts';

@@ -5,7 +5,7 @@ import {
   type MigrationKind,
   type Phase,
   type SourceAcl,
-} from '../../../src/state/migration-phases.ts';
+} from '../../../src/state/migration/phases.ts';
 import type { TailProgress } from '../../ports/parts.ts';
 
 export interface Gate {

@@ -4,7 +4,7 @@ import {
   phases,
   type MigrationKind,
   type Phase,
-} from '../../../src/state/migration-phases.ts';
+} from '../../../src/state/migration/phases.ts';
 import type { RuleBefore } from './gate-facts.ts';
 
 /** Why a phase cannot follow on another; undefined: it can. The state machine has the same rule: this is said before. */

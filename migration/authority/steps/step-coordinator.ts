@@ -1,12 +1,12 @@
 import type { OriginId } from '../../../src/crdt/log-entry.ts';
-import { ruleText } from '../../../src/state/migration-commands.ts';
+import { ruleText } from '../../../src/state/migration/commands.ts';
 import {
   authorityOf,
   type MigrationKind,
   type Phase,
   type PhaseRule,
-} from '../../../src/state/migration-phases.ts';
-import type { Zones } from '../../../src/state/zones.ts';
+} from '../../../src/state/migration/phases.ts';
+import type { Zones } from '../../../src/state/zones/zones.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { leaseMs } from '../dual-write/leased-writes.ts';
 import { isRehearsalRule } from '../fleet/last-rehearsal.ts';

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { parseGoDuration } from '../../../compat/wire/go-duration.ts';
-import { phases } from '../../../src/state/migration-phases.ts';
+import { phases } from '../../../src/state/migration/phases.ts';
 
 // An operator's order to make a step, and what its coordinator asks of the gateways that take part.
 

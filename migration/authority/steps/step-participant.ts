@@ -1,5 +1,5 @@
-import { ruleText } from '../../../src/state/migration-commands.ts';
-import type { MigrationKind } from '../../../src/state/migration-phases.ts';
+import { ruleText } from '../../../src/state/migration/commands.ts';
+import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 import type { CatalogExportPart } from '../../copy-back/catalog/catalog-export.ts';
 import type { KeyCopyBack } from '../../copy-back/keys/key-copy-back.ts';
 import type { PartContext, TailControl } from '../../ports/parts.ts';

@@ -1,5 +1,5 @@
-import type { PhaseRule } from '../../../src/state/migration-phases.ts';
-import type { Zones } from '../../../src/state/zones.ts';
+import type { PhaseRule } from '../../../src/state/migration/phases.ts';
+import type { Zones } from '../../../src/state/zones/zones.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
 import { readKey } from '../../source/read/read-key.ts';

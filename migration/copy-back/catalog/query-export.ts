@@ -1,6 +1,6 @@
 import { renderDefinition } from '../../../compat/prepared-query/definition.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import { getPreparedQuery, preparedQueryValue } from '../../../src/state/prepared-queries.ts';
+import { getPreparedQuery, preparedQueryValue } from '../../../src/state/catalog/prepared-queries.ts';
 import type { Row } from '../../../src/state/store.ts';
 import type { PreparedQueryValue } from '../../../src/state/values.ts';
 import type { PartContext } from '../../ports/parts.ts';

@@ -1,5 +1,5 @@
-import { getNodeById, nodeValue } from '../../../src/state/catalog.ts';
-import { readGrants, Zones } from '../../../src/state/zones.ts';
+import { getNodeById, nodeValue } from '../../../src/state/catalog/catalog.ts';
+import { readGrants, Zones } from '../../../src/state/zones/zones.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { SourceAsker } from '../../source/proxy/source-proxy.ts';
 import { readKey } from '../../source/read/read-key.ts';

@@ -1,8 +1,8 @@
-import { copyingOf, type PhaseRule } from '../../../src/state/migration-phases.ts';
+import { copyingOf, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import { keyOfTopic, topic } from '../../../src/state/topics.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
 import { sharedReader } from '../../source/read/shared-reader.ts';
-import { readGrants, Zones } from '../../../src/state/zones.ts';
+import { readGrants, Zones } from '../../../src/state/zones/zones.ts';
 import { isGatewayKey } from '../../source/rules/gateway-keys.ts';
 import { TermKeys } from '../../source/write/term-keys.ts';
 import { CopyBackStore, keepBaseline, type ContestedKey } from './copy-back-store.ts';

@@ -1,8 +1,8 @@
 import { Kind } from '../../../src/state/kinds.ts';
-import { sourceIndexOf } from '../../../src/state/source-index.ts';
+import { sourceIndexOf } from '../../../src/state/migration/source-index.ts';
 import type { Row } from '../../../src/state/store.ts';
 import { decodeKv } from '../../../src/state/values.ts';
-import type { Zones } from '../../../src/state/zones.ts';
+import type { Zones } from '../../../src/state/zones/zones.ts';
 import { readKey } from '../../source/read/read-key.ts';
 import {
   judge,

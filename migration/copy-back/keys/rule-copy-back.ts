@@ -1,6 +1,6 @@
 import { Kind } from '../../../src/state/kinds.ts';
-import type { PhaseRule } from '../../../src/state/migration-phases.ts';
-import type { Zones } from '../../../src/state/zones.ts';
+import type { PhaseRule } from '../../../src/state/migration/phases.ts';
+import type { Zones } from '../../../src/state/zones/zones.ts';
 import { readKey } from '../../source/read/read-key.ts';
 import type { IndexCheck } from '../../source/write/consul-txn.ts';
 import { isPathSafe } from '../../source/rules/key-rules.ts';

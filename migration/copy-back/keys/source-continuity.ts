@@ -1,4 +1,4 @@
-import type { MigrationSource, PhaseRule } from '../../../src/state/migration-phases.ts';
+import type { MigrationSource, PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import {
   isKnownCluster,

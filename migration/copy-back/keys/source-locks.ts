@@ -1,9 +1,9 @@
 import { renderJsonString } from '../../../compat/wire/go-json.ts';
 import { base64 } from '../../../compat/wire/kv-json.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import { getKv } from '../../../src/state/kv.ts';
-import { sessionValue } from '../../../src/state/session-health.ts';
-import { getSession } from '../../../src/state/sessions.ts';
+import { getKv } from '../../../src/state/kv/kv.ts';
+import { sessionValue } from '../../../src/state/sessions/health.ts';
+import { getSession } from '../../../src/state/sessions/sessions.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import { decodeKv } from '../../../src/state/values.ts';
 import { readKey } from '../../source/read/read-key.ts';

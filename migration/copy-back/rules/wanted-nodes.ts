@@ -2,9 +2,9 @@ import { gatewayNodeMeta, gatewayNodePrefix } from '../../source/rules/gateway-n
 import { renderCheck, renderNodeService } from '../../../compat/wire/catalog-json.ts';
 import { isJsonObject, type JsonObject, type JsonValue } from '../../../compat/wire/go-json.ts';
 import { eachInSlices, type Steps } from '../../../src/kernel/steps.ts';
-import { keySeparator } from '../../../src/state/catalog-key.ts';
+import { keySeparator } from '../../../src/state/catalog/key.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import { isGatewayVersion } from '../../../src/state/own-node-version.ts';
+import { isGatewayVersion } from '../../../src/state/catalog/own-node-version.ts';
 import {
   checksOfNode,
   checkValue,
@@ -12,8 +12,8 @@ import {
   nodeValue,
   servicesOfNode,
   serviceValue,
-} from '../../../src/state/catalog.ts';
-import { serfHealth } from '../../../src/state/find-check.ts';
+} from '../../../src/state/catalog/catalog.ts';
+import { serfHealth } from '../../../src/state/catalog/find-check.ts';
 import { decodeJsonBody } from '../../../compat/wire/json-body.ts';
 import type { ReadView, Row, RowView } from '../../../src/state/store.ts';
 import type { NodeValue } from '../../../src/state/values.ts';

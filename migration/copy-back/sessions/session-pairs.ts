@@ -1,10 +1,10 @@
 import type { ProxiedRequest, ProxiedReply } from '../../../compat/http/interceptor.ts';
 import type { ApiRequest } from '../../../compat/wire/http.ts';
-import { getNode } from '../../../src/state/catalog.ts';
+import { getNode } from '../../../src/state/catalog/catalog.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import { canonicalSessionId, sessionIdProblem } from '../../../src/state/session-id.ts';
-import { sessionValue } from '../../../src/state/session-health.ts';
-import { getSession } from '../../../src/state/sessions.ts';
+import { canonicalSessionId, sessionIdProblem } from '../../../src/state/sessions/id.ts';
+import { sessionValue } from '../../../src/state/sessions/health.ts';
+import { getSession } from '../../../src/state/sessions/sessions.ts';
 import type { SessionValue } from '../../../src/state/values.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
 import { upstreamRequest } from '../../source/proxy/upstream-request.ts';

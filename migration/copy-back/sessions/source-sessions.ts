@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import type { SessionValue } from '../../../src/state/values.ts';
-import { canonicalSessionId, sessionIdProblem } from '../../../src/state/session-id.ts';
+import { canonicalSessionId, sessionIdProblem } from '../../../src/state/sessions/id.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
 import { decodeInSlices } from '../../source/read/decode-in-slices.ts';
 

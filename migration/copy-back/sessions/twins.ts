@@ -1,5 +1,5 @@
 import { Kind } from '../../../src/state/kinds.ts';
-import { sessionValue } from '../../../src/state/session-health.ts';
+import { sessionValue } from '../../../src/state/sessions/health.ts';
 import type { ReadView, Row } from '../../../src/state/store.ts';
 import { topic } from '../../../src/state/topics.ts';
 

@@ -1,4 +1,4 @@
-import type { MirrorApplied, MirrorRecord } from '../../../src/state/mirror.ts';
+import type { MirrorApplied, MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import type { CommandOutcome, Command } from '../../../src/state/command.ts';
 
 /** A batch was decided in a timeline that is over. The source must be asked again. */

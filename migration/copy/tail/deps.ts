@@ -1,4 +1,4 @@
-import type { MirrorRecord } from '../../../src/state/mirror.ts';
+import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { EvidenceSink, Phases } from '../../ports/parts.ts';
 import type { CatalogSource } from '../rules/catalog-decision.ts';

@@ -1,6 +1,6 @@
 import { Kind } from '../../../src/state/kinds.ts';
-import { mirrorState } from '../../../src/state/mirror.ts';
-import type { MigrationSource } from '../../../src/state/migration-phases.ts';
+import { mirrorState } from '../../../src/state/migration/mirror.ts';
+import type { MigrationSource } from '../../../src/state/migration/phases.ts';
 import type { ForkEvidence } from '../rules/leaf-decision.ts';
 import { sourceIdentity } from '../../source/cluster/cluster-id.ts';
 import { isKnownCluster, serverIds } from '../../source/cluster/same-cluster.ts';

@@ -1,8 +1,8 @@
 import { setMaxListeners } from 'node:events';
-import { Zones, readGrants } from '../../../src/state/zones.ts';
+import { Zones, readGrants } from '../../../src/state/zones/zones.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import { copyingOf, type MigrationKind, type PhaseRule } from '../../../src/state/migration-phases.ts';
-import type { MirrorRecord } from '../../../src/state/mirror.ts';
+import { copyingOf, type MigrationKind, type PhaseRule } from '../../../src/state/migration/phases.ts';
+import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import { keyOfTopic, topic } from '../../../src/state/topics.ts';
 import type { TailReader } from './reader/tail-reader.ts';
 import type { PartContext } from '../../ports/parts.ts';

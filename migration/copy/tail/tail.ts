@@ -1,7 +1,7 @@
 import { bytes, count, duration } from '../../terminal/format.ts';
 import { RateMeter } from '../../terminal/rate-meter.ts';
-import type { MirrorRecord } from '../../../src/state/mirror.ts';
-import type { MigrationKind } from '../../../src/state/migration-phases.ts';
+import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
+import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 import type { TailReader } from './reader/tail-reader.ts';
 import type { SourceSettings } from '../../ports/gateway-port.ts';
 import type { MigrationPart, PartContext, TailControl, TailProgress } from '../../ports/parts.ts';

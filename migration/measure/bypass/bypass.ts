@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { Kind } from '../../../src/state/kinds.ts';
-import type { MirrorRecord } from '../../../src/state/mirror.ts';
+import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
 import { gatewayKeys } from '../../source/rules/gateway-keys.ts';
 import { FoundWrites, nameOf, type BypassWrite, type OpenWrite } from './found-writes.ts';

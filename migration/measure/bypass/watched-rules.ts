@@ -1,4 +1,4 @@
-import { authorityOf, isDual, type PhaseRule } from '../../../src/state/migration-phases.ts';
+import { authorityOf, isDual, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { gatewayKeys } from '../../source/rules/gateway-keys.ts';
 

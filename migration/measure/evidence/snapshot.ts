@@ -1,4 +1,4 @@
-import type { MigrationKind, Phase } from '../../../src/state/migration-phases.ts';
+import type { MigrationKind, Phase } from '../../../src/state/migration/phases.ts';
 import type { Histogram } from './histogram.ts';
 
 // Evidence of how well a fleet answers in the source's place, as plain JSON. Each gateway counts its own part, and nobody

@@ -1,5 +1,5 @@
 import type { EvidencePart, TimeBucket } from '../evidence/snapshot.ts';
-import { ruleText } from '../../../src/state/migration-commands.ts';
+import { ruleText } from '../../../src/state/migration/commands.ts';
 import type { Report } from './model.ts';
 import type { RunFacts } from './run-facts.ts';
 import { groupBy } from './counts.ts';

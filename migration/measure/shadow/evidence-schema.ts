@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { ageTimesMs, differenceKinds, visibilityTimesMs, type EvidencePart } from '../evidence/snapshot.ts';
-import { phases } from '../../../src/state/migration-phases.ts';
+import { phases } from '../../../src/state/migration/phases.ts';
 
 // Parts of evidence come from other gateways and from disk, so their shape is checked before they are added up.
 

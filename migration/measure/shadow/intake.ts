@@ -3,7 +3,7 @@ import { gunzip, gunzipSync } from 'node:zlib';
 import { observedBytesMax } from '../../../compat/http/interceptor.ts';
 import type { ApiRequest } from '../../../compat/wire/http.ts';
 import { atOnce, type Steps } from '../../../src/kernel/steps.ts';
-import { authorityOf, isCompared, isDual, type PhaseRule } from '../../../src/state/migration-phases.ts';
+import { authorityOf, isCompared, isDual, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { AcknowledgedWrite, ObservedRead, Phases } from '../../ports/parts.ts';
 import { stepByStep } from '../../ports/slices.ts';

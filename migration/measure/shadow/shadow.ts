@@ -2,7 +2,7 @@ import { unrestricted } from '../../../compat/acl/access-control.ts';
 import { randomBytes } from 'node:crypto';
 import type { RouteContext } from '../../../compat/routes/context.ts';
 import type { Route } from '../../../compat/routes/route.ts';
-import { authorityOf, isCompared, type MigrationKind } from '../../../src/state/migration-phases.ts';
+import { authorityOf, isCompared, type MigrationKind } from '../../../src/state/migration/phases.ts';
 import type { EvidenceSink, MigrationPart, PartContext } from '../../ports/parts.ts';
 import type { SourceAsker } from '../../source/proxy/source-proxy.ts';
 import { gatewayNodePrefix } from '../../source/rules/gateway-nodes.ts';

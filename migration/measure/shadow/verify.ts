@@ -1,5 +1,5 @@
 import { isJsonObject } from '../../../compat/wire/go-json.ts';
-import type { MigrationKind } from '../../../src/state/migration-phases.ts';
+import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { ConsulReader } from '../../source/read/consul-reader.ts';
 import { HttpConsulReader } from '../../source/read/http-consul-reader.ts';

@@ -1,4 +1,4 @@
-import type { MigrationSource } from '../../../src/state/migration-phases.ts';
+import type { MigrationSource } from '../../../src/state/migration/phases.ts';
 import { ConnectionError } from '../http/connection.ts';
 import type { SourceAsker } from '../proxy/source-proxy.ts';
 import type { Server } from '../read/consul-reader.ts';

@@ -1,5 +1,5 @@
 import { Kind } from '../../../src/state/kinds.ts';
-import type { MirrorRecord } from '../../../src/state/mirror.ts';
+import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import { encodeKv } from '../../../src/state/values.ts';
 import type { KvEntry } from '../read/consul-reader.ts';
 

@@ -7,8 +7,8 @@ import {
 import { GoFields, type JsonObject } from '../../../compat/wire/go-json.ts';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import type { MirrorRecord } from '../../../src/state/mirror.ts';
-import { canonicalSessionId, uuidProblem } from '../../../src/state/session-id.ts';
+import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
+import { canonicalSessionId, uuidProblem } from '../../../src/state/sessions/id.ts';
 import { encodeValue, type PreparedQueryValue } from '../../../src/state/values.ts';
 
 /** A prepared query as the source lists it. */

@@ -1,6 +1,6 @@
 import { isJsonObject, parseJson, renderJsonString, type JsonObject } from '../../../compat/wire/go-json.ts';
 import { base64 } from '../../../compat/wire/kv-json.ts';
-import type { KvDelete, KvPut } from '../../../src/state/kv.ts';
+import type { KvDelete, KvPut } from '../../../src/state/kv/kv.ts';
 import type { KvEntry } from '../read/consul-reader.ts';
 
 // A write at the source is a transaction: checks of term keys first, then the operations, then keys that are set with them.

@@ -1,5 +1,5 @@
 import { err, ok, type Result } from '../../kernel/result.ts';
-import { canonicalSessionId, uuidProblem } from '../session-id.ts';
+import { canonicalSessionId, uuidProblem } from '../sessions/id.ts';
 import type { ReadView } from '../store.ts';
 import { findAcl, getAcl, type AclGrants } from './values.ts';
 

@@ -1,7 +1,7 @@
 import type { Steps } from '../../kernel/steps.ts';
 import { prefixEnd } from '../../kernel/utf8-order.ts';
 import { Kind } from '../kinds.ts';
-import { canonicalSessionId } from '../session-id.ts';
+import { canonicalSessionId } from '../sessions/id.ts';
 import { rowsOf } from '../scan-rows.ts';
 import type { ReadView, Row } from '../store.ts';
 import { decodeValue } from '../values.ts';

@@ -16,7 +16,12 @@ import { MemoryStore } from '../../support/memory-store.ts';
 import type { LogLevel, LogLine } from '../../../src/kernel/log-line.ts';
 import { Replica } from '../../../src/node/replica.ts';
 import { DriveLoop } from '../../../src/runtime/drive-loop.ts';
-import { checksOfNode, checkValue, servicesOfNode, serviceValue } from '../../../src/state/catalog.ts';
+import {
+  checksOfNode,
+  checkValue,
+  servicesOfNode,
+  serviceValue,
+} from '../../../src/state/catalog/catalog.ts';
 import type { Command, CommandOutcome } from '../../../src/state/command.ts';
 import type { CheckValue, ServiceValue } from '../../../src/state/values.ts';
 import { apiRequest } from '../../support/state.ts';

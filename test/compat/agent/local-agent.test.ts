@@ -1,8 +1,8 @@
 import { describe, expect, test } from '@jest/globals';
 import { validateCheckBody, validateService } from '../../../compat/agent/registration.ts';
 import type { JsonValue } from '../../../compat/wire/go-json.ts';
-import { getNode, nodeValue } from '../../../src/state/catalog.ts';
-import { serfHealth } from '../../../src/state/find-check.ts';
+import { getNode, nodeValue } from '../../../src/state/catalog/catalog.ts';
+import { serfHealth } from '../../../src/state/catalog/find-check.ts';
 import { AgentFixture } from './agent-fixture.ts';
 
 const policy = { remoteScripts: false };

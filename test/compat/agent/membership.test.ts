@@ -1,10 +1,10 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { MembershipCatalog } from '../../../compat/agent/membership-catalog.ts';
 import { movedNoticeably, OwnCoordinate } from '../../../compat/agent/own-coordinate.ts';
-import { getNode } from '../../../src/state/catalog.ts';
-import { serfHealth } from '../../../src/state/find-check.ts';
+import { getNode } from '../../../src/state/catalog/catalog.ts';
+import { serfHealth } from '../../../src/state/catalog/find-check.ts';
 import type { Command, CommandOutcome } from '../../../src/state/command.ts';
-import { coordinateOrigin, coordinateSet } from '../../../src/state/coordinates.ts';
+import { coordinateOrigin, coordinateSet } from '../../../src/state/catalog/coordinates.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { FakeFleet, nodeIdOf, zoneView } from '../../support/fleet.ts';
 import { StateFixture } from '../../support/state.ts';

@@ -2,9 +2,9 @@ import { describe, expect, test } from '@jest/globals';
 import { validateService } from '../../../compat/agent/registration.ts';
 import type { JsonValue } from '../../../compat/wire/go-json.ts';
 import { must } from '../../../src/kernel/assert.ts';
-import { getNode, nodeValue } from '../../../src/state/catalog.ts';
-import { serfHealth } from '../../../src/state/find-check.ts';
-import { coordinateOrigin, coordinateSet } from '../../../src/state/coordinates.ts';
+import { getNode, nodeValue } from '../../../src/state/catalog/catalog.ts';
+import { serfHealth } from '../../../src/state/catalog/find-check.ts';
+import { coordinateOrigin, coordinateSet } from '../../../src/state/catalog/coordinates.ts';
 import { AgentFixture } from './agent-fixture.ts';
 
 async function register(fixture: AgentFixture, body: JsonValue) {

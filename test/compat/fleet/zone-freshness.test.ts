@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import type { ReadScope } from '../../../compat/fleet/fleet-port.ts';
 import { zonesInScope } from '../../../compat/fleet/zones-in-scope.ts';
 import { neverProvedMs, ZoneFreshness } from '../../../compat/fleet/zone-freshness.ts';
-import { externalNodes } from '../../../src/state/zones.ts';
+import { externalNodes } from '../../../src/state/zones/zones.ts';
 import type { ZoneValue } from '../../../src/state/values.ts';
 
 const zone = (prefix: string, ownerId: string): ZoneValue => ({ prefix, ownerId, term: 1 });

@@ -24,7 +24,7 @@ import { Replica } from '../../../src/node/replica.ts';
 import type { OriginId } from '../../../src/crdt/log-entry.ts';
 import type { Command, CommandOutcome } from '../../../src/state/command.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import { kvEntry } from '../../../src/state/kv.ts';
+import { kvEntry } from '../../../src/state/kv/kv.ts';
 import { instantAt } from '../../support/instant-at.ts';
 
 let place: string;

@@ -6,7 +6,7 @@ import type { ObservedRead, PartContext } from '../../../migration/ports/parts.t
 import { SourceProxy } from '../../../migration/source/proxy/source-proxy.ts';
 import type { Command, CommandOutcome } from '../../../src/state/command.ts';
 import type { Store } from '../../../src/state/store.ts';
-import { readGrants, Zones } from '../../../src/state/zones.ts';
+import { readGrants, Zones } from '../../../src/state/zones/zones.ts';
 import { HttpFixture } from '../../compat/http/http-fixture.ts';
 import { FakePhases, LiveGateway, partContext, sourceSettings } from '../../support/live-gateway.ts';
 import { keepBody } from '../../support/keep-body.ts';

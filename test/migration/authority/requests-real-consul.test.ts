@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { getNode, getService, serviceValue } from '../../../src/state/catalog.ts';
+import { getNode, getService, serviceValue } from '../../../src/state/catalog/catalog.ts';
 import type { Response } from '../../compat/http/http-fixture.ts';
 import { FakePhases, ruleOf } from '../../support/live-gateway.ts';
 import { describeRealConsul, type RealConsul, startRealConsul } from '../../support/real-consul.ts';

@@ -1,4 +1,4 @@
-import { authorityOf, type Phase, phases } from '../../../src/state/migration-phases.ts';
+import { authorityOf, type Phase, phases } from '../../../src/state/migration/phases.ts';
 import type { Rng } from '../../sim/lib/rng.ts';
 import {
   cutLinks,

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { copyingOf, type Phase } from '../../../src/state/migration-phases.ts';
+import { copyingOf, type Phase } from '../../../src/state/migration/phases.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { cutLinks, deleteMuch, killCoordinator, killLeader, killCopier, restoreSnapshot } from './faults.ts';
 import { loseRights } from './lost-rights.ts';

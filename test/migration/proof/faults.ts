@@ -1,4 +1,4 @@
-import { authorityOf } from '../../../src/state/migration-phases.ts';
+import { authorityOf } from '../../../src/state/migration/phases.ts';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { SourceServer } from '../../support/source-cluster.ts';

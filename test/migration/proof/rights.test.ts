@@ -1,7 +1,7 @@
 import { Resolver } from 'node:dns/promises';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import fc from 'fast-check';
-import { authorityOf, phases, readerOf, type Phase } from '../../../src/state/migration-phases.ts';
+import { authorityOf, phases, readerOf, type Phase } from '../../../src/state/migration/phases.ts';
 import { routeTable } from '../../../compat/routes/table.ts';
 import { contents, gist, policyTexts, reads, writes } from '../../compat/acl/rights-requests.ts';
 import { FleetProcess, type FleetGateway } from '../../support/fleet-process.ts';

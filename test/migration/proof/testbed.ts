@@ -1,6 +1,6 @@
 import type { StatusBody } from '../../../bin/cli/migrate-live-text.ts';
 import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
-import { authorityOf, type Phase } from '../../../src/state/migration-phases.ts';
+import { authorityOf, type Phase } from '../../../src/state/migration/phases.ts';
 import { Rng } from '../../sim/lib/rng.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { type FleetGateway, FleetProcess } from '../../support/fleet-process.ts';

@@ -1,5 +1,5 @@
 import { Kind } from '../../../src/state/kinds.ts';
-import { kvEntry } from '../../../src/state/kv.ts';
+import { kvEntry } from '../../../src/state/kv/kv.ts';
 import type { Command, CommandOutcome } from '../../../src/state/command.ts';
 import type { Effect, Input } from '../../../src/node/machine-port.ts';
 import type { SessionValue } from '../../../src/state/values.ts';

@@ -4,7 +4,7 @@ import { ownOrigin } from '../../../src/node/replica.ts';
 import type { Command } from '../../../src/state/command.ts';
 import type { Row } from '../../../src/state/store.ts';
 import type { ZoneValue } from '../../../src/state/values.ts';
-import { readZones, zoneOfKey } from '../../../src/state/zones.ts';
+import { readZones, zoneOfKey } from '../../../src/state/zones/zones.ts';
 import { bootMachine, firstOrigin, healthAfter, ownNode } from './boot.ts';
 import { cities } from './cities.ts';
 import { Clients } from './clients.ts';

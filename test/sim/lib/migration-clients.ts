@@ -1,4 +1,4 @@
-import { readerOf } from '../../../src/state/migration-phases.ts';
+import { readerOf } from '../../../src/state/migration/phases.ts';
 import type { Fleet } from './fleet.ts';
 import type { SimGateway } from './gateway.ts';
 import type { Migration } from './migration.ts';

@@ -1,10 +1,10 @@
 import { heldLocks, writesPastGateways } from '../../../migration/authority/steps/gates.ts';
 import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
-import { zoneOfKey } from '../../../src/state/zones.ts';
+import { zoneOfKey } from '../../../src/state/zones/zones.ts';
 import { isLive } from '../../../src/swim/member.ts';
 import type { Effect } from '../../../src/node/machine-port.ts';
-import { phaseRules, PhaseTable } from '../../../src/state/migration-rules.ts';
-import { authorityOf, phases, type Phase, type PhaseRule } from '../../../src/state/migration-phases.ts';
+import { phaseRules, PhaseTable } from '../../../src/state/migration/rules.ts';
+import { authorityOf, phases, type Phase, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import { MigrationClients } from './migration-clients.ts';
 import { MigrationProcess } from './migration-process.ts';
 import { readReplica } from './clients.ts';

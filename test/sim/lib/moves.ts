@@ -1,5 +1,5 @@
 import type { MoveStage } from '../../../migration/authority/steps/authority-move.ts';
-import type { Phase } from '../../../src/state/migration-phases.ts';
+import type { Phase } from '../../../src/state/migration/phases.ts';
 import { readReplica } from './clients.ts';
 import type { Fleet } from './fleet.ts';
 import type { SimGateway } from './gateway.ts';

@@ -1,7 +1,7 @@
 import { isReplicated, Kind } from '../../../src/state/kinds.ts';
 import type { GatewayMachine } from '../../../src/node/gateway-machine.ts';
 import type { Row } from '../../../src/state/store.ts';
-import { zoneOfKey } from '../../../src/state/zones.ts';
+import { zoneOfKey } from '../../../src/state/zones/zones.ts';
 import { readReplica } from './clients.ts';
 import type { Change, Disk } from './disk.ts';
 import type { Fleet } from './fleet.ts';

@@ -3,8 +3,8 @@ import { isJsonObject, type JsonObject } from '../../../../compat/wire/go-json.t
 import type { Version } from '../../../../src/crdt/version.ts';
 import { eachInSlices, type Steps } from '../../../../src/kernel/steps.ts';
 import { Kind, ownNodeTerm } from '../../../../src/state/kinds.ts';
-import { mirrorName } from '../../../../src/state/mirror.ts';
-import { sourceTimelineOf } from '../../../../src/state/own-node-version.ts';
+import { mirrorName } from '../../../../src/state/migration/mirror.ts';
+import { sourceTimelineOf } from '../../../../src/state/catalog/own-node-version.ts';
 import { rowsInPages } from '../../../../src/state/scan-rows.ts';
 import type { ReadView, Row } from '../../../../src/state/store.ts';
 import { entriesAtOnce, namesAtOnce, stepByStep } from '../../../ports/slices.ts';

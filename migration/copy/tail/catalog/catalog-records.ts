@@ -1,7 +1,7 @@
 import { decodeRecord } from '../../../../compat/routes/grapevine/mirror-decode.ts';
 import { GoFields, type JsonObject } from '../../../../compat/wire/go-json.ts';
 import { eachInSlices, type Steps } from '../../../../src/kernel/steps.ts';
-import type { MirrorRecord } from '../../../../src/state/mirror.ts';
+import type { MirrorRecord } from '../../../../src/state/migration/mirror.ts';
 import { catalogEntriesAtOnce, entriesAtOnce } from '../../../ports/slices.ts';
 import type { CatalogKind } from '../../../source/rules/canonical.ts';
 import { mirrorDigest } from '../../../source/rules/digest.ts';

@@ -1,4 +1,4 @@
-import type { PhaseRule } from '../../../../src/state/migration-phases.ts';
+import type { PhaseRule } from '../../../../src/state/migration/phases.ts';
 import { stepByStep } from '../../../ports/slices.ts';
 import type { ReadOptions } from '../../../source/read/consul-reader.ts';
 import type { CatalogKind } from '../../../source/rules/canonical.ts';

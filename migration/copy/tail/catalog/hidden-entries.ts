@@ -1,7 +1,7 @@
 import { eachInSlices, type Steps } from '../../../../src/kernel/steps.ts';
-import { checkValue, serviceValue } from '../../../../src/state/catalog.ts';
+import { checkValue, serviceValue } from '../../../../src/state/catalog/catalog.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
-import { mirrorName } from '../../../../src/state/mirror.ts';
+import { mirrorName } from '../../../../src/state/migration/mirror.ts';
 import { rowsInPages } from '../../../../src/state/scan-rows.ts';
 import type { ReadView, Row } from '../../../../src/state/store.ts';
 import { entriesAtOnce } from '../../../ports/slices.ts';

@@ -1,7 +1,7 @@
 import { atOnce } from '../../../../src/kernel/steps.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
-import type { MirrorRecord } from '../../../../src/state/mirror.ts';
-import { preparedQueryValue } from '../../../../src/state/prepared-queries.ts';
+import type { MirrorRecord } from '../../../../src/state/migration/mirror.ts';
+import { preparedQueryValue } from '../../../../src/state/catalog/prepared-queries.ts';
 import type { ReadView } from '../../../../src/state/store.ts';
 import { sourceQueries, type SourceQueries } from '../../../source/read/read-queries.ts';
 import {

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import type { MirrorRecord } from '../../../../src/state/mirror.ts';
+import type { MirrorRecord } from '../../../../src/state/migration/mirror.ts';
 import { digestKv } from '../../../source/rules/digest.ts';
 import { hasTrueName } from '../../../source/rules/key-rules.ts';
 import {

@@ -1,6 +1,6 @@
 import { commonPrefix, sortedUnique } from '../../../../src/kernel/utf8-order.ts';
 import { splitLeaves, type Leaf } from '../../../source/rules/leaves.ts';
-import type { PhaseRule } from '../../../../src/state/migration-phases.ts';
+import type { PhaseRule } from '../../../../src/state/migration/phases.ts';
 import type { TailDeps } from '../deps.ts';
 import type { LeafState } from './leaf-state.ts';
 import type { LeafPlanner } from './leaf-planner.ts';

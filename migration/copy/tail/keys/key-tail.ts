@@ -1,8 +1,8 @@
 import { setMaxListeners } from 'node:events';
 import { sortedUnique } from '../../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
-import type { PhaseRule } from '../../../../src/state/migration-phases.ts';
-import { mirrorState, type MirrorRecord } from '../../../../src/state/mirror.ts';
+import type { PhaseRule } from '../../../../src/state/migration/phases.ts';
+import { mirrorState, type MirrorRecord } from '../../../../src/state/migration/mirror.ts';
 import { gatewayKeys, isGatewayKey } from '../../../source/rules/gateway-keys.ts';
 import { splitLeaves, type Leaf } from '../../../source/rules/leaves.ts';
 import { Committer, Outdated } from '../committer.ts';

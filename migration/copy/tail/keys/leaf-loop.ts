@@ -1,5 +1,5 @@
 import { must } from '../../../../src/kernel/assert.ts';
-import type { PhaseRule } from '../../../../src/state/migration-phases.ts';
+import type { PhaseRule } from '../../../../src/state/migration/phases.ts';
 import { isLiveHere } from '../../../ports/names-here.ts';
 import { nextTurn } from '../../../ports/slices.ts';
 import type { ReadMeta, Waiting } from '../../../source/read/consul-reader.ts';

@@ -1,5 +1,5 @@
 import type { ApiRequest } from '../../../../compat/wire/http.ts';
-import type { MigrationKind } from '../../../../src/state/migration-phases.ts';
+import type { MigrationKind } from '../../../../src/state/migration/phases.ts';
 import { encodeKeyPath, isPathSafe } from '../../../source/rules/key-rules.ts';
 import { isGatewayKey } from '../../../source/rules/gateway-keys.ts';
 

@@ -1,5 +1,5 @@
 import type { ApiRequest } from '../../../../compat/wire/http.ts';
-import { authorityOf, type PhaseRule } from '../../../../src/state/migration-phases.ts';
+import { authorityOf, type PhaseRule } from '../../../../src/state/migration/phases.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import type { AcknowledgedWrite } from '../../../ports/parts.ts';
 import type { Evidence } from '../../evidence/evidence.ts';

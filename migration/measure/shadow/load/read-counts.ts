@@ -1,4 +1,4 @@
-import type { PhaseRule } from '../../../../src/state/migration-phases.ts';
+import type { PhaseRule } from '../../../../src/state/migration/phases.ts';
 import type { Evidence } from '../../evidence/evidence.ts';
 import type { CellKey, GuaranteeName } from '../../evidence/snapshot.ts';
 

@@ -1,8 +1,8 @@
 import { Kind } from '../../../../src/state/kinds.ts';
-import { sourceIndexOf } from '../../../../src/state/source-index.ts';
+import { sourceIndexOf } from '../../../../src/state/migration/source-index.ts';
 import type { ReadView } from '../../../../src/state/store.ts';
 import { keyOfTopic, topic } from '../../../../src/state/topics.ts';
-import { readGrants, Zones } from '../../../../src/state/zones.ts';
+import { readGrants, Zones } from '../../../../src/state/zones/zones.ts';
 import { LruMap } from '../load/lru-map.ts';
 
 /** A version of a key as this gateway holds it. */

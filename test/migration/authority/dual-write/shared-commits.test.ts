@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { SharedCommits } from '../../../../migration/authority/dual-write/shared-commits.ts';
 import { systemClock } from '../../../../migration/ports/clock.ts';
-import { getKv } from '../../../../src/state/kv.ts';
+import { getKv } from '../../../../src/state/kv/kv.ts';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
 import { FakeSource } from '../fake-source.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import type { Peers } from '../../../../migration/authority/fleet/peers.ts';
 import { untoldRemovalsFrom } from '../../../../migration/authority/fleet/untold-removals.ts';
-import type { Phase } from '../../../../src/state/migration-phases.ts';
+import type { Phase } from '../../../../src/state/migration/phases.ts';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
 
 const minute = 60_000_000;

@@ -10,10 +10,10 @@ import {
   ofThisHistory,
 } from '../../../../migration/authority/operators/changed-since-sweep.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
-import { PhaseTable } from '../../../../src/state/migration-rules.ts';
-import type { MigrationKind, Phase, PhaseRule } from '../../../../src/state/migration-phases.ts';
+import { PhaseTable } from '../../../../src/state/migration/rules.ts';
+import type { MigrationKind, Phase, PhaseRule } from '../../../../src/state/migration/phases.ts';
 import { encodeKv } from '../../../../src/state/values.ts';
-import { readGrants, Zones } from '../../../../src/state/zones.ts';
+import { readGrants, Zones } from '../../../../src/state/zones/zones.ts';
 import { StateFixture } from '../../../support/state.ts';
 
 const rule = (prefix: string, phase: Phase = 'local-reads', of: MigrationKind = 'kv'): PhaseRule => ({

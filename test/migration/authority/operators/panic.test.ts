@@ -3,8 +3,8 @@ import { PanickedRules } from '../../../../migration/authority/fleet/panicked-ru
 import { ReplicaPhases } from '../../../../migration/authority/fleet/replica-phases.ts';
 import { finishPanics, panicHere } from '../../../../migration/authority/operators/panic.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
-import type { PhaseRule } from '../../../../src/state/migration-phases.ts';
-import { phaseRules } from '../../../../src/state/migration-rules.ts';
+import type { PhaseRule } from '../../../../src/state/migration/phases.ts';
+import { phaseRules } from '../../../../src/state/migration/rules.ts';
 import { FakePhases, LiveGateway, ruleOf } from '../../../support/live-gateway.ts';
 import { FakeSource } from '../fake-source.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';

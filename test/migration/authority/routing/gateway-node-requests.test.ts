@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { sessionAtSource } from '../../../../migration/authority/routing/gateway-node-requests.ts';
-import { getService, serviceValue } from '../../../../src/state/catalog.ts';
+import { getService, serviceValue } from '../../../../src/state/catalog/catalog.ts';
 import type { Row } from '../../../../src/state/store.ts';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
 import { apiRequest } from '../../../support/state.ts';

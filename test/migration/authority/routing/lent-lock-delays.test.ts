@@ -1,6 +1,6 @@
 import { expect, jest, test } from '@jest/globals';
 import { must } from '../../../../src/kernel/assert.ts';
-import { readZones } from '../../../../src/state/zones.ts';
+import { readZones } from '../../../../src/state/zones/zones.ts';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
 import { FakeSource } from '../fake-source.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import type { Phase } from '../../../../src/state/migration-phases.ts';
+import type { Phase } from '../../../../src/state/migration/phases.ts';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
 import { describeRealConsul, type RealConsul, startRealConsul } from '../../../support/real-consul.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';

@@ -6,7 +6,7 @@ import { SourceAccess } from '../../../../migration/authority/source-acl/source-
 import type { Peer } from '../../../../migration/authority/fleet/peers.ts';
 import type { Phases } from '../../../../migration/ports/parts.ts';
 import type { SourceProxy } from '../../../../migration/source/proxy/source-proxy.ts';
-import type { MigrationSource, Phase, PhaseRule } from '../../../../src/state/migration-phases.ts';
+import type { MigrationSource, Phase, PhaseRule } from '../../../../src/state/migration/phases.ts';
 import { ruleOf } from '../../../support/live-gateway.ts';
 
 /** A source that denies: it knows no token, and answers with ACLs on. */

@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { moveAuthority, type MoveOutcome } from '../../../../migration/authority/steps/authority-move.ts';
-import type { Phase } from '../../../../src/state/migration-phases.ts';
+import type { Phase } from '../../../../src/state/migration/phases.ts';
 import { ruleOf } from '../../../support/live-gateway.ts';
 import { chanceOf, FleetModel, names, type FleetModelOptions } from './model-fleet.ts';
 

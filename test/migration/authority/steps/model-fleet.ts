@@ -1,6 +1,6 @@
 import type { MoveActions } from '../../../../migration/authority/steps/authority-move.ts';
 import type { LogPosition } from '../../../../migration/authority/steps/step-messages.ts';
-import type { Phase } from '../../../../src/state/migration-phases.ts';
+import type { Phase } from '../../../../src/state/migration/phases.ts';
 import { ruleOf } from '../../../support/live-gateway.ts';
 
 /** A value, or null for a deletion, with what orders it: as in src/crdt/version.ts. */

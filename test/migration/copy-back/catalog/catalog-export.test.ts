@@ -6,8 +6,8 @@ import {
 import { decodeDefinition } from '../../../../compat/prepared-query/definition.ts';
 import { GoFields } from '../../../../compat/wire/go-json.ts';
 import { SourceProxy } from '../../../../migration/source/proxy/source-proxy.ts';
-import { getPreparedQuery } from '../../../../src/state/prepared-queries.ts';
-import type { Phase } from '../../../../src/state/migration-phases.ts';
+import { getPreparedQuery } from '../../../../src/state/catalog/prepared-queries.ts';
+import type { Phase } from '../../../../src/state/migration/phases.ts';
 import { putCatalog } from './put-catalog.ts';
 import { until } from '../../copy/tail/fixture.ts';
 import { FleetClient } from '../../../support/fleet-client.ts';

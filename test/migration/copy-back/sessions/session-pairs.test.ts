@@ -8,8 +8,8 @@ import {
 import { sessionModeOf } from '../../../../migration/copy-back/rules/session-mode.ts';
 import { must } from '../../../../src/kernel/assert.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
-import { sessionValue } from '../../../../src/state/session-health.ts';
-import { getSession } from '../../../../src/state/sessions.ts';
+import { sessionValue } from '../../../../src/state/sessions/health.ts';
+import { getSession } from '../../../../src/state/sessions/sessions.ts';
 import { apiRequest as ask } from '../../../support/state.ts';
 import { FleetClient } from '../../../support/fleet-client.ts';
 import {

@@ -8,8 +8,8 @@ import type { TailLimits } from '../../../../migration/copy/tail/limits.ts';
 import type { TailReader } from '../../../../migration/copy/tail/reader/tail-reader.ts';
 import type { Command, CommandOutcome } from '../../../../src/state/command.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
-import { migrationSource, phaseRules } from '../../../../src/state/migration-rules.ts';
-import type { MigrationKind, Phase } from '../../../../src/state/migration-phases.ts';
+import { migrationSource, phaseRules } from '../../../../src/state/migration/rules.ts';
+import type { MigrationKind, Phase } from '../../../../src/state/migration/phases.ts';
 import { decodeKv } from '../../../../src/state/values.ts';
 import { StateFixture } from '../../../support/state.ts';
 

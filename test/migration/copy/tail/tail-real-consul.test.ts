@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
 import type { SourceSettings } from '../../../../migration/ports/gateway-port.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
-import { mirrorName } from '../../../../src/state/mirror.ts';
+import { mirrorName } from '../../../../src/state/migration/mirror.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../../support/real-consul.ts';
 import { ask, deregister, put, putByTxn, register } from '../../support.ts';
 import { Disk, TailFixture, until } from './fixture.ts';

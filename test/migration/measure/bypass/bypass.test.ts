@@ -4,7 +4,7 @@ import { OwnWrites } from '../../../../migration/measure/bypass/own-writes.ts';
 import { kvAbsence, kvRecord } from '../../../../migration/source/rules/kv-record.ts';
 import type { GatewayPort } from '../../../../migration/ports/gateway-port.ts';
 import type { OriginId } from '../../../../src/crdt/log-entry.ts';
-import type { MirrorRecord } from '../../../../src/state/mirror.ts';
+import type { MirrorRecord } from '../../../../src/state/migration/mirror.ts';
 import { FakePhases, partContext, ruleOf, sourceSettings } from '../../../support/live-gateway.ts';
 import { MigratingGateway } from '../../authority/migrating-gateway.ts';
 import { FakeSource } from '../../authority/fake-source.ts';

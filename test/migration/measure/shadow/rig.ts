@@ -13,7 +13,7 @@ import type { SourceAsker } from '../../../../migration/source/proxy/source-prox
 import type { KvEntry } from '../../../../migration/source/read/consul-reader.ts';
 import { seededChance } from '../../../../migration/measure/evidence/statistics.ts';
 import { evidenceSchema, type EvidenceSnapshot } from '../../../../migration/measure/evidence/snapshot.ts';
-import type { MirrorRecord } from '../../../../src/state/mirror.ts';
+import type { MirrorRecord } from '../../../../src/state/migration/mirror.ts';
 import {
   FakePhases,
   LiveGateway,

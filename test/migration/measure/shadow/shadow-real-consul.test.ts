@@ -8,7 +8,7 @@ import { evidenceSchema } from '../../../../migration/measure/evidence/snapshot.
 import { buildReport } from '../../../../migration/measure/report/build.ts';
 import { parseReport } from '../../../../migration/measure/report/parse.ts';
 import { sumCells, type CellSum } from '../../../../migration/measure/evidence/sums.ts';
-import type { MirrorRecord } from '../../../../src/state/mirror.ts';
+import type { MirrorRecord } from '../../../../src/state/migration/mirror.ts';
 import {
   FakePhases,
   LiveGateway,

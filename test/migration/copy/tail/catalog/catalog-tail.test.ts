@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { Kind } from '../../../../../src/state/kinds.ts';
-import { mirrorName } from '../../../../../src/state/mirror.ts';
+import { mirrorName } from '../../../../../src/state/migration/mirror.ts';
 import { FakeSource } from '../fake-source.ts';
 import { TailFixture, until } from '../fixture.ts';
 

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
 import { Kind } from '../../../../../src/state/kinds.ts';
-import { mirrorName } from '../../../../../src/state/mirror.ts';
+import { mirrorName } from '../../../../../src/state/migration/mirror.ts';
 import { sourceSettings } from '../../../../support/live-gateway.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../../../support/real-consul.ts';
 import { deregister, register } from '../../../support.ts';

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { JsonObject } from '../../../../../compat/wire/go-json.ts';
-import { allPreparedQueries, preparedQueryValue } from '../../../../../src/state/prepared-queries.ts';
+import { allPreparedQueries, preparedQueryValue } from '../../../../../src/state/catalog/prepared-queries.ts';
 import { FakeSource } from '../fake-source.ts';
 import { TailFixture, until } from '../fixture.ts';
 

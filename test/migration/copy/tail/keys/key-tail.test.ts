@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { kvRoutes } from '../../../../../compat/routes/kv/kv.ts';
 import { Kind } from '../../../../../src/state/kinds.ts';
-import { mirrorState } from '../../../../../src/state/mirror.ts';
+import { mirrorState } from '../../../../../src/state/migration/mirror.ts';
 import type { FakeSource } from '../fake-source.ts';
 import { fastLimits, until } from '../fixture.ts';
 import { Mirrored } from '../mirrored.ts';

@@ -1,10 +1,10 @@
-import { Kind } from './kinds.ts';
-import { refused, type Refusal } from './refusal.ts';
-import { canonicalSessionId, uuidProblem } from './session-id.ts';
-import { isSessionDead } from './session-health.ts';
-import type { ReadView, Row } from './store.ts';
-import { decodeValue, encodeValue, type PreparedQueryValue } from './values.ts';
-import type { WriteScope } from './write-scope.ts';
+import { Kind } from '../kinds.ts';
+import { refused, type Refusal } from '../refusal.ts';
+import { canonicalSessionId, uuidProblem } from '../sessions/id.ts';
+import { isSessionDead } from '../sessions/health.ts';
+import type { ReadView, Row } from '../store.ts';
+import { decodeValue, encodeValue, type PreparedQueryValue } from '../values.ts';
+import type { WriteScope } from '../write-scope.ts';
 
 /** Creates a prepared query, or replaces all of one. */
 export interface PreparedQueryPut {

@@ -1,12 +1,12 @@
-import type { Steps } from '../kernel/steps.ts';
-import { compareUtf8 } from '../kernel/utf8-order.ts';
+import type { Steps } from '../../kernel/steps.ts';
+import { compareUtf8 } from '../../kernel/utf8-order.ts';
 import { checksOfNode, getNode, nodeFloorKey, nodeValue, serviceValue } from './catalog.ts';
-import type { Dependencies } from './topics.ts';
-import { Kind } from './kinds.ts';
-import type { ReadView, Row, RowView, ScannedRow } from './store.ts';
-import { topic } from './topics.ts';
-import { catalogKey } from './catalog-key.ts';
-import { decodeValue, type CheckValue, type NodeValue, type ServiceValue } from './values.ts';
+import type { Dependencies } from '../topics.ts';
+import { Kind } from '../kinds.ts';
+import type { ReadView, Row, RowView, ScannedRow } from '../store.ts';
+import { topic } from '../topics.ts';
+import { catalogKey } from './key.ts';
+import { decodeValue, type CheckValue, type NodeValue, type ServiceValue } from '../values.ts';
 
 // Reads of the catalog. Each collects the index of its answer: the highest modify index of the rows that the
 // answer depends on, with tombstones and index floors. So the index grows with every change of the answer and with

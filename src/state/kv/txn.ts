@@ -1,4 +1,4 @@
-import { prefixEnd } from '../kernel/utf8-order.ts';
+import { prefixEnd } from '../../kernel/utf8-order.ts';
 import {
   deleteCheck,
   deleteNode,
@@ -11,16 +11,16 @@ import {
   getNodeById,
   getService,
   nodeValue,
-} from './catalog.ts';
-import { Kind } from './kinds.ts';
-import type { Steps } from '../kernel/steps.ts';
+} from '../catalog/catalog.ts';
+import { Kind } from '../kinds.ts';
+import type { Steps } from '../../kernel/steps.ts';
 import { deleteKv, deleteTree, getKv, matchesIndex, putKv } from './kv.ts';
 import { lockDelayLeftMs } from './lock-delays.ts';
-import { decodeKv, type CheckValue, type NodeValue, type ServiceValue } from './values.ts';
-import type { Refusal } from './refusal.ts';
-import { getSession } from './sessions.ts';
-import type { ReadView, Row } from './store.ts';
-import type { WriteScope } from './write-scope.ts';
+import { decodeKv, type CheckValue, type NodeValue, type ServiceValue } from '../values.ts';
+import type { Refusal } from '../refusal.ts';
+import { getSession } from '../sessions/sessions.ts';
+import type { ReadView, Row } from '../store.ts';
+import type { WriteScope } from '../write-scope.ts';
 
 export type KvVerb =
   | 'set'

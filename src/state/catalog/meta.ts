@@ -1,4 +1,4 @@
-import type { ServiceValue } from './values.ts';
+import type { ServiceValue } from '../values.ts';
 
 /** Limits of Consul's metadata of nodes and services (structs.ValidateNodeMetadata). */
 export const metaPairsMax = 64;

@@ -1,22 +1,22 @@
 import type { ArchiveDiff } from './archive-diff.ts';
-import { compareVersions } from '../crdt/version.ts';
-import { bytesEqual } from '../kernel/codec.ts';
-import type { Steps } from '../kernel/steps.ts';
-import { applyCatalogSideEffects } from './catalog-side-effects.ts';
-import { getNode } from './catalog.ts';
-import { sealingKeys } from './acl/secrets.ts';
-import { getAcl } from './acl/values.ts';
-import { Kind } from './kinds.ts';
-import { defaultSourceTerm } from './mirror.ts';
-import type { Refusal } from './refusal.ts';
-import { rowsInPages } from './scan-rows.ts';
-import { isGatewayVersion } from './own-node-version.ts';
-import { sessionValue } from './session-health.ts';
-import { getSession } from './sessions.ts';
-import type { ReadView, Row } from './store.ts';
-import { keySeparator } from './catalog-key.ts';
-import { decodeKv, encodeKv } from './values.ts';
-import type { WriteScope } from './write-scope.ts';
+import { compareVersions } from '../../crdt/version.ts';
+import { bytesEqual } from '../../kernel/codec.ts';
+import type { Steps } from '../../kernel/steps.ts';
+import { applyCatalogSideEffects } from '../catalog/side-effects.ts';
+import { getNode } from '../catalog/catalog.ts';
+import { sealingKeys } from '../acl/secrets.ts';
+import { getAcl } from '../acl/values.ts';
+import { Kind } from '../kinds.ts';
+import { defaultSourceTerm } from '../migration/mirror.ts';
+import type { Refusal } from '../refusal.ts';
+import { rowsInPages } from '../scan-rows.ts';
+import { isGatewayVersion } from '../catalog/own-node-version.ts';
+import { sessionValue } from '../sessions/health.ts';
+import { getSession } from '../sessions/sessions.ts';
+import type { ReadView, Row } from '../store.ts';
+import { keySeparator } from '../catalog/key.ts';
+import { decodeKv, encodeKv } from '../values.ts';
+import type { WriteScope } from '../write-scope.ts';
 
 /**
  * Replaces the state of the datacenter with that of an archive, in one commit. It is an ordinary, large write of the

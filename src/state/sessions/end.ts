@@ -1,7 +1,7 @@
-import { releaseLocks } from './kv.ts';
-import { deletePreparedQueriesOf } from './prepared-queries.ts';
-import type { SessionValue } from './values.ts';
-import type { WriteScope } from './write-scope.ts';
+import { releaseLocks } from '../kv/kv.ts';
+import { deletePreparedQueriesOf } from '../catalog/prepared-queries.ts';
+import type { SessionValue } from '../values.ts';
+import type { WriteScope } from '../write-scope.ts';
 
 /**
  * What follows from the end of a session, as far as this gateway decides it: its locks are released, and its prepared

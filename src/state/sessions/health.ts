@@ -1,8 +1,8 @@
-import { Kind } from './kinds.ts';
-import type { ReadView, Row } from './store.ts';
-import { decodeValue, type SessionValue } from './values.ts';
-import type { WriteScope } from './write-scope.ts';
-import { serfHealth } from './find-check.ts';
+import { Kind } from '../kinds.ts';
+import type { ReadView, Row } from '../store.ts';
+import { decodeValue, type SessionValue } from '../values.ts';
+import type { WriteScope } from '../write-scope.ts';
+import { serfHealth } from '../catalog/find-check.ts';
 
 export function sessionValue(row: Pick<Row, 'value'>): SessionValue {
   return decodeValue<SessionValue>(row.value as Uint8Array);

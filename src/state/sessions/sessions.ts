@@ -1,14 +1,14 @@
-import { Kind } from './kinds.ts';
-import { refused, type Refusal } from './refusal.ts';
-import { releaseHoldings } from './session-end.ts';
-import { canonicalSessionId } from './session-id.ts';
-import { sessionCheckIds, sessionValue } from './session-health.ts';
-import { findCheck } from './find-check.ts';
-import type { ReadView, Row } from './store.ts';
-import { catalogKey, keySeparator } from './catalog-key.ts';
-import { decodeValue, encodeValue, type CheckValue, type SessionValue } from './values.ts';
-import type { WriteScope } from './write-scope.ts';
-import { prefixEnd } from '../kernel/utf8-order.ts';
+import { Kind } from '../kinds.ts';
+import { refused, type Refusal } from '../refusal.ts';
+import { releaseHoldings } from './end.ts';
+import { canonicalSessionId } from './id.ts';
+import { sessionCheckIds, sessionValue } from './health.ts';
+import { findCheck } from '../catalog/find-check.ts';
+import type { ReadView, Row } from '../store.ts';
+import { catalogKey, keySeparator } from '../catalog/key.ts';
+import { decodeValue, encodeValue, type CheckValue, type SessionValue } from '../values.ts';
+import type { WriteScope } from '../write-scope.ts';
+import { prefixEnd } from '../../kernel/utf8-order.ts';
 
 export interface SessionCreate {
   readonly kind: 'session-create';

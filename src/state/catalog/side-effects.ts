@@ -1,10 +1,10 @@
-import { compareVersions, type Version } from '../crdt/version.ts';
+import { compareVersions, type Version } from '../../crdt/version.ts';
 import { checkValue, nodeFloorKey, raiseIndexFloor } from './catalog.ts';
-import { Kind } from './kinds.ts';
-import { invalidateSessionsOfCheck, invalidateSessionsOfNode } from './sessions.ts';
-import type { Row } from './store.ts';
-import { catalogKey, keySeparator } from './catalog-key.ts';
-import type { WriteScope } from './write-scope.ts';
+import { Kind } from '../kinds.ts';
+import { invalidateSessionsOfCheck, invalidateSessionsOfNode } from '../sessions/sessions.ts';
+import type { Row } from '../store.ts';
+import { catalogKey, keySeparator } from './key.ts';
+import type { WriteScope } from '../write-scope.ts';
 
 /**
  * Does what a registration here would also do, after a catalog row was written with the version of a source Consul

@@ -1,5 +1,5 @@
-import type { OriginId } from '../crdt/log-entry.ts';
-import type { Refusal } from './refusal.ts';
+import type { OriginId } from '../../crdt/log-entry.ts';
+import type { Refusal } from '../refusal.ts';
 
 // The state of a migration as the fleet agrees on it. It is kept in replicated registers, so that every gateway
 // acts on the same phase.

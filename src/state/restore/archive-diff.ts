@@ -1,8 +1,8 @@
-import { compareBytes } from '../kernel/codec.ts';
-import { compareUtf8 } from '../kernel/utf8-order.ts';
-import { Kind } from './kinds.ts';
-import type { KeyRecorder, ReadView, Scan, ScannedRow } from './store.ts';
-import { decodeKv } from './values.ts';
+import { compareBytes } from '../../kernel/codec.ts';
+import { compareUtf8 } from '../../kernel/utf8-order.ts';
+import { Kind } from '../kinds.ts';
+import type { KeyRecorder, ReadView, Scan, ScannedRow } from '../store.ts';
+import { decodeKv } from '../values.ts';
 
 /**
  * Reads all of an archive page by page, so that a damaged one is found out before anything changes, and finds the keys that

@@ -1,7 +1,7 @@
-import { Kind } from './kinds.ts';
-import { sessionValue } from './session-health.ts';
-import type { ReadView, Row } from './store.ts';
-import { topic } from './topics.ts';
+import { Kind } from '../kinds.ts';
+import { sessionValue } from './health.ts';
+import type { ReadView, Row } from '../store.ts';
+import { topic } from '../topics.ts';
 
 /** A session expires this many TTLs after its creation or last renewal (Consul 1.8.7: SessionTTLMultiplier). */
 export const sessionTtlMultiplier = 2;

@@ -1,8 +1,8 @@
-import { prefixEnd } from '../kernel/utf8-order.ts';
-import { Kind } from './kinds.ts';
-import type { Row, RowView } from './store.ts';
-import { catalogKey, keySeparator } from './catalog-key.ts';
-import { decodeValue, type CoordinateValue } from './values.ts';
+import { prefixEnd } from '../../kernel/utf8-order.ts';
+import { Kind } from '../kinds.ts';
+import type { Row, RowView } from '../store.ts';
+import { catalogKey, keySeparator } from './key.ts';
+import { decodeValue, type CoordinateValue } from '../values.ts';
 
 /** Dimensions of a Vivaldi coordinate in Serf. All nodes of a pool have the same. */
 export const coordinateDimensions = 8;

@@ -1,9 +1,9 @@
-import type { OriginId } from '../crdt/log-entry.ts';
-import { headOf, parseRanges } from '../crdt/seq-ranges.ts';
-import { isCatalog, isInExternalNodes, Kind, ownNodeTerm } from './kinds.ts';
-import { subjectOf } from './migration-rules.ts';
-import type { ReadView, Row } from './store.ts';
-import { decodeValue, type ZoneValue } from './values.ts';
+import type { OriginId } from '../../crdt/log-entry.ts';
+import { headOf, parseRanges } from '../../crdt/seq-ranges.ts';
+import { isCatalog, isInExternalNodes, Kind, ownNodeTerm } from '../kinds.ts';
+import { subjectOf } from '../migration/rules.ts';
+import type { ReadView, Row } from '../store.ts';
+import { decodeValue, type ZoneValue } from '../values.ts';
 
 /**
  * The zone of external nodes: catalog nodes that are not gateways. It is no prefix of keys; a key that starts with

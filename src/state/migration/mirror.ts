@@ -1,16 +1,16 @@
-import type { Version } from '../crdt/version.ts';
-import { merge } from '../crdt/merge.ts';
-import { bytesEqual } from '../kernel/codec.ts';
-import { applyCatalogSideEffects } from './catalog-side-effects.ts';
-import { isCatalog, Kind } from './kinds.ts';
-import { migrationSource } from './migration-rules.ts';
-import { refused, type Refusal } from './refusal.ts';
-import { sourceVersionOver } from './own-node-version.ts';
-import type { Row, ReadView } from './store.ts';
-import { keySeparator } from './catalog-key.ts';
-import { decodeValue, encodeValue } from './values.ts';
-import type { WriteScope } from './write-scope.ts';
-import { checksOfNode, getNode, servicesOfNode } from './catalog.ts';
+import type { Version } from '../../crdt/version.ts';
+import { merge } from '../../crdt/merge.ts';
+import { bytesEqual } from '../../kernel/codec.ts';
+import { applyCatalogSideEffects } from '../catalog/side-effects.ts';
+import { isCatalog, Kind } from '../kinds.ts';
+import { migrationSource } from './rules.ts';
+import { refused, type Refusal } from '../refusal.ts';
+import { sourceVersionOver } from '../catalog/own-node-version.ts';
+import type { Row, ReadView } from '../store.ts';
+import { keySeparator } from '../catalog/key.ts';
+import { decodeValue, encodeValue } from '../values.ts';
+import type { WriteScope } from '../write-scope.ts';
+import { checksOfNode, getNode, servicesOfNode } from '../catalog/catalog.ts';
 
 /** A register copied from a source Consul, with the source's version: its stamp is the ModifyIndex. */
 export interface MirrorRecord {

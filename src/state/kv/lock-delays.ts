@@ -1,8 +1,8 @@
-import { prefixEnd } from '../kernel/utf8-order.ts';
-import { Kind } from './kinds.ts';
-import type { Row } from './store.ts';
-import { decodeValue, encodeValue, type GrantedLockDelay, type ZoneValue } from './values.ts';
-import type { WriteScope } from './write-scope.ts';
+import { prefixEnd } from '../../kernel/utf8-order.ts';
+import { Kind } from '../kinds.ts';
+import type { Row } from '../store.ts';
+import { decodeValue, encodeValue, type GrantedLockDelay, type ZoneValue } from '../values.ts';
+import type { WriteScope } from '../write-scope.ts';
 
 /** Longest lock-delay, whatever a session asked for (Consul's structs.MaxLockDelay). */
 export const lockDelayMsMax = 60_000;

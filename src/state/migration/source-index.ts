@@ -1,8 +1,8 @@
-import { isReplicated } from './kinds.ts';
+import { isReplicated } from '../kinds.ts';
 import { defaultSourceTerm } from './mirror.ts';
-import { sourceTimelineOf } from './own-node-version.ts';
-import type { Row } from './store.ts';
-import { lends, type Zones } from './zones.ts';
+import { sourceTimelineOf } from '../catalog/own-node-version.ts';
+import type { Row } from '../store.ts';
+import { lends, type Zones } from '../zones/zones.ts';
 
 /**
  * The ModifyIndex that the source Consul gave a row; undefined if the source did not write it. The index is

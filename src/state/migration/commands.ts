@@ -1,6 +1,6 @@
-import type { OriginId } from '../crdt/log-entry.ts';
-import { Kind } from './kinds.ts';
-import { migrationSource, phaseRules, PhaseTable, ruleKey, sourceKey } from './migration-rules.ts';
+import type { OriginId } from '../../crdt/log-entry.ts';
+import { Kind } from '../kinds.ts';
+import { migrationSource, phaseRules, PhaseTable, ruleKey, sourceKey } from './rules.ts';
 import {
   authorityOf,
   phases,
@@ -12,12 +12,12 @@ import {
   type PastStep,
   type Phase,
   type PhaseRule,
-} from './migration-phases.ts';
-import { refused, type Refusal } from './refusal.ts';
-import { encodeValue } from './values.ts';
-import type { WriteScope } from './write-scope.ts';
-import { grantZone, termFor, type GrantContext, type PlannedGrant } from './zone-commands.ts';
-import { externalNodes, isComplete, zoneSeparator, type Zone } from './zones.ts';
+} from './phases.ts';
+import { refused, type Refusal } from '../refusal.ts';
+import { encodeValue } from '../values.ts';
+import type { WriteScope } from '../write-scope.ts';
+import { grantZone, termFor, type GrantContext, type PlannedGrant } from '../zones/commands.ts';
+import { externalNodes, isComplete, zoneSeparator, type Zone } from '../zones/zones.ts';
 
 /** What a step needs to know about the gateway that decides it, beside what a grant needs. */
 export interface MigrationContext extends GrantContext {

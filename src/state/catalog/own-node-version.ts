@@ -1,5 +1,5 @@
-import type { Version } from '../crdt/version.ts';
-import { ownNodeTerm } from './kinds.ts';
+import type { Version } from '../../crdt/version.ts';
+import { ownNodeTerm } from '../kinds.ts';
 
 // Registers under a gateway's node name have a term above that of every zone (`ownNodeTerm`). During a migration
 // a host may switch between a gateway and a Consul agent of the same name, several times. The present holder of the

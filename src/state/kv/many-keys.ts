@@ -1,4 +1,4 @@
-import { keyOfTopic, topic } from './topics.ts';
+import { keyOfTopic, topic } from '../topics.ts';
 
 /** To tell everybody of more keys at once would hold the event loop. */
 const keysAtOnceMax = 2000;

@@ -1,13 +1,13 @@
-import { serviceMetaProblem } from './catalog-meta.ts';
-import { Kind } from './kinds.ts';
-import { refused, type Refusal } from './refusal.ts';
-import { invalidateSessionsOfCheck, invalidateSessionsOfNode } from './sessions.ts';
-import type { Row, RowView } from './store.ts';
-import { catalogKey, keySeparator } from './catalog-key.ts';
-import { decodeValue, encodeValue } from './values.ts';
-import type { CheckValue, CoordinateValue, NodeValue, ServiceValue } from './values.ts';
-import type { WriteScope } from './write-scope.ts';
-import { prefixEnd } from '../kernel/utf8-order.ts';
+import { serviceMetaProblem } from './meta.ts';
+import { Kind } from '../kinds.ts';
+import { refused, type Refusal } from '../refusal.ts';
+import { invalidateSessionsOfCheck, invalidateSessionsOfNode } from '../sessions/sessions.ts';
+import type { Row, RowView } from '../store.ts';
+import { catalogKey, keySeparator } from './key.ts';
+import { decodeValue, encodeValue } from '../values.ts';
+import type { CheckValue, CoordinateValue, NodeValue, ServiceValue } from '../values.ts';
+import type { WriteScope } from '../write-scope.ts';
+import { prefixEnd } from '../../kernel/utf8-order.ts';
 import { serfHealth } from './find-check.ts';
 
 export interface CatalogRegister {

@@ -1,7 +1,7 @@
-import { Kind } from './kinds.ts';
-import type { MigrationKind, MigrationSource, PhaseRule } from './migration-phases.ts';
-import type { ReadView } from './store.ts';
-import { decodeValue } from './values.ts';
+import { Kind } from '../kinds.ts';
+import type { MigrationKind, MigrationSource, PhaseRule } from './phases.ts';
+import type { ReadView } from '../store.ts';
+import { decodeValue } from '../values.ts';
 
 /** Key of the register that describes the source. */
 export const sourceKey = 'source';

@@ -1,14 +1,14 @@
-import { pagesOf } from './scan-rows.ts';
-import { Kind } from './kinds.ts';
-import { refused, type Refusal } from './refusal.ts';
-import { canonicalSessionId, sessionIdProblem } from './session-id.ts';
-import { isSessionDead } from './session-health.ts';
-import type { ReadView, Row } from './store.ts';
+import { pagesOf } from '../scan-rows.ts';
+import { Kind } from '../kinds.ts';
+import { refused, type Refusal } from '../refusal.ts';
+import { canonicalSessionId, sessionIdProblem } from '../sessions/id.ts';
+import { isSessionDead } from '../sessions/health.ts';
+import type { ReadView, Row } from '../store.ts';
 import { forgetLockDelay, lockDelayLeftMs, lockDelayMsMax, startLockDelay } from './lock-delays.ts';
-import { decodeKv, encodeKv, type KvValue, type SessionValue } from './values.ts';
-import type { WriteScope } from './write-scope.ts';
-import { atOnce, type Steps } from '../kernel/steps.ts';
-import { prefixEnd } from '../kernel/utf8-order.ts';
+import { decodeKv, encodeKv, type KvValue, type SessionValue } from '../values.ts';
+import type { WriteScope } from '../write-scope.ts';
+import { atOnce, type Steps } from '../../kernel/steps.ts';
+import { prefixEnd } from '../../kernel/utf8-order.ts';
 
 /** The condition of a PUT: none, an index, or the lock of a session. */
 export type PutMode =

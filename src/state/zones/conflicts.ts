@@ -1,8 +1,8 @@
-import { Kind } from './kinds.ts';
-import { deleteKv, putKv, type KvDelete, type KvPut } from './kv.ts';
-import { refused, type Refusal } from './refusal.ts';
-import type { ReadView, SetAside, Store } from './store.ts';
-import type { PreparedQueryCommand } from './prepared-queries.ts';
+import { Kind } from '../kinds.ts';
+import { deleteKv, putKv, type KvDelete, type KvPut } from '../kv/kv.ts';
+import { refused, type Refusal } from '../refusal.ts';
+import type { ReadView, SetAside, Store } from '../store.ts';
+import type { PreparedQueryCommand } from '../catalog/prepared-queries.ts';
 import {
   decodeKv,
   decodeValue,
@@ -10,10 +10,10 @@ import {
   type NodeValue,
   type PreparedQueryValue,
   type ServiceValue,
-} from './values.ts';
-import type { CatalogDeregister, CatalogRegister } from './catalog.ts';
-import type { WriteScope } from './write-scope.ts';
-import { keySeparator } from './catalog-key.ts';
+} from '../values.ts';
+import type { CatalogDeregister, CatalogRegister } from '../catalog/catalog.ts';
+import type { WriteScope } from '../write-scope.ts';
+import { keySeparator } from '../catalog/key.ts';
 
 /**
  * Writes a conflict of this gateway again, as a new write. Only the owner of its zone may do so. Other gateways send

@@ -1,7 +1,7 @@
-import { Kind } from './kinds.ts';
-import type { RowView } from './store.ts';
-import { catalogKey } from './catalog-key.ts';
-import { decodeValue, type CheckValue } from './values.ts';
+import { Kind } from '../kinds.ts';
+import type { RowView } from '../store.ts';
+import { catalogKey } from './key.ts';
+import { decodeValue, type CheckValue } from '../values.ts';
 
 /**
  * A check of a node. The serfHealth of a gateway comes from membership, all other checks as they were registered.

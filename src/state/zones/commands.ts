@@ -1,12 +1,12 @@
-import { encodeValue, type Fence, type ZoneCause, type ZoneValue } from './values.ts';
-import { Kind } from './kinds.ts';
-import { runningLockDelays } from './lock-delays.ts';
-import { refused, type Refusal } from './refusal.ts';
-import type { Row } from './store.ts';
-import type { WriteScope } from './write-scope.ts';
+import { encodeValue, type Fence, type ZoneCause, type ZoneValue } from '../values.ts';
+import { Kind } from '../kinds.ts';
+import { runningLockDelays } from '../kv/lock-delays.ts';
+import { refused, type Refusal } from '../refusal.ts';
+import type { Row } from '../store.ts';
+import type { WriteScope } from '../write-scope.ts';
 import { externalNodes, grantKey, isComplete, type Zone, type Zones } from './zones.ts';
-import { nextTerm } from './zone-terms.ts';
-import type { OriginId } from '../crdt/log-entry.ts';
+import { nextTerm } from './terms.ts';
+import type { OriginId } from '../../crdt/log-entry.ts';
 
 /** Gives a zone, or a longer prefix in it, to another gateway. Decided by the present owner. */
 export interface ZoneDelegate {
