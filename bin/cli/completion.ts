@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { addConsulCommand } from './consul/command.ts';
-import { Misuse } from './failure.ts';
-import { programName } from './program-name.ts';
+import { Misuse } from './shared/failure.ts';
+import { programName } from './shared/program-name.ts';
 
 export function registerCompletion(program: Command): void {
   addConsulCommand<object>(program, 'completion', {

@@ -1,18 +1,18 @@
 import { Command, CommanderError, type Option } from 'commander';
 import { closest } from '../../compat/config/closest.ts';
-import { normaliseArgv, type FlagKind } from './argv.ts';
-import { misuseExitCode } from './failure.ts';
-import { FlagsFirstCommand } from './flags-first.ts';
-import { reflow } from './help-text.ts';
-import { packageDirectory } from './package-version.ts';
-import { calledAsConsul, programName } from './program-name.ts';
+import { normaliseArgv, type FlagKind } from './shared/argv.ts';
+import { misuseExitCode } from './shared/failure.ts';
+import { FlagsFirstCommand } from './shared/flags-first.ts';
+import { reflow } from './shared/help-text.ts';
+import { packageDirectory } from './shared/package-version.ts';
+import { calledAsConsul, programName } from './shared/program-name.ts';
 
 type Register = (program: Command) => void;
 
 /** By name. Each is loaded when it is called, and the ones below it with it. */
 const commands: Readonly<Record<string, () => Promise<Register>>> = {
   acl: async () => (await import('./consul/acl/register.ts')).registerAcl,
-  agent: async () => (await import('./agent.ts')).registerAgent,
+  agent: async () => (await import('./agent/agent.ts')).registerAgent,
   catalog: async () => (await import('./consul/catalog.ts')).registerCatalog,
   completion: async () => (await import('./completion.ts')).registerCompletion,
   config: async () => (await import('./consul/refused.ts')).registerConfig,
@@ -20,34 +20,34 @@ const commands: Readonly<Record<string, () => Promise<Register>>> = {
   debug: async () => (await import('./consul/debug.ts')).registerDebug,
   event: async () => (await import('./consul/event.ts')).registerEvent,
   exec: async () => (await import('./consul/refused.ts')).registerExec,
-  'force-leave': async () => (await import('./join.ts')).registerForceLeave,
-  info: async () => (await import('./info.ts')).registerInfo,
+  'force-leave': async () => (await import('./fleet/join.ts')).registerForceLeave,
+  info: async () => (await import('./agent/info.ts')).registerInfo,
   intention: async () => (await import('./consul/refused.ts')).registerIntention,
-  join: async () => (await import('./join.ts')).registerJoin,
-  keygen: async () => (await import('./keygen.ts')).registerKeygen,
-  keyring: async () => (await import('./keyring.ts')).registerKeyring,
+  join: async () => (await import('./fleet/join.ts')).registerJoin,
+  keygen: async () => (await import('./agent/keygen.ts')).registerKeygen,
+  keyring: async () => (await import('./fleet/keyring.ts')).registerKeyring,
   kv: async () => (await import('./consul/kv/register.ts')).registerKv,
-  leave: async () => (await import('./leave.ts')).registerLeave,
+  leave: async () => (await import('./agent/leave.ts')).registerLeave,
   lock: async () => (await import('./consul/lock/register.ts')).registerLock,
   login: async () => (await import('./consul/login.ts')).registerLogin,
   logout: async () => (await import('./consul/login.ts')).registerLogout,
   maint: async () => (await import('./consul/maint.ts')).registerMaint,
-  members: async () => (await import('./members.ts')).registerMembers,
-  migrate: async () => (await import('./migrate.ts')).registerMigrate,
+  members: async () => (await import('./fleet/members.ts')).registerMembers,
+  migrate: async () => (await import('./migrate/migrate.ts')).registerMigrate,
   monitor: async () => (await import('./consul/monitor.ts')).registerMonitor,
   operator: async () => (await import('./consul/operator.ts')).registerOperator,
-  reload: async () => (await import('./reload.ts')).registerReload,
-  report: async () => (await import('./report.ts')).registerReport,
+  reload: async () => (await import('./agent/reload.ts')).registerReload,
+  report: async () => (await import('./migrate/report.ts')).registerReport,
   rtt: async () => (await import('./consul/rtt.ts')).registerRtt,
   services: async () => (await import('./consul/services.ts')).registerServices,
-  snapshot: async () => (await import('./snapshot.ts')).registerSnapshot,
-  status: async () => (await import('./status.ts')).registerStatus,
+  snapshot: async () => (await import('./fleet/snapshot.ts')).registerSnapshot,
+  status: async () => (await import('./fleet/status.ts')).registerStatus,
   tls: async () => (await import('./consul/tls/register.ts')).registerTls,
-  validate: async () => (await import('./validate.ts')).registerValidate,
+  validate: async () => (await import('./agent/validate.ts')).registerValidate,
   version: async () => (await import('./version.ts')).registerVersion,
   watch: async () => (await import('./consul/watch/register.ts')).registerWatch,
-  why: async () => (await import('./why.ts')).registerWhy,
-  zone: async () => (await import('./zone.ts')).registerZone,
+  why: async () => (await import('./fleet/why.ts')).registerWhy,
+  zone: async () => (await import('./fleet/zone.ts')).registerZone,
 };
 
 /**

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { agentOptions, flagsToFragment } from '../../bin/cli/agent-flags.ts';
+import { agentOptions, flagsToFragment } from '../../bin/cli/agent/agent-flags.ts';
 import { buildProgram } from '../../bin/cli/main.ts';
 import { fragmentSchema } from '../../compat/config/config-schema.ts';
 

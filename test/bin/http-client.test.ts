@@ -8,8 +8,8 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { findTarget, openClient, parseAnswer, type GatewayClient } from '../../bin/cli/http-client.ts';
-import type { ClientFlags } from '../../bin/cli/client-flags.ts';
+import { findTarget, openClient, parseAnswer, type GatewayClient } from '../../bin/cli/shared/http-client.ts';
+import type { ClientFlags } from '../../bin/cli/shared/client-flags.ts';
 import { TestAuthority } from '../support/certificates.ts';
 
 describe('where the client connects', () => {

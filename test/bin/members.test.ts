@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
-import { renderMembers, type Member } from '../../bin/cli/members.ts';
-import { renderStats } from '../../bin/cli/info.ts';
+import { renderMembers, type Member } from '../../bin/cli/fleet/members.ts';
+import { renderStats } from '../../bin/cli/agent/info.ts';
 
 function member(name: string, more: Partial<Member>): Member {
   const tags = { role: 'consul', build: '1.8.7:', vsn: '2', dc: 'dc1', segment: '' };

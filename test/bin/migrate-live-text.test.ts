@@ -4,8 +4,8 @@ import {
   renderStep,
   type RuleStatus,
   type StatusBody,
-} from '../../bin/cli/migrate-live-text.ts';
-import { renderWhy, type Why } from '../../bin/cli/why.ts';
+} from '../../bin/cli/migrate/live-text.ts';
+import { renderWhy, type Why } from '../../bin/cli/fleet/why.ts';
 import type { StepReport } from '../../migration/authority/steps/step-coordinator.ts';
 
 const report: StepReport = {

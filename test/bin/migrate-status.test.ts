@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { renderStatus, type StatusBody } from '../../bin/cli/migrate-live-text.ts';
+import { renderStatus, type StatusBody } from '../../bin/cli/migrate/live-text.ts';
 
 const rule = {
   kind: 'kv',

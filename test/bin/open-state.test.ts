@@ -2,7 +2,7 @@ import { copyFileSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
-import { openState } from '../../bin/open-state.ts';
+import { openState } from '../../bin/gateway/open-state.ts';
 import { databaseFile } from '../../src/io/host/data-dir.ts';
 import { configOf } from '../packaging/docker-files.ts';
 

@@ -19,7 +19,7 @@ const tailTest = 'migration/copy/tail/keys/key-tail';
 export const plantedFaults: readonly PlantedFault[] = [
   {
     name: 'grapevine snapshot restores the source',
-    file: 'bin/cli/snapshot.ts',
+    file: 'bin/cli/fleet/snapshot.ts',
     change: ["'/v1/grapevine/snapshot'", "'/v1/snapshot'"],
     caughtBy: ['migration/authority/operators/snapshots', 'leaves the source alone'],
   },
@@ -97,7 +97,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'a renewal does not ask the owners of its locks',
-    file: 'bin/session-renewals.ts',
+    file: 'bin/gateway/session-renewals.ts',
     change: ['return [...keys.values()];', 'return [];'],
     caughtBy: ['fleet/lock-partition', ''],
   },
@@ -217,7 +217,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'a database that is put back at the start goes unnoticed',
-    file: 'bin/open-state.ts',
+    file: 'bin/gateway/open-state.ts',
     change: [
       'earlyWatch ?? (file === undefined ? undefined : databaseWatch(file))',
       '() => databaseWatch(file)()',

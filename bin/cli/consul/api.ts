@@ -1,9 +1,9 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Readable } from 'node:stream';
 import { parseJson, renderJson } from '../../../compat/wire/go-json.ts';
-import { CommandFailure } from '../failure.ts';
-import type { ClientFlags } from '../client-flags.ts';
-import { openClient, type GatewayClient } from '../http-client.ts';
+import { CommandFailure } from '../shared/failure.ts';
+import type { ClientFlags } from '../shared/client-flags.ts';
+import { openClient, type GatewayClient } from '../shared/http-client.ts';
 
 export interface ApiFlags extends ClientFlags {
   readonly datacenter?: string;

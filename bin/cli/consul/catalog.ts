@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
-import { during } from '../failure.ts';
-import { boolFlag, pairsFlag, textFlag } from '../flags.ts';
-import { columns } from '../table.ts';
+import { during } from '../shared/failure.ts';
+import { boolFlag, pairsFlag, textFlag } from '../shared/flags.ts';
+import { columns } from '../shared/table.ts';
 import { addConsulCommand, addGroup, expectOperands, type Printed } from './command.ts';
 
 interface NodeRow {

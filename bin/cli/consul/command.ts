@@ -1,8 +1,8 @@
 import { Command, type Option } from 'commander';
-import { CommandFailure, Misuse } from '../failure.ts';
-import { FlagsFirstCommand } from '../flags-first.ts';
-import { boolFlag, formatFlag, textFlag, type Format } from '../flags.ts';
-import { addClientFlags } from '../client-flags.ts';
+import { CommandFailure, Misuse } from '../shared/failure.ts';
+import { FlagsFirstCommand } from '../shared/flags-first.ts';
+import { boolFlag, formatFlag, textFlag, type Format } from '../shared/flags.ts';
+import { addClientFlags } from '../shared/client-flags.ts';
 import type { Api, ApiFlags } from './api.ts';
 
 /** What a command prints at its end. */

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
-import { CommandFailure } from '../failure.ts';
-import { fileProblem } from '../file-problem.ts';
+import { CommandFailure } from '../shared/failure.ts';
+import { fileProblem } from '../shared/file-problem.ts';
 
 /**
  * What an argument stands for: `-` is all of stdin, `@path` the contents of a file, anything else is the data itself.

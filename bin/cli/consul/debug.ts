@@ -7,8 +7,8 @@ import { createGzip } from 'node:zlib';
 import type { Command } from 'commander';
 import { formatGoDuration, nsPerMs } from '../../../compat/wire/go-duration.ts';
 import { renderJson } from '../../../compat/wire/go-json.ts';
-import { CommandFailure, during, Misuse } from '../failure.ts';
-import { boolFlag, durationFlag, listFlag, textFlag } from '../flags.ts';
+import { CommandFailure, during, Misuse } from '../shared/failure.ts';
+import { boolFlag, durationFlag, listFlag, textFlag } from '../shared/flags.ts';
 import type { Api } from './api.ts';
 import { addConsulCommand } from './command.ts';
 

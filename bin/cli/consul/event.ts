@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import { CommandFailure, Misuse, during } from '../failure.ts';
-import { textFlag } from '../flags.ts';
+import { CommandFailure, Misuse, during } from '../shared/failure.ts';
+import { textFlag } from '../shared/flags.ts';
 import { addConsulCommand } from './command.ts';
 
 interface EventFlags {

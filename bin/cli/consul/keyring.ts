@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import { CommandFailure, Misuse } from '../failure.ts';
-import { boolFlag, intFlag, textFlag } from '../flags.ts';
+import { CommandFailure, Misuse } from '../shared/failure.ts';
+import { boolFlag, intFlag, textFlag } from '../shared/flags.ts';
 import { defineConsulCommand } from './command.ts';
 
 /** One pool of `/v1/operator/keyring`. */

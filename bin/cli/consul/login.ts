@@ -1,8 +1,8 @@
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import type { Command } from 'commander';
-import { CommandFailure, Misuse, during } from '../failure.ts';
-import { fileProblem } from '../file-problem.ts';
-import { pairsFlag, textFlag } from '../flags.ts';
+import { CommandFailure, Misuse, during } from '../shared/failure.ts';
+import { fileProblem } from '../shared/file-problem.ts';
+import { pairsFlag, textFlag } from '../shared/flags.ts';
 import { addConsulCommand } from './command.ts';
 
 interface LoginFlags {

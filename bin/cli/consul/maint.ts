@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import { Misuse, during } from '../failure.ts';
-import { boolFlag, textFlag } from '../flags.ts';
+import { Misuse, during } from '../shared/failure.ts';
+import { boolFlag, textFlag } from '../shared/flags.ts';
 import type { Api } from './api.ts';
 import { addConsulCommand, type Printed } from './command.ts';
 

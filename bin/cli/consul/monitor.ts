@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import type { Command } from 'commander';
-import { CommandFailure } from '../failure.ts';
-import { boolFlag, textFlag } from '../flags.ts';
+import { CommandFailure } from '../shared/failure.ts';
+import { boolFlag, textFlag } from '../shared/flags.ts';
 import { addConsulCommand } from './command.ts';
 
 interface MonitorFlags {

@@ -1,7 +1,7 @@
 import type { Command, Option } from 'commander';
-import { CommandFailure, Misuse, during } from '../failure.ts';
-import { boolFlag, textFlag, uintFlag } from '../flags.ts';
-import { columns } from '../table.ts';
+import { CommandFailure, Misuse, during } from '../shared/failure.ts';
+import { boolFlag, textFlag, uintFlag } from '../shared/flags.ts';
+import { columns } from '../shared/table.ts';
 import { addConsulCommand, addGroup } from './command.ts';
 
 interface RaftServer {

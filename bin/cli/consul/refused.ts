@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { FlagsFirstCommand } from '../flags-first.ts';
+import { FlagsFirstCommand } from '../shared/flags-first.ts';
 
 /** Commands of Consul that Grapevine does not have, and why. */
 const reasons = {

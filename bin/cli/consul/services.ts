@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { isJsonObject, type JsonValue } from '../../../compat/wire/go-json.ts';
-import { CommandFailure, Misuse, during } from '../failure.ts';
-import { intFlag, listFlag, pairsFlag, textFlag } from '../flags.ts';
+import { CommandFailure, Misuse, during } from '../shared/failure.ts';
+import { intFlag, listFlag, pairsFlag, textFlag } from '../shared/flags.ts';
 import type { Api } from './api.ts';
 import { addConsulCommand, addGroup } from './command.ts';
 

@@ -1,4 +1,4 @@
-import type { StatusBody } from '../../../bin/cli/migrate-live-text.ts';
+import type { StatusBody } from '../../../bin/cli/migrate/live-text.ts';
 import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
 import { authorityOf, type Phase } from '../../../src/state/migration/phases.ts';
 import { Rng } from '../../sim/lib/rng.ts';

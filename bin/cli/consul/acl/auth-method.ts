@@ -7,8 +7,8 @@ import {
   type JsonValue,
 } from '../../../../compat/wire/go-json.ts';
 import { formatGoDuration, nsPerMs } from '../../../../compat/wire/go-duration.ts';
-import { CommandFailure, Misuse, during } from '../../failure.ts';
-import { boolFlag, durationFlag, textFlag } from '../../flags.ts';
+import { CommandFailure, Misuse, during } from '../../shared/failure.ts';
+import { boolFlag, durationFlag, textFlag } from '../../shared/flags.ts';
 import { jsonOf, type Api } from '../api.ts';
 import { addConsulCommand, addGroup } from '../command.ts';
 import { readDataSource } from '../data-source.ts';

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import { CommandFailure, Misuse, during } from '../../failure.ts';
-import { boolFlag, textFlag } from '../../flags.ts';
+import { CommandFailure, Misuse, during } from '../../shared/failure.ts';
+import { boolFlag, textFlag } from '../../shared/flags.ts';
 import { jsonOf, type Api } from '../api.ts';
 import { addConsulCommand, addGroup } from '../command.ts';
 import { fullId, rules } from './ids.ts';

@@ -1,4 +1,4 @@
-import { CommandFailure } from '../../failure.ts';
+import { CommandFailure } from '../../shared/failure.ts';
 import type { Api } from '../api.ts';
 
 /** Where the things of one kind are listed, and how messages name them. */

@@ -1,6 +1,6 @@
 import type { Option } from 'commander';
-import { Misuse, during } from '../../failure.ts';
-import { listFlag, textFlag } from '../../flags.ts';
+import { Misuse, during } from '../../shared/failure.ts';
+import { listFlag, textFlag } from '../../shared/flags.ts';
 import type { Api } from '../api.ts';
 import { fullId, policies, roles, type Kind } from './ids.ts';
 

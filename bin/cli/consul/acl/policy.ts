@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import { Misuse, during } from '../../failure.ts';
-import { boolFlag, listFlag, textFlag } from '../../flags.ts';
+import { Misuse, during } from '../../shared/failure.ts';
+import { boolFlag, listFlag, textFlag } from '../../shared/flags.ts';
 import type { Api } from '../api.ts';
 import { addConsulCommand, addGroup } from '../command.ts';
 import { readDataSource } from '../data-source.ts';

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import { CommandFailure, Misuse, during } from '../../failure.ts';
-import { boolFlag, uintFlag } from '../../flags.ts';
+import { CommandFailure, Misuse, during } from '../../shared/failure.ts';
+import { boolFlag, uintFlag } from '../../shared/flags.ts';
 import { keyPath } from '../api.ts';
 import { addConsulCommand, expectOperands } from '../command.ts';
 import { withoutSlash } from './entry.ts';

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { renderJson } from '../../../../compat/wire/go-json.ts';
-import { CommandFailure, during } from '../../failure.ts';
+import { CommandFailure, during } from '../../shared/failure.ts';
 import { jsonOf, keyPath } from '../api.ts';
 import { addConsulCommand, expectOperands } from '../command.ts';
 import { withoutSlash, type KvEntry } from './entry.ts';

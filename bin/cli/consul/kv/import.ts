@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
 import { decodeGoBase64 } from '../../../../compat/wire/go-base64.ts';
 import { GoFields, parseJson } from '../../../../compat/wire/go-json.ts';
-import { CommandFailure, Misuse, during } from '../../failure.ts';
-import { textFlag } from '../../flags.ts';
+import { CommandFailure, Misuse, during } from '../../shared/failure.ts';
+import { textFlag } from '../../shared/flags.ts';
 import { keyPath } from '../api.ts';
 import { addConsulCommand } from '../command.ts';
 import { readDataSource } from '../data-source.ts';

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { decodeGoBase64 } from '../../../../compat/wire/go-base64.ts';
-import { CommandFailure, Misuse, during } from '../../failure.ts';
-import { boolFlag, textFlag, uintFlag } from '../../flags.ts';
+import { CommandFailure, Misuse, during } from '../../shared/failure.ts';
+import { boolFlag, textFlag, uintFlag } from '../../shared/flags.ts';
 import { keyPath } from '../api.ts';
 import { addConsulCommand } from '../command.ts';
 import { readDataSource } from '../data-source.ts';

@@ -1,5 +1,5 @@
 import { setTimeout } from 'node:timers/promises';
-import { CommandFailure } from '../../failure.ts';
+import { CommandFailure } from '../../shared/failure.ts';
 import { jsonOf, keyPath, type Api } from '../api.ts';
 import type { KvEntry } from '../kv/entry.ts';
 

@@ -1,5 +1,5 @@
 import { setTimeout } from 'node:timers/promises';
-import { CommandFailure } from '../../failure.ts';
+import { CommandFailure } from '../../shared/failure.ts';
 import type { Api } from '../api.ts';
 import { deleteEntry, readEntries, untilLost, writeEntry } from './entries.ts';
 import { Deadline, lockDelayMs, waitMs, type AcquireLimits, type Lock, type LockOptions } from './holding.ts';

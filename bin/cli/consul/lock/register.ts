@@ -1,7 +1,7 @@
 import { setTimeout } from 'node:timers/promises';
 import type { Command } from 'commander';
-import { CommandFailure, Misuse, during } from '../../failure.ts';
-import { boolFlag, durationFlag, intFlag, textFlag } from '../../flags.ts';
+import { CommandFailure, Misuse, during } from '../../shared/failure.ts';
+import { boolFlag, durationFlag, intFlag, textFlag } from '../../shared/flags.ts';
 import { startChild, type Child } from '../child.ts';
 import { addConsulCommand } from '../command.ts';
 import type { Lock } from './holding.ts';

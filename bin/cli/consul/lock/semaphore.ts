@@ -1,4 +1,4 @@
-import { CommandFailure } from '../../failure.ts';
+import { CommandFailure } from '../../shared/failure.ts';
 import { keyPath, type Api } from '../api.ts';
 import { valueOf, type KvEntry } from '../kv/entry.ts';
 import { deleteEntry, readEntries, untilLost, writeEntry } from './entries.ts';

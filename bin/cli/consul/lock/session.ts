@@ -1,5 +1,5 @@
 import { setTimeout } from 'node:timers/promises';
-import { CommandFailure } from '../../failure.ts';
+import { CommandFailure } from '../../shared/failure.ts';
 import type { Api } from '../api.ts';
 
 const ttlMs = 15_000;

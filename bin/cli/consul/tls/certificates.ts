@@ -20,7 +20,7 @@ import {
   X509CertificateGenerator,
   type Extension,
 } from '@peculiar/x509';
-import { CommandFailure } from '../../failure.ts';
+import { CommandFailure } from '../../shared/failure.ts';
 import { permitNames, permittedNames } from './name-constraints.ts';
 
 /** Both as PEM. */

@@ -1,8 +1,8 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import type { Command } from 'commander';
-import { CommandFailure, Misuse } from '../../failure.ts';
-import { fileProblem } from '../../file-problem.ts';
-import { boolFlag, intFlag, listFlag, textFlag } from '../../flags.ts';
+import { CommandFailure, Misuse } from '../../shared/failure.ts';
+import { fileProblem } from '../../shared/file-problem.ts';
+import { boolFlag, intFlag, listFlag, textFlag } from '../../shared/flags.ts';
 import { addConsulCommand, addGroup } from '../command.ts';
 import type { LeafOptions, Pair } from './certificates.ts';
 

@@ -1,8 +1,8 @@
 import { setTimeout } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { renderJson, type JsonValue } from '../../../../compat/wire/go-json.ts';
-import { CommandFailure, Misuse, during } from '../../failure.ts';
-import { boolFlag, listFlag, textFlag } from '../../flags.ts';
+import { CommandFailure, Misuse, during } from '../../shared/failure.ts';
+import { boolFlag, listFlag, textFlag } from '../../shared/flags.ts';
 import { jsonOf, type Api } from '../api.ts';
 import { startChild, type Child } from '../child.ts';
 import { addConsulCommand } from '../command.ts';

@@ -1,4 +1,4 @@
-import { Misuse } from '../../failure.ts';
+import { Misuse } from '../../shared/failure.ts';
 import type { JsonObject, JsonValue } from '../../../../compat/wire/go-json.ts';
 
 export interface WatchFlags {

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { renderVerification } from '../../../../bin/cli/migrate-live-text.ts';
+import { renderVerification } from '../../../../bin/cli/migrate/live-text.ts';
 import { catalogSide } from '../../../../migration/measure/compare/entries.ts';
 import { Tally } from '../../../../migration/measure/compare/tally.ts';
 import type { SweepResult } from '../../../../migration/measure/compare/sweep.ts';

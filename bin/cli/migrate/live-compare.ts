@@ -1,0 +1,166 @@
+import { readFileSync } from 'node:fs';
+import type { Command } from 'commander';
+import type { RehearsalReport } from '../../../migration/authority/operators/rehearse.ts';
+import { isEqual, type Verification } from '../../../migration/authority/operators/verification.ts';
+import { err, ok, type Result } from '../../../src/kernel/result.ts';
+import { jsonFlag } from '../fleet/fleet-client.ts';
+import { listFlag, textFlag } from '../shared/flags.ts';
+import { addClientFlags } from '../shared/client-flags.ts';
+import { sendOrder, showAnswer, type MigrateFlags } from './live-request.ts';
+import { renderRehearsal, renderVerification } from './live-text.ts';
+import { printable } from '../shared/table.ts';
+
+// The commands that compare both sides and mend what differs, and the rehearsal of a cutover.
+
+export function registerComparisons(migrate: Command): void {
+  registerVerify(migrate);
+  registerRepair(migrate);
+  registerRehearse(migrate);
+  registerQuarantine(migrate);
+}
+
+function registerVerify(migrate: Command): void {
+  addClientFlags(
+    migrate
+      .command('verify')
+      .summary('Compare every key of both sides, and the catalog')
+      .description(
+        'Reads every key below PREFIX (all by default) at the source and here, and what differs twice more.\n' +
+          'Without PREFIX the catalog as well, while it is moved: nodes, services and checks as clients see them.',
+      )
+      .argument('[prefix]', 'keys that begin so')
+      .addOption(textFlag('kind', 'kv|catalog', 'Keys alone, or the catalog alone.'))
+      .addOption(jsonFlag()),
+  )
+    .addHelpText('after', '\nExit codes: 0 equal; 1 different, or not to be found out.')
+    .action(async (prefix: string | undefined, flags: MigrateFlags & { readonly kind?: string }) => {
+      const body = { prefix, kind: flags.kind };
+      process.exitCode = await sendOrder<Verification>(
+        flags,
+        'Error comparing',
+        'verify',
+        body,
+        renderVerification,
+        isEqual,
+      );
+    });
+}
+
+function registerRepair(migrate: Command): void {
+  addClientFlags(
+    migrate
+      .command('repair')
+      .summary('Read the keys of a report again')
+      .description(
+        'Reads the keys that a report or a verification names once more at the source, and copies what is there. Nothing\n' +
+          'is ever written to the source. Keys that a report shows hashed are no names: make it with -reveal.',
+      )
+      .requiredOption('--from <file>', 'report.json, the JSON of `verify`, or samples as NDJSON')
+      .addOption(jsonFlag()),
+  ).action(async (flags: MigrateFlags & { readonly from: string }) => {
+    const keys = readKeyNames(flags.from);
+    if (!keys.ok) {
+      console.error(keys.error);
+      process.exitCode = 2;
+      return;
+    }
+    process.exitCode = await sendOrder<{ readonly queued: number; readonly passedOver: number }>(
+      flags,
+      'Error repairing',
+      'repair',
+      { keys: keys.value },
+      ({ queued, passedOver }) =>
+        `${queued} keys are read again` +
+        (passedOver === 0
+          ? ''
+          : `; ${passedOver} are passed over: the source does not decide them, or they are not copied`),
+    );
+  });
+}
+
+/** The names of keys in a file that `verify` or a report wrote, wherever they stand in it. */
+function readKeyNames(file: string): Result<readonly string[], string> {
+  let text: string;
+  try {
+    text = readFileSync(file, 'utf8');
+  } catch (error) {
+    return err(error instanceof Error ? error.message : String(error));
+  }
+  const names = new Set<string>();
+  const collect = (value: unknown): void => {
+    if (Array.isArray(value)) value.forEach(collect);
+    else if (typeof value === 'object' && value !== null) {
+      for (const [field, inner] of Object.entries(value)) {
+        if (field === 'key' && typeof inner === 'string') names.add(inner);
+        else if (field === 'keys' && Array.isArray(inner)) {
+          for (const each of inner) if (typeof each === 'string') names.add(each);
+        } else collect(inner);
+      }
+    }
+  };
+  try {
+    collect(JSON.parse(text));
+  } catch {
+    try {
+      for (const line of text.split('\n')) if (line.trim() !== '') collect(JSON.parse(line));
+    } catch {
+      return err(`${file} holds no JSON`);
+    }
+  }
+  return names.size === 0 ? err(`${file} names no keys`) : ok([...names]);
+}
+
+function registerRehearse(migrate: Command): void {
+  addClientFlags(
+    migrate
+      .command('rehearse')
+      .summary('Walk a cutover and the way back on keys of its own')
+      .description(
+        'Walks the prefix _gw/rehearsal/ the whole way to a cutover and back, with the same code, and looks at both ends.\n' +
+          'A cutover needs one since the authority last moved.',
+      )
+      .addOption(jsonFlag()),
+  )
+    .addHelpText('after', '\nExit codes: 0 it went well; 1 it did not.')
+    .action(async (flags: MigrateFlags) => {
+      const isDone = ({ ok: wentWell }: RehearsalReport): boolean => wentWell;
+      process.exitCode = await sendOrder(flags, 'Error rehearsing', 'rehearse', {}, renderRehearsal, isDone);
+    });
+}
+
+interface ContestedKey {
+  readonly key: string;
+  readonly why: string;
+  readonly atMs: number;
+}
+
+function registerQuarantine(migrate: Command): void {
+  addClientFlags(
+    migrate
+      .command('quarantine')
+      .summary('List contested keys: written at the source after their cutover')
+      .description(
+        'Lists keys below PREFIX that were written at the source, past the gateways, after the cutover. They are left\n' +
+          'alone there, and no longer copied back.',
+      )
+      .argument('[prefix]', 'keys that begin so')
+      .addOption(listFlag('keep-here', 'key', 'Overwrite this key at the source with what is here.'))
+      .addOption(jsonFlag()),
+  ).action(
+    async (prefix: string | undefined, flags: MigrateFlags & { readonly keepHere?: readonly string[] }) => {
+      const { keepHere: keys } = flags;
+      const question = `quarantine?prefix=${encodeURIComponent(prefix ?? '')}`;
+      process.exitCode =
+        keys === undefined
+          ? await showAnswer(flags, 'Error', question, renderContested)
+          : await sendOrder(flags, 'Error', 'quarantine/drop', { keys }, () => 'They are copied back.');
+    },
+  );
+}
+
+function renderContested(keys: readonly ContestedKey[]): string {
+  if (keys.length === 0) return 'None.';
+  return keys
+    .map(({ key, why, atMs }) => `${new Date(atMs).toISOString()}  ${why}  ${printable(key)}`)
+    .join('\n');
+}

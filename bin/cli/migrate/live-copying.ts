@@ -1,0 +1,121 @@
+import type { Command } from 'commander';
+import { jsonFlag } from '../fleet/fleet-client.ts';
+import { textFlag } from '../shared/flags.ts';
+import { addClientFlags } from '../shared/client-flags.ts';
+import { sendOrder, type MigrateFlags } from './live-request.ts';
+
+// The commands that pause and allow copying, say which cluster is the source, and send everything back to it.
+
+export function registerCopying(migrate: Command): void {
+  registerPause(migrate);
+  registerBreaker(migrate);
+  registerAcceptSource(migrate);
+  registerPanic(migrate);
+}
+
+function registerPause(migrate: Command): void {
+  addClientFlags(
+    migrate
+      .command('pause')
+      .summary('Pause copying from the source')
+      .description(
+        'Copying pauses until `resume`; clients are answered as before. Gates of further steps are red meanwhile.',
+      )
+      .requiredOption('--reason <text>', 'Why: shown in the status.')
+      .addOption(jsonFlag()),
+  ).action(async (flags: MigrateFlags & { readonly reason: string }) => {
+    const { reason } = flags;
+    const paused = (): string => 'Copying is paused.';
+    process.exitCode = await sendOrder(flags, 'Error pausing', 'pause', { reason }, paused);
+  });
+  addClientFlags(
+    migrate.command('resume').summary('Go on copying').description('Ends `pause`.').addOption(jsonFlag()),
+  ).action(async (flags: MigrateFlags) => {
+    process.exitCode = await sendOrder(flags, 'Error resuming', 'resume', {}, () => 'Copying goes on.');
+  });
+}
+
+function registerBreaker(migrate: Command): void {
+  addClientFlags(
+    migrate
+      .command('breaker')
+      .summary('Answer the mass-delete breaker')
+      .description(
+        'Copying asks before it removes many keys at once (`status` shows the question). ANSWER is allow or refuse.',
+      )
+      .argument('<prefix>', 'the prefix that the question names, or a shorter one')
+      .argument('<answer>', 'allow or refuse')
+      .addOption(jsonFlag()),
+  ).action(async (prefix: string, answer: string, flags: MigrateFlags) => {
+    if (answer !== 'allow' && answer !== 'refuse') {
+      console.error(`${JSON.stringify(answer)} is no answer: say allow or refuse`);
+      process.exitCode = 2;
+      return;
+    }
+    const body = { prefix, allow: answer === 'allow' };
+    process.exitCode = await sendOrder(flags, 'Error answering', 'breaker', body, () => 'Answered.');
+  });
+}
+
+function registerAcceptSource(migrate: Command): void {
+  addClientFlags(
+    migrate
+      .command('accept-source')
+      .summary("Take another cluster that answers at the source's address as the source")
+      .description(
+        'Copying stops where another cluster answers at the address of the source (`status` says so). This takes it as\n' +
+          'the source: what it decides is compared anew and copied here, what this fleet decides is copied to it.',
+      )
+      .requiredOption('--reason <text>', 'Why: kept in the log.')
+      .addOption(jsonFlag()),
+  ).action(async (flags: MigrateFlags & { readonly reason: string }) => {
+    const { reason } = flags;
+    const accepted = (): string => 'It is the source now: everything is compared with it.';
+    process.exitCode = await sendOrder(flags, 'Error accepting', 'accept-source', { reason }, accepted);
+  });
+}
+
+interface PanicAnswer {
+  readonly passthrough: readonly { readonly kind: string; readonly prefix: string }[];
+  readonly problems: readonly string[];
+  readonly stillHere: readonly { readonly prefix: string; readonly phase: string }[];
+  readonly message: string;
+}
+
+function registerPanic(migrate: Command): void {
+  addClientFlags(
+    migrate
+      .command('panic')
+      .summary('Send everything to the source at once')
+      .description(
+        'Puts every rule below PREFIX (all by default) that the source decides into passthrough: at the gateway that is\n' +
+          'asked at once, then on all others. Where this fleet decides already (cutover, final) nothing is changed.',
+      )
+      .argument('[prefix]', 'keys that begin so')
+      .addOption(textFlag('reason', 'text', 'Why. Kept with the rules.'))
+      .addOption(jsonFlag()),
+  ).action(async (prefix: string | undefined, flags: MigrateFlags & { readonly reason?: string }) => {
+    process.exitCode = await sendOrder<PanicAnswer>(
+      flags,
+      'Error',
+      'panic',
+      { prefix, reason: flags.reason },
+      renderPanic,
+      ({ problems, stillHere }) => problems.length === 0 && stillHere.length === 0,
+    );
+  });
+}
+
+function renderPanic({ passthrough, problems, stillHere, message }: PanicAnswer): string {
+  const names = passthrough.map(({ kind, prefix }) =>
+    kind === 'catalog' ? 'the catalog' : JSON.stringify(prefix),
+  );
+  return [
+    `${names.length} rules are passthrough now: ${names.join(', ')}`,
+    ...problems.map((problem) => `! ${problem}`),
+    ...stillHere.map(
+      ({ prefix, phase }) => `! ${JSON.stringify(prefix)} is in phase ${phase}: this fleet decides`,
+    ),
+    message,
+  ].join('\n');
+}

@@ -1,0 +1,331 @@
+import type { Plan } from '../../../migration/authority/operators/plan.ts';
+import type { RehearsalReport } from '../../../migration/authority/operators/rehearse.ts';
+import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
+import {
+  catalogKinds,
+  type DifferenceCounts,
+  type Verification,
+} from '../../../migration/authority/operators/verification.ts';
+import type { Gate } from '../../../migration/authority/steps/gates.ts';
+import { shellWord } from '../../../migration/terminal/format.ts';
+import { phases } from '../../../src/state/migration/phases.ts';
+import { columns, count, duration, printable } from '../shared/table.ts';
+
+// The texts that the commands of a live migration print.
+
+/** What one gateway tells of a rule. */
+export interface RuleStatus {
+  readonly kind: string;
+  readonly prefix: string;
+  readonly phase: string;
+  readonly step: number;
+  readonly open?: number;
+  readonly older?: number;
+  readonly tail?: {
+    readonly backfilled: boolean;
+    readonly items: number;
+    readonly itemsTotal?: number | null;
+    readonly itemsPerSecond: number;
+    readonly lagMs: number | null;
+    readonly etaMs?: number | null;
+    readonly throttledBy: readonly string[];
+    readonly breaker?: string | null;
+    readonly problem?: string | null;
+  } | null;
+  readonly repairs?: { readonly keys: number; readonly oldestMs: number };
+  readonly reverse?: {
+    readonly pending: number;
+    readonly lagMs: number | null;
+    readonly quarantined: number;
+    readonly lost: boolean;
+    readonly problem?: string | null;
+  } | null;
+}
+
+/** The answer of `GET /v1/grapevine/migration/status`. */
+export interface StatusBody {
+  readonly source: { readonly id: string; readonly timeline: number; readonly acl?: string } | null;
+  /** Whether the fleet's own ACLs count, rather than those of the source. Left out by earlier releases. */
+  readonly ownAcls?: boolean;
+  /** Gateways that answer everybody though the source has ACLs. Left out by earlier releases. */
+  readonly openGateways?: readonly string[];
+  /** The copier's node name. */
+  readonly runner: string | null;
+  readonly rehearsal?: { readonly atMs: number; readonly ok: boolean; readonly by?: string } | null;
+  readonly rules: readonly {
+    readonly kind: string;
+    readonly prefix: string;
+    readonly phase: string;
+    readonly step: number;
+    readonly sinceMs: number;
+    readonly reason: string;
+    readonly overridden: readonly string[];
+    /** The rule of a rehearsal. */
+    readonly rehearsal?: boolean;
+  }[];
+  readonly gateways: readonly {
+    readonly name: string;
+    readonly alive: boolean;
+    readonly problem: string | null;
+    readonly status: {
+      readonly known: boolean;
+      readonly hasSource: boolean;
+      readonly rules: readonly RuleStatus[];
+      readonly steps?: { readonly busy: string | null; readonly lastMove: string | null };
+    } | null;
+  }[];
+}
+
+export function renderStep(report: StepReport): string {
+  const lines = [
+    `${report.kind} ${shownPrefix(report.prefix)}: ${report.from} -> ${report.to}${report.dryRun ? ' (dry run)' : ''}`,
+    // What blocks the step comes first.
+    ...report.gates.toSorted(byState).map(({ name, state, detail }) => {
+      const passed = state !== 'green' && report.overridden.includes(name) ? ' (passed over)' : '';
+      return `  ${gateMark(state)} ${name}: ${detail}${passed}`;
+    }),
+    ...(report.dryRun ? ['would:', ...report.actions.map((each) => `  - ${each}`)] : []),
+    ...report.waitingFor.map(({ gateway, why }) => `  waiting for ${gateway}: ${why}`),
+    ...(report.heldMs === null ? [] : [`  writes were held for ${report.heldMs} ms`]),
+    report.message,
+    ...nextCommand(report),
+  ];
+  return lines.join('\n');
+}
+
+const stateOrder = ['red', 'unknown', 'green'];
+
+function byState(a: Gate, b: Gate): number {
+  return stateOrder.indexOf(a.state) - stateOrder.indexOf(b.state);
+}
+
+/** What to run after a step, or after a dry run of it. */
+function nextCommand({ kind, prefix, from, to, result, gates }: StepReport): readonly string[] {
+  const step = (phase: string): string =>
+    `grapevine migrate phase ${prefix === '' ? "''" : shellWord(prefix)} ${phase}${kind === 'catalog' ? ' -kind=catalog' : ''}`;
+  const after = phases[phases.indexOf(to) + 1];
+  switch (result) {
+    case 'would':
+      return gates.every(({ state }) => state === 'green') ? [`Next: ${step(to)}`] : [];
+    case 'blocked':
+    case 'called-off':
+      return [`When that is mended: ${step(to)}`];
+    case 'waiting':
+      return ['Next: grapevine migrate status'];
+    case 'done':
+      if (phases.indexOf(to) < phases.indexOf(from) || after === undefined)
+        return ['Next: grapevine migrate status'];
+      return [`Next: grapevine migrate status -watch   and when all is well: ${step(`${after} -dry-run`)}`];
+  }
+}
+
+function gateMark(state: string): string {
+  if (state === 'green') return 'ok ';
+  return state === 'red' ? 'NO ' : '?  ';
+}
+
+export function renderStatus(body: StatusBody, nowMs: number): string {
+  if (body.rules.length === 0) return 'Nothing is migrated: no rules.';
+  const head = [
+    `Source: ${body.source === null ? 'not agreed on yet' : `${body.source.id}, timeline ${body.source.timeline}`}`,
+    `Copier: ${body.runner ?? 'none: no gateway that lives has the source configured'}`,
+    `Rehearsed: ${rehearsed(body.rehearsal, nowMs)}`,
+    ...rightsLines(body),
+  ];
+  const rules = body.rules.flatMap((rule) => {
+    const told = body.gateways.flatMap(({ name, status }) =>
+      (status?.rules ?? [])
+        .filter((each) => each.kind === rule.kind && each.prefix === rule.prefix)
+        .map((each) => ({ name, ...each })),
+    );
+    const acts = told.filter(({ step, older }) => step >= rule.step && (older ?? 0) === 0).length;
+    const progress = told.map(progressOf).filter((each) => each !== '');
+    return [
+      `${rule.kind} ${shownPrefix(rule.prefix)}${rule.rehearsal === true ? ' (of a rehearsal)' : ''}  ${rule.phase}, step ${rule.step}, since ${duration(nowMs - rule.sinceMs)}, ` +
+        `${acts} of ${body.gateways.length} gateways act on it${progress.length === 0 ? '' : `; ${progress.join('; ')}`}`,
+      ...(rule.overridden.length === 0
+        ? []
+        : [`    passed over: ${rule.overridden.join(', ')} (${printable(rule.reason)})`]),
+    ];
+  });
+  const gateways = columns([
+    ['Gateway', 'State', 'Source', 'Note'],
+    ...body.gateways.map(({ name, alive, problem, status }) => [
+      printable(name),
+      alive ? 'alive' : 'not reachable',
+      status === null ? '?' : status.hasSource ? 'yes' : 'no',
+      problem ?? (status?.known === false ? 'has not heard of the newest steps yet' : noteOf(status?.steps)),
+    ]),
+  ]);
+  return [...head, ...rules, '', gateways].join('\n');
+}
+
+/** What of a migration needs a person, a line each. */
+export function migrationTroubles({ rules, gateways }: StatusBody): readonly string[] {
+  return rules.flatMap(({ kind, prefix, phase }) => {
+    const name = kind === 'catalog' ? 'the catalog' : `keys below ${shownPrefix(prefix)}`;
+    const told = gateways.flatMap(({ status }) =>
+      (status?.rules ?? []).filter((each) => each.kind === kind && each.prefix === prefix),
+    );
+    const contested = told.reduce((sum, { reverse }) => sum + (reverse?.quarantined ?? 0), 0);
+    const problems = told.flatMap(({ tail, reverse }) => [
+      ...(isSet(tail?.breaker) ? [`asks whether to delete: ${tail?.breaker ?? ''}`] : []),
+      ...(isSet(tail?.problem) ? [`is not copied whole: ${tail?.problem ?? ''}`] : []),
+      ...(phase === 'cutover' && reverse?.lost === true ? ['has no way back at the moment'] : []),
+      ...(isSet(reverse?.problem) ? [`is not copied back whole: ${reverse?.problem ?? ''}`] : []),
+    ]);
+    return [
+      ...(contested === 0
+        ? []
+        : [`${count(contested, 'key')} contested (${name}): \`grapevine migrate quarantine\` lists them`]),
+      ...[...new Set(problems)].map((problem) => `migration of ${name}: ${printable(problem)}`),
+    ];
+  });
+}
+
+/** Whose rights count, and what is open that the source denies. */
+function rightsLines({ source, rules, ownAcls, openGateways = [] }: StatusBody): readonly string[] {
+  if (ownAcls === true) return ["Access control: the fleet's own ACLs"];
+  if (source?.acl === undefined || source.acl === 'off') return [];
+  const here = rules.filter(({ phase }) => ['local-reads', 'cutover', 'final'].includes(phase));
+  const open = here.map(({ kind, prefix }) => (kind === 'catalog' ? kind : `${printable(prefix)}*`));
+  const names = openGateways.map(printable).join(', ');
+  return [
+    'Access control: the source\'s ACLs. It cannot be switched off before "grapevine migrate acl" has taken them over',
+    ...(names === ''
+      ? []
+      : [
+          `OPEN TO EVERYBODY at ${names}: ${['registrations', ...open].join(', ')}. An earlier release looks at no rights: ` +
+            'upgrade it. Nothing is copied back until then',
+        ]),
+  ];
+}
+
+function rehearsed(last: StatusBody['rehearsal'], nowMs: number): string {
+  if (last === null || last === undefined) return 'never';
+  const by = last.by === undefined ? '' : ` by ${printable(last.by)}`;
+  return `${duration(nowMs - last.atMs)} ago${by}, ${last.ok ? 'went well' : 'FAILED'}`;
+}
+
+function noteOf(
+  steps: { readonly busy: string | null; readonly lastMove: string | null } | undefined,
+): string {
+  if (steps === undefined) return '';
+  if (steps.busy !== null) return `steps: ${steps.busy}`;
+  return steps.lastMove === null ? '' : `last move: ${steps.lastMove}`;
+}
+
+function isSet(text: string | null | undefined): boolean {
+  return text !== null && text !== undefined;
+}
+
+function shownPrefix(prefix: string): string {
+  return prefix === '' ? '(all)' : printable(prefix);
+}
+
+/** Whether the line of a rule tells of copying back: while it goes on, or if it left something behind. */
+function showsCopyingBack(reverse: NonNullable<RuleStatus['reverse']>, phase: string): boolean {
+  return phase === 'cutover' || reverse.pending > 0 || reverse.quarantined > 0 || isSet(reverse.problem);
+}
+
+function progressOf({ name, tail, repairs, reverse, phase }: RuleStatus & { readonly name: string }): string {
+  const parts: string[] = [];
+  if (tail !== null && tail !== undefined && (tail.items > 0 || isSet(tail.problem))) {
+    const total = tail.itemsTotal === null || tail.itemsTotal === undefined ? '' : ` of ${tail.itemsTotal}`;
+    parts.push(`${tail.items}${total} copied, ${Math.round(tail.itemsPerSecond)}/s`);
+    parts.push(tail.lagMs === null ? 'lag not known' : `lag ${Math.round(tail.lagMs)} ms`);
+    if (!tail.backfilled) {
+      parts.push(
+        tail.etaMs === null || tail.etaMs === undefined
+          ? 'time left not known'
+          : `${Math.round(tail.etaMs / 1000)} s left`,
+      );
+    }
+    if (tail.throttledBy.length > 0) parts.push(`slowed by ${tail.throttledBy.join(', ')}`);
+    if (isSet(tail.breaker)) parts.push(`ASKS: ${tail.breaker}`);
+    if (isSet(tail.problem)) parts.push(`TROUBLE: ${tail.problem}`);
+  }
+  if ((repairs?.keys ?? 0) > 0) parts.push(`${repairs?.keys ?? 0} keys to repair`);
+  if (reverse !== null && reverse !== undefined && showsCopyingBack(reverse, phase)) {
+    parts.push(`${reverse.pending} to copy back`);
+    parts.push(reverse.lagMs === null ? 'lag not known' : `lag ${Math.round(reverse.lagMs)} ms`);
+    if (reverse.quarantined > 0) parts.push(`${reverse.quarantined} CONTESTED`);
+    if (reverse.lost) parts.push('ROLLBACK DISABLED');
+    if (isSet(reverse.problem)) parts.push(`TROUBLE: ${reverse.problem}`);
+  }
+  return parts.length === 0 ? '' : `${name}: ${parts.join(', ')}`;
+}
+
+export function renderPlan(plan: Plan): string {
+  const { source, sample } = plan;
+  return [
+    `Source: ${source.address}, datacenter ${source.datacenter}, Consul ${source.version}`,
+    ...plan.access.map((sentence) => `Access control: ${sentence}`),
+    `${count(plan.keys, 'key')}, about ${megabytes(plan.bytesEstimated)}; ${count(plan.services, 'service')} on ` +
+      `${count(plan.nodes, 'node')}; ${count(plan.sessions, 'session')}; ` +
+      count(plan.preparedQueries, 'prepared query', 'prepared queries'),
+    `First copy: about ${Math.ceil(plan.backfillMsEstimated / 1000)} s (${sample.keys} keys took ${sample.tookMs} ms)`,
+    ...((plan.needs ?? []).length === 0
+      ? []
+      : [
+          'Before the steps:',
+          ...(plan.needs ?? []).map(({ phase, what }) => `  ${phase}: ${printable(what)}`),
+        ]),
+    'Biggest prefixes:',
+    ...plan.prefixes.map(({ prefix, keys }) => `  ${String(keys).padStart(9)}  ${printable(prefix)}`),
+    ...(plan.remarks.length === 0
+      ? []
+      : [
+          'To be looked at:',
+          ...plan.remarks.map(
+            ({ what, count: n, some }) => `  ${what}: ${n}, ${some.map(printable).join(', ')}`,
+          ),
+        ]),
+    ...(Object.keys(plan.refusedEndpoints).length === 0
+      ? []
+      : [
+          'Endpoints that clients use and that are refused here:',
+          ...Object.entries(plan.refusedEndpoints).map(([path, n]) => `  ${path}: ${n}`),
+        ]),
+    ...(plan.blind.length === 0 ? [] : ['Not to be seen:', ...plan.blind.map((each) => `  ${each}`)]),
+  ].join('\n');
+}
+
+function megabytes(bytes: number): string {
+  return `${(bytes / 1024 / 1024).toFixed(1)} MiB`;
+}
+
+export function renderVerification({ of, catalog, ...found }: Verification): string {
+  const lines: string[] = [];
+  if (of.includes('kv')) {
+    lines.push(`${found.equal} of ${found.compared} keys are equal, in ${Math.round(found.tookMs)} ms`);
+    if (found.equal < found.compared) lines.push(differences(found), ...firstOf(found.keys));
+  }
+  if (catalog !== null) {
+    const { compared, equal, tookMs, failure } = catalog;
+    lines.push(`${equal} of ${compared} entries of the catalog are equal, in ${Math.round(tookMs)} ms`);
+    if (failure !== '') lines.push(`not to be found out: ${failure}`);
+    for (const kind of catalogKinds) {
+      const each = catalog.kinds[kind];
+      if (each.equal < each.compared) lines.push(`${kind}s: ${differences(each)}`);
+    }
+    lines.push(...firstOf(catalog.entries));
+  }
+  return lines.join('\n');
+}
+
+function differences({ missing, extra, different, unsettled = 0 }: DifferenceCounts): string {
+  const changing = unsettled === 0 ? '' : `, still changing ${unsettled}`;
+  return `missing here ${missing}, not at the source ${extra}, different ${different}${changing}`;
+}
+
+function firstOf(names: readonly string[]): readonly string[] {
+  return names.slice(0, 20).map((name) => `  ${printable(name)}`);
+}
+
+export function renderRehearsal({ ok, text, steps }: RehearsalReport): string {
+  return [
+    ...steps.map(({ what, tookMs }) => `  ${String(tookMs).padStart(6)} ms  ${what}`),
+    ok ? `Went well: ${text}.` : `FAILED: ${text}`,
+  ].join('\n');
+}

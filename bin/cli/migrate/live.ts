@@ -1,0 +1,169 @@
+import type { Command } from 'commander';
+import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
+import type { PlanProgress } from '../../../migration/authority/operators/plan.ts';
+import { systemClock } from '../../../migration/ports/clock.ts';
+import { openClient } from '../shared/http-client.ts';
+import { askJson, jsonFlag } from '../fleet/fleet-client.ts';
+import { boolFlag, listFlag, textFlag } from '../shared/flags.ts';
+import { addClientFlags } from '../shared/client-flags.ts';
+import { registerComparisons } from './live-compare.ts';
+import { registerCopying } from './live-copying.ts';
+import { sendOrder, showAnswer, type MigrateFlags } from './live-request.ts';
+import { renderPlan, renderStatus, renderStep, type StatusBody } from './live-text.ts';
+
+// The commands that move a live Consul: operators order them of a running gateway, over its HTTP API.
+
+interface PhaseFlags extends MigrateFlags {
+  readonly kind?: string;
+  readonly dryRun?: boolean;
+  readonly reason?: string;
+  readonly override?: boolean;
+  readonly opens?: string;
+  readonly without?: readonly string[];
+  readonly hold?: string;
+}
+
+interface StatusFlags extends MigrateFlags {
+  readonly watch?: boolean;
+}
+
+const watchMs = 2000;
+const progressMs = 1000;
+
+export function registerMigrateLive(migrate: Command): void {
+  registerPlan(migrate);
+  registerPhase(migrate);
+  registerStatus(migrate);
+  registerCopying(migrate);
+  registerComparisons(migrate);
+}
+
+function registerPlan(migrate: Command): void {
+  addClientFlags(
+    migrate
+      .command('plan')
+      .summary('What there is to move, and what stands in the way')
+      .description(
+        'Reads all keys of the source, and says what is there, what cannot move and why, what each step will need, which\n' +
+          'endpoints clients use that are refused here, and how long the first copy takes.',
+      )
+      .addOption(jsonFlag()),
+  ).action(async (flags: MigrateFlags) => {
+    const over = new AbortController();
+    const shown = showPlanProgress(flags, over.signal);
+    process.exitCode = await showAnswer(flags, 'Error planning', 'plan', renderPlan).finally(() =>
+      over.abort(),
+    );
+    await shown;
+  });
+}
+
+/** Shows on stderr how far the reading is, until it is over. */
+async function showPlanProgress(flags: MigrateFlags, over: AbortSignal): Promise<void> {
+  const client = openClient(flags);
+  if (!client.ok) return;
+  const { progressDisplay } = await import('../../../migration/terminal/progress-display.ts');
+  const { isTTY } = process.stderr;
+  const display = progressDisplay({ isTTY, stream: process.stderr }, systemClock);
+  while (!over.aborted) {
+    // oxlint-disable-next-line no-await-in-loop -- now and then
+    await systemClock.sleep(progressMs, over);
+    if (over.aborted) break;
+    // oxlint-disable-next-line no-await-in-loop -- as above
+    const asked = await askJson<PlanProgress | null>(
+      client.value,
+      'GET',
+      '/v1/grapevine/migration/plan?progress',
+    );
+    // A gateway of an earlier release answers with another plan.
+    if (!asked.ok || (asked.value !== null && asked.value.total === undefined)) break;
+    if (asked.value !== null) display.step({ phase: 'keys', ...asked.value, detail: '' });
+  }
+  display.end();
+}
+
+function registerPhase(migrate: Command): void {
+  addClientFlags(
+    migrate
+      .command('phase')
+      .summary('Move a prefix one phase on, or back')
+      .description(
+        'Moves PREFIX to PHASE: passthrough, mirror, dual, shadow, local-reads, cutover, final; one step at a time,\n' +
+          'either way. Every gate of the step is printed. A step is done when every gateway acts on it.',
+      )
+      .argument('<prefix>', "keys that begin so; '' is all keys")
+      .argument('<phase>', 'the phase to go to')
+      .addOption(
+        textFlag('kind', 'kv|catalog', 'Move keys, or the catalog, whose prefix is empty. Default: kv.'),
+      )
+      .addOption(boolFlag('dry-run', 'Print the gates and what would be done; change nothing.'))
+      .addOption(textFlag('reason', 'text', 'Why. Kept with the rule.'))
+      .addOption(
+        boolFlag(
+          'override',
+          'Pass over gates that are not green. Needs -reason; every later report says so.',
+        ),
+      )
+      .addOption(
+        textFlag(
+          'opens',
+          'what',
+          'Make the step though it opens this to everybody, as the gate access-control says. Needs -reason.',
+        ),
+      )
+      .addOption(listFlag('without', 'gateway', 'Do not wait for this gateway. Needs -reason.'))
+      .addOption(
+        textFlag(
+          'hold',
+          'duration',
+          'How long writes may be held while authority moves, 10s at most. Default: limits.hold.',
+        ),
+      )
+      .addOption(jsonFlag()),
+  )
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ grapevine migrate phase app/ mirror
+  $ grapevine migrate phase app/ cutover -dry-run
+  $ grapevine migrate phase app/ local-reads -reason "latency"     # the way back
+
+Exit codes: 0 done, or a dry run whose gates are green; 1 refused, gates not green, called off, or not every gateway
+acts on it yet (the output says which); 2 usage.`,
+    )
+    .action(async (prefix: string, phase: string, flags: PhaseFlags) => {
+      const { kind, dryRun, reason, override, opens, without, hold } = flags;
+      process.exitCode = await sendOrder<StepReport>(
+        flags,
+        'Error stepping',
+        'step',
+        // JSON leaves out what is undefined.
+        { prefix, phase, kind, dryRun, reason, override, opens, without, hold },
+        renderStep,
+        ({ result, gates }) =>
+          result === 'would' ? gates.every(({ state }) => state === 'green') : result === 'done',
+      );
+    });
+}
+
+function registerStatus(migrate: Command): void {
+  addClientFlags(
+    migrate
+      .command('status')
+      .summary('Phases, progress, lag, and what every gateway does')
+      .description('Asks every gateway of the fleet. One line for each rule, with rate, lag and time left.')
+      .addOption(boolFlag('watch', 'Print it again every other second, until interrupted.'))
+      .addOption(jsonFlag()),
+  ).action(async (flags: StatusFlags) => {
+    for (;;) {
+      // oxlint-disable-next-line no-await-in-loop -- again and again
+      process.exitCode = await showAnswer<StatusBody>(flags, 'Error reading the status', 'status', (body) =>
+        renderStatus(body, Date.now()),
+      );
+      if (flags.watch !== true) return;
+      // oxlint-disable-next-line no-await-in-loop -- as above
+      await new Promise((resolve) => setTimeout(resolve, watchMs));
+    }
+  });
+}

@@ -1,0 +1,22 @@
+import type { AgentConfig } from '../../compat/config/agent-config.ts';
+import type { GatewayFacts } from '../../compat/routes/context.ts';
+
+/** What answers show of this gateway, by its configuration. */
+export function gatewayFacts(current: () => AgentConfig, nodeId: string, version: string): GatewayFacts {
+  const config = current();
+  return {
+    nodeName: config.nodeName,
+    nodeId,
+    datacenter: config.datacenter,
+    primaryDatacenter: config.primaryDatacenter,
+    address: config.advertiseAddr,
+    // A reload may change it.
+    get nodeMeta() {
+      return current().nodeMeta;
+    },
+    taggedAddresses: config.taggedAddresses,
+    locality: config.locality,
+    version,
+    serverPort: config.ports.server,
+  };
+}

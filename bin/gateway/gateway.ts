@@ -1,0 +1,438 @@
+import { randomBytes, randomUUID } from 'node:crypto';
+import { setTimeout as delay } from 'node:timers/promises';
+import { standingBy } from '../../compat/acl/registration-rights.ts';
+import { buildAgent, type BuiltAgent } from '../../compat/agent/build-agent.ts';
+import type { AgentOutcome } from '../../compat/agent/agent-port.ts';
+import { Watches } from '../../compat/agent/watches/watches.ts';
+import type { AgentConfig } from '../../compat/config/agent-config.ts';
+import { loadAgentConfig } from '../../compat/config/load-config.ts';
+import { renderProblems } from '../../compat/config/problems.ts';
+import { keysForRestart } from '../../compat/config/reload.ts';
+import { EventLog, eventsTopic } from '../../compat/events/event-log.ts';
+import type { RouteContext } from '../../compat/routes/context.ts';
+import { Snapshots } from '../../compat/snapshot/snapshots.ts';
+import { BodyStore } from '../../compat/http/body-store.ts';
+import { KeyChanges } from '../../compat/watch/key-changes.ts';
+import { LiveQueries } from '../../compat/watch/live-queries.ts';
+import { isLive } from '../../compat/fleet/member-status.ts';
+import type { DnsServer } from '../../compat/dns/dns-server.ts';
+import { sessionTtlMs } from '../../compat/routes/session/decode.ts';
+import { mirrorDigest } from '../../migration/source/rules/digest.ts';
+import { Kind } from '../../src/state/kinds.ts';
+import { instant } from '../../src/io/host/clock.ts';
+import { renewMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
+import { rememberLeaving } from '../../src/io/store/persisted-members.ts';
+import type { Log, Logging } from '../../src/io/host/logging.ts';
+import { fatalDatabaseError } from '../../src/io/store/sqlite/open.ts';
+import { SqliteStore } from '../../src/io/store/sqlite/store.ts';
+import { startHousekeeping } from '../../src/runtime/housekeeping.ts';
+import { LoopHolds } from '../../src/runtime/loop-holds.ts';
+import { Turns } from '../../src/runtime/turns.ts';
+import { SessionExpiry } from '../../src/runtime/session-expiry.ts';
+import { SessionTimers } from '../../src/state/sessions/timers.ts';
+import { gatewayFacts } from './gateway-facts.ts';
+import { startMetrics } from './gateway-metrics.ts';
+import { ownApi } from './own-api.ts';
+import { joinFleet } from './join-fleet.ts';
+import { agentTokens, openAcl } from './open-acl.ts';
+import { listen, openHttp, tlsOnReload } from './open-http.ts';
+import { listDirectory, openState, ownershipWarning, snapshotDirectory } from './open-state.ts';
+import { openCollectors } from '../../compat/agent/metric-collectors.ts';
+import { openDns } from './open-dns.ts';
+import { askDatacenter } from '../../compat/fleet/other-datacenter.ts';
+import { openPreparedQueries } from './prepared-queries.ts';
+import { openFleet, type Fleet } from './open-fleet.ts';
+import { migrationSettings, openMigration } from './open-migration.ts';
+import { sourceStack } from './source-stack.ts';
+import { SessionRenewals } from './session-renewals.ts';
+
+export interface GatewayOptions {
+  readonly config: AgentConfig;
+  readonly logging: Logging;
+  readonly version: string;
+  /** The process must stop: the reason says why and what to do. */
+  readonly onFatal: (reason: string) => void;
+  /** Somebody asked for a graceful stop over HTTP. */
+  readonly onLeave: () => void;
+}
+
+export interface Gateway {
+  /** Closes everything, with `leaving` after a goodbye to the other gateways; what was acknowledged is on disk. */
+  stop(leaving: boolean): Promise<void>;
+  /** Reads the services and checks of the configuration again. */
+  reload(): Promise<AgentOutcome>;
+  /** The metrics of the last complete interval, as Consul prints them at SIGUSR1. */
+  metricsText(): string;
+}
+
+/** A piece of work that takes so long is logged, in milliseconds: clients and other gateways notice it. */
+const longHoldMs = 100;
+
+/** Bytes of rendered results that are kept for the next to ask. Guess. */
+const memoBytesMax = 8 * 1024 * 1024;
+
+/** Bytes of pages of long lists that are kept until a key in them changes. Guess. */
+const pagesBytesMax = 48 * 1024 * 1024;
+
+/** The clock for durations: it never steps. */
+const monoMs = (): number => performance.now();
+
+/** Answers that are under way when a stop begins get this long. */
+const stopGraceMs = 1000;
+
+/** Composition root: makes the parts of one gateway and connects them. */
+export async function startGateway(options: GatewayOptions): Promise<Gateway> {
+  const { logging } = options;
+  const tokens = agentTokens(options.config);
+  let config: AgentConfig = { ...options.config, acl: tokens.inSettings(options.config.acl) };
+  const log = logging.log.child({ name: 'agent' });
+  const settingsOfMigration = migrationSettings(config);
+  const { store, replica, nodeId, databaseProblem } = openState(config);
+  const gateway = gatewayFacts(() => config, nodeId, options.version);
+  const defect = (error: unknown): void =>
+    log.error({ err: error, stack: sourceStack(error) }, 'defect after a commit');
+  const holds = new LoopHolds({
+    nowMs: monoMs,
+    longMs: longHoldMs,
+    onLong: ({ what, ms }) =>
+      log.warn({ ms: Math.round(ms) }, `nobody was served while the gateway was ${what}`),
+  });
+  const fleet = await openFleet({
+    ...{ config, gateway, store, replica, log, holds },
+    onFatal: (error) =>
+      options.onFatal(fatalDatabaseError(error) ?? `the state machine failed: ${String(error)}`),
+    onRefused: options.onFatal,
+    onDefect: defect,
+  }).catch((error: unknown) => {
+    store.close();
+    throw error;
+  });
+  const { loop, machine } = fleet;
+  if (config.bootstrap || config.devMode) {
+    store.transact(() => {
+      machine.found(randomBytes(8).toString('hex'), instant());
+      machine.endBatch(instant());
+    });
+  }
+  const turns = new Turns(monoMs, holds);
+  const bodies = new BodyStore({ directory: listDirectory(config), turns });
+  const live = new LiveQueries({
+    view: store,
+    memoBytesMax,
+    pagesBytesMax,
+    inTurn: (work) => turns.run('waking blocking queries', work),
+    storeBody: bodies.store,
+    onDefect: defect,
+  });
+  const keyChanges = new KeyChanges({
+    index: () => store.tableIndex(Kind.kv),
+    collectedBelow: () => replica.collectedBelow,
+    hasPeers: () => fleet.port.members('lan').length > 1,
+    inTurn: (work) => turns.run('streaming changes of keys', work),
+    after: (ms, work) => {
+      const timer = setTimeout(work, ms);
+      return () => clearTimeout(timer);
+    },
+    random: Math.random,
+  });
+  loop.onCommit((touched, isLate) => {
+    if (isLate) return;
+    holds.during(
+      () => 'waking blocking queries',
+      () => {
+        keyChanges.touch(touched);
+        live.touch(touched);
+      },
+    );
+  });
+
+  const timers = new SessionTimers({ ttlMsOf: sessionTtlMs, isOwn: (row) => replica.isOwnRow(row) });
+  const sessionExpiry = new SessionExpiry({ timers, loop, view: store, nowMs: monoMs });
+  const sessionRenewals = new SessionRenewals(fleet, store, timers);
+
+  let onGoodbye: () => void = () => undefined;
+  const goodbye = new Promise<void>((resolve) => (onGoodbye = resolve));
+  let dns: DnsServer | undefined;
+  const reload = async (): Promise<AgentOutcome> => {
+    const failed = (message: string): AgentOutcome => {
+      log.error(`reload failed, the running configuration stays: ${message}`);
+      return { kind: 'refused', status: 500, message };
+    };
+    const loaded = await loadAgentConfig(config.loadOptions);
+    if (!loaded.ok) return failed(renderProblems(loaded.error.problems));
+    const before = config;
+    const next = reloaded(before, loaded.value);
+    const tls = await tlsOnReload(next);
+    if (!tls.ok) return failed(tls.error);
+    config = next;
+    const outcome = await agent.local.reload(next);
+    if (outcome.kind === 'refused') {
+      config = before;
+      return failed(outcome.message);
+    }
+    logging.level = next.log.level;
+    dns?.reconfigure(next.dns);
+    http.connectionsPerClientMax = next.limits.httpConnsPerClientMax;
+    if (tls.value !== undefined) http.renewTls(tls.value);
+    renewMachineAuthorities();
+    watches.replace(next.watches);
+    const waiting = keysForRestart(options.config.given, loaded.value.given, loaded.value.ignoredKeys);
+    if (waiting.length > 0) log.warn({ keys: waiting.join(', ') }, 'these keys are taken at a restart only');
+    log.info('configuration reloaded');
+    return outcome;
+  };
+  const metricSink = openCollectors(config.telemetry.collectors, log);
+  const agent: BuiltAgent = buildAgent({
+    metricSink,
+    config: () => config,
+    gateway,
+    view: store,
+    propose: (command, done) => loop.propose(command, done),
+    onCommit: (listener) => loop.onCommit(listener),
+    log: agentLog(log),
+    registrations: {
+      standingOf: standingBy((secret) => acl.access.resolve(secret)),
+      configFileToken: () => tokens.get('config_file_service_registration'),
+    },
+    logs: logging,
+    control: {
+      leave: () => {
+        options.onLeave();
+        return goodbye;
+      },
+      reload,
+    },
+    nowMs: Date.now,
+    fleet: fleet.port,
+    grapevine: () => ({
+      index: replica.highestIndex,
+      head_seq: replica.headSeq,
+      zones: replica.zones.length,
+      ...loop.stats,
+      blocked_queries: live.stats.waiting,
+      kept_results: live.stats.entries,
+    }),
+  });
+  const renewals = agent.metrics.counter('session.renew');
+  renewals.isSampled = true;
+  const events = new EventLog({
+    here: () => ({ nodeName: gateway.nodeName, services: [...agent.local.services().values()] }),
+    tell: (event) => fleet.port.sendEvent(event),
+    onChange: () => live.touch([eventsTopic]),
+  });
+
+  const migration = openMigration({
+    ...{ settings: settingsOfMigration, gateway, replica, fleet, log },
+    metrics: agent.metrics,
+    keepBody: bodies.keep,
+    routeContext: () => context,
+    dataDir: config.stateInMemory ? undefined : config.dataDir,
+    onFatal: options.onFatal,
+  });
+  const acl = openAcl({
+    ...{ config, gateway, store, loop, fleet: fleet.port, tokens, log },
+    inTurn: (work) => turns.run('looking for expired tokens', work),
+    ...{
+      propose: agent.propose,
+      source: migration.access,
+      newId: randomUUID,
+      randomBytes,
+      random: Math.random,
+    },
+  });
+  const preparedQueries = openPreparedQueries({
+    ...{ view: store, gateway, loop, access: acl.access },
+    inTurn: (work) => turns.run('executing a prepared query', work),
+    fleet: fleet.port,
+    translateWanAddrs: config.translateWanAddrs,
+    elsewhere: () => migration.datacentersElsewhere(),
+  });
+  const context: RouteContext = {
+    view: store,
+    gateway,
+    limits: {
+      kvValueBytesMax: config.limits.kvValueBytesMax,
+      txnBytesMax: config.limits.txnBytesMax,
+      txnOpsMax: 128,
+      sessionTtlMsMin: config.sessionTtlMsMin,
+      waits: { defaultMs: config.http.waitMsDefault, maxMs: config.http.waitMsMax },
+    },
+    nowMs: Date.now,
+    monoMs,
+    newId: randomUUID,
+    freshness: (scope) => fleet.port.freshness(scope),
+    keyChanges,
+    sessions: {
+      renew: (id) => {
+        renewals.add();
+        return sessionRenewals.renew(id);
+      },
+    },
+    preparedQueries,
+    events,
+    snapshots: new Snapshots({
+      backup: (file) => store.backup(file),
+      directory: snapshotDirectory(config),
+      gateway,
+      highestIndex: () => replica.highestIndex,
+      propose: agent.propose,
+      nowMs: Date.now,
+      view: store,
+      turns,
+    }),
+    inTurn: (work) => turns.run('listing what is held for migrate copy', work),
+    mirrorDigest,
+    agent: agent.port,
+    migration: migration.port,
+    acl: acl.port,
+  };
+  const http = openHttp({
+    config,
+    holds,
+    onReader: () => loop.noteReader(),
+    context,
+    live,
+    agent,
+    replica,
+    log,
+    logging,
+    fleet: fleet.port,
+    interceptor: migration.interceptor,
+    access: acl.access,
+  });
+  const watches = new Watches(ownApi(http.serveForwarded), log);
+  const stopMetrics = startMetrics(agent.metrics, {
+    ...{ replica, loop, live, keyChanges, timers, http, holds },
+    dataDir: config.stateInMemory ? undefined : config.dataDir,
+  });
+  // A gateway that had peers logs nothing before it has heard from one of them.
+  loop.start();
+  try {
+    // First of all, so that no registration meets an agent that has not read what it holds.
+    await agent.start();
+    await migration.start();
+    acl.start();
+    await listen(http, config, log);
+    dns = await openDns({
+      config,
+      inTurn: (work) => turns.run('reading the catalog for DNS', work),
+      view: store,
+      loop,
+      freshness: (scope) => fleet.port.freshness(scope),
+      remote: (datacenter) =>
+        datacenter === config.datacenter
+          ? migration.catalogElsewhere()
+          : askDatacenter(fleet.port, datacenter, { token: config.acl.dnsToken }),
+      access: acl.access,
+      preparedQueries,
+      metrics: agent.metrics,
+      log,
+    });
+  } catch (error) {
+    stopMetrics();
+    acl.stop();
+    await agent.stop();
+    await http.close(0);
+    await migration.stop();
+    loop.stop();
+    await fleet.close();
+    store.close();
+    throw error;
+  }
+  fleet.serve({
+    onEvent: (event) => events.receive(event),
+    renewSession: (id) => sessionRenewals.renewOwn(id),
+    http: async (body) =>
+      (await import('../../compat/http/datacenter-forwarding.ts')).serveForwarded(body, http.serveForwarded),
+    sealingKey: acl.sealingKey,
+    migration: (body, from) => migration.serve(body, from),
+  });
+  const stopJoining = joinFleet({ config, gateway, fleet, store, log, onExhausted: options.onFatal });
+  sessionExpiry.start();
+  watches.replace(config.watches);
+  const stopHousekeeping = startHousekeeping({
+    loop,
+    nowMs: monoMs,
+    highestIndex: () => replica.highestIndex,
+    stableStamp: () => {
+      const needed = [machine.stableStamp(instant()), migration.tombstonesNeededFrom()];
+      const known = needed.filter((each) => each !== undefined);
+      return known.length === 0 ? undefined : Math.min(...known);
+    },
+    tombstoneMs: 15 * 60_000,
+    intervalMs: 60_000,
+    checkFile: () => {
+      const problem = databaseProblem?.();
+      if (problem !== undefined) options.onFatal(problem);
+    },
+  });
+  const unfounded = ownershipWarning({
+    ...{ config, replica, nodeId },
+    alone: machine.swim.members().length === 1,
+  });
+  if (unfounded !== undefined) log.warn(unfounded);
+
+  return {
+    reload,
+    metricsText: () => agent.metrics.text(),
+    stop: async (leaving) => {
+      stopJoining();
+      watches.stop();
+      const isAlone = fleet.port.members('lan').filter(isLive).length <= 1;
+      if (leaving) await sayGoodbye(fleet, store);
+      onGoodbye();
+      // Clients have a while to find another gateway: this one still serves meanwhile.
+      if (leaving && !isAlone) await delay(config.leave.drainMs);
+      stopMetrics();
+      stopHousekeeping();
+      sessionExpiry.stop();
+      acl.stop();
+      await dns?.close();
+      await agent.stop();
+      keyChanges.close();
+      await http.close(stopGraceMs);
+      await migration.stop();
+      loop.stop();
+      live.close();
+      await fleet.close();
+      store.close();
+    },
+  };
+}
+
+/** Others hear that this gateway goes. */
+async function sayGoodbye(fleet: Fleet, store: SqliteStore): Promise<void> {
+  await fleet.port.leave();
+  store.transact(() => rememberLeaving(store, true));
+}
+
+/**
+ * The running configuration with what a reload may change (`reloadableKeys`), and the certificates: those are read
+ * again from the files that they were read from.
+ */
+function reloaded(running: AgentConfig, read: AgentConfig): AgentConfig {
+  return {
+    ...running,
+    nodeMeta: read.nodeMeta,
+    services: read.services,
+    watches: read.watches,
+    checkDefinitions: read.checkDefinitions,
+    checks: { ...running.checks, discardOutput: read.checks.discardOutput },
+    log: { ...running.log, level: read.log.level },
+    limits: { ...running.limits, httpConnsPerClientMax: read.limits.httpConnsPerClientMax },
+    telemetry: {
+      ...running.telemetry,
+      filterDefault: read.telemetry.filterDefault,
+      allowedPrefixes: read.telemetry.allowedPrefixes,
+      blockedPrefixes: read.telemetry.blockedPrefixes,
+    },
+  };
+}
+
+function agentLog(log: Log): Parameters<typeof buildAgent>[0]['log'] {
+  return {
+    info: (message, fields = {}) => log.info(fields, message),
+    warn: (message, fields = {}) => log.warn(fields, message),
+    error: (message, fields = {}) => log.error(fields, message),
+  };
+}

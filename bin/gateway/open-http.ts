@@ -1,0 +1,136 @@
+import type { AccessControl } from '../../compat/acl/access-control.ts';
+import type { BuiltAgent } from '../../compat/agent/build-agent.ts';
+import { countedRequests, sampleRequest } from '../../compat/agent/request-metrics.ts';
+import type { AgentConfig, Listener } from '../../compat/config/agent-config.ts';
+import type { GossipFleet } from '../../compat/fleet/gossip-fleet.ts';
+import { Dispatcher } from '../../compat/http/dispatcher.ts';
+import { cleanPath } from '../../compat/http/request-path.ts';
+import { Router } from '../../compat/http/router.ts';
+import { HttpServer } from '../../compat/http/server.ts';
+import { shownUrl } from '../../compat/http/shown-url.ts';
+import type { TlsOptions } from '../../compat/http/tls.ts';
+import { writeAccess } from '../../compat/http/write-access.ts';
+import type { Interceptor } from '../../compat/http/interceptor.ts';
+import type { RouteContext } from '../../compat/routes/context.ts';
+import { routeTable } from '../../compat/routes/table.ts';
+import type { LiveQueries } from '../../compat/watch/live-queries.ts';
+import { err, ok, type Result } from '../../src/kernel/result.ts';
+import type { Log, Logging } from '../../src/io/host/logging.ts';
+import type { LoopHolds } from '../../src/runtime/loop-holds.ts';
+import type { Replica } from '../../src/node/replica.ts';
+import { openUi } from './open-ui.ts';
+import { otherDatacenter } from '../../compat/fleet/other-datacenter.ts';
+import { sourceStack } from './source-stack.ts';
+
+export interface HttpParts {
+  readonly config: AgentConfig;
+  readonly context: RouteContext;
+  readonly live: LiveQueries;
+  readonly agent: BuiltAgent;
+  readonly replica: Replica;
+  readonly log: Log;
+  readonly logging: Logging;
+  readonly fleet: GossipFleet;
+  readonly interceptor: Interceptor;
+  readonly access: AccessControl;
+  readonly holds: LoopHolds;
+  /** See `DriveLoop.noteReader`. */
+  readonly onReader: () => void;
+}
+
+/** The HTTP API; it listens nowhere yet. */
+export function openHttp(parts: HttpParts): HttpServer {
+  const { config, context, live, agent, replica, log, logging, fleet, interceptor, access, holds } = parts;
+  const requests = logging.log.child({ name: 'agent.http' });
+  const mayWrite = writeAccess(config.http.allowWriteHttpFrom);
+  const onDefect = (error: unknown, path: string): void =>
+    log.error({ err: error, path: shownUrl(path), stack: sourceStack(error) }, 'defect in a route');
+  const router = new Router(routeTable);
+  let hasPeers = fleet.members('lan').length > 1;
+  fleet.onMembersChanged(() => (hasPeers = fleet.members('lan').length > 1));
+  const count = countedRequests(agent.metrics, routeTable);
+  const dispatcher = new Dispatcher({
+    routes: routeTable,
+    context,
+    live,
+    interceptor,
+    propose: agent.propose,
+    onRequest: (route, method) => {
+      count(route, method);
+      // During a migration, writes that go to the source need no commit either.
+      if (method === 'GET' || interceptor.isIdle !== true) parts.onReader();
+    },
+    highestIndex: () => replica.highestIndex,
+    hasPeers: () => hasPeers,
+    freshness: (scope) => fleet.freshness(scope),
+    confirm: (scope) => fleet.confirm(scope),
+    datacenterForwarder: (datacenter) => otherDatacenter(fleet, datacenter),
+    access,
+    random: Math.random,
+    responseHeaders: config.http.responseHeaders,
+    blockEndpoints: config.http.blockEndpoints,
+    mayWrite,
+    pageHosts: config.migration.pageHosts,
+    onDefect,
+  });
+  return new HttpServer({
+    dispatcher,
+    pages: async () => {
+      const { createExpressApp } = await import('../../compat/http/express-app.ts');
+      const mounts = await openUi({ config, context, access, mayWrite, onDefect });
+      return createExpressApp(dispatcher, mounts);
+    },
+    holds,
+    connectionsPerClientMax: config.limits.httpConnsPerClientMax,
+    headerBytesMax: config.http.headerBytesMax,
+    onUnreadable: (error, from) => requests.debug({ err: error, from }, 'Request cannot be read'),
+    requestLog: {
+      wanted: () => agent.metrics.isPushed || requests.isLevelEnabled('debug'),
+      write: (facts, ms) => {
+        requests.debug(facts, 'Request finished');
+        if (!agent.metrics.isPushed) return;
+        const cleaned = cleanPath(facts.url.replace(/\?.*/s, ''));
+        const match = cleaned.kind === 'path' ? router.match(cleaned.path) : undefined;
+        if (match !== undefined) sampleRequest(agent.metrics, match, facts.method, ms);
+      },
+    },
+  });
+}
+
+export async function listen(http: HttpServer, config: AgentConfig, log: Log): Promise<void> {
+  for (const listener of config.httpListeners) {
+    log.info({ address: await open(http, listener, config) }, 'HTTP API is listening');
+  }
+  if (config.httpsListeners.length === 0) return;
+  const tls = await tlsOf(config);
+  for (const listener of config.httpsListeners) {
+    log.info({ address: await open(http, listener, config, tls) }, 'HTTPS API is listening');
+  }
+}
+
+/** Opens one listener and answers where it is. */
+async function open(
+  http: HttpServer,
+  listener: Listener,
+  { unixSockets }: AgentConfig,
+  tls?: TlsOptions,
+): Promise<string> {
+  if (listener.kind === 'tcp') return `${listener.host}:${await http.listen(listener, tls)}`;
+  await http.listen({ ...listener, ...unixSockets, mode: unixSockets.mode?.toString(8) }, tls);
+  return `unix://${listener.path}`;
+}
+
+/** Certificates as they are on disk now, where HTTPS is served. */
+export async function tlsOnReload(config: AgentConfig): Promise<Result<TlsOptions | undefined, string>> {
+  if (config.httpsListeners.length === 0) return ok(undefined);
+  try {
+    return ok(await tlsOf(config));
+  } catch (error) {
+    return err(error instanceof Error ? error.message : String(error));
+  }
+}
+
+async function tlsOf(config: AgentConfig): Promise<TlsOptions> {
+  const { readTls } = await import('../../compat/http/tls.ts');
+  return readTls(config.httpsTls, config.limits.httpsHandshakeMsMax);
+}

@@ -1,0 +1,153 @@
+import { readFileSync } from 'node:fs';
+import { noAccessControl, type AccessControl } from '../../compat/acl/access-control.ts';
+import type { AgentConfig, MigrationConfig } from '../../compat/config/agent-config.ts';
+import type { AskRemote } from '../../compat/dns/remote-catalog.ts';
+import type { Interceptor } from '../../compat/http/interceptor.ts';
+import type { MigrationPort } from '../../compat/routes/grapevine/migration-port.ts';
+import type { MigrationSettings } from '../../migration/ports/parts.ts';
+import { parseAddress, type TlsSettings } from '../../migration/source/http/address.ts';
+import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
+import { StartupError } from '../../src/kernel/startup-error.ts';
+import { Kind } from '../../src/state/kinds.ts';
+import type { MigrationParts, RunningMigration } from './run-migration.ts';
+
+export interface MigrationOptions extends MigrationParts {
+  /** The program is not whole any more: it cannot load the migration. */
+  readonly onFatal: (reason: string) => void;
+}
+
+export type DatacentersElsewhere = NonNullable<ReturnType<RunningMigration['datacentersElsewhere']>>;
+
+/** The migration as the rest of the gateway sees it. */
+export interface Migration {
+  readonly interceptor: Interceptor;
+  /** What the token of a request allows; asked before the interceptor is. */
+  readonly access: AccessControl;
+  readonly port: MigrationPort;
+  /** Reads the source's catalog by path, for DNS; undefined while this gateway answers by its own. */
+  catalogElsewhere(): AskRemote | undefined;
+  /** The other datacenters as the source reaches them; undefined: no source is asked. */
+  datacentersElsewhere(): DatacentersElsewhere | undefined;
+  /** The index from which the source needs tombstones; undefined: it needs none. */
+  tombstonesNeededFrom(): number | undefined;
+  /** Answers what the migrations of other gateways ask. */
+  serve(body: Uint8Array, from: string): Promise<Uint8Array>;
+  /** To be called once the gateway takes commands, and before it listens. */
+  start(): Promise<void>;
+  /** To be called before the state machine ends. */
+  stop(): Promise<void>;
+}
+
+/**
+ * The migration of this gateway, which is loaded when there is something to it: a source in the configuration, a rule
+ * among the registers, or somebody who asks. Until then every request is answered here, as it is by a migration without
+ * rules.
+ */
+export function openMigration(parts: MigrationOptions): Migration {
+  const { settings, replica, fleet } = parts;
+  let running: RunningMigration | undefined;
+  let loading: Promise<RunningMigration> | undefined;
+  const isWanted = (): boolean =>
+    settings.source !== undefined || replica.view.tableIndex(Kind.migration) > 0;
+  // Commits may come before the gateway answers clients: what is loaded by then must still hear of the newest steps.
+  let isServing = false;
+  const load = (): Promise<RunningMigration> => {
+    const isLate = isServing;
+    if (loading === undefined) trustMachineAuthorities();
+    loading ??= import('./run-migration.ts').then(({ makeMigration }) => {
+      running = makeMigration(parts, isLate);
+      running.start();
+      return running;
+    });
+    return loading;
+  };
+  const stopLooking = fleet.loop.onCommit(() => {
+    if (loading !== undefined || !isWanted()) return;
+    load().catch((error: unknown) => parts.onFatal(`the migration cannot be loaded: ${String(error)}`));
+  });
+  return {
+    interceptor: {
+      get isIdle() {
+        return running === undefined ? loading === undefined : running.interceptor.isIdle === true;
+      },
+      intercept: (...asked) => running?.interceptor.intercept(...asked),
+      proxiesUnknownPath: (path) => running?.interceptor.proxiesUnknownPath?.(path) === true,
+      observerOf: (...asked) => running?.interceptor.observerOf?.(...asked),
+    },
+    access: {
+      defaultToken: settings.acl.defaultToken,
+      get defaultPolicy() {
+        return running?.access.defaultPolicy ?? noAccessControl.defaultPolicy;
+      },
+      resolve: (secret) => {
+        if (running !== undefined) return running.access.resolve(secret);
+        if (loading === undefined) return noAccessControl.resolve(secret);
+        // Something is migrated, as of just now: no request is answered before it is known how.
+        return loading.then(({ access }) => access.resolve(secret));
+      },
+    },
+    port: {
+      ask: async (...question) => (await load()).port.ask(...question),
+      order: async (...order) => (await load()).port.order(...order),
+    },
+    catalogElsewhere: () => running?.catalogElsewhere(),
+    datacentersElsewhere: () => running?.datacentersElsewhere(),
+    tombstonesNeededFrom: () => running?.tombstonesNeededFrom(),
+    serve: async (body, from) => (await load()).serve(body, from),
+    start: async () => {
+      if (isWanted()) await load();
+      isServing = true;
+    },
+    stop: async () => {
+      stopLooking();
+      await (await loading)?.stop();
+    },
+  };
+}
+
+/**
+ * What the configuration says of the migration, with the files that it names.
+ * @throws StartupError when one cannot be read
+ */
+export function migrationSettings({ acl, migration: config }: AgentConfig): MigrationSettings {
+  const { sources, requestsPerSecondMax, connectionsMax, timeoutMs } = config;
+  for (const address of sources) {
+    const parsed = parseAddress(address);
+    if (!parsed.ok) throw new StartupError(`migration.source: ${parsed.error}`);
+  }
+  const { sourceId, holdMsMax, lagMsMax, reverseKeysMax, reportWindowMs } = config;
+  const { shadowPercent, shadowRequestsPerSecondMax } = config;
+  return {
+    acl,
+    ...{ sourceId, holdMsMax, lagMsMax, reverseKeysMax, reportWindowMs },
+    ...{ shadowPercent, shadowRequestsPerSecondMax },
+    source:
+      sources.length === 0
+        ? undefined
+        : {
+            ...{ addresses: sources, requestsPerSecondMax, connectionsMax, timeoutMs },
+            token:
+              config.tokenFile === undefined ? config.token : fileText('token_file', config.tokenFile).trim(),
+            tls: tlsOf(config),
+          },
+  };
+}
+
+function tlsOf(config: MigrationConfig): TlsSettings {
+  const { caFile, certFile, keyFile, tlsServerName, tlsSkipVerify } = config;
+  return {
+    ...(caFile === undefined ? {} : { ca: fileText('ca_file', caFile) }),
+    ...(certFile === undefined ? {} : { cert: fileText('cert_file', certFile) }),
+    ...(keyFile === undefined ? {} : { key: fileText('key_file', keyFile) }),
+    ...(tlsServerName === undefined ? {} : { servername: tlsServerName }),
+    ...(tlsSkipVerify ? { rejectUnauthorized: false } : {}),
+  };
+}
+
+function fileText(key: string, path: string): string {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch (error) {
+    throw new StartupError(`migration.${key}: ${error instanceof Error ? error.message : String(error)}`);
+  }
+}

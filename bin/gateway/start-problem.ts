@@ -1,0 +1,40 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { checkWithoutService, readDefinitions } from '../../compat/agent/configured-definitions.ts';
+import type { AgentConfig } from '../../compat/config/agent-config.ts';
+import { decideGossip } from '../../compat/config/decide-gossip.ts';
+import { databaseFile } from '../../src/io/host/data-dir.ts';
+import { keyringFile } from '../../src/io/gossip/keyring-file.ts';
+import { tlsOnReload } from './open-http.ts';
+import { migrationSettings } from './open-migration.ts';
+
+/** Why an agent would refuse a configuration whose every key is valid; undefined where it would not. */
+export function startProblem(config: AgentConfig): string | undefined {
+  const definitions = readDefinitions(config);
+  if (!definitions.ok) return definitions.error;
+  const { dataDir, gossip } = config;
+  // A database may have the service, registered over HTTP. Only the gateway can open it.
+  const hasDatabase = dataDir !== undefined && existsSync(join(dataDir, databaseFile));
+  const orphan = checkWithoutService(definitions.value, () => hasDatabase);
+  if (orphan !== undefined) return orphan;
+  const keyring =
+    dataDir === undefined || gossip.disableKeyringFile ? undefined : keyringFile(dataDir, 'lan');
+  const hasKey = gossip.encryptKey !== undefined || (keyring !== undefined && existsSync(keyring));
+  for (const pool of ['lan', 'wan'] as const) {
+    const decision = decideGossip(config, pool, hasKey);
+    if (decision.kind === 'refused') return decision.message;
+  }
+  return undefined;
+}
+
+/** Why it would not start on this machine, whose files may not be those of the gateway's. */
+export async function missingFile(config: AgentConfig): Promise<string | undefined> {
+  const tls = await tlsOnReload(config);
+  if (!tls.ok) return tls.error;
+  try {
+    migrationSettings(config);
+    return undefined;
+  } catch (error) {
+    return error instanceof Error ? error.message : String(error);
+  }
+}

@@ -1,0 +1,100 @@
+import { createSocket } from 'node:dgram';
+import { connect, isIPv6, type Socket } from 'node:net';
+import { flatMetricName } from './flat-metric-name.ts';
+import type { Measurement, MetricSink } from './metric-sink.ts';
+import type { CollectorConfig } from '../config/agent-config.ts';
+import type { Log } from '../../src/io/host/logging.ts';
+
+// The protocols of statsd, statsite and DogStatsD, as Consul speaks them. The packages for them open a lost connection no more,
+// or need a compiler.
+
+/** Largest datagram, and how long a value may wait to share one: both as Consul's. */
+const bytesMax = 1400;
+const flushMs = 100;
+
+/** A lost connection is opened again after this time. What a collector does not take meanwhile is dropped. */
+const reconnectMs = 1000;
+const unsentBytesMax = 1024 * 1024;
+
+/** The log tells this often at most that a collector gets nothing. */
+const complaintMs = 60_000;
+
+/** The collectors of `telemetry`, as one. Undefined where none is configured. */
+export function openCollectors(collectors: readonly CollectorConfig[], log: Log): MetricSink | undefined {
+  if (collectors.length === 0) return undefined;
+  const sinks = collectors.map((collector) => {
+    const { kind, host, port, tags } = collector;
+    let complainedMs = -Infinity;
+    const onError = (error: Error): void => {
+      const nowMs = performance.now();
+      if (nowMs - complainedMs < complaintMs) return;
+      complainedMs = nowMs;
+      log.warn({ err: error, collector: `${kind} ${host}:${port}` }, 'metrics do not arrive');
+    };
+    const open = kind === 'statsite' ? tcpSender : udpSender;
+    const write = inPackets(open(host, port, onError));
+    return (measurement: Measurement): void =>
+      write(kind === 'dogstatsd' ? taggedLine(measurement, tags) : flatLine(measurement));
+  });
+  return (measurement) => {
+    for (const sink of sinks) sink(measurement);
+  };
+}
+
+const typeOf = { gauge: 'g', counter: 'c', sample: 'ms' } as const;
+
+/** Values of labels follow the name, each after a dot. */
+function flatLine({ kind, hostName, value, labels }: Measurement): string {
+  return `${flatMetricName(hostName, labels)}:${value}|${typeOf[kind]}`;
+}
+
+/** Labels are tags. DogStatsD knows itself which machine it is on. */
+function taggedLine({ kind, name, value, labels }: Measurement, tags: readonly string[]): string {
+  const all = [
+    ...tags,
+    ...Object.entries(labels).map(([label, text]) => `${label}:${text.replaceAll(/[ :|,\n]/g, '_')}`),
+  ];
+  const tail = all.length === 0 ? '' : `|#${all.join(',')}`;
+  return `${flatMetricName(name, {})}:${value}|${typeOf[kind]}${tail}`;
+}
+
+/** Joins lines that come within a moment. */
+function inPackets(send: (packet: string) => void): (line: string) => void {
+  let packet = '';
+  let timer: NodeJS.Timeout | undefined;
+  const flush = (): void => {
+    clearTimeout(timer);
+    timer = undefined;
+    if (packet !== '') send(packet);
+    packet = '';
+  };
+  return (line) => {
+    if (packet.length + line.length >= bytesMax) flush();
+    packet += `${line}\n`;
+    timer ??= setTimeout(flush, flushMs);
+  };
+}
+
+function udpSender(host: string, port: number, onError: (error: Error) => void): (packet: string) => void {
+  const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
+  socket.on('error', onError);
+  socket.unref();
+  return (packet) => socket.send(packet, port, host, (error) => error && onError(error));
+}
+
+function tcpSender(host: string, port: number, onError: (error: Error) => void): (packet: string) => void {
+  let socket: Socket | undefined;
+  let openedMs = -Infinity;
+  return (packet) => {
+    if (socket === undefined && performance.now() - openedMs >= reconnectMs) {
+      openedMs = performance.now();
+      socket = connect({ host, port, keepAlive: true });
+      socket.unref();
+      socket.on('error', onError);
+      socket.once('close', () => (socket = undefined));
+      // It sends nothing; without a reader its end would go unnoticed.
+      socket.resume();
+    }
+    if (socket !== undefined && socket.writableLength < unsentBytesMax) socket.write(packet);
+  };
+}
