@@ -207,7 +207,7 @@ export const plantedFaults: readonly PlantedFault[] = [
     name: 'conflicts grow without a bound',
     file: 'src/io/store/sqlite/side-tables.ts',
     change: ['id - conflictsMax', '0'],
-    caughtBy: ['io/stores', 'of more conflicts'],
+    caughtBy: ['io/store/stores', 'of more conflicts'],
   },
   {
     name: 'a restarted gateway writes before it has asked for its log',
