@@ -94,12 +94,14 @@ export interface TreeScenario {
 export const treeScenarios: readonly TreeScenario[] = [
   {
     name: '100,000 keys: ?recurse after a write',
-    ...{ unit: 'ms', goal: { timesConsul: 0.7 } },
+    unit: 'ms',
+    goal: { timesConsul: 0.7 },
     measure: async (agent) => (await measured(agent, () => readTree(agent))).ms,
   },
   {
     name: '100,000 keys: memory that it takes',
-    ...{ unit: 'MiB', goal: { atMost: 100 } },
+    unit: 'MiB',
+    goal: { atMost: 100 },
     measure: async (agent) => {
       await fillTree(agent);
       return growth(agent, () => readTree(agent));
@@ -107,28 +109,33 @@ export const treeScenarios: readonly TreeScenario[] = [
   },
   {
     name: '100,000 keys: slowest GET of others meanwhile',
-    ...{ unit: 'ms', goal: { timesConsul: 1 } },
+    unit: 'ms',
+    goal: { timesConsul: 1 },
     measure: async (agent) => (await measured(agent, () => readTree(agent))).slowestGetMs,
   },
   {
     name: '100,000 keys: waking a watcher of all',
-    ...{ unit: 'ms', goal: { timesConsul: 0.77 } },
+    unit: 'ms',
+    goal: { timesConsul: 0.77 },
     measure: async (agent) => (await measured(agent, () => wakeWatcher(agent))).ms,
   },
   {
     name: '100,000 keys: PUT beside a watcher of all',
-    ...{ unit: 'ms', goal: { timesConsul: 0.5 } },
+    unit: 'ms',
+    goal: { timesConsul: 0.5 },
     measure: async (agent) => (await measured(agent, () => watch(agent))).medianPutMs,
   },
   {
     name: '100,000 keys: saving a snapshot',
-    ...{ unit: 'ms', goal: { timesConsul: 1 } },
+    unit: 'ms',
+    goal: { timesConsul: 1 },
     measure: async (agent) =>
       (await measured(agent, async () => (await ask(agent, 'GET', '/v1/snapshot')).ms)).ms,
   },
   {
     name: '100,000 keys: restoring it',
-    ...{ unit: 'ms', goal: { timesConsul: 1 } },
+    unit: 'ms',
+    goal: { timesConsul: 1 },
     measure: async (agent) => {
       const { body } = await ask(agent, 'GET', '/v1/snapshot');
       return (await measured(agent, async () => (await ask(agent, 'PUT', '/v1/snapshot', body)).ms)).ms;

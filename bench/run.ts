@@ -95,7 +95,8 @@ const scenarios: readonly Scenario[] = [
   load('health of a 31-instance service, 64 connections', 3, '/v1/health/service/web', 64),
   {
     name: '10,000 clients blocked on one key, all answered',
-    ...{ unit: 'ms', goal: { timesConsul: 2 } },
+    unit: 'ms',
+    goal: { timesConsul: 2 },
     measure: async ({ httpPort }) => (await blockedClients(httpPort, 10_000)).allMs,
   },
   ...treeScenarios,
@@ -103,7 +104,8 @@ const scenarios: readonly Scenario[] = [
 
 const joining: Omit<Row, 'gateway'> = {
   name: 'a new gateway takes 100,000 keys',
-  ...{ unit: 'ms', goal: { atMost: 5000 } },
+  unit: 'ms',
+  goal: { atMost: 5000 },
 };
 
 async function compare(scenario: Scenario, gateway: Target, consul: Target): Promise<boolean> {
@@ -125,7 +127,10 @@ async function compare(scenario: Scenario, gateway: Target, consul: Target): Pro
     return unit === '/s' ? value / other : other / value;
   });
   return printRow({
-    ...{ name, unit, goal, held: `${heldMs.toFixed(1)} ms` },
+    name,
+    unit,
+    goal,
+    held: `${heldMs.toFixed(1)} ms`,
     gateway: median(measured.gateway),
     consul: median(measured.consul),
     ...('timesConsul' in goal ? { ratio: median(ratios) } : {}),

@@ -52,7 +52,9 @@ while (Date.now() < endMs) {
     console.log(`${((Date.now() - startedMs) / 1000).toFixed(1).padStart(6)} s  ${text}`);
   const { faults } = options;
   const problems = await runChaos({
-    ...{ seed, log, ms: options.roundSeconds * 1000 },
+    seed,
+    log,
+    ms: options.roundSeconds * 1000,
     ...(faults === undefined ? {} : { faults }),
   }).then(
     (result) => {

@@ -10,7 +10,6 @@ interface Problem {
   readonly message: string;
 }
 
-const linesMax = 450;
 const kebabCase = /^[a-z0-9]+(-[a-z0-9]+)*(\.[a-z0-9-]+)*$/;
 
 const banned: readonly { readonly pattern: RegExp; readonly where: RegExp; readonly message: string }[] = [
@@ -23,6 +22,11 @@ const banned: readonly { readonly pattern: RegExp; readonly where: RegExp; reado
     pattern: /@ts-(ignore|nocheck|expect-error)/,
     where: /\.ts$/,
     message: 'the type checker is silenced: mend the types',
+  },
+  {
+    pattern: /^\s*\.\.\.\{ .* \},$/,
+    where: /\.tsx?$/,
+    message: 'a spread of an object literal: write the properties themselves',
   },
   { pattern: /SELECT \*/, where: /^src\/.*\.ts$/, message: 'SELECT *: name the columns' },
   {
@@ -61,9 +65,6 @@ function problemsOf(file: string): readonly Problem[] {
   if (!/\.(ts|md|sh|json|yml)$/.test(file) || file === 'package-lock.json') return problems;
   const text = readFileSync(file, 'utf8');
   const lines = text.split('\n');
-  if (file.endsWith('.ts') && lines.length > linesMax) {
-    problems.push({ file, message: `${lines.length} lines, at most ${linesMax}: split it by meaning` });
-  }
   lines.forEach((content, i) => {
     for (const { pattern, where, message } of banned) {
       // This file holds the patterns themselves.

@@ -17,7 +17,11 @@ const server = http.createServer({ keepAliveTimeout: 600_000 }, (request, respon
     const { method, url = '' } = request;
     const [path, body] = asTxn ? ['/v1/txn', txnOf(url.slice('/v1/kv/'.length), value)] : [url, value];
     const passed = http.request({
-      ...{ host: '127.0.0.1', port, method, path, agent },
+      host: '127.0.0.1',
+      port,
+      method,
+      path,
+      agent,
       headers: { 'content-length': body.length },
     });
     passed.on('response', (answer) => {

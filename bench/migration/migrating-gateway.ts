@@ -49,7 +49,9 @@ function startGateway(migration: object, env: Readonly<Record<string, string>>):
   const [command, ...before] = gatewayCommand();
   return startAgent(
     {
-      ...{ command, namePrefix: 'gateway', startMsMax: 30_000 },
+      command,
+      namePrefix: 'gateway',
+      startMsMax: 30_000,
       args: (configFile) => [...before, 'agent', '-server', '-bootstrap', `-config-file=${configFile}`],
       config: ({ ports, dataDir, nodeName }) => ({
         node_name: nodeName,
@@ -58,8 +60,12 @@ function startGateway(migration: object, env: Readonly<Record<string, string>>):
         client_addr: '127.0.0.1',
         limits: { http_max_conns_per_client: 15_000 },
         ports: {
-          ...{ http: ports.http, dns: ports.dns, server: ports.server, grpc: -1 },
-          ...{ serf_lan: ports.serfLan, serf_wan: ports.serfWan },
+          http: ports.http,
+          dns: ports.dns,
+          server: ports.server,
+          grpc: -1,
+          serf_lan: ports.serfLan,
+          serf_wan: ports.serfWan,
         },
         migration,
       }),

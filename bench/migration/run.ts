@@ -82,7 +82,9 @@ async function copying(): Promise<void> {
   printHead(`${keys} keys`, 'mirror', 'kv export | kv import');
   const reckoned = part === keys ? '' : ' reckoned';
   printRow('until all are there for good', seconds(ourMs), `${seconds(theirMs)}${reckoned}`, {
-    ...{ text: '10 times as fast', value: (10 * ourMs) / theirMs, max: 1 },
+    text: '10 times as fast',
+    value: (10 * ourMs) / theirMs,
+    max: 1,
   });
   printRow('how many times as fast', (theirMs / ourMs).toFixed(1), '');
   printRow(`    export of ${keys}, import of ${part}`, '', `${seconds(exportMs)}, ${seconds(importMs)}`);
@@ -106,7 +108,9 @@ async function copying(): Promise<void> {
     });
     const told = `${Math.round(lag.perSecond)}, ${lag.watched}${lag.missing === 0 ? '' : `, ${lag.missing} never seen`}`;
     printRow(name, times(lag), told, {
-      ...{ text: 'p99 ≤ 1,000 ms', value: lag.missing > 0 ? Infinity : lag.p99, max: 1000 },
+      text: 'p99 ≤ 1,000 ms',
+      value: lag.missing > 0 ? Infinity : lag.p99,
+      max: 1000,
     });
     await pause(2000);
   }
@@ -134,7 +138,9 @@ async function serving(): Promise<void> {
       );
       printRow(`${clients} at once, p50 / p99`, times(through), times(bare));
       printRow('    times as long, p50, median of the rounds', ratio.toFixed(2), '', {
-        ...{ text: 'at most 1.15', value: ratio, max: 1.15 },
+        text: 'at most 1.15',
+        value: ratio,
+        max: 1.15,
       });
       printRow('    as a transaction, as the gateway sends it', '', times(txn));
       printRow('    straight at Consul', '', times(direct));

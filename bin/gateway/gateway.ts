@@ -98,7 +98,12 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       log.warn({ ms: Math.round(ms) }, `nobody was served while the gateway was ${what}`),
   });
   const fleet = await openFleet({
-    ...{ config, gateway, store, replica, log, holds },
+    config,
+    gateway,
+    store,
+    replica,
+    log,
+    holds,
     onFatal: (error) =>
       options.onFatal(fatalDatabaseError(error) ?? `the state machine failed: ${String(error)}`),
     onRefused: options.onFatal,
@@ -222,7 +227,11 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   });
 
   const migration = openMigration({
-    ...{ settings: settingsOfMigration, gateway, replica, fleet, log },
+    settings: settingsOfMigration,
+    gateway,
+    replica,
+    fleet,
+    log,
     metrics: agent.metrics,
     keepBody: bodies.keep,
     routeContext: () => context,
@@ -230,18 +239,25 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     onFatal: options.onFatal,
   });
   const acl = openAcl({
-    ...{ config, gateway, store, loop, fleet: fleet.port, tokens, log },
+    config,
+    gateway,
+    store,
+    loop,
+    fleet: fleet.port,
+    tokens,
+    log,
     inTurn: (work) => turns.run('looking for expired tokens', work),
-    ...{
-      propose: agent.propose,
-      source: migration.access,
-      newId: randomUUID,
-      randomBytes,
-      random: Math.random,
-    },
+    propose: agent.propose,
+    source: migration.access,
+    newId: randomUUID,
+    randomBytes,
+    random: Math.random,
   });
   const preparedQueries = openPreparedQueries({
-    ...{ view: store, gateway, loop, access: acl.access },
+    view: store,
+    gateway,
+    loop,
+    access: acl.access,
     inTurn: (work) => turns.run('executing a prepared query', work),
     fleet: fleet.port,
     translateWanAddrs: config.translateWanAddrs,
@@ -302,7 +318,13 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   });
   const watches = new Watches(ownApi(http.serveForwarded), log);
   const stopMetrics = startMetrics(agent.metrics, {
-    ...{ replica, loop, live, keyChanges, timers, http, holds },
+    replica,
+    loop,
+    live,
+    keyChanges,
+    timers,
+    http,
+    holds,
     dataDir: config.stateInMemory ? undefined : config.dataDir,
   });
   // A gateway that had peers logs nothing before it has heard from one of them.
@@ -367,7 +389,9 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     },
   });
   const unfounded = ownershipWarning({
-    ...{ config, replica, nodeId },
+    config,
+    replica,
+    nodeId,
     alone: machine.swim.members().length === 1,
   });
   if (unfounded !== undefined) log.warn(unfounded);

@@ -102,7 +102,9 @@ function joinSteps({ config, fleet }: JoinParts, pool: Pool): JoinSteps {
     resolve: async (addresses) => {
       const found = await discoverAll(addresses);
       const resolved = await resolveEndpoints(found.addresses, {
-        ...{ portDefault, resolve: resolveHost, waitMsMax: resolveMsMax },
+        portDefault,
+        resolve: resolveHost,
+        waitMsMax: resolveMsMax,
       });
       return { ...resolved, problems: [...found.problems, ...resolved.problems] };
     },

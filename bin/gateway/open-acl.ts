@@ -100,8 +100,14 @@ export function openAcl(parts: AclParts): Acl {
   const staleLimit =
     staleMsMax > 0 ? new StaleLimit({ staleMsMax, confirm: confirmRoot, monoMs }) : undefined;
   const own = new FleetAccess({
-    ...{ view: store, datacenter: gateway.datacenter, nodeName: gateway.nodeName, tokens, catchUp },
-    ...{ defaultPolicy, downPolicy: config.acl.downPolicy, keyListPolicy: config.acl.keyListPolicy },
+    view: store,
+    datacenter: gateway.datacenter,
+    nodeName: gateway.nodeName,
+    tokens,
+    catchUp,
+    defaultPolicy,
+    downPolicy: config.acl.downPolicy,
+    keyListPolicy: config.acl.keyListPolicy,
     nowMs: Date.now,
     staleLimit,
   });
@@ -122,7 +128,9 @@ export function openAcl(parts: AclParts): Acl {
     get isAlone() {
       return catchUp.isAlone;
     },
-    ...{ defaultPolicy, downPolicy: config.acl.downPolicy, agentTokens: tokens },
+    defaultPolicy,
+    downPolicy: config.acl.downPolicy,
+    agentTokens: tokens,
     keyListPolicy: config.acl.keyListPolicy,
     get isComplete() {
       return own.isComplete;
@@ -335,10 +343,12 @@ export function aclJoinProblem(
 
 export function agentTokens({ acl, fleetAcl, dataDir, stateInMemory }: AgentConfig): AgentTokens {
   const configured = {
-    ...{ default: acl.defaultToken, agent_recovery: acl.recoveryToken },
+    default: acl.defaultToken,
+    agent_recovery: acl.recoveryToken,
     // Without one of its own DNS has the default token, also once that is set over HTTP.
     dns: acl.dnsToken === acl.defaultToken ? '' : acl.dnsToken,
-    ...{ agent: fleetAcl.agentToken, replication: fleetAcl.replicationToken },
+    agent: fleetAcl.agentToken,
+    replication: fleetAcl.replicationToken,
     config_file_service_registration: fleetAcl.configFileToken,
   };
   return new AgentTokens(configured, fleetAcl.persistsTokens && !stateInMemory ? dataDir : undefined);

@@ -47,8 +47,13 @@ export async function openDns(parts: DnsParts): Promise<DnsServer | undefined> {
     remote,
     execute: (idOrName, caller, clientIp) =>
       preparedQueries.execute({
-        ...{ idOrName, caller, clientIp, token: config.acl.dnsToken },
-        ...{ near: '', limit: 0, consistency: config.dns.allowStale ? 'stale' : 'default' },
+        idOrName,
+        caller,
+        clientIp,
+        token: config.acl.dnsToken,
+        near: '',
+        limit: 0,
+        consistency: config.dns.allowStale ? 'stale' : 'default',
       }),
     random: Math.random,
     nowMs: Date.now,

@@ -111,12 +111,10 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
   const kept = loadMembers(store, config.join.rejoinAfterLeave);
   store.transact(() => rememberLeaving(store, false));
   machine = new GatewayMachine({
-    ...{
-      replica,
-      cluster: store.getMeta('cluster') ?? '',
-      incarnation: kept.incarnation,
-      known: kept.members,
-    },
+    replica,
+    cluster: store.getMeta('cluster') ?? '',
+    incarnation: kept.incarnation,
+    known: kept.members,
     self: selfFacts(config, gateway, lan?.advertise),
     profile: profileOf(config, 'lan'),
     ...(wan === undefined
@@ -197,13 +195,20 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     onSlowDisk: (ms) => log.warn({ ms: Math.round(ms) }, 'the disk is slow: writes waited for it'),
   });
   const port: GossipFleet = new GossipFleet({
-    ...{ machine: running, loop, services, encrypted: keyring !== undefined },
+    machine: running,
+    loop,
+    services,
+    encrypted: keyring !== undefined,
     coordinates: !config.gossip.disableCoordinates,
     transport: () => ({ ...transportCounts('lan', lan), ...transportCounts('wan', wan), ...counts }),
     now: instant,
   });
   return {
-    ...{ machine: running, loop, port, services, transports },
+    machine: running,
+    loop,
+    port,
+    services,
+    transports,
     serve: (given) => {
       late = given;
     },

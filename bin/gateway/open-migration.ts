@@ -119,13 +119,21 @@ export function migrationSettings({ acl, migration: config }: AgentConfig): Migr
   const { shadowPercent, shadowRequestsPerSecondMax } = config;
   return {
     acl,
-    ...{ sourceId, holdMsMax, lagMsMax, reverseKeysMax, reportWindowMs },
-    ...{ shadowPercent, shadowRequestsPerSecondMax },
+    sourceId,
+    holdMsMax,
+    lagMsMax,
+    reverseKeysMax,
+    reportWindowMs,
+    shadowPercent,
+    shadowRequestsPerSecondMax,
     source:
       sources.length === 0
         ? undefined
         : {
-            ...{ addresses: sources, requestsPerSecondMax, connectionsMax, timeoutMs },
+            addresses: sources,
+            requestsPerSecondMax,
+            connectionsMax,
+            timeoutMs,
             token:
               config.tokenFile === undefined ? config.token : fileText('token_file', config.tokenFile).trim(),
             tls: tlsOf(config),

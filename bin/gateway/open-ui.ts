@@ -24,7 +24,8 @@ export async function openUi(parts: UiParts): Promise<readonly RequestHandler[]>
   if (directory === undefined || (!ui.enabled && migration.sources.length === 0)) return [];
   return [
     createUi({
-      ...{ mayWrite, onDefect },
+      mayWrite,
+      onDefect,
       base: ui.contentPath,
       directory: join(directory, 'dist/ui'),
       migrates: migration.sources.length > 0,

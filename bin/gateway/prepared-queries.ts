@@ -27,7 +27,9 @@ export function openPreparedQueries(parts: {
 }): PreparedQueries {
   const { view, gateway, loop, fleet, access, translateWanAddrs, elsewhere } = parts;
   const queries = new PreparedQueries({
-    ...{ view, gateway, translateWanAddrs },
+    view,
+    gateway,
+    translateWanAddrs,
     inTurn: parts.inTurn,
     callerOf: (token) => {
       const resolution = access.resolve(token);

@@ -182,8 +182,19 @@ export class FleetAccess implements AccessControl {
 
 /** The anonymous token before the ACLs are bootstrapped. */
 const noGrants: AclToken = {
-  ...{ accessorId: anonymousTokenId, secretId: anonymousSecret, description: '' },
-  ...{ policies: [], roles: [], serviceIdentities: [], nodeIdentities: [], templatedPolicies: [] },
-  ...{ local: false, authMethod: '', createTime: '', expirationTime: '', expiresMs: 0 },
-  ...{ legacyType: '', legacyRules: '' },
+  accessorId: anonymousTokenId,
+  secretId: anonymousSecret,
+  description: '',
+  policies: [],
+  roles: [],
+  serviceIdentities: [],
+  nodeIdentities: [],
+  templatedPolicies: [],
+  local: false,
+  authMethod: '',
+  createTime: '',
+  expirationTime: '',
+  expiresMs: 0,
+  legacyType: '',
+  legacyRules: '',
 };

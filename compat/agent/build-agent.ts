@@ -68,7 +68,10 @@ export function buildAgent(options: BuildAgentOptions): BuiltAgent {
   const { serfLan: serfLanPort, serfWan: serfWanPort } = ports;
   const fleet = options.fleet ?? soloFleet({ gateway, serfLanPort, serfWanPort, view, startedMs: nowMs() });
   const cluster = consulMembers({
-    ...{ fleet, gateway, serfLanPort, serfWanPort },
+    fleet,
+    gateway,
+    serfLanPort,
+    serfWanPort,
     resolve: async (host) => (await lookup(host, { all: true })).map(({ address }) => address),
   });
   const metrics = new Metrics({
@@ -100,12 +103,18 @@ export function buildAgent(options: BuildAgentOptions): BuiltAgent {
   });
   addFleetMetrics(metrics, fleet);
   const membership = new MembershipCatalog({
-    ...{ fleet, view, propose, onCommit, log },
+    fleet,
+    view,
+    propose,
+    onCommit,
+    log,
     ports: systemPorts,
   });
   const ownCoordinate = new OwnCoordinate({
     node: gateway.nodeName,
-    ...{ fleet, view, propose },
+    fleet,
+    view,
+    propose,
     ports: systemPorts,
   });
   return {

@@ -23,7 +23,9 @@ export function dockerProbe(definition: CheckDefinition, outputBytesMax: number)
       askDocker(method, path, body, outputBytesMax, deadline.signal);
     try {
       const made = await call('POST', `/containers/${encodeURIComponent(container)}/exec`, {
-        ...{ AttachStdout: true, AttachStderr: true, Cmd: args },
+        AttachStdout: true,
+        AttachStderr: true,
+        Cmd: args,
       });
       if (made.status === 404) return critical(`create exec failed for unknown container ${container}`);
       if (made.status === 409) {
@@ -68,7 +70,10 @@ function askDocker(
 ): Promise<Answer> {
   return new Promise((resolve, reject) => {
     const asked = request({
-      ...{ ...placeOf(process.env['DOCKER_HOST'] || 'unix:///var/run/docker.sock'), method, path, signal },
+      ...placeOf(process.env['DOCKER_HOST'] || 'unix:///var/run/docker.sock'),
+      method,
+      path,
+      signal,
       headers: { host: 'docker', ...(body === undefined ? {} : { 'content-type': 'application/json' }) },
     });
     asked.on('error', reject);

@@ -34,17 +34,23 @@ export function resolveMigration(settings: Settings): MigrationConfig {
       'migration.limits.requests_per_second',
       limits.requests_per_second,
       {
-        ...{ min: 1, max: 100_000, byDefault: 200 },
+        min: 1,
+        max: 100_000,
+        byDefault: 200,
       },
     ),
     connectionsMax: settings.within('migration.limits.connections', limits.connections, {
-      ...{ min: 8, max: connectionsMax, byDefault: 64 },
+      min: 8,
+      max: connectionsMax,
+      byDefault: 64,
     }),
     timeoutMs: settings.durationMs('migration.limits.timeout', limits.timeout, 30_000),
     holdMsMax: holdMs(settings, limits.hold),
     lagMsMax: settings.durationMs('migration.limits.lag', limits.lag, 5000),
     reverseKeysMax: settings.within('migration.limits.reverse_keys', limits.reverse_keys, {
-      ...{ min: 1, max: 100_000_000, byDefault: 1_000_000 },
+      min: 1,
+      max: 100_000_000,
+      byDefault: 1_000_000,
     }),
     shadowPercent: percent(settings, set.shadow?.percent),
     shadowRequestsPerSecondMax: settings.within(

@@ -113,7 +113,9 @@ class WatchReader {
     const timeout = parseGoDuration(reader.#text('timeout') || '10s');
     const headers = reader.#take('header');
     const handler: WatchHandler = {
-      ...{ kind: 'http', url, method: reader.#text('method') || 'POST' },
+      kind: 'http',
+      url,
+      method: reader.#text('method') || 'POST',
       header: Object.fromEntries(
         Object.entries((Array.isArray(headers) ? headers[0] : headers) ?? {}).map(([name, value]) => [
           name,

@@ -62,7 +62,11 @@ export function askDatacenter(
   return (path) => {
     const [name = '', query = ''] = path.split('?');
     return ask({
-      ...{ method: 'GET', path: decodeURIComponent(name), rest: '', remoteAddress: '', token },
+      method: 'GET',
+      path: decodeURIComponent(name),
+      rest: '',
+      remoteAddress: '',
+      token,
       body: new Uint8Array(),
       caller: unrestricted,
       query: Query.parse(`${query}&dc=${encodeURIComponent(datacenter)}`) ?? Query.empty,

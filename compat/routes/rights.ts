@@ -32,7 +32,14 @@ export function withCaller(request: ApiRequest, caller: Caller): ApiRequest {
   if (caller === request.caller || isSame) return request;
   const { method, path, rest, query, body, remoteAddress, token } = request;
   return {
-    ...{ method, path, rest, query, body, remoteAddress, token, caller },
+    method,
+    path,
+    rest,
+    query,
+    body,
+    remoteAddress,
+    token,
+    caller,
     header: (name) => request.header(name),
     callerNow: () => request.callerNow?.() ?? caller,
   };

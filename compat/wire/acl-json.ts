@@ -46,7 +46,10 @@ export function listedTokenJson(view: ReadView, entry: AclEntry<'token'>, showsS
 export function policyJson({ row, value }: AclEntry<'policy'>): JsonObject {
   const { id, name, description, rules, datacenters } = value;
   return {
-    ...{ ID: id, Name: name, Description: description, Rules: rules },
+    ID: id,
+    Name: name,
+    Description: description,
+    Rules: rules,
     ...some('Datacenters', datacenters),
     Hash: hashOf([name, description, rules, datacenters]),
     ...indexes(row),
@@ -63,7 +66,9 @@ export function listedPolicyJson(entry: AclEntry<'policy'>): JsonObject {
 export function roleJson(view: ReadView, { row, value }: AclEntry<'role'>): JsonObject {
   const { id, name, description } = value;
   return {
-    ...{ ID: id, Name: name, Description: description },
+    ID: id,
+    Name: name,
+    Description: description,
     ...grantsJson(view, value),
     Hash: hashOf([name, description, contentsOf(value)]),
     ...indexes(row),
@@ -78,7 +83,8 @@ export function authMethodJson(
   const { name, type, displayName, description, maxTokenTtlNs, tokenLocality, config } = value;
   return {
     ...(maxTokenTtlNs === 0 ? {} : { MaxTokenTTL: formatGoDuration(maxTokenTtlNs) }),
-    ...{ Name: name, Type: type },
+    Name: name,
+    Type: type,
     ...given('DisplayName', displayName),
     ...given('Description', description),
     ...given('TokenLocality', tokenLocality),
@@ -90,8 +96,12 @@ export function authMethodJson(
 export function bindingRuleJson({ row, value }: AclEntry<'binding-rule'>): JsonObject {
   const { id, description, authMethod, selector, bindType, bindName, bindVarsName } = value;
   return {
-    ...{ ID: id, Description: description, AuthMethod: authMethod, Selector: selector },
-    ...{ BindType: bindType, BindName: bindName },
+    ID: id,
+    Description: description,
+    AuthMethod: authMethod,
+    Selector: selector,
+    BindType: bindType,
+    BindName: bindName,
     ...(bindVarsName === '' ? {} : { BindVars: { Name: bindVarsName } }),
     ...indexes(row),
   };

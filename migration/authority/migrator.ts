@@ -94,13 +94,19 @@ export function openMigrator(
   const holds = new WriteHolds();
   const zones = currentZones(gateway);
   const peers = new Peers({
-    ...{ gateway, phases, hasSource },
+    gateway,
+    phases,
+    hasSource,
     older: (of, prefix, step) => requests.interceptor.older(of, prefix, step),
     catalogTold: () => exported?.toldThrough ?? 0,
   });
   const copier = new CopierChoice(gateway, (nodeId) => peers.hasSource(nodeId));
   const context: PartContext = {
-    ...{ gateway, phases, settings, copier, proxy },
+    gateway,
+    phases,
+    settings,
+    copier,
+    proxy,
     openGateways: openPeers(phases, peers),
     callerOf: (secret) => {
       const resolution = access.resolve(secret);
@@ -143,10 +149,25 @@ export function openMigrator(
   const rehearsals = new LastRehearsal(gateway);
   const pause = new CopyingPause(gateway, tail);
   const report = openFleetReport(context, {
-    ...{ shadow, peers, requests, bypass, tail, reverse, rehearsals, zones, reader, version: host.version },
+    shadow,
+    peers,
+    requests,
+    bypass,
+    tail,
+    reverse,
+    rehearsals,
+    zones,
+    reader,
+    version: host.version,
   });
   const coordinatorParts: StepCoordinatorParts = {
-    ...{ peers, requests, tail, reverse, rehearsals, exported, zones },
+    peers,
+    requests,
+    tail,
+    reverse,
+    rehearsals,
+    exported,
+    zones,
     evidence: (of, prefix) => report.gates(of, prefix),
     askSource: () => sourceProblem(proxy, token),
     askAccess: () => accessFact(proxy, token),
@@ -155,7 +176,13 @@ export function openMigrator(
   };
   const coordinator = new StepCoordinator(context, coordinatorParts);
   const port = openOperatorPort(context, {
-    ...{ ...coordinatorParts, coordinator, phases, panicked, reader, pause, report },
+    ...coordinatorParts,
+    coordinator,
+    phases,
+    panicked,
+    reader,
+    pause,
+    report,
     named: { ...named, reporting: report },
     acceptSource: () => tail?.acceptOtherCluster() ?? false,
     sweep: (of, prefix, onDone) => shadow.verify(of, prefix, onDone),
@@ -163,7 +190,9 @@ export function openMigrator(
   const ownAcl = proxy && aclOfSource(proxy, token);
   if (ownAcl !== undefined) serveAcl(gateway, ownAcl);
   const access = new SourceAccess({
-    ...{ gateway, phases, acl: settings.acl },
+    gateway,
+    phases,
+    acl: settings.acl,
     origin: ownAcl ?? aclOfPeers(gateway, peers),
     hasSource: () => hasSource || someoneHasSource(peers),
   });

@@ -18,11 +18,15 @@ interface Right {
 function needed(of: MigrationKind, prefix: string): readonly Right[] {
   const keys = (below: string): Right => ({
     rule: `key_prefix ${JSON.stringify(below)} { policy = "write" }`,
-    ...{ Resource: 'key', Segment: below, Access: 'write-prefix' },
+    Resource: 'key',
+    Segment: below,
+    Access: 'write-prefix',
   });
   const all = (Resource: string): Right => ({
     rule: `${Resource}_prefix "" { policy = "write" }`,
-    ...{ Resource, Segment: '', Access: 'write' },
+    Resource,
+    Segment: '',
+    Access: 'write',
   });
   return of === 'kv' ? [keys(gatewayKeys), keys(prefix)] : [all('node'), all('service')];
 }

@@ -28,7 +28,8 @@ const keysWritten = isShort ? 30 : 150;
 /** `token`: the gateways' own at the source. */
 export const sourceSettings = (source: string, token: string): Readonly<Record<string, unknown>> => ({
   migration: {
-    ...{ source, token },
+    source,
+    token,
     report_window: '10s',
     limits: { requests_per_second: 400, lag: '10s', ...(isShort ? { hold: '8s' } : {}) },
     shadow: { percent: 100, requests_per_second: 400 },
@@ -60,7 +61,9 @@ export async function showMigration(
   const tokens = await Promise.all(names.map((name) => makeToken(source.url, name, rightsOfClient(prefix))));
   const clients = new LiveClients({
     clients: names.map((name, i) => ({ name, token: tokens[i] ?? '', urls: [source.url] })),
-    ...{ prefix, settings, thinkMs },
+    prefix,
+    settings,
+    thinkMs,
   });
   clients.start();
   await clients.work(keysWritten, settleMsMax);

@@ -45,8 +45,10 @@ export class Reports {
     const page = join(this.#place, 'diff.html');
     // Clients did less while a gateway was away. By default reports whose loads differ by a fifth are not compared.
     const diff = {
-      ...{ loadTolerance: 0.8, comparisonsMin: Math.round(comparisonsMin) },
-      ...{ rateEffectMin: 0.02, shareEffectMin: 0.02 },
+      loadTolerance: 0.8,
+      comparisonsMin: Math.round(comparisonsMin),
+      rateEffectMin: 0.02,
+      shareEffectMin: 0.02,
     };
     writeFileSync(thresholds, JSON.stringify({ schema: 'readconsistency-thresholds/1', diff }));
     say('The reports before and after, by the thresholds of a demo: shares within 2 % count as the same.');

@@ -33,19 +33,36 @@ const grants = {
 /** The same with ids in place of links. */
 const held = { ...grants, policies: names };
 const tokenFields = {
-  ...{ accessorId: id, secretId: longText, description: longText, local: flag, authMethod: name },
-  ...{ createTime: id, expirationTime: id, expiresMs: uint() },
-  ...{ legacyType: oneOf('', 'client', 'management'), legacyRules: longText },
+  accessorId: id,
+  secretId: longText,
+  description: longText,
+  local: flag,
+  authMethod: name,
+  createTime: id,
+  expirationTime: id,
+  expiresMs: uint(),
+  legacyType: oneOf('', 'client', 'management'),
+  legacyRules: longText,
 };
 const roleFields = { id, name, description: longText };
 const policy = struct<AclPolicy>({ ...roleFields, rules: longText, datacenters: names });
 const method = struct<AclAuthMethod>({
-  ...{ name, type: name, displayName: longText, description: longText },
-  ...{ maxTokenTtlNs: uint(), tokenLocality: name, config: longText },
+  name,
+  type: name,
+  displayName: longText,
+  description: longText,
+  maxTokenTtlNs: uint(),
+  tokenLocality: name,
+  config: longText,
 });
 const rule = struct<AclBindingRule>({
-  ...{ id, description: longText, authMethod: name, selector: longText },
-  ...{ bindType: name, bindName: name, bindVarsName: name },
+  id,
+  description: longText,
+  authMethod: name,
+  selector: longText,
+  bindType: name,
+  bindName: name,
+  bindVarsName: name,
 });
 const secret = struct<AclSeal['secrets'][number]>({
   table: oneOf('token', 'auth-method'),
@@ -84,18 +101,24 @@ export const aclVariants: Variants = {
   'acl-bootstrap': [
     26,
     struct<Of<'acl-bootstrap'>>({
-      ...{ accessorId: id, secretId: longText, createTime: id },
-      ...{ by: oneOf('request', 'reset', 'configured'), resetIndex: uint() },
+      accessorId: id,
+      secretId: longText,
+      createTime: id,
+      by: oneOf('request', 'reset', 'configured'),
+      resetIndex: uint(),
     }),
   ],
   'acl-expire': [27, struct<object>({})],
   'acl-take-over': [
     28,
     struct<Of<'acl-take-over'>>({
-      ...{ isFirst: flag, isLast: flag, policies: list(policy, many) },
+      isFirst: flag,
+      isLast: flag,
+      policies: list(policy, many),
       roles: list(struct<AclRole>({ ...roleFields, ...held }), many),
       tokens: list(struct<Omit<AclToken, 'authMethodTerm'>>({ ...tokenFields, ...held, roles: names }), many),
-      ...{ methods: list(method, many), rules: list(rule, many) },
+      methods: list(method, many),
+      rules: list(rule, many),
     }),
   ],
   'acl-seal': [29, struct<Of<'acl-seal'>>({ secrets: list(secret, many) })],

@@ -264,8 +264,12 @@ const variants = {
   'migration-step': [
     11,
     struct({
-      ...{ of: migrationKind, prefix: key, phase: oneOf(...phases), expectStep: uint() },
-      ...{ reason: remark, overridden: list(remark, 64) },
+      of: migrationKind,
+      prefix: key,
+      phase: oneOf(...phases),
+      expectStep: uint(),
+      reason: remark,
+      overridden: list(remark, 64),
       fences: list(struct<{ origin: OriginId; seq: number }>({ origin: originId, seq: uint() }), 4096),
     }),
   ],
@@ -277,7 +281,9 @@ const variants = {
     struct({
       source: dense<MigrationSource>(
         struct({
-          ...{ id: remark, timeline: uint(), acl: absent(oneOf(...sourceAcls)) },
+          id: remark,
+          timeline: uint(),
+          acl: absent(oneOf(...sourceAcls)),
           servers: absent(list(remark, 64)),
         }),
       ),

@@ -77,18 +77,28 @@ export class GatewayMachine {
     this.#lostSessions = new LostSessions(replica, options.ttlMsOf);
     this.#safeStamp = new SafeStamp(replica, now);
     this.swim = new Swim({
-      ...{ self: { ...self, origin: replica.origin }, cluster, incarnation, known, profile, random },
+      self: { ...self, origin: replica.origin },
+      cluster,
+      incarnation,
+      known,
+      profile,
+      random,
       ...(refuses === undefined ? {} : { refuses }),
       nowMs: now.monoMs,
     });
     this.replication = new Replication({
-      ...{ log: replica, self: { id: self.id, region: self.region }, random },
+      log: replica,
+      self: { id: self.id, region: self.region },
+      random,
       nowMs: now.monoMs,
       safeStamp: this.#safeStamp.stored,
       startStamp: replica.stampNow(now),
     });
     this.#logRemoval = new LogRemoval({
-      ...{ replica, replication: this.replication, swim: this.swim, waitMs: options.logRemovalWaitMs },
+      replica,
+      replication: this.replication,
+      swim: this.swim,
+      waitMs: options.logRemovalWaitMs,
       emit: (effect) => this.#effects.push(effect),
     });
     if (options.postponesLarge === true) {
@@ -100,7 +110,9 @@ export class GatewayMachine {
       });
     }
     this.rpc = new Rpc({
-      ...{ nodeId: self.id, replica, holdMs },
+      nodeId: self.id,
+      replica,
+      holdMs,
       owner: (nodeId) => ownerOf(this.swim.memberById(nodeId)),
       live: () => this.swim.members().flatMap((member) => (isLive(member) ? [member.facts.id] : [])),
       isStarting: () => !this.#startupCheck.isOver,
@@ -114,7 +126,10 @@ export class GatewayMachine {
         ? undefined
         : new WanPool(wanOptions(options, options.wan), (effect) => this.#effects.push(effect));
     this.#originRenewal = new OriginRenewal({
-      ...{ replica, replication: this.replication, swim: this.swim, startupCheck: this.#startupCheck },
+      replica,
+      replication: this.replication,
+      swim: this.swim,
+      startupCheck: this.#startupCheck,
       newOrigin: options.newOrigin,
       warn: (text, facts) => this.#effects.push({ kind: 'notice', level: 'warn', text, facts }),
     });

@@ -43,7 +43,9 @@ export class Origins {
       this.#add({
         ...row,
         nodeId: row.id === own ? nodeId : row.nodeId,
-        ...{ isStored: true, isEmpty: false, isChanged: false },
+        isStored: true,
+        isEmpty: false,
+        isChanged: false,
       });
     }
     this.#own = this.#byId.get(own) ?? this.#addNew(own, nodeId);

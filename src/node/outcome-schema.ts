@@ -51,7 +51,11 @@ type Status = Extract<CommandOutcome, { kind: 'refused' }>['status'];
 
 const remark = text(4096);
 const pastStep = {
-  ...{ phase: oneOf(...phases), step: uint(), sinceMs: uint(), byNode: text(64), reason: remark },
+  phase: oneOf(...phases),
+  step: uint(),
+  sinceMs: uint(),
+  byNode: text(64),
+  reason: remark,
   overridden: list(remark, 64),
 };
 

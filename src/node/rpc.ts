@@ -46,7 +46,9 @@ export class Rpc {
     const position = (): LogPosition => ({ origin: replica.origin, seq: replica.headSeq });
     const shared = { nodeId, holdMs, owner, send, position, waiters: this.#waiters };
     this.forwarding = new Forwarding({
-      ...{ ...options, ...shared, view: replica.view },
+      ...options,
+      ...shared,
+      view: replica.view,
       answer: (token, outcome) => emit({ kind: 'answer', token, outcome }),
     });
     this.consistentReads = new ConsistentReads({
@@ -59,7 +61,8 @@ export class Rpc {
       },
     });
     this.calls = new Calls({
-      ...{ nodeId, send },
+      nodeId,
+      send,
       result: (token, result) => emit({ kind: 'call-result', token, result }),
     });
   }

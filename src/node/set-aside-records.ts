@@ -43,8 +43,15 @@ export interface MergeCounts {
 
 export function newCounts(): MergeCounts {
   return {
-    ...{ applied: 0, deferred: 0, ahead: 0, conflicts: 0, malformed: 0, forked: 0, strangers: 0 },
-    ...{ joined: 0, dropped: 0 },
+    applied: 0,
+    deferred: 0,
+    ahead: 0,
+    conflicts: 0,
+    malformed: 0,
+    forked: 0,
+    strangers: 0,
+    joined: 0,
+    dropped: 0,
   };
 }
 
@@ -84,8 +91,10 @@ export class SetAsideRecords {
   /** Sets aside a record that its writer logged after the zone had been taken from it. */
   conflict(origin: Origin, seq: number, record: ReplicatedRecord, zone: Zone, nowUs: number): void {
     const place: Place = {
-      ...{ table: 'conflicts', why: 'over' },
-      ...{ zone: zone.value.prefix, zoneTerm: zone.value.term },
+      table: 'conflicts',
+      why: 'over',
+      zone: zone.value.prefix,
+      zoneTerm: zone.value.term,
     };
     if (!this.#keep(place, origin, seq, record, nowUs)) return;
     this.#counts.conflicts += 1;
@@ -217,7 +226,14 @@ export class SetAsideRecords {
     if (isKept) return false;
     const { key, value, ix } = record;
     store.putSetAside(table, {
-      ...{ ...why, atUs, origin: origin.id, seq, key, value, ix, replayed: false },
+      ...why,
+      atUs,
+      origin: origin.id,
+      seq,
+      key,
+      value,
+      ix,
+      replayed: false,
       // A malformed record may have anything here, and the table takes whole numbers.
       kind: whole(record.kind) as Kind,
       term: whole(record.term),

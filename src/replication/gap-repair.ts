@@ -187,7 +187,9 @@ export class GapRepair {
       const context = contextOf(log, origin, dots);
       const reply = {
         ...({ kind: 'dots', tag: 0, lead: false, origin } as const),
-        ...{ nodeId: held.nodeId, dots, context },
+        nodeId: held.nodeId,
+        dots,
+        context,
       };
       const bulk = lane === 'stream';
       outbox.send('repair', { kind: 'send', to: from, lane, bulk, message: reply }, bytes, nowMs);

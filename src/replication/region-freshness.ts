@@ -213,9 +213,19 @@ export class RegionFreshness {
     let region = this.#byHash.get(hash);
     if (region === undefined) {
       region = {
-        ...{ hash, rows: [], members: 0, seen: 0, history: new Int32Array(historyLength), historyAt: 0 },
-        ...{ provenAtMs: never, provenStampS: 0, seenStampS: 0, seenStampAtMs: never },
-        ...{ pending: undefined, minimumAtMs: never, minimum: minimumOfNone },
+        hash,
+        rows: [],
+        members: 0,
+        seen: 0,
+        history: new Int32Array(historyLength),
+        historyAt: 0,
+        provenAtMs: never,
+        provenStampS: 0,
+        seenStampS: 0,
+        seenStampAtMs: never,
+        pending: undefined,
+        minimumAtMs: never,
+        minimum: minimumOfNone,
       };
       this.#byHash.set(hash, region);
       this.#regions.push(region);

@@ -96,19 +96,44 @@ export class Replication {
     this.#heartbeats = new Heartbeats(topology, random, nowMs);
     this.#syncServer = new SyncServer(log, origins, outbox, stability);
     this.#sync = new Sync({
-      ...{ log, origins, applier, topology, links, outbox, stability, stats, random, nowMs },
+      log,
+      origins,
+      applier,
+      topology,
+      links,
+      outbox,
+      stability,
+      stats,
+      random,
+      nowMs,
       everyMs: timing.syncEveryMs,
       onApplied: (applied, now) => this.#applied(applied, undefined, now),
       onFewApplied: (origin, writerId, few, atMs) => broadcast.forward(origin, writerId, few, false, atMs),
       onOwnHead: (head) => ownLog.checkHead(head),
     });
     const gapRepair = (this.#gapRepair = new GapRepair({
-      ...{ log, origins, applier, topology, links, outbox, broadcast, stability, stats, random },
+      log,
+      origins,
+      applier,
+      topology,
+      links,
+      outbox,
+      broadcast,
+      stability,
+      stats,
+      random,
       requestSync: (peerId, atMs) => this.#sync.plan(peerId, atMs),
       isSyncing: (origin) => this.#sync.isFetching(origin),
     }));
     this.#logReports = new LogReports({
-      ...{ log, topology, origins, outbox, ownLog, ownHeadQuery, gapRepair, stats },
+      log,
+      topology,
+      origins,
+      outbox,
+      ownLog,
+      ownHeadQuery,
+      gapRepair,
+      stats,
     });
     this.#partitionRecovery = new PartitionRecovery(topology, this.#sync, gapRepair, random);
     const everyMs = timing.auditEveryMs;

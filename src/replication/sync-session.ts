@@ -40,7 +40,18 @@ export interface Session {
 
 export function newSession(id: number, peerId: string, root: string | undefined, nowMs: number): Session {
   return {
-    ...{ id, peerId, root, stage: 'opening', dueMs: nowMs, tries: 0, pace: new PullPace() },
-    ...{ origins: new Set(), queue: [], pulls: new Map(), transfer: undefined, fetched: 0, peerLacks: false },
+    id,
+    peerId,
+    root,
+    stage: 'opening',
+    dueMs: nowMs,
+    tries: 0,
+    pace: new PullPace(),
+    origins: new Set(),
+    queue: [],
+    pulls: new Map(),
+    transfer: undefined,
+    fetched: 0,
+    peerLacks: false,
   };
 }

@@ -112,13 +112,13 @@ const template = fields({ type: isText, regexp: isText, removeEmptyTags: isFlag 
 const serviceQuery = fields({
   service: isText,
   failover: (value) => failover(value) === undefined,
-  ...{ onlyPassing: isFlag, connect: isFlag, near: isText },
-  ...{
-    ignoreCheckIds: orNull(isTexts),
-    tags: orNull(isTexts),
-    nodeMeta: orNull(isMap),
-    serviceMeta: orNull(isMap),
-  },
+  onlyPassing: isFlag,
+  connect: isFlag,
+  near: isText,
+  ignoreCheckIds: orNull(isTexts),
+  tags: orNull(isTexts),
+  nodeMeta: orNull(isMap),
+  serviceMeta: orNull(isMap),
 });
 
 const failover = fields({
@@ -131,25 +131,46 @@ const target = fields({ datacenter: isText, peer: isText });
 
 const grants = {
   policies: isTexts,
-  ...{ serviceIdentities: isMaps, nodeIdentities: isMaps, templatedPolicies: isMaps },
+  serviceIdentities: isMaps,
+  nodeIdentities: isMaps,
+  templatedPolicies: isMaps,
 };
 
 /** By table; one that only a newer version knows is kept as it is. */
 const aclForms: Readonly<Partial<Record<string, Form>>> = {
   token: fields({
-    ...{ accessorId: isText, secretId: isText, description: isText, ...grants, roles: isTexts },
-    ...{ local: isFlag, authMethod: isText, createTime: isText, expirationTime: isText, expiresMs: isUint },
-    ...{ legacyType: isText, legacyRules: isText },
+    accessorId: isText,
+    secretId: isText,
+    description: isText,
+    ...grants,
+    roles: isTexts,
+    local: isFlag,
+    authMethod: isText,
+    createTime: isText,
+    expirationTime: isText,
+    expiresMs: isUint,
+    legacyType: isText,
+    legacyRules: isText,
   }),
   policy: fields({ id: isText, name: isText, description: isText, rules: isText, datacenters: isTexts }),
   role: fields({ id: isText, name: isText, description: isText, ...grants }),
   'auth-method': fields({
-    ...{ name: isText, type: isText, displayName: isText, description: isText },
-    ...{ maxTokenTtlNs: isUint, tokenLocality: isText, config: isText },
+    name: isText,
+    type: isText,
+    displayName: isText,
+    description: isText,
+    maxTokenTtlNs: isUint,
+    tokenLocality: isText,
+    config: isText,
   }),
   'binding-rule': fields({
-    ...{ id: isText, description: isText, authMethod: isText, selector: isText },
-    ...{ bindType: isText, bindName: isText, bindVarsName: isText },
+    id: isText,
+    description: isText,
+    authMethod: isText,
+    selector: isText,
+    bindType: isText,
+    bindName: isText,
+    bindVarsName: isText,
   }),
   bootstrap: fields({ accessorId: isText }),
 };
@@ -215,7 +236,11 @@ const forms: Readonly<Record<number, Form>> = {
     height: isNumber,
   }),
   [Kind.preparedQuery]: fields({
-    ...{ id: isText, name: isText, session: isText, token: isText, dnsTtl: isText },
+    id: isText,
+    name: isText,
+    session: isText,
+    token: isText,
+    dnsTtl: isText,
     template: (value) => template(value) === undefined,
     service: (value) => serviceQuery(value) === undefined,
   }),

@@ -162,9 +162,19 @@ describe('zone takeover', () => {
 
 describe('zone conflicts', () => {
   const conflict: ConflictView = {
-    ...{ id: '17', zone: 'eu/', kind: Kind.kv, key: 'eu/\u001b[31m', term: 1, zoneTerm: 2, replayed: false },
+    id: '17',
+    zone: 'eu/',
+    kind: Kind.kv,
+    key: 'eu/\u001b[31m',
+    term: 1,
+    zoneTerm: 2,
+    replayed: false,
     value: encodeKv({ flags: 0n, lockIndex: 0, session: '', value: new Uint8Array(3) }),
-    ...{ stamp: 1_700_000_000_000_000, origin: originOf('b'), seq: 3, node: 'b', keptMs: 1_700_000_000_000 },
+    stamp: 1_700_000_000_000_000,
+    origin: originOf('b'),
+    seq: 3,
+    node: 'b',
+    keptMs: 1_700_000_000_000,
   };
 
   test('are listed, and no key reaches the terminal as a control sequence', async () => {

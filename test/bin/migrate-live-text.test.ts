@@ -9,19 +9,22 @@ import { renderWhy, type Why } from '../../bin/cli/fleet/why.ts';
 import type { StepReport } from '../../migration/authority/steps/step-coordinator.ts';
 
 const report: StepReport = {
-  ...{ kind: 'kv', prefix: 'my app/', from: 'mirror', to: 'dual', dryRun: false, result: 'done' },
+  kind: 'kv',
+  prefix: 'my app/',
+  from: 'mirror',
+  to: 'dual',
+  dryRun: false,
+  result: 'done',
   gates: [
     { name: 'first', state: 'green', detail: 'fine' },
     { name: 'second', state: 'red', detail: 'not fine' },
   ],
-  ...{
-    overridden: [],
-    actions: [],
-    rule: null,
-    waitingFor: [],
-    message: 'Every gateway acts on it.',
-    heldMs: null,
-  },
+  overridden: [],
+  actions: [],
+  rule: null,
+  waitingFor: [],
+  message: 'Every gateway acts on it.',
+  heldMs: null,
 };
 
 test('a step shows what blocks it first, and the command that follows', () => {
@@ -51,7 +54,8 @@ const statusOf = (more: Partial<RuleStatus>): StatusBody => {
   const rule = { kind: 'kv', prefix: 'app/', phase: 'cutover', step: 6 };
   const status = { known: true, hasSource: true, rules: [{ ...rule, ...more }] };
   return {
-    ...{ source: null, runner: 'a' },
+    source: null,
+    runner: 'a',
     rules: [{ ...rule, sinceMs: 0, reason: '', overridden: [] }],
     gateways: [{ name: 'a', alive: true, problem: null, status }],
   };
@@ -68,11 +72,21 @@ test('contested keys, and whatever is not copied whole, need a person', () => {
 
 test('of a copied key it is said that the source decides it, and no time when it was written', () => {
   const why: Why = {
-    ...{ Key: 'app/a', Exists: true, Deleted: false, Bytes: 1, Session: '', ModifyIndex: 5 },
+    Key: 'app/a',
+    Exists: true,
+    Deleted: false,
+    Bytes: 1,
+    Session: '',
+    ModifyIndex: 5,
     Version: { Term: 2, Written: null, Stamp: 42 },
     Writer: { Node: 'a', NodeID: '', Region: '', Origin: '', Seq: 1 },
-    ...{ Zone: null, Phase: 'mirror', DecidedBySource: true },
-    ...{ KnownLeader: true, LastContactMs: 0, OwnerLogs: [], Behind: [] },
+    Zone: null,
+    Phase: 'mirror',
+    DecidedBySource: true,
+    KnownLeader: true,
+    LastContactMs: 0,
+    OwnerLogs: [],
+    Behind: [],
   };
   const lines = renderWhy(why, Date.now()).split('\n');
   expect(lines[1]).toBe('  written   by a source Consul, at its index 42; passed on by a');

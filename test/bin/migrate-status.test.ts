@@ -12,7 +12,9 @@ const rule = {
 };
 const body: StatusBody = {
   source: { id: 'dc1', timeline: 0, acl: 'deny' },
-  ...{ runner: 'g1', rules: [rule, { ...rule, prefix: 'web/', phase: 'shadow' }], gateways: [] },
+  runner: 'g1',
+  rules: [rule, { ...rule, prefix: 'web/', phase: 'shadow' }],
+  gateways: [],
 };
 
 test.each([

@@ -20,7 +20,10 @@ describe('the newest fields', () => {
       connect: { enabled: true },
       acl: { enabled: true, default_policy: 'allow', tokens: { initial_management: 'root' } },
       service: {
-        ...{ name: 'configured', kind: 'connect-proxy', port: 1, locality: { region: 'us', zone: 'b' } },
+        name: 'configured',
+        kind: 'connect-proxy',
+        port: 1,
+        locality: { region: 'us', zone: 'b' },
         proxy: {
           destination_service_name: 'web',
           transparent_proxy: { dialed_directly: true },

@@ -94,7 +94,7 @@ describeServers('npm consul: agent, catalog and health', (server) => {
       service: { service: 'db', id: 'db-1', port: 5432, tags: ['primary'] },
       check: { node: 'external', checkid: 'db', name: 'db', serviceid: 'db-1', status: 'warning' },
     });
-    expect(await catalog.nodes({ ...{ filter: 'Meta.rack == r1' } })).toMatchObject([{ Node: 'external' }]);
+    expect(await catalog.nodes({ filter: 'Meta.rack == r1' })).toMatchObject([{ Node: 'external' }]);
     expect(await catalog.node.services('external')).toMatchObject({
       Node: { Node: 'external', Address: '10.0.0.7' },
       Services: { 'db-1': { Service: 'db', Port: 5432 } },
@@ -191,7 +191,9 @@ describeServers('npm consul: agent, catalog and health', (server) => {
   test('a prepared query is created, executed by its name, and destroyed', async () => {
     const { query } = consul();
     await client.put('/v1/catalog/register', {
-      ...{ Node: 'with-a-query', Address: '10.0.0.9', Service: { Service: 'queried', Port: 9 } },
+      Node: 'with-a-query',
+      Address: '10.0.0.9',
+      Service: { Service: 'queried', Port: 9 },
     });
     const { ID } = await query.create({ name: 'find-it', service: { service: 'queried' } });
     expect(await query.list()).toMatchObject([{ ID, Name: 'find-it' }]);

@@ -61,7 +61,8 @@ const withoutAcls = new Set([
 /** The areas with access control on. Clients with all rights see the same as without it. */
 export function withAcls(...plain: readonly Area[]): readonly Area[] {
   return plain.map(({ name, scenarios, config }) => ({
-    ...{ name, config: { ...config, ...aclConfig } },
+    name,
+    config: { ...config, ...aclConfig },
     scenarios: scenarios.filter(({ title }) => !withoutAcls.has(title)),
   }));
 }

@@ -30,7 +30,8 @@ async function register(name: string, attempted: Attempt, agents: readonly Agent
   for (const [i, Status] of [attempted.here, attempted.there].entries()) {
     if (Status === 'none') continue;
     const body = JSON.stringify({
-      ...{ Node: `${name}-node`, Address: `10.0.0.${i + 1}` },
+      Node: `${name}-node`,
+      Address: `10.0.0.${i + 1}`,
       Service: { Service: name, Port: 80, Tags: ['v1'] },
       Check: { CheckID: 'state', Name: 'state', Status, ServiceID: name },
     });

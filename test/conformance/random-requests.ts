@@ -232,12 +232,14 @@ function expand(ns: string, a: Action): readonly Step[] {
       const { service: found, session: bound, ...fields } = a.fields;
       const isTemplate = a.query === 'q1';
       const body = {
-        ...{ Name: `${ns}-${a.query}`, ...(bound === null ? {} : { Session: `<<${bound}>>` }) },
+        Name: `${ns}-${a.query}`,
+        ...(bound === null ? {} : { Session: `<<${bound}>>` }),
         ...(isTemplate ? { Template: { Type: 'name_prefix_match', Regexp: '-([a-z]+)$' } } : {}),
         Service: { ...fields, Service: isTemplate ? `${ns}-\${match(1)}` : `${ns}-${found}` },
       };
       const known = {
-        ...{ capture: { [a.query]: '$.Query.ID' }, captureElse: unknownQuery },
+        capture: { [a.query]: '$.Query.ID' },
+        captureElse: unknownQuery,
         ignore: ['$.Query.ModifyIndex'],
       };
       // The first is refused where the query exists.

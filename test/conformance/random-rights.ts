@@ -45,7 +45,9 @@ const noSession = '11111111-2222-3333-4444-666666666666';
 
 export function stepsWithRights(ns: string, { policies, sent }: Sequence): readonly Step[] {
   const policy = (i: number, lines: readonly string[], Description = ''): object => ({
-    ...{ Name: `${ns}-${i}`, Description, Rules: lines.join('\n').replaceAll('%', ns) },
+    Name: `${ns}-${i}`,
+    Description,
+    Rules: lines.join('\n').replaceAll('%', ns),
   });
   const Policies = [{ Name: `${ns}-0` }];
   const composed = { Policies, Roles: [{ Name: ns }], ServiceIdentities: [{ ServiceName: `${ns}-web` }] };

@@ -118,7 +118,10 @@ export class Clients {
       const place = { host: clientAddress(this.#product), port: 8501, path: '/v1/status/leader' };
       const asked = request({
         ...place,
-        ...{ ca: readFileSync(this.#caFile), servername: 'localhost', agent: false, timeout: answerMs },
+        ca: readFileSync(this.#caFile),
+        servername: 'localhost',
+        agent: false,
+        timeout: answerMs,
       });
       asked.on('error', reject);
       asked.on('timeout', () => asked.destroy(new Error('no answer in time')));

@@ -84,11 +84,17 @@ export class Service {
     this.#systemd = systemd;
     const address = `10.77.${product.net}.1`;
     this.#near = this.#run('near', [], {
-      ...{ server: true, bootstrap: true, bind_addr: address },
-      ...{ ports: { https: 8501 }, cert_file: join(place, 'cert.pem'), key_file: join(place, 'key.pem') },
+      server: true,
+      bootstrap: true,
+      bind_addr: address,
+      ports: { https: 8501 },
+      cert_file: join(place, 'cert.pem'),
+      key_file: join(place, 'key.pem'),
     });
     this.#far = this.#run('far', ['ip', 'netns', 'exec', 'far'], {
-      ...{ bind_addr: farAddress(product), retry_join: [address], retry_interval: '1s' },
+      bind_addr: farAddress(product),
+      retry_join: [address],
+      retry_interval: '1s',
     });
   }
 

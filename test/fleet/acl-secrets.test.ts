@@ -30,7 +30,8 @@ function jwt(): string {
 
 /** Nobody logs in with it, so its host is never asked. */
 const kubernetes = {
-  ...{ Name: 'cluster', Type: 'kubernetes' },
+  Name: 'cluster',
+  Type: 'kubernetes',
   Config: { CACert: rootCertificates[0], Host: 'https://127.0.0.1:1', ServiceAccountJWT: jwt() },
 };
 

@@ -39,7 +39,9 @@ describe('a fleet with access control lists of its own', () => {
     await g1.json('/v1/acl/role', { Name: 'staff', Policies: [{ Name: 'app' }] });
     const pem = publicKey.export({ type: 'spki', format: 'pem' });
     await g1.json('/v1/acl/auth-method', {
-      ...{ Name: 'idp', Type: 'jwt', Config: { JWTValidationPubKeys: [pem] } },
+      Name: 'idp',
+      Type: 'jwt',
+      Config: { JWTValidationPubKeys: [pem] },
     });
     await g1.json('/v1/acl/binding-rule', { AuthMethod: 'idp', BindType: 'role', BindName: 'staff' });
   }, 180_000);
@@ -185,7 +187,8 @@ describe('access control lists are not written', () => {
     '%s',
     async (_, encrypt, more) => {
       const fleet = await FleetProcess.start({
-        ...{ regions: ['eu', 'us'], encrypt },
+        regions: ['eu', 'us'],
+        encrypt,
         config: { acl: { enabled: true }, ...more },
       });
       try {

@@ -131,7 +131,9 @@ describe('the members of a fleet', () => {
     'another cluster is not merged, even with the same key',
     async () => {
       const other = await FleetProcess.start({
-        ...{ regions: ['eu'], namePrefix: 'other', encrypt: fleet.encrypt },
+        regions: ['eu'],
+        namePrefix: 'other',
+        encrypt: fleet.encrypt,
       });
       try {
         const merged = /clusters are never merged: \w+ is of \w{16}, \w+ of \w{16}/;

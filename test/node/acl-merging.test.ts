@@ -7,11 +7,24 @@ const accessorId = 'aaaaaaaa-0000-4000-8000-000000000001';
 
 function put(description: string, isNew = false): AclCommand {
   return {
-    ...{ kind: 'acl-token-put', isNew },
+    kind: 'acl-token-put',
+    isNew,
     token: {
-      ...{ accessorId, secretId: isNew ? 'secret' : '', description, policies: [], roles: [] },
-      ...{ serviceIdentities: [], nodeIdentities: [], templatedPolicies: [], local: false, authMethod: '' },
-      ...{ createTime: '', expirationTime: '', expiresMs: 0, legacyType: '', legacyRules: '' },
+      accessorId,
+      secretId: isNew ? 'secret' : '',
+      description,
+      policies: [],
+      roles: [],
+      serviceIdentities: [],
+      nodeIdentities: [],
+      templatedPolicies: [],
+      local: false,
+      authMethod: '',
+      createTime: '',
+      expirationTime: '',
+      expiresMs: 0,
+      legacyType: '',
+      legacyRules: '',
     },
   };
 }

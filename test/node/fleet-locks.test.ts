@@ -18,8 +18,14 @@ const other = '00000000-0000-4000-8000-000000000002';
 
 function sessionOf(gateway: Gateway, fields: Partial<SessionValue> = {}): SessionValue {
   return {
-    ...{ id: session, name: '', node: gateway.name, lockDelayNs: 15e9, behavior: 'release', ttl: '' },
-    ...{ nodeChecks: ['serfHealth'], serviceChecks: [] },
+    id: session,
+    name: '',
+    node: gateway.name,
+    lockDelayNs: 15e9,
+    behavior: 'release',
+    ttl: '',
+    nodeChecks: ['serfHealth'],
+    serviceChecks: [],
     ...fields,
   };
 }

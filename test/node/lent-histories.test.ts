@@ -169,8 +169,13 @@ function walk(gateways: readonly Gateway[], at: Gateway, op: Extract<Op, { op: '
     const way = Math.sign(phases.indexOf(to) - phases.indexOf(from));
     if (way === 0) return steps;
     const outcome = at.do({
-      ...{ kind: 'migration-step', of: 'kv', prefix: of, phase: phases[phases.indexOf(from) + way] as Phase },
-      ...{ expectStep: held?.step ?? 0, reason: '', overridden: [] },
+      kind: 'migration-step',
+      of: 'kv',
+      prefix: of,
+      phase: phases[phases.indexOf(from) + way] as Phase,
+      expectStep: held?.step ?? 0,
+      reason: '',
+      overridden: [],
       fences: told.map(({ replica }) => ({ origin: replica.origin, seq: replica.headSeq })),
     });
     if (outcome.kind !== 'migration') return steps;
@@ -223,7 +228,11 @@ function mirror(at: Gateway, source: Source, zones: Zones): void {
       storedAt: 0,
     })),
     answer: {
-      ...{ timeline: 1, askedAt: 1, index: source.index, knownLeader: true, filtered: false },
+      timeline: 1,
+      askedAt: 1,
+      index: source.index,
+      knownLeader: true,
+      filtered: false,
       indexIsTable: true,
       items: items.map((each) => ({ key: each.key, stamp: each.stamp, digest: textIn(each.value) ?? '' })),
     },

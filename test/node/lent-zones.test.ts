@@ -26,7 +26,12 @@ function ruleOf(at: Gateway, prefix: string, of: PhaseRule['of'] = 'kv'): PhaseR
 function step(at: Gateway, phase: Phase, told: readonly Gateway[], change: Partial<MigrationStep> = {}) {
   const { of = 'kv', prefix = 'a/' } = change;
   const command: MigrationStep = {
-    ...{ kind: 'migration-step', of, prefix, phase, reason: 'test', overridden: [] },
+    kind: 'migration-step',
+    of,
+    prefix,
+    phase,
+    reason: 'test',
+    overridden: [],
     expectStep: ruleOf(at, prefix, of)?.step ?? 0,
     fences: told.map(({ replica }) => ({ origin: replica.origin, seq: replica.headSeq })),
     ...change,
@@ -81,7 +86,8 @@ describe('a zone that is lent to the source', () => {
     ] as const) {
       for (const at of [p, q]) {
         expect(at.do(command)).toMatchObject({
-          ...{ kind: 'refused', status: 500 },
+          kind: 'refused',
+          status: 500,
           message: expect.stringContaining('phase dual: the source Consul decides it'),
         });
       }

@@ -18,7 +18,14 @@ function pair(): readonly [Gateway, Gateway] {
 function kvRecord(key: string, text: string, version: Partial<ReplicatedRecord> = {}): ReplicatedRecord {
   const value = encodeKv({ flags: 0n, lockIndex: 0, session: '', value: bytes(text) });
   return {
-    ...{ kind: Kind.kv, key, term: 1, timeline: 0, stamp: startUs + 1, born: startUs + 1, ix: null, value },
+    kind: Kind.kv,
+    key,
+    term: 1,
+    timeline: 0,
+    stamp: startUs + 1,
+    born: startUs + 1,
+    ix: null,
+    value,
     ...version,
   };
 }

@@ -11,8 +11,15 @@ import { fromBytes, toBytes } from '../../src/wire/schema.ts';
 import { originOf } from './fleet.ts';
 
 const rule: PhaseRule = {
-  ...{ of: 'kv', prefix: 'a/', phase: 'dual', step: 3, term: 2 ** 40, sinceMs: 1_700_000_000_000 },
-  ...{ byNode: 'id-of-p', reason: 'because', overridden: ['gate'] },
+  of: 'kv',
+  prefix: 'a/',
+  phase: 'dual',
+  step: 3,
+  term: 2 ** 40,
+  sinceMs: 1_700_000_000_000,
+  byNode: 'id-of-p',
+  reason: 'because',
+  overridden: ['gate'],
   history: [
     { phase: 'mirror', step: 2, sinceMs: 1_700_000_000_000, byNode: 'id-of-p', reason: '', overridden: [] },
   ],
@@ -26,8 +33,13 @@ function record(value: object): ReplicatedRecord {
 describe('a migration on the wire', () => {
   test.each<MigrationCommand>([
     {
-      ...{ kind: 'migration-step', of: 'kv', prefix: 'a/', phase: 'cutover', expectStep: 5 },
-      ...{ reason: 'now', overridden: ['persistent'] },
+      kind: 'migration-step',
+      of: 'kv',
+      prefix: 'a/',
+      phase: 'cutover',
+      expectStep: 5,
+      reason: 'now',
+      overridden: ['persistent'],
       fences: [{ origin: originOf('p', 0), seq: 12 }],
     },
     { kind: 'migration-forget', of: 'catalog', prefix: '', expectStep: 2 },
@@ -47,8 +59,14 @@ describe('a migration on the wire', () => {
 
   test('a fence without a valid origin, and an unknown phase, are malformed', () => {
     const step: MigrationStep = {
-      ...{ kind: 'migration-step', of: 'kv', prefix: '', phase: 'dual', expectStep: 0, reason: '' },
-      ...{ overridden: [], fences: [] },
+      kind: 'migration-step',
+      of: 'kv',
+      prefix: '',
+      phase: 'dual',
+      expectStep: 0,
+      reason: '',
+      overridden: [],
+      fences: [],
     };
     const fences = [{ origin: 'abcd' as OriginId, seq: 1 }];
     const raw = toBytes(forwardedCommand, { ...step, fences });

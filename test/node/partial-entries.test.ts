@@ -53,7 +53,9 @@ const set = (some: readonly string[], text: string) =>
 const stepTo = (phase: Phase, expectStep: number) =>
   ({
     ...({ kind: 'migration-step', of: 'kv', prefix: 'x/', phase, expectStep } as const),
-    ...{ reason: '', overridden: [], fences: [] },
+    reason: '',
+    overridden: [],
+    fences: [],
   }) as const;
 
 describe('a partial entry', () => {

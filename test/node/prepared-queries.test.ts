@@ -11,12 +11,22 @@ const [one = '', two = '', session = ''] = ids;
 
 function queryOf(id: string, name: string, more: Partial<PreparedQueryValue> = {}): PreparedQueryValue {
   return {
-    ...{ id, name, session: '', token: '', dnsTtl: '' },
+    id,
+    name,
+    session: '',
+    token: '',
+    dnsTtl: '',
     template: { type: '', regexp: '', removeEmptyTags: false },
     service: {
-      ...{ service: 'web', onlyPassing: false, near: '', connect: false },
-      ...{ failover: { nearestN: 0, datacenters: null, targets: null }, ignoreCheckIds: null },
-      ...{ tags: null, nodeMeta: null, serviceMeta: null },
+      service: 'web',
+      onlyPassing: false,
+      near: '',
+      connect: false,
+      failover: { nearestN: 0, datacenters: null, targets: null },
+      ignoreCheckIds: null,
+      tags: null,
+      nodeMeta: null,
+      serviceMeta: null,
     },
     ...more,
   };
@@ -62,8 +72,14 @@ test('a query ends with its session, which may be of another gateway', () => {
   b.do(register('b'));
   converge([a, b]);
   const value: SessionValue = {
-    ...{ id: session, name: '', node: 'b', lockDelayNs: 0, behavior: 'release', ttl: '' },
-    ...{ nodeChecks: [], serviceChecks: [] },
+    id: session,
+    name: '',
+    node: 'b',
+    lockDelayNs: 0,
+    behavior: 'release',
+    ttl: '',
+    nodeChecks: [],
+    serviceChecks: [],
   };
   expect(a.do(create(queryOf(one, 'bound', { session })))).toMatchObject({
     message: `invalid session "${session}"`,

@@ -52,11 +52,23 @@ class Node {
     this.machine = new GatewayMachine({
       replica,
       self: {
-        ...{ name: this.name, id: this.id, endpoint: this.endpoint, datacenter: 'dc1', region: 'eu' },
-        ...{ tags: {}, protocolMin: 1, protocolMax: 1 },
+        name: this.name,
+        id: this.id,
+        endpoint: this.endpoint,
+        datacenter: 'dc1',
+        region: 'eu',
+        tags: {},
+        protocolMin: 1,
+        protocolMax: 1,
       },
-      ...{ cluster: replica.cluster, incarnation: this.#incarnation, known: [...this.#members.values()] },
-      ...{ profile: lanProfile, random: net.random, now: net.now, holdMs: 7000, ttlMsOf: () => 0 },
+      cluster: replica.cluster,
+      incarnation: this.#incarnation,
+      known: [...this.#members.values()],
+      profile: lanProfile,
+      random: net.random,
+      now: net.now,
+      holdMs: 7000,
+      ttlMsOf: () => 0,
       newOrigin: () => `${this.name}${life}${++minted}${'f'.repeat(28)}` as OriginId,
       persist: ({ incarnation, put: kept, remove }) => {
         this.#incarnation = incarnation;

@@ -125,8 +125,16 @@ test('every environment variable that the documents name is read somewhere', () 
 });
 
 const units: Readonly<Record<string, number>> = {
-  ...{ '': 1, '%': 0.01, ppm: 1e-6, KiB: 1024, MiB: 1024 ** 2 },
-  ...{ ms: 1, s: 1000, m: 60_000, min: 60_000, h: 3_600_000 },
+  '': 1,
+  '%': 0.01,
+  ppm: 1e-6,
+  KiB: 1024,
+  MiB: 1024 ** 2,
+  ms: 1,
+  s: 1000,
+  m: 60_000,
+  min: 60_000,
+  h: 3_600_000,
 };
 
 function amountOf(number = '', unit = ''): number {

@@ -75,8 +75,14 @@ export class Migration {
     await gateway.propose({ kind: 'migration-source', source: { id: 'source', timeline: 0 } });
     for (const [at, phase] of phases.slice(1, phases.indexOf(to) + 1).entries()) {
       await gateway.propose({
-        ...{ kind: 'migration-step', of: 'kv', prefix, phase, expectStep: at, reason: '' },
-        ...{ overridden: [], fences: [] },
+        kind: 'migration-step',
+        of: 'kv',
+        prefix,
+        phase,
+        expectStep: at,
+        reason: '',
+        overridden: [],
+        fences: [],
       });
     }
   }
@@ -84,7 +90,12 @@ export class Migration {
   /** An operator's order at the owner of the zone. Gates are passed over: they are no part of the protocol. */
   async cutOver(prefix: string, name: string, without: readonly string[]): Promise<void> {
     const result = await this.of(name).coordinator.step({
-      ...{ kind: 'kv', prefix, phase: 'cutover', dryRun: false, override: true, reason: 'a scenario' },
+      kind: 'kv',
+      prefix,
+      phase: 'cutover',
+      dryRun: false,
+      override: true,
+      reason: 'a scenario',
       without: [...without],
     });
     this.#fleet.note(
@@ -105,7 +116,9 @@ export class Migration {
     const [first] = this.#fleet.all;
     const copierName = first?.name;
     const context: PartContext = {
-      ...{ gateway, phases: rules, proxy },
+      gateway,
+      phases: rules,
+      proxy,
       settings: {
         acl: defaultAclSettings,
         ...settings,
@@ -130,7 +143,11 @@ export class Migration {
     const reverse = { state: () => undefined } as unknown as KeyCopyBack;
     serveStepCalls(context, { holds, interceptor, tail, reverse, exported: undefined });
     const coordinator = new StepCoordinator(context, {
-      ...{ requests, tail: undefined, reverse, exported: undefined, zones: currentZones(gateway) },
+      requests,
+      tail: undefined,
+      reverse,
+      exported: undefined,
+      zones: currentZones(gateway),
       peers: { ask: () => Promise.resolve(), list: () => [] },
       rehearsals: { last: () => undefined },
       evidence: () => Promise.resolve([]),
@@ -180,7 +197,10 @@ async function compare(
   const entries = answer.kind === 'answer' ? decodeKvEntries(answer.body.toString(), 'list') : undefined;
   if (entries?.ok !== true) throw new Error('the source did not answer');
   const outcome = await gateway.propose({
-    ...{ kind: 'mirror-apply', source: 'source', timeline: 0, cursors: {} },
+    kind: 'mirror-apply',
+    source: 'source',
+    timeline: 0,
+    cursors: {},
     records: entries.value.map(kvRecord),
   });
   return { entries: entries.value.length, changed: outcome.kind === 'mirror' ? outcome.applied : 0 };
@@ -259,8 +279,13 @@ class ScenarioGateway implements GatewayPort {
       this.#fleet.ask(
         this.#sim,
         (token) => ({
-          ...{ kind: 'call', token, pool: 'lan', to, service: 'migration' },
-          ...{ body: encode({ topic, body }), waitMs },
+          kind: 'call',
+          token,
+          pool: 'lan',
+          to,
+          service: 'migration',
+          body: encode({ topic, body }),
+          waitMs,
         }),
         (effect) => {
           if (effect.kind !== 'call-result') return;

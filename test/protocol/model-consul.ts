@@ -89,8 +89,12 @@ function operationText(operation: Operation | undefined): string {
 
 function shown([key, { value, createIndex, modifyIndex }]: readonly [string, Entry]): object {
   return {
-    ...{ LockIndex: 0, Key: key, Flags: 0, Value: Buffer.from(value).toString('base64') },
-    ...{ CreateIndex: createIndex, ModifyIndex: modifyIndex },
+    LockIndex: 0,
+    Key: key,
+    Flags: 0,
+    Value: Buffer.from(value).toString('base64'),
+    CreateIndex: createIndex,
+    ModifyIndex: modifyIndex,
   };
 }
 

@@ -101,13 +101,19 @@ export class SmallFleet {
     const index = this.#gateways.size;
     const gateway = new SimGateway(
       {
-        ...{ index, name, region: regions.indexOf(region), store: new MemoryStore() },
+        index,
+        name,
+        region: regions.indexOf(region),
+        store: new MemoryStore(),
         nodeId: `00000000-0000-4000-8000-${String(index + 1).padStart(12, '0')}`,
         clock: new NodeClock({ offsetUs: 0, driftPpm: 0, monoZeroMs: 0 }),
         endpoint: { address: `10.0.0.${index + 1}`, port: 8301 },
       },
       {
-        ...{ queue: this.queue, network: this.#network, commitMs: () => 0.1, fate: () => 'live' },
+        queue: this.queue,
+        network: this.#network,
+        commitMs: () => 0.1,
+        fate: () => 'live',
         committed: (each) => this.#committed(each),
         effect: (each, effect) => this.#effect(each, effect),
         sent: (from, to, _lane, messages) => {

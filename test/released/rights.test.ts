@@ -19,7 +19,8 @@ const stranger = 'anonymous';
 
 async function ask(url: string, method: string, path: string, body?: string, token = management) {
   const response = await fetch(`${url}${path}`, {
-    ...{ method, headers: { 'X-Consul-Token': token } },
+    method,
+    headers: { 'X-Consul-Token': token },
     ...(body === undefined ? {} : { body }),
   });
   return { status: response.status, text: await response.text() };

@@ -32,7 +32,11 @@ describe('the audit', () => {
 
   test('counts no divergence for entries on their way or collected tombstones', () => {
     const world = new World({
-      ...{ seed: 2, regions: [2, 2], timing: { auditEveryMs: 300 }, loss: 0.05, jitterMs: 50 },
+      seed: 2,
+      regions: [2, 2],
+      timing: { auditEveryMs: 300 },
+      loss: 0.05,
+      jitterMs: 50,
     });
     world.run(15_000);
     for (let i = 0; i < 400; i++) {

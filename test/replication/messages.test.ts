@@ -85,7 +85,12 @@ const kinds: {
     aside: fc.array(stateRow, { maxLength: 2 }),
   }),
   'audit-ask': fc.record({
-    ...{ id, by, from: cursor, to: fc.option(cursor), rows: id, digest: id },
+    id,
+    by,
+    from: cursor,
+    to: fc.option(cursor),
+    rows: id,
+    digest: id,
     origins: fc.array(origin, { maxLength: 3 }),
   }),
   'audit-rows': fc.record({
@@ -94,7 +99,14 @@ const kinds: {
     origins: fc.array(originSeen, { maxLength: 2 }),
     rows: fc.array(
       fc.record({
-        ...{ kind: uint16, key, at: fc.nat(99), seq, term: seq, timeline: seq, stamp: seq, hash: id },
+        kind: uint16,
+        key,
+        at: fc.nat(99),
+        seq,
+        term: seq,
+        timeline: seq,
+        stamp: seq,
+        hash: id,
         live: fc.boolean(),
       }),
       { maxLength: 3 },
@@ -175,7 +187,11 @@ describe('messages', () => {
       ix: null,
     };
     const message = {
-      ...{ kind: 'dots' as const, tag: 999, lead: false, origin: 'ab'.repeat(16) as OriginId, nodeId: null },
+      kind: 'dots' as const,
+      tag: 999,
+      lead: false,
+      origin: 'ab'.repeat(16) as OriginId,
+      nodeId: null,
       dots: [{ seq: 1000, records: [record20] }],
       context: [],
     } as const;
@@ -195,7 +211,13 @@ describe('cutting entries into messages', () => {
         const entries = made.map(({ seq: n, records }) => ({
           seq: n,
           records: records.map(({ size }) => ({
-            ...{ kind: 1, key: 'k', term: 1, timeline: 0, stamp: 1, born: 1, ix: null },
+            kind: 1,
+            key: 'k',
+            term: 1,
+            timeline: 0,
+            stamp: 1,
+            born: 1,
+            ix: null,
             value: new Uint8Array(size),
           })),
         }));

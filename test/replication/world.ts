@@ -210,8 +210,19 @@ export class World {
     const endpoint = { address: `10.${region}.${index >> 8}.${index & 255}`, port: 8301 };
     const log = new FakeLog(origin, id);
     const machine = {
-      ...{ id, index, region, endpoint, log, up: true, paused: false, tickMs: Number.POSITIVE_INFINITY },
-      ...{ receivedBytes: 0, receivedPackets: 0, byKind: {}, behind: [], life: 0 },
+      id,
+      index,
+      region,
+      endpoint,
+      log,
+      up: true,
+      paused: false,
+      tickMs: Number.POSITIVE_INFINITY,
+      receivedBytes: 0,
+      receivedPackets: 0,
+      byKind: {},
+      behind: [],
+      life: 0,
     } as unknown as Machine;
     machine.replication = this.#replication(machine, 0);
     this.machines.push(machine);

@@ -217,7 +217,8 @@ describe('the drive loop with readers and a disk', () => {
     machine = new Machine(store);
     events = [];
     loop = new DriveLoop({
-      ...{ machine: replicaMachine(machine.replica), store },
+      machine: replicaMachine(machine.replica),
+      store,
       now: () => ({ wallUs: (machine.nowUs += 1), monoMs: 0 }),
       onFatal: (error) => events.push(String(error)),
     });

@@ -9,8 +9,11 @@ test('a deletion is remembered for the whole time, whatever the wall clock says'
   const loop = { propose: (command: CollectTombstones) => commands.push(command) } as unknown as DriveLoop;
   let [nowMs, index] = [0, 100];
   const stop = startHousekeeping({
-    ...{ loop, nowMs: () => nowMs, highestIndex: () => index },
-    ...{ tombstoneMs: 15 * 60_000, intervalMs: 60_000 },
+    loop,
+    nowMs: () => nowMs,
+    highestIndex: () => index,
+    tombstoneMs: 15 * 60_000,
+    intervalMs: 60_000,
   });
   const minutes = (count: number): void => {
     for (let i = 0; i < count; i++) {

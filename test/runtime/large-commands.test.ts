@@ -49,20 +49,22 @@ class Driven {
         protocolMin,
         protocolMax,
       },
-      ...{
-        replica,
-        now,
-        cluster: replica.cluster,
-        incarnation: 0,
-        known: [],
-        profile: lanProfile,
-        holdMs: 7000,
-      },
-      ...{ random: () => 0, ttlMsOf: () => 0, newOrigin: () => originOf('a', 1), persist: () => undefined },
+      replica,
+      now,
+      cluster: replica.cluster,
+      incarnation: 0,
+      known: [],
+      profile: lanProfile,
+      holdMs: 7000,
+      random: () => 0,
+      ttlMsOf: () => 0,
+      newOrigin: () => originOf('a', 1),
+      persist: () => undefined,
       postponesLarge: true,
     });
     this.loop = new DriveLoop({
-      ...{ machine, store },
+      machine,
+      store,
       now: () => {
         gateway.nowUs += 1000;
         return gateway.now;

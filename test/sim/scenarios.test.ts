@@ -109,7 +109,11 @@ test('a lock whose holder is cut off goes to another session only after its TTL'
     await cutOver();
     for (const gateway of [owner, other]) {
       const session = {
-        ...{ id: gateway.nodeId, name: '', node: gateway.name, lockDelayNs: 0, ttl: `${ttlMs}ms` },
+        id: gateway.nodeId,
+        name: '',
+        node: gateway.name,
+        lockDelayNs: 0,
+        ttl: `${ttlMs}ms`,
         ...({ behavior: 'release', nodeChecks: ['serfHealth'], serviceChecks: [] } as const),
       };
       clients.command(gateway, { kind: 'session-create', session }, () => {});

@@ -34,17 +34,20 @@ function bootstrap(accessorId: string, more: object = {}): AclCommand {
 
 function token(accessorId: string, more: object = {}): AclCommand {
   return {
-    ...{ kind: 'acl-token-put', isNew: true },
+    kind: 'acl-token-put',
+    isNew: true,
     token: {
-      ...{ accessorId, secretId: `secret of ${accessorId}`, description: '', ...none, local: false },
-      ...{
-        authMethod: '',
-        createTime: '',
-        expirationTime: '',
-        expiresMs: 0,
-        legacyType: '',
-        legacyRules: '',
-      },
+      accessorId,
+      secretId: `secret of ${accessorId}`,
+      description: '',
+      ...none,
+      local: false,
+      authMethod: '',
+      createTime: '',
+      expirationTime: '',
+      expiresMs: 0,
+      legacyType: '',
+      legacyRules: '',
       ...more,
     },
   };
@@ -101,7 +104,8 @@ describe('access control lists', () => {
       'catalog',
     );
     expect(getAcl(machine.store, 'token', ids.token)?.value).toMatchObject({
-      ...{ policies: [ids.policy], roles: [ids.role] },
+      policies: [ids.policy],
+      roles: [ids.role],
     });
     machine.do({ kind: 'acl-delete', table: 'policy', id: ids.policy });
     expect(getAcl(machine.store, 'role', ids.role)?.value.policies).toEqual([]);
@@ -210,7 +214,9 @@ describe('access control lists', () => {
       ['binding-rule', 'binding rule'],
     ] as const) {
       expect(machine.do({ kind: 'acl-delete', table, id: id(9) })).toEqual({
-        ...{ kind: 'refused', status: 404, message: `Cannot find ${noun} to delete` },
+        kind: 'refused',
+        status: 404,
+        message: `Cannot find ${noun} to delete`,
       });
     }
   });

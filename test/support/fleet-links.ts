@@ -68,7 +68,11 @@ async function open(places: readonly Place[], plan: FleetLinksPlan, block: PortB
   });
   const names = places.map(({ name }) => name);
   return {
-    ...{ serfLanPort, serfWanPort, bindAddress, advertiseAddress, counters: links.counters },
+    serfLanPort,
+    serfWanPort,
+    bindAddress,
+    advertiseAddress,
+    counters: links.counters,
     cut: (a, b) => links.cut(a, b),
     heal: (a, b) => links.heal(a, b),
     cutOff: (some) => {

@@ -151,7 +151,9 @@ export function partContext(
   const limits = { holdMsMax: 2000, lagMsMax: 1000, reverseKeysMax: 100_000, reportWindowMs: 86_400_000 };
   const shadow = { shadowPercent: 100, shadowRequestsPerSecondMax: 10_000 };
   return {
-    ...{ gateway, phases, proxy: undefined },
+    gateway,
+    phases,
+    proxy: undefined,
     settings: { acl: defaultAclSettings, source, sourceId: undefined, ...limits, ...shadow, ...settings },
     copier: { isHere: true, nodeName: gateway.nodeName, onChange: () => () => {} },
     evidence: { observed: () => {}, acknowledged: () => {}, mark: () => {} },

@@ -39,17 +39,21 @@ function originId(digit: string): OriginId {
 
 function asideOf(fields: Partial<SetAside>): Omit<SetAside, 'id'> {
   return {
-    ...{
-      why: 'over',
-      atUs: 5,
-      zone: 'z/',
-      zoneTerm: 2,
-      origin: originId('a'),
-      seq: 1,
-      kind: Kind.kv,
-      key: 'k',
-    },
-    ...{ term: 1, timeline: 0, stamp: 3, born: 2, ix: null, value: null, replayed: false },
+    why: 'over',
+    atUs: 5,
+    zone: 'z/',
+    zoneTerm: 2,
+    origin: originId('a'),
+    seq: 1,
+    kind: Kind.kv,
+    key: 'k',
+    term: 1,
+    timeline: 0,
+    stamp: 3,
+    born: 2,
+    ix: null,
+    value: null,
+    replayed: false,
     ...fields,
   };
 }
@@ -302,7 +306,9 @@ export function describeStore(title: string, open: () => StoreUnderTest): void {
       withStore((store, under) => {
         const own: OriginRow = { ref: 1, id: originId('a'), nodeId: 'n1', seen: [] };
         const other: OriginRow = {
-          ...{ ref: 2, id: originId('b'), nodeId: 'n2' },
+          ref: 2,
+          id: originId('b'),
+          nodeId: 'n2',
           seen: [
             { from: 1, to: 7 },
             { from: 9, to: 9 },

@@ -19,8 +19,13 @@ export async function openTcpGate(port: number): Promise<TcpGate> {
   const none = (): number => 0;
   const server: Server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
     const carried = carryConnection({
-      ...{ socket, to: { address: '127.0.0.1', port: toPort }, isCut: () => isCut },
-      ...{ delayForthMs: none, delayBackMs: none, queueForthMs: none, queueBackMs: none },
+      socket,
+      to: { address: '127.0.0.1', port: toPort },
+      isCut: () => isCut,
+      delayForthMs: none,
+      delayBackMs: none,
+      queueForthMs: none,
+      queueBackMs: none,
       ended: () => open.delete(carried),
     });
     open.add(carried);

@@ -95,7 +95,11 @@ describe('any messages that can be decoded', () => {
       });
       one.hear(n & 255, {
         kind: 'ping-req',
-        ...{ seq: n, sender: facts.id, target: idOf(2), endpoint: facts.endpoint, nackAfterMs: 600_000 },
+        seq: n,
+        sender: facts.id,
+        target: idOf(2),
+        endpoint: facts.endpoint,
+        nackAfterMs: 600_000,
       });
     }
     expect(one.swim.members()).toHaveLength(20);

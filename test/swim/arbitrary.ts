@@ -28,14 +28,25 @@ const coordinate = fc.option(
 );
 
 export const anyUpdate: fc.Arbitrary<MemberUpdate> = fc.record({
-  ...{ id, incarnation, state, factsIncarnation: incarnation },
-  ...{ facts: fc.option(facts), by: fc.option(id), ageMs: fc.oneof(fc.nat(1000), fc.nat(2 ** 42)) },
+  id,
+  incarnation,
+  state,
+  factsIncarnation: incarnation,
+  facts: fc.option(facts),
+  by: fc.option(id),
+  ageMs: fc.oneof(fc.nat(1000), fc.nat(2 ** 42)),
 });
 
 const updates = fc.array(anyUpdate, { maxLength: 6 });
 const introduction = {
-  ...{ seq: uint32, run: uint32, cluster: fc.constantFrom('', 'cafe', 'beef'), incarnation },
-  ...{ factsIncarnation: incarnation, facts, digest: uint32, members: fc.nat(20) },
+  seq: uint32,
+  run: uint32,
+  cluster: fc.constantFrom('', 'cafe', 'beef'),
+  incarnation,
+  factsIncarnation: incarnation,
+  facts,
+  digest: uint32,
+  members: fc.nat(20),
 };
 
 function of<K extends SwimMessage['kind']>(
@@ -48,11 +59,19 @@ function of<K extends SwimMessage['kind']>(
 export const anyMessage: fc.Arbitrary<SwimMessage> = fc.oneof(
   of('ping', { seq: uint32, sender: id, target: id, stream: fc.boolean(), coordinate, updates }),
   of('ack', {
-    ...{ seq: uint32, sender: id, run: uint32, stream: fc.boolean(), relayed: fc.boolean() },
-    ...{ coordinate, updates },
+    seq: uint32,
+    sender: id,
+    run: uint32,
+    stream: fc.boolean(),
+    relayed: fc.boolean(),
+    coordinate,
+    updates,
   }),
   of('ping-req', {
-    ...{ seq: uint32, sender: id, target: id, nackAfterMs: fc.nat(600_000) },
+    seq: uint32,
+    sender: id,
+    target: id,
+    nackAfterMs: fc.nat(600_000),
     endpoint: facts.map(({ endpoint }) => endpoint),
   }),
   of('nack', { seq: uint32, sender: id }),
@@ -60,11 +79,15 @@ export const anyMessage: fc.Arbitrary<SwimMessage> = fc.oneof(
   of('push-pull', introduction),
   of('push-pull-reply', introduction),
   of('refusal', {
-    ...{ seq: uint32, cluster: fc.string({ maxLength: 16 }), text: fc.string({ maxLength: 40 }) },
+    seq: uint32,
+    cluster: fc.string({ maxLength: 16 }),
+    text: fc.string({ maxLength: 40 }),
     reason: fc.constantFrom('cluster', 'name', 'id', 'protocol', 'full', 'foreign'),
   }),
   of('summary', {
-    ...{ sender: id, from: fc.constantFrom('', idOf(3)), to: fc.constantFrom('', idOf(4)) },
+    sender: id,
+    from: fc.constantFrom('', idOf(3)),
+    to: fc.constantFrom('', idOf(4)),
     entries: fc.array(fc.record({ id, incarnation, state, factsIncarnation: incarnation }), { maxLength: 6 }),
   }),
   of('want', { sender: id, ids: fc.array(id, { maxLength: 6 }) }),

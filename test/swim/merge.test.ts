@@ -86,16 +86,26 @@ describe('merging updates of a member', () => {
 
   test('without facts adds no unknown member', () => {
     const update: MemberUpdate = {
-      ...{ id: idOf(1), incarnation: 3, state: 'failed', factsIncarnation: 1 },
-      ...{ facts: null, by: null, ageMs: 0 },
+      id: idOf(1),
+      incarnation: 3,
+      state: 'failed',
+      factsIncarnation: 1,
+      facts: null,
+      by: null,
+      ageMs: 0,
     };
     expect(mergeMember(undefined, update)).toBeUndefined();
   });
 
   test('prefers left to failed of the same incarnation, which only a later incarnation undoes', () => {
     const say = (state: MemberUpdate['state'], incarnation: number): MemberUpdate => ({
-      ...{ id: idOf(1), incarnation, state, factsIncarnation: 0 },
-      ...{ facts: null, by: null, ageMs: 0 },
+      id: idOf(1),
+      incarnation,
+      state,
+      factsIncarnation: 0,
+      facts: null,
+      by: null,
+      ageMs: 0,
     });
     const left = merged([say('left', 2)], start);
     expect(merged([say('failed', 2), say('suspect', 2), say('alive', 2)], left)).toBe(left);

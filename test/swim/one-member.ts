@@ -22,8 +22,14 @@ export class OneMember {
       known.push({ facts: factsOf(n), state: 'alive', incarnation: 1, factsIncarnation: 1 });
     }
     this.swim = new Swim({
-      ...{ self: factsOf(1), incarnation: 0, known, cluster: 'cafe', profile: lanProfile },
-      ...{ random: seeded(7), nowMs: this.nowMs, ...setup },
+      self: factsOf(1),
+      incarnation: 0,
+      known,
+      cluster: 'cafe',
+      profile: lanProfile,
+      random: seeded(7),
+      nowMs: this.nowMs,
+      ...setup,
     });
     this.#take();
   }
@@ -95,15 +101,27 @@ export function ack(
   changes: Partial<Extract<SwimMessage, { kind: 'ack' }>> = {},
 ): SwimMessage {
   return {
-    ...{ kind: 'ack', seq, sender: idOf(sender), run: sender, stream: false, relayed: false },
-    ...{ coordinate: null, updates: [], ...changes },
+    kind: 'ack',
+    seq,
+    sender: idOf(sender),
+    run: sender,
+    stream: false,
+    relayed: false,
+    coordinate: null,
+    updates: [],
+    ...changes,
   };
 }
 
 export function ping(sender: number, updates: readonly MemberUpdate[] = [], target = 1): SwimMessage {
   return {
-    ...{ kind: 'ping', seq: 99, sender: idOf(sender), target: idOf(target), stream: false },
-    ...{ coordinate: null, updates },
+    kind: 'ping',
+    seq: 99,
+    sender: idOf(sender),
+    target: idOf(target),
+    stream: false,
+    coordinate: null,
+    updates,
   };
 }
 
@@ -118,7 +136,13 @@ export function say(
   changes: Partial<MemberUpdate> = {},
 ): MemberUpdate {
   return {
-    ...{ id: idOf(n), state, incarnation, factsIncarnation: 1 },
-    ...{ facts: null, by: null, ageMs: 0, ...changes },
+    id: idOf(n),
+    state,
+    incarnation,
+    factsIncarnation: 1,
+    facts: null,
+    by: null,
+    ageMs: 0,
+    ...changes,
   };
 }

@@ -10,8 +10,14 @@ import { factsOf, idOf } from './pool.ts';
 
 function update(n: number, changes: Partial<MemberUpdate> = {}): MemberUpdate {
   return {
-    ...{ id: idOf(n), incarnation: 1, state: 'alive', factsIncarnation: 1 },
-    ...{ facts: null, by: null, ageMs: 0, ...changes },
+    id: idOf(n),
+    incarnation: 1,
+    state: 'alive',
+    factsIncarnation: 1,
+    facts: null,
+    by: null,
+    ageMs: 0,
+    ...changes,
   };
 }
 

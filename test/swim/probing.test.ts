@@ -134,7 +134,11 @@ describe('a member that is asked', () => {
     const one = new OneMember(4);
     const request = {
       kind: 'ping-req',
-      ...{ seq: 5, sender: idOf(2), target: idOf(9), endpoint: factsOf(9).endpoint, nackAfterMs: 300 },
+      seq: 5,
+      sender: idOf(2),
+      target: idOf(9),
+      endpoint: factsOf(9).endpoint,
+      nackAfterMs: 300,
     } as const;
     one.take('ping');
     one.hear(2, request);

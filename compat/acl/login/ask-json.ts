@@ -15,7 +15,9 @@ export const askJson: AskJson = async (url, { ca, token, body }) => {
     ...(text === undefined ? {} : { 'Content-Type': 'application/json' }),
   };
   const options = {
-    ...{ method: text === undefined ? 'GET' : 'POST', headers, agent: false as const },
+    method: text === undefined ? 'GET' : 'POST',
+    headers,
+    agent: false as const,
     ...(ca === '' ? {} : { ca }),
     signal: AbortSignal.timeout(answerMsMax),
   };

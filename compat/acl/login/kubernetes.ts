@@ -42,7 +42,8 @@ export function openKubernetes(given: JsonObject, ask: AskJson): Result<LoginMet
     identify: async (bearer) => {
       const { status } = review.parse(
         await ask(`${base}/apis/authentication.k8s.io/v1/tokenreviews`, {
-          ...{ ca, token },
+          ca,
+          token,
           body: { apiVersion: 'authentication.k8s.io/v1', kind: 'TokenReview', spec: { token: bearer } },
         }),
       );

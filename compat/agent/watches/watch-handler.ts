@@ -45,7 +45,10 @@ async function sendRequest(
   const { default: axios } = await import('axios');
   trustMachineAuthorities();
   const { status, data } = await axios.request<string>({
-    ...{ url: handler.url, method: handler.method, data: json, timeout: handler.timeoutMs },
+    url: handler.url,
+    method: handler.method,
+    data: json,
+    timeout: handler.timeoutMs,
     headers: {
       'Content-Type': 'application/json',
       'X-Consul-Index': index,

@@ -49,7 +49,12 @@ export function dataOf(type: WatchConfig['type'], answer: JsonValue, before: str
 function pairOf(pair: JsonObject): JsonObject {
   const { Key, CreateIndex, ModifyIndex, LockIndex, Flags, Value, Session } = pair;
   return {
-    ...{ Key: Key ?? '', CreateIndex: CreateIndex ?? 0, ModifyIndex: ModifyIndex ?? 0 },
-    ...{ LockIndex: LockIndex ?? 0, Flags: Flags ?? 0, Value: Value ?? null, Session: Session ?? '' },
+    Key: Key ?? '',
+    CreateIndex: CreateIndex ?? 0,
+    ModifyIndex: ModifyIndex ?? 0,
+    LockIndex: LockIndex ?? 0,
+    Flags: Flags ?? 0,
+    Value: Value ?? null,
+    Session: Session ?? '',
   };
 }

@@ -40,9 +40,13 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
   }
   const config = fields.raw('Config') ?? {};
   const method: AclAuthMethod = {
-    ...{ name: rest || given, type: fields.string('Type'), displayName: fields.string('DisplayName') },
-    ...{ description: fields.string('Description'), maxTokenTtlNs: fields.duration('MaxTokenTTL') },
-    ...{ tokenLocality: fields.string('TokenLocality'), config: renderJson(sorted(config)) },
+    name: rest || given,
+    type: fields.string('Type'),
+    displayName: fields.string('DisplayName'),
+    description: fields.string('Description'),
+    maxTokenTtlNs: fields.duration('MaxTokenTTL'),
+    tokenLocality: fields.string('TokenLocality'),
+    config: renderJson(sorted(config)),
   };
   if (!isJsonObject(config)) fields.fail('json: Config is no object');
   if (fields.problem !== undefined) return failure(400, `AuthMethod decoding failed: ${fields.problem}`);
@@ -105,12 +109,16 @@ const routes: readonly Route[] = [
   {
     path: '/v1/acl/auth-method',
     methods: { PUT: changing(putRoute) },
-    ...{ guard: needsAcl, common: 'dc', state: 'same' },
+    guard: needsAcl,
+    common: 'dc',
+    state: 'same',
   },
   {
     path: '/v1/acl/auth-method/',
     methods: { GET: readRoute, PUT: changing(putRoute), DELETE: changing(deleteRoute) },
-    ...{ guard: needsAcl, common: 'read', state: 'differs' },
+    guard: needsAcl,
+    common: 'read',
+    state: 'differs',
     note: 'The types `jwt` and `kubernetes`. `aws-iam` is not built yet; `oidc` is Consul Enterprise.',
   },
 ];

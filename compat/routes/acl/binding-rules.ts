@@ -48,12 +48,12 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
   if (lookup !== undefined) return failure(500, lookup);
   const held = id === '' ? undefined : getAcl(view, 'binding-rule', id)?.value;
   const rule: AclBindingRule = {
-    ...{ id: canonicalSessionId(id || context.newId()), description: fields.string('Description') },
-    ...{
-      authMethod: fields.string('AuthMethod') || (held?.authMethod ?? ''),
-      selector: fields.string('Selector'),
-    },
-    ...{ bindType: fields.string('BindType'), bindName: fields.string('BindName') },
+    id: canonicalSessionId(id || context.newId()),
+    description: fields.string('Description'),
+    authMethod: fields.string('AuthMethod') || (held?.authMethod ?? ''),
+    selector: fields.string('Selector'),
+    bindType: fields.string('BindType'),
+    bindName: fields.string('BindName'),
     bindVarsName: fields.object('BindVars', 'BindVars')?.string('Name') ?? '',
   };
   if (fields.problem !== undefined) return failure(400, `BindingRule decoding failed: ${fields.problem}`);
@@ -99,17 +99,23 @@ const routes: readonly Route[] = [
   {
     path: '/v1/acl/binding-rules',
     methods: { GET: listRoute },
-    ...{ guard: needsAcl, common: 'read', state: 'same' },
+    guard: needsAcl,
+    common: 'read',
+    state: 'same',
   },
   {
     path: '/v1/acl/binding-rule',
     methods: { PUT: changing(putRoute) },
-    ...{ guard: needsAcl, common: 'dc', state: 'same' },
+    guard: needsAcl,
+    common: 'dc',
+    state: 'same',
   },
   {
     path: '/v1/acl/binding-rule/',
     methods: { GET: readRoute, PUT: changing(putRoute), DELETE: changing(deleteRoute) },
-    ...{ guard: needsAcl, common: 'read', state: 'same' },
+    guard: needsAcl,
+    common: 'read',
+    state: 'same',
   },
 ];
 

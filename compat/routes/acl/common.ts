@@ -106,7 +106,9 @@ export function listing(
 ): Read {
   const pretty = query.has('pretty');
   return {
-    ...{ kind: 'read', key: `acl-${pretty ? 'p' : ''}:${key}`, scope: rootZone },
+    kind: 'read',
+    key: `acl-${pretty ? 'p' : ''}:${key}`,
+    scope: rootZone,
     evaluate: (view, dependencies) => {
       dependencies.add(topic.acl);
       const body = jsonBody(list(view), pretty);
@@ -171,7 +173,9 @@ export function showing<T extends AclTable>(
     return { kind: 'deferred', reply: later };
   }
   return {
-    ...{ kind: 'read', key: `acl-${pretty ? 'p' : ''}:${key}`, scope: rootZone },
+    kind: 'read',
+    key: `acl-${pretty ? 'p' : ''}:${key}`,
+    scope: rootZone,
     evaluate: (now, dependencies) => {
       dependencies.add(topic.acl);
       return answer(now);

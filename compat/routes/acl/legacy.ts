@@ -49,13 +49,12 @@ function isNewer({ legacyType, expiresMs, authMethod, ...token }: AclToken): boo
 
 function entryJson(view: ReadView, { row, value }: AclEntry<'token'>): JsonObject {
   return {
-    ...{
-      ID: shownSecret(view, value.secretId),
-      Name: value.description,
-      Type: value.legacyType,
-      Rules: value.legacyRules,
-    },
-    ...{ CreateIndex: row.createIndex, ModifyIndex: row.modifyIndex },
+    ID: shownSecret(view, value.secretId),
+    Name: value.description,
+    Type: value.legacyType,
+    Rules: value.legacyRules,
+    CreateIndex: row.createIndex,
+    ModifyIndex: row.modifyIndex,
   };
 }
 
@@ -108,12 +107,24 @@ function legacyToken(
   },
 ): AclTokenPut {
   return {
-    ...{ kind: 'acl-token-put', isNew: true },
+    kind: 'acl-token-put',
+    isNew: true,
     token: {
-      ...{ accessorId: given.accessorId ?? newId(), secretId: given.secretId, description: given.name },
-      ...{ policies: [], roles: [], serviceIdentities: [], nodeIdentities: [], templatedPolicies: [] },
-      ...{ local: false, authMethod: '', createTime: goTimeMs(nowMs()), expirationTime: '', expiresMs: 0 },
-      ...{ legacyType: given.type, legacyRules: given.rules },
+      accessorId: given.accessorId ?? newId(),
+      secretId: given.secretId,
+      description: given.name,
+      policies: [],
+      roles: [],
+      serviceIdentities: [],
+      nodeIdentities: [],
+      templatedPolicies: [],
+      local: false,
+      authMethod: '',
+      createTime: goTimeMs(nowMs()),
+      expirationTime: '',
+      expiresMs: 0,
+      legacyType: given.type,
+      legacyRules: given.rules,
     },
   };
 }
@@ -167,7 +178,8 @@ function translateTokenRoute({ rest: id }: ApiRequest, { view }: RouteContext): 
 
 const write = {
   guard: (...asked: Parameters<typeof needsAclWrite>) => needsAclOn(...asked) ?? needsAclWrite(...asked),
-  ...{ common: 'dc', state: 'same' },
+  common: 'dc',
+  state: 'same',
 } as const satisfies Partial<Route>;
 
 const routes: readonly Route[] = [
@@ -188,7 +200,9 @@ const routes: readonly Route[] = [
   {
     path: '/v1/acl/rules/translate/',
     methods: { GET: translateTokenRoute },
-    ...{ guard: needsAcl, common: 'read', state: 'same' },
+    guard: needsAcl,
+    common: 'read',
+    state: 'same',
   },
 ];
 

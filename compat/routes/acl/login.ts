@@ -64,11 +64,18 @@ async function loginRoute(request: ApiRequest, context: RouteContext, acl: AclPo
   if (grants === undefined) return failure(403, 'Permission denied');
   const accessorId = context.newId();
   const refusal = await refusedWrite(acl, {
-    ...{ kind: 'acl-token-put', isNew: true },
+    kind: 'acl-token-put',
+    isNew: true,
     token: {
-      ...{ accessorId, secretId: context.newId(), description: describe(meta), ...grants },
-      ...{ local: method.tokenLocality !== 'global', authMethod: method.name },
-      ...{ ...lifeOf(method, context.nowMs()), legacyType: '', legacyRules: '' },
+      accessorId,
+      secretId: context.newId(),
+      description: describe(meta),
+      ...grants,
+      local: method.tokenLocality !== 'global',
+      authMethod: method.name,
+      ...lifeOf(method, context.nowMs()),
+      legacyType: '',
+      legacyRules: '',
     },
   });
   if (refusal !== undefined) return refusal;
@@ -118,11 +125,14 @@ function grantsOf(
       return held === undefined ? [] : [{ id: held.value.id, name: '' }];
     });
   const grants = {
-    ...{ roles: existing('role'), policies: existing('policy') },
+    roles: existing('role'),
+    policies: existing('policy'),
     serviceIdentities: of('service').map(({ name }) => ({ name, datacenters: [] })),
     nodeIdentities: of('node').map(({ name }) => ({ name, datacenter })),
     templatedPolicies: of('templated-policy').map((each) => ({
-      ...{ template: each.name, name: each.variable, datacenters: [] },
+      template: each.name,
+      name: each.variable,
+      datacenters: [],
     })),
   };
   return Object.values(grants).every((each) => each.length === 0) ? undefined : grants;

@@ -24,7 +24,8 @@ function readRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const problem = lookupProblem(id);
   if (problem !== undefined) return failedRead(problem.status, String(problem.body));
   return showing(request, context, {
-    ...{ key: `policy:${canonicalSessionId(id)}`, missing },
+    key: `policy:${canonicalSessionId(id)}`,
+    missing,
     find: (view) => getAcl(view, 'policy', id),
     render: (_, entry) => policyJson(entry),
   });
@@ -34,7 +35,8 @@ function readByNameRoute(request: ApiRequest, context: RouteContext): RouteResul
   const { rest: name } = request;
   if (name === '') return failure(400, 'Missing policy Name');
   return showing(request, context, {
-    ...{ key: `policy-named:${name.toLowerCase()}`, missing },
+    key: `policy-named:${name.toLowerCase()}`,
+    missing,
     find: (view) => findAcl(view, 'policy', name),
     render: (_, entry) => policyJson(entry),
   });
@@ -51,8 +53,10 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
     return failure(400, 'Policy ID in URL and payload do not match');
   }
   const policy: AclPolicy = {
-    ...{ id: canonicalSessionId(id || context.newId()), name: fields.string('Name') },
-    ...{ description: fields.string('Description'), rules: fields.string('Rules') },
+    id: canonicalSessionId(id || context.newId()),
+    name: fields.string('Name'),
+    description: fields.string('Description'),
+    rules: fields.string('Rules'),
     datacenters: fields.strings('Datacenters'),
   };
   if (fields.problem !== undefined) return failure(400, `Policy decoding failed: ${fields.problem}`);

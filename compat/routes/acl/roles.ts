@@ -27,7 +27,9 @@ function readRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const problem = lookupProblem(id);
   if (problem !== undefined) return failedRead(problem.status, String(problem.body));
   return showing(request, context, {
-    ...{ key: `role:${canonicalSessionId(id)}`, missing, render: roleJson },
+    key: `role:${canonicalSessionId(id)}`,
+    missing,
+    render: roleJson,
     find: (view) => getAcl(view, 'role', id),
   });
 }
@@ -36,7 +38,9 @@ function readByNameRoute(request: ApiRequest, context: RouteContext): RouteResul
   const { rest: name } = request;
   if (name === '') return failure(400, 'Missing role Name');
   return showing(request, context, {
-    ...{ key: `role-named:${name.toLowerCase()}`, missing, render: roleJson },
+    key: `role-named:${name.toLowerCase()}`,
+    missing,
+    render: roleJson,
     find: (view) => findAcl(view, 'role', name),
   });
 }

@@ -29,8 +29,12 @@ async function bootstrapRoute(request: ApiRequest, context: RouteContext, acl: A
   const accessorId = context.newId();
   const resetIndex = acl.resetIndex();
   const refusal = await refusedWrite(acl, {
-    ...{ kind: 'acl-bootstrap', accessorId, secretId, createTime: goTimeMs(context.nowMs()) },
-    ...{ by: resetIndex === 0 ? 'request' : 'reset', resetIndex },
+    kind: 'acl-bootstrap',
+    accessorId,
+    secretId,
+    createTime: goTimeMs(context.nowMs()),
+    by: resetIndex === 0 ? 'request' : 'reset',
+    resetIndex,
   });
   if (refusal !== undefined) return refusal;
   if (resetIndex !== 0) acl.resetDone();
@@ -43,9 +47,15 @@ async function bootstrapRoute(request: ApiRequest, context: RouteContext, acl: A
 function replicationRoute({ query }: ApiRequest): RouteResult {
   const never = '0001-01-01T00:00:00Z';
   const status = {
-    ...{ Enabled: false, Running: false, SourceDatacenter: '', ReplicationType: '' },
-    ...{ ReplicatedIndex: 0, ReplicatedRoleIndex: 0, ReplicatedTokenIndex: 0 },
-    ...{ LastSuccess: never, LastError: never },
+    Enabled: false,
+    Running: false,
+    SourceDatacenter: '',
+    ReplicationType: '',
+    ReplicatedIndex: 0,
+    ReplicatedRoleIndex: 0,
+    ReplicatedTokenIndex: 0,
+    LastSuccess: never,
+    LastError: never,
   };
   return json(status, query.has('pretty'));
 }
@@ -75,7 +85,8 @@ function authorizeRoute({ body, caller, query }: ApiRequest): RouteResult {
     answers.push({
       Resource: resource ?? '',
       ...(segment ? { Segment: segment } : {}),
-      ...{ Access: access ?? '', Allow: allowed },
+      Access: access ?? '',
+      Allow: allowed,
     });
   }
   return json(answers, query.has('pretty'));
@@ -135,8 +146,13 @@ function previewRoute({ rest: template, body, query }: ApiRequest): RouteResult 
     return failure(400, `templated policy ${JSON.stringify(template)} needs a valid Name`);
   }
   const shown = {
-    ...{ ID: '', Name: `synthetic-policy-${template}`, Description: `generated from ${template}` },
-    ...{ Rules: templateText(template, name), Hash: '', CreateIndex: 0, ModifyIndex: 0 },
+    ID: '',
+    Name: `synthetic-policy-${template}`,
+    Description: `generated from ${template}`,
+    Rules: templateText(template, name),
+    Hash: '',
+    CreateIndex: 0,
+    ModifyIndex: 0,
   };
   return json(shown, query.has('pretty'));
 }
@@ -151,17 +167,25 @@ export const aclSystemRoutes: readonly Route[] = [
   atServer({
     path: '/v1/acl/bootstrap',
     methods: { PUT: changing(bootstrapRoute) },
-    ...{ guard: needsAclOn, ignoresToken: true, common: 'dc', state: 'same' },
+    guard: needsAclOn,
+    ignoresToken: true,
+    common: 'dc',
+    state: 'same',
   }),
   {
     path: '/v1/acl/replication',
     methods: { GET: replicationRoute },
-    ...{ guard: needsAclOn, ignoresToken: true, common: 'read', state: 'same' },
+    guard: needsAclOn,
+    ignoresToken: true,
+    common: 'read',
+    state: 'same',
   },
   {
     path: '/v1/internal/acl/authorize',
     methods: { POST: authorizeRoute },
-    ...{ guard: needsAclOn, common: 'dc', state: 'same' },
+    guard: needsAclOn,
+    common: 'dc',
+    state: 'same',
   },
   { path: '/v1/acl/templated-policies', methods: { GET: templatesRoute }, ...read },
   { path: '/v1/acl/templated-policy/name/', methods: { GET: templateRoute }, ...read },
@@ -169,6 +193,8 @@ export const aclSystemRoutes: readonly Route[] = [
   {
     path: '/v1/acl/templated-policy/preview/',
     methods: { POST: previewRoute },
-    ...{ guard: needsAclRead, common: 'dc', state: 'same' },
+    guard: needsAclRead,
+    common: 'dc',
+    state: 'same',
   },
 ];

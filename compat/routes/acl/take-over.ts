@@ -27,21 +27,32 @@ async function takeOverRoute(request: ApiRequest, context: RouteContext, acl: Ac
   if (!decoded.ok) return failure(400, `Request decode failed: ${decoded.error}`);
   const fields = new GoFields(decoded.value, 'TakeOver');
   const part: AclTakeOver = {
-    ...{ kind: 'acl-take-over', isFirst: fields.bool('First'), isLast: fields.bool('Last') },
+    kind: 'acl-take-over',
+    isFirst: fields.bool('First'),
+    isLast: fields.bool('Last'),
     policies: itemsOf(fields, 'Policies', (item) => ({
-      ...{ ...named(item), rules: item.string('Rules'), datacenters: item.strings('Datacenters') },
+      ...named(item),
+      rules: item.string('Rules'),
+      datacenters: item.strings('Datacenters'),
     })),
     roles: itemsOf(fields, 'Roles', (item) => ({ ...named(item), ...grantsOf(item) })),
     tokens: itemsOf(fields, 'Tokens', tokenOf),
     methods: itemsOf(fields, 'AuthMethods', (item) => ({
-      ...{ name: item.string('Name'), type: item.string('Type'), displayName: item.string('DisplayName') },
-      ...{ description: item.string('Description'), maxTokenTtlNs: item.duration('MaxTokenTTL') },
-      ...{ tokenLocality: item.string('TokenLocality'), config: renderJson(item.raw('Config') ?? {}) },
+      name: item.string('Name'),
+      type: item.string('Type'),
+      displayName: item.string('DisplayName'),
+      description: item.string('Description'),
+      maxTokenTtlNs: item.duration('MaxTokenTTL'),
+      tokenLocality: item.string('TokenLocality'),
+      config: renderJson(item.raw('Config') ?? {}),
     })),
     rules: itemsOf(fields, 'BindingRules', (item) => ({
-      ...{ id: item.string('ID'), description: item.string('Description') },
-      ...{ authMethod: item.string('AuthMethod'), selector: item.string('Selector') },
-      ...{ bindType: item.string('BindType'), bindName: item.string('BindName') },
+      id: item.string('ID'),
+      description: item.string('Description'),
+      authMethod: item.string('AuthMethod'),
+      selector: item.string('Selector'),
+      bindType: item.string('BindType'),
+      bindName: item.string('BindName'),
       bindVarsName: item.object('BindVars', 'BindVars')?.string('Name') ?? '',
     })),
   };
@@ -70,7 +81,8 @@ function notYet({ view }: RouteContext, acl: AclPort): string | undefined {
 
 function named(item: GoFields): { readonly id: string; readonly name: string; readonly description: string } {
   return {
-    ...{ id: canonicalSessionId(item.string('ID')), name: item.string('Name') },
+    id: canonicalSessionId(item.string('ID')),
+    name: item.string('Name'),
     description: item.string('Description'),
   };
 }
@@ -81,12 +93,18 @@ function tokenOf(item: GoFields): AclTakeOver['tokens'][number] {
   const expiresMs = expirationTime === '' ? 0 : parseGoTime(expirationTime);
   if (expiresMs === undefined) item.fail(`cannot parse ExpirationTime ${JSON.stringify(expirationTime)}`);
   return {
-    ...{ accessorId: canonicalSessionId(item.string('AccessorID')), secretId: item.string('SecretID') },
-    ...{ description: item.string('Description'), ...grantsOf(item), roles: idsOf(item, 'Roles') },
-    ...{ local: item.bool('Local'), authMethod: item.string('AuthMethod') },
-    ...{ createTime: item.string('CreateTime'), expirationTime },
+    accessorId: canonicalSessionId(item.string('AccessorID')),
+    secretId: item.string('SecretID'),
+    description: item.string('Description'),
+    ...grantsOf(item),
+    roles: idsOf(item, 'Roles'),
+    local: item.bool('Local'),
+    authMethod: item.string('AuthMethod'),
+    createTime: item.string('CreateTime'),
+    expirationTime,
     expiresMs: expiresMs ?? 0,
-    ...{ legacyType: legacyRules === '' ? '' : 'client', legacyRules },
+    legacyType: legacyRules === '' ? '' : 'client',
+    legacyRules,
   };
 }
 
@@ -98,13 +116,16 @@ function grantsOf(item: GoFields): AclGrants {
   return {
     policies: idsOf(item, 'Policies'),
     serviceIdentities: itemsOf(item, 'ServiceIdentities', (one) => ({
-      ...{ name: one.string('ServiceName'), datacenters: one.strings('Datacenters') },
+      name: one.string('ServiceName'),
+      datacenters: one.strings('Datacenters'),
     })),
     nodeIdentities: itemsOf(item, 'NodeIdentities', (one) => ({
-      ...{ name: one.string('NodeName'), datacenter: one.string('Datacenter') },
+      name: one.string('NodeName'),
+      datacenter: one.string('Datacenter'),
     })),
     templatedPolicies: itemsOf(item, 'TemplatedPolicies', (one) => ({
-      ...{ template: one.string('TemplateName'), datacenters: one.strings('Datacenters') },
+      template: one.string('TemplateName'),
+      datacenters: one.strings('Datacenters'),
       name: one.object('TemplateVariables', 'TemplateVariables')?.string('Name') ?? '',
     })),
   };
@@ -114,8 +135,11 @@ const routes: readonly Route[] = [
   {
     path: '/v1/grapevine/acl/take-over',
     methods: { PUT: changing(takeOverRoute) },
-    ...{ guard: needsAclWrite, bodyBytesMax: () => partBytesMax, sameOriginOnly: true },
-    ...{ common: 'none', state: 'same' },
+    guard: needsAclWrite,
+    bodyBytesMax: () => partBytesMax,
+    sameOriginOnly: true,
+    common: 'none',
+    state: 'same',
     note: "Grapevine's own: for `grapevine migrate acl`.",
   },
 ];

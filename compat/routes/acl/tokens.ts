@@ -171,11 +171,20 @@ function orderOf(
   if (!life.ok) return life;
   if (!grantsOrder.ok) return grantsOrder;
   return ok({
-    ...{ kind: 'acl-token-put', isNew },
+    kind: 'acl-token-put',
+    isNew,
     token: {
-      ...{ accessorId: canonicalSessionId(accessorId), secretId, description: fields.string('Description') },
-      ...{ ...grantsOrder.value, roles: linksOf(fields, 'Roles') },
-      ...{ local, authMethod, createTime: goTimeMs(now), ...life.value, legacyType: '', legacyRules: '' },
+      accessorId: canonicalSessionId(accessorId),
+      secretId,
+      description: fields.string('Description'),
+      ...grantsOrder.value,
+      roles: linksOf(fields, 'Roles'),
+      local,
+      authMethod,
+      createTime: goTimeMs(now),
+      ...life.value,
+      legacyType: '',
+      legacyRules: '',
     },
   });
 }
@@ -237,10 +246,15 @@ async function clone(
   const link = (each: string): { id: string; name: string } => ({ id: each, name: '' });
   const now = context.nowMs();
   return store({ query }, context, acl, {
-    ...{ kind: 'acl-token-put', isNew: true },
+    kind: 'acl-token-put',
+    isNew: true,
     token: {
-      ...{ ...held, policies: held.policies.map(link), roles: held.roles.map(link) },
-      ...{ accessorId: context.newId(), secretId: context.newId(), createTime: goTimeMs(now) },
+      ...held,
+      policies: held.policies.map(link),
+      roles: held.roles.map(link),
+      accessorId: context.newId(),
+      secretId: context.newId(),
+      createTime: goTimeMs(now),
       description: decoded.value.string('Description') || held.description,
     },
   });

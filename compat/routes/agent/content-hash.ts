@@ -43,8 +43,15 @@ export function contentHashOf(service: ServiceValue): string {
     EnableTagOverride: ofBytes(Uint8Array.of(Number(service.enableTagOverride))),
     // `extra` has the kind and all other fields, which therefore count as empty.
     Kind: ofText(service.extra),
-    ...{ Ports: 0n, SocketPath: empty, Proxy: zero, Connect: zero, AI: zero },
-    ...{ PeerName: empty, ContentHash: empty, CreateIndex: zero, ModifyIndex: zero },
+    Ports: 0n,
+    SocketPath: empty,
+    Proxy: zero,
+    Connect: zero,
+    AI: zero,
+    PeerName: empty,
+    ContentHash: empty,
+    CreateIndex: zero,
+    ModifyIndex: zero,
   })
     .toString(16)
     .padStart(16, '0');

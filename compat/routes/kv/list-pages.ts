@@ -94,7 +94,9 @@ export class RowPages<T extends ListedRow> implements ListPages {
     const to = `${rows.at(-1)?.key ?? from}\0`;
     this.#from = to;
     return {
-      ...{ from, to, index },
+      from,
+      to,
+      index,
       text: arrayPart(items.join(','), pretty),
       headers: visible.headers.headers ?? {},
     };

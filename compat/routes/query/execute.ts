@@ -25,7 +25,10 @@ export function executeRoute(request: ApiRequest, context: RouteContext, idOrNam
   const consistency = query.has('consistent') ? 'consistent' : query.has('stale') ? 'stale' : 'default';
   const execute = (): Executed | Promise<Executed> =>
     context.preparedQueries.execute({
-      ...{ idOrName, caller, token, consistency },
+      idOrName,
+      caller,
+      token,
+      consistency,
       near: query.get('near'),
       clientIp: clientIpOf(request),
       limit: Number(query.get('limit')),

@@ -81,7 +81,13 @@ export class DualWriter {
     this.#leased = new LeasedWrites(writes, token);
     this.ownWrites = new OwnWrites(gateway.monoMs);
     this.repairer = new Repairer({
-      ...{ gateway, phases, source, token, intents, mutexes: this.#mutexes, ownWrites: this.ownWrites },
+      gateway,
+      phases,
+      source,
+      token,
+      intents,
+      mutexes: this.#mutexes,
+      ownWrites: this.ownWrites,
     });
     const { metrics } = gateway;
     this.#count = {
@@ -257,8 +263,13 @@ export class DualWriter {
     const hereMs = gateway.monoMs();
     for (const { key, stamp, value } of records.slice(0, acknowledgedMax)) {
       evidence.acknowledged({
-        ...{ key, index: stamp, deleted: value === null, sourceMs, hereMs },
-        ...{ request: plan.request, startedMs: plan.startedMs },
+        key,
+        index: stamp,
+        deleted: value === null,
+        sourceMs,
+        hereMs,
+        request: plan.request,
+        startedMs: plan.startedMs,
       });
     }
   }

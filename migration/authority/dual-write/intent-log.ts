@@ -194,7 +194,10 @@ export class IntentLog {
   async #propose(change: Partial<Pick<LocalCommand, 'puts' | 'deletes'>>): Promise<string | undefined> {
     try {
       const outcome = await this.#gateway.propose({
-        ...{ kind: 'local', puts: [], deletes: [], catalog: [] },
+        kind: 'local',
+        puts: [],
+        deletes: [],
+        catalog: [],
         ...change,
       });
       return outcome.kind === 'refused' ? outcome.message : undefined;

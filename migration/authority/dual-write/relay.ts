@@ -32,7 +32,10 @@ export async function relay(
   if (records.length === 0) return undefined;
   try {
     const outcome = await gateway.propose({
-      ...{ kind: 'mirror-apply', source: source.id, timeline: source.timeline, cursors: {} },
+      kind: 'mirror-apply',
+      source: source.id,
+      timeline: source.timeline,
+      cursors: {},
       records,
     });
     if (outcome.kind === 'refused') return outcome.message;

@@ -105,7 +105,10 @@ function planPut(
   const index = mode.kind === 'cas' ? sourceIndex(context, key, mode.index) : 0n;
   const pretty = request.query.has('pretty');
   return {
-    ...{ request, token: request.token, startedMs: context.gateway.monoMs(), rules },
+    request,
+    token: request.token,
+    startedMs: context.gateway.monoMs(),
+    rules,
     ops: [putOp(command, index)],
     targets: [keyTarget(key)],
     shares: mode.kind === 'plain',
@@ -133,7 +136,10 @@ function planDelete(
   const cas = tree ? undefined : command.cas;
   const index = tree || cas === undefined ? 0n : sourceIndex(context, command.key, cas);
   return {
-    ...{ request, token: request.token, startedMs: context.gateway.monoMs(), rules },
+    request,
+    token: request.token,
+    startedMs: context.gateway.monoMs(),
+    rules,
     ops: [deleteOp(command, index)],
     targets: [tree ? treeTarget(command.prefix) : keyTarget(command.key)],
     shares: false,
@@ -163,7 +169,12 @@ function planTxn(
   const known = withSourceIndexes(items, (key, index) => sourceIndex(context, key, index));
   const changed = known.some((item, at) => item !== items[at]);
   return {
-    ...{ request, token: request.token, startedMs: context.gateway.monoMs(), rules, targets, deletes },
+    request,
+    token: request.token,
+    startedMs: context.gateway.monoMs(),
+    rules,
+    targets,
+    deletes,
     ops: known.map((item) => renderJson(item)),
     shares: false,
     done: (results, deletedIndex) => {

@@ -19,7 +19,9 @@ export class CopyingPause {
     this.#gateway = gateway;
     this.#tail = tail;
     this.#newest = new NewestValue(gateway, {
-      ...{ key: 'pause', topic: 'paused', schema },
+      key: 'pause',
+      topic: 'paused',
+      schema,
       onNew: ({ reason }) => this.#apply(reason),
     });
   }

@@ -48,8 +48,14 @@ export function openFounding(context: PartContext, source: FoundingSource | unde
       if ((ruleAt(phases, kind, '')?.step ?? 0) > 0) continue;
       // oxlint-disable-next-line no-await-in-loop -- two
       await propose(context, {
-        ...{ kind: 'migration-step', of: kind, prefix: '', phase: 'passthrough', expectStep: 0 },
-        ...{ reason: 'the first start with a source', overridden: [], fences: [] },
+        kind: 'migration-step',
+        of: kind,
+        prefix: '',
+        phase: 'passthrough',
+        expectStep: 0,
+        reason: 'the first start with a source',
+        overridden: [],
+        fences: [],
       });
     }
   };

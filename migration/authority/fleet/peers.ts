@@ -76,7 +76,9 @@ export class Peers {
       copiesQueries: true,
       catalogTold: catalogTold(),
       rules: phases.rules.map(({ of, prefix, step }) => ({
-        ...{ of, prefix, step },
+        of,
+        prefix,
+        step,
         older: older(of, prefix, step),
       })),
     };

@@ -48,7 +48,15 @@ export class ProvisionalRules {
 
 function provisional(of: PhaseRule['of']): PhaseRule {
   return {
-    ...{ of, prefix: '', phase: 'passthrough', step: 0, term: 0, sinceMs: 0, byNode: '' },
-    ...{ reason: 'until the first rules are written', overridden: [], history: [] },
+    of,
+    prefix: '',
+    phase: 'passthrough',
+    step: 0,
+    term: 0,
+    sinceMs: 0,
+    byNode: '',
+    reason: 'until the first rules are written',
+    overridden: [],
+    history: [],
   };
 }

@@ -45,8 +45,12 @@ export interface FleetReport extends MigrationPart {
 const gatesOfSteps = new Set(['rehearsed', 'held-locks', 'repair-queue']);
 /** Gates that are about keys, and off in a report on the catalog. */
 const withoutKeyGates = {
-  ...{ violationsMax: null, stalenessP99MsMax: null, bypassWritesMax: null, heldLocksMax: null },
-  ...{ repairQueueMax: null, repairOldestMsMax: null },
+  violationsMax: null,
+  stalenessP99MsMax: null,
+  bypassWritesMax: null,
+  heldLocksMax: null,
+  repairQueueMax: null,
+  repairOldestMsMax: null,
 } as const;
 /** How often the source is asked which node and version it is, and how long a report waits for that. */
 const selfEveryMs = 60_000;
@@ -58,7 +62,9 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
   const lags = new LagSamples();
   const gatherFacts = openReportFacts(context, { ...parts, lags });
   const changed = new ChangedSinceSweep({
-    ...{ view: gateway.view, zones: parts.zones, monoMs: gateway.monoMs },
+    view: gateway.view,
+    zones: parts.zones,
+    monoMs: gateway.monoMs,
     ruleOf: (key) => phases.ofKey(key),
     turn: () => new Promise((resolve) => setImmediate(resolve)),
   });
@@ -93,27 +99,45 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
     const source = await sourceSelf();
     const atMs = gateway.clock.now();
     const facts: RunFacts = {
-      ...{ id: `${gateway.nodeName}-${atMs}`, atMs, toolVersion: parts.version },
+      id: `${gateway.nodeName}-${atMs}`,
+      atMs,
+      toolVersion: parts.version,
       source: {
         address: settings.source?.addresses.join(' ') ?? 'none',
         datacenter: phases.source?.id.replace(/-[0-9a-f]{16}$/, '') ?? '',
-        ...{ node: source?.nodeName ?? '', version: source?.version ?? '' },
+        node: source?.nodeName ?? '',
+        version: source?.version ?? '',
       },
       target: {
-        ...{ address: '', datacenter: gateway.datacenter, node: gateway.nodeName, version: parts.version },
+        address: '',
+        datacenter: gateway.datacenter,
+        node: gateway.nodeName,
+        version: parts.version,
       },
-      ...{ sourceId: phases.source?.id ?? '', timeline: phases.source?.timeline ?? 0 },
+      sourceId: phases.source?.id ?? '',
+      timeline: phases.source?.timeline ?? 0,
       rules: rules.map(({ of, prefix, phase, step, term, sinceMs, reason }) => ({
-        ...{ of, prefix, phase, step, term, sinceMs, reason },
+        of,
+        prefix,
+        phase,
+        step,
+        term,
+        sinceMs,
+        reason,
       })),
       ...(scope === undefined ? {} : { scope }),
       gateways: gateway.gateways().map(({ nodeId, nodeName, region, alive }) => ({
-        ...{ id: nodeId, name: nodeName, region, alive, version: told.get(nodeName)?.version ?? '' },
+        id: nodeId,
+        name: nodeName,
+        region,
+        alive,
+        version: told.get(nodeName)?.version ?? '',
       })),
       clockSkewMsMax: null,
       overrides: overridesOf(context),
       operations: { ...operationsOf(phases.rules, parts.peers, [...told.values()]), changedSinceSweep },
-      ...{ marks: [], notes: [] },
+      marks: [],
+      notes: [],
     };
     const limits: Thresholds = {
       ...defaultThresholds,
@@ -178,7 +202,12 @@ function overridesOf({ phases, gateway }: PartContext): RunFacts['overrides'] {
     [rule, ...rule.history]
       .filter(({ overridden }) => overridden.length > 0)
       .map(({ phase, sinceMs, byNode, reason, overridden }) => ({
-        ...{ of: rule.of, prefix: rule.prefix, phase, atMs: sinceMs, reason, gates: overridden },
+        of: rule.of,
+        prefix: rule.prefix,
+        phase,
+        atMs: sinceMs,
+        reason,
+        gates: overridden,
         by: names.get(byNode) ?? byNode,
       })),
   );

@@ -26,7 +26,10 @@ export function openFleetStatus(context: PartContext, parts: FleetStatusParts): 
       const { tail, ...facts } = ownGateFacts(context, parts, of, prefix);
       const { interceptor } = parts.requests;
       return {
-        ...{ kind: of, prefix, phase, step },
+        kind: of,
+        prefix,
+        phase,
+        step,
         open: interceptor.openWrites(of, prefix),
         older: interceptor.older(of, prefix, step),
         ...facts,
@@ -59,7 +62,8 @@ export function openFleetStatus(context: PartContext, parts: FleetStatusParts): 
       openGateways: context.openGateways?.names() ?? [],
       runner: copier.nodeName ?? null,
       rules: phases.rules.map((rule) => ({
-        ...{ ...rule, kind: rule.of },
+        ...rule,
+        kind: rule.of,
         ...(isRehearsalRule(rule) ? { rehearsal: true } : {}),
       })),
       rehearsal: parts.rehearsals.last() ?? null,

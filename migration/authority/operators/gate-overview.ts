@@ -104,7 +104,7 @@ export class GateOverview {
       );
       ways.push({ to, gates: gatesOf(facts) });
     }
-    return { ...{ kind: of, prefix, step, ways }, ...comparedOf(rule, evidence) };
+    return { kind: of, prefix, step, ways, ...comparedOf(rule, evidence) };
   }
 }
 
@@ -135,7 +135,9 @@ function comparedOf(
       counts.compared === 0
         ? null
         : {
-            ...{ compared: counts.compared, persistent: counts.persistent, transient: counts.transient },
+            compared: counts.compared,
+            persistent: counts.persistent,
+            transient: counts.transient,
             open: counts.open,
             kinds: countsByKind(sum, 'persistent'),
           },
@@ -143,7 +145,9 @@ function comparedOf(
       sweep === undefined
         ? null
         : {
-            ...{ atMs: sweep.finishedMs, compared: sweep.compared, persistent: sweep.persistent },
+            atMs: sweep.finishedMs,
+            compared: sweep.compared,
+            persistent: sweep.persistent,
             failure: sweep.failure,
           },
   };

@@ -93,8 +93,14 @@ async function storePassthrough(
 ): Promise<string | undefined> {
   if (step === 0) return undefined;
   const outcome = await gateway.propose({
-    ...{ kind: 'migration-step', of, prefix, phase: 'passthrough', expectStep: step },
-    ...{ reason, overridden: [], fences: [] },
+    kind: 'migration-step',
+    of,
+    prefix,
+    phase: 'passthrough',
+    expectStep: step,
+    reason,
+    overridden: [],
+    fences: [],
   });
   if (outcome.kind === 'migration') return undefined;
   const why = 'message' in outcome ? outcome.message : 'the owner of its zone cannot be reached';

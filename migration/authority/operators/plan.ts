@@ -79,7 +79,10 @@ export async function planMigration(
     }
   };
   const self = await tried('agent/self', () => reader.self(), {
-    ...{ datacenter: '', nodeName: '', version: '', aclsEnabled: false },
+    datacenter: '',
+    nodeName: '',
+    version: '',
+    aclsEnabled: false,
   });
   const remarks = new Map<string, { count: number; some: string[] }>();
   const note = (what: string, key: string): void => {
@@ -157,7 +160,9 @@ export async function planMigration(
       .map(([prefix, count]) => ({ prefix, keys: count }))
       .toSorted((a, b) => b.keys - a.keys)
       .slice(0, prefixesShown),
-    ...{ services, nodes: nodes.length, sessions: sessions.length },
+    services,
+    nodes: nodes.length,
+    sessions: sessions.length,
     preparedQueries: queries.length,
     needs: await needsOf(context, {
       locks,
@@ -209,7 +214,9 @@ async function needsOf(
 async function countServices({ proxy, settings }: PartContext): Promise<number> {
   if (proxy === undefined) return 0;
   const answer = await proxy.ask({
-    ...{ method: 'GET', path: '/v1/catalog/services', token: settings.source?.token ?? '' },
+    method: 'GET',
+    path: '/v1/catalog/services',
+    token: settings.source?.token ?? '',
   });
   if (answer.kind !== 'answer') throw new Error(answer.why);
   if (answer.status !== 200) throw new Error(`${answer.status} ${answer.body.toString().slice(0, 200)}`);

@@ -112,8 +112,13 @@ async function makeStep(
   phase: Phase,
 ): Promise<StepResult> {
   const order: StepOrder = {
-    ...{ prefix: rehearsalPrefix, phase, kind: 'kv', dryRun: false, reason: 'rehearsal' },
-    ...{ override: false, without: [] },
+    prefix: rehearsalPrefix,
+    phase,
+    kind: 'kv',
+    dryRun: false,
+    reason: 'rehearsal',
+    override: false,
+    without: [],
   };
   for (let attempt = 1; ; attempt += 1) {
     // oxlint-disable-next-line no-await-in-loop -- one attempt after the other

@@ -55,7 +55,13 @@ export async function verify(
 type KeyVerification = Omit<Verification, 'of' | 'catalog'>;
 
 const noKeys: KeyVerification = {
-  ...{ compared: 0, equal: 0, missing: 0, extra: 0, different: 0, keys: [], tookMs: 0 },
+  compared: 0,
+  equal: 0,
+  missing: 0,
+  extra: 0,
+  different: 0,
+  keys: [],
+  tookMs: 0,
 };
 
 /**
@@ -93,7 +99,8 @@ function countedOf(rows: readonly TallyRow[]): DifferenceCounts {
   return {
     compared: sum(({ compared }) => compared),
     equal: sum(({ matched, transient }) => matched + transient),
-    ...{ missing, extra },
+    missing,
+    extra,
     different: sum(({ byKind }) => Object.values(byKind).reduce((a, b) => a + b, 0)) - missing - extra,
     unsettled: sum(({ indeterminate, unchecked }) => indeterminate + unchecked),
   };

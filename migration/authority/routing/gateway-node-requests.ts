@@ -107,7 +107,13 @@ function renamed(body: JsonObject, node: string): JsonObject {
 function withBody(request: ApiRequest, body: JsonObject): ApiRequest {
   const { method, path, rest, query, remoteAddress, token, caller } = request;
   return {
-    ...{ method, path, rest, query, remoteAddress, token, caller },
+    method,
+    path,
+    rest,
+    query,
+    remoteAddress,
+    token,
+    caller,
     body: Buffer.from(renderJson(body)),
     header: (name) => request.header(name),
   };

@@ -19,8 +19,11 @@ export function recordsOf(
   const add = (kind: CatalogKind, key: string, entry: CatalogEntry): void => {
     const value = canonicalCatalogValue(kind, entry.raw);
     const record = {
-      ...{ Kind: kind, Key: key, Value: value },
-      ...{ Stamp: entry.modifyIndex, Created: entry.createIndex },
+      Kind: kind,
+      Key: key,
+      Value: value,
+      Stamp: entry.modifyIndex,
+      Created: entry.createIndex,
     };
     const decoded = decodeRecord(kind, new GoFields(record, 'MirrorRecord'), {
       ...context,
@@ -64,7 +67,12 @@ export function removalsOf(
     ...[...servicesOfNode(view, node)].filter(isNamed),
     ...(whole && found.node === null && held !== undefined ? [held] : []),
   ].map((row) => ({
-    ...{ kind: row.kind as MirrorRecord['kind'], key: row.key, stamp: found.index, born: row.born },
-    ...{ value: null, ix: null, name: mirrorName(row) },
+    kind: row.kind as MirrorRecord['kind'],
+    key: row.key,
+    stamp: found.index,
+    born: row.born,
+    value: null,
+    ix: null,
+    name: mirrorName(row),
   }));
 }

@@ -156,7 +156,11 @@ export class PhaseInterceptor implements Interceptor {
     if (evidence.wants?.(request, rules) === false) return undefined;
     return ({ status, index, body, tookMs }) =>
       evidence.observed({
-        ...{ request, answeredBy: 'here', status, body, tookMs },
+        request,
+        answeredBy: 'here',
+        status,
+        body,
+        tookMs,
         index: Number(index),
       });
   }

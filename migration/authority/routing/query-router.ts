@@ -48,7 +48,8 @@ export class QueryRouter {
     if (request.method !== 'GET') {
       return writes.admit(asked, {
         held: holds.held('catalog', ''),
-        ...{ rules: [catalog], targets: [catalogTarget] },
+        rules: [catalog],
+        targets: [catalogTarget],
         route: () => this.#write(asked),
       });
     }

@@ -66,7 +66,12 @@ function observedOf({ request, startedMs, endedMs, reply }: Passed): ObservedRea
     }
   }
   return {
-    ...{ request, answeredBy: 'source', status, index, tookMs: endedMs - startedMs, endedMs },
+    request,
+    answeredBy: 'source',
+    status,
+    index,
+    tookMs: endedMs - startedMs,
+    endedMs,
     body: body instanceof Uint8Array ? body : null,
     ...(encoding === undefined ? {} : { encoding }),
     ...(contentType === undefined ? {} : { contentType }),

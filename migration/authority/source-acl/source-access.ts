@@ -90,7 +90,9 @@ export class SourceAccess implements AccessControl {
     const { gateway, origin, acl: lasting } = this.#options;
     const tokens = new TokenCache({
       ...lasting,
-      ...{ store: origin.tokens, datacenter: gateway.datacenter, defaultPolicy: acl },
+      store: origin.tokens,
+      datacenter: gateway.datacenter,
+      defaultPolicy: acl,
       monoMs: gateway.monoMs,
       nowMs: () => gateway.clock.now(),
       sleep: (ms, signal) => gateway.clock.sleep(ms, signal),

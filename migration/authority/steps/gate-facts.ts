@@ -55,18 +55,27 @@ const ownGateFactsSchema = z.object({
   rehearsal: maybe(z.object({ atMs: z.number(), ok: z.boolean(), term: z.number() })),
   reverse: maybe(
     z.object({
-      ...{ pending: z.number(), lagMs: z.number().or(z.literal(Infinity)) },
+      pending: z.number(),
+      lagMs: z.number().or(z.literal(Infinity)),
       /** Contested keys. */
       quarantined: z.number(),
-      ...{ lost: z.boolean(), problem: maybe(text) },
+      lost: z.boolean(),
+      problem: maybe(text),
     }),
   ),
   tail: maybe(
     z.object({
-      ...{ backfilled: z.boolean(), items: z.number(), bytes: z.number(), itemsTotal: maybe(z.number()) },
-      ...{ itemsPerSecond: z.number(), lagMs: z.number().or(z.literal(Infinity)), etaMs: maybe(z.number()) },
+      backfilled: z.boolean(),
+      items: z.number(),
+      bytes: z.number(),
+      itemsTotal: maybe(z.number()),
+      itemsPerSecond: z.number(),
+      lagMs: z.number().or(z.literal(Infinity)),
+      etaMs: maybe(z.number()),
       throttledBy: z.array(text).max(100).readonly(),
-      ...{ breaker: maybe(text), problem: maybe(text), verifiedThroughIndex: z.number() },
+      breaker: maybe(text),
+      problem: maybe(text),
+      verifiedThroughIndex: z.number(),
     }),
   ),
 });
@@ -123,18 +132,19 @@ export async function gatherGateFacts(
   const ofCopier = copier.nodeName === undefined ? undefined : told.get(copier.nodeName);
   const [rehearsal] = all.flatMap((facts) => facts.rehearsal ?? []).toSorted((a, b) => b.atMs - a.atMs);
   return {
-    ...{ of, prefix, step, to },
+    of,
+    prefix,
+    step,
+    to,
     from: before.phase,
     gateways: peers.map(({ member, facts, problem }) => {
       const acted = facts?.rules.find((rule) => rule.of === of && rule.prefix === prefix);
       return {
-        ...{
-          name: member.nodeName,
-          alive: member.alive,
-          without: without.includes(member.nodeName),
-          problem,
-          enforcesAcl: facts?.enforcesAcl === true,
-        },
+        name: member.nodeName,
+        alive: member.alive,
+        without: without.includes(member.nodeName),
+        problem,
+        enforcesAcl: facts?.enforcesAcl === true,
         // A rule that is new has no step that a gateway could have missed.
         step: step === 0 && facts !== undefined ? 0 : acted?.step,
         older: acted?.older ?? 0,
@@ -155,7 +165,8 @@ export async function gatherGateFacts(
     },
     locked: of === 'kv' ? lostLocks(context, prefix, before.phase) : { count: 0, some: [] },
     rehearsal: rehearsal && {
-      ...{ atMs: rehearsal.atMs, ok: rehearsal.ok },
+      atMs: rehearsal.atMs,
+      ok: rehearsal.ok,
       current: rehearsal.atMs >= (before.rule === undefined ? 0 : lastMoveMs(before.rule)),
     },
     reverse: copyBackOfAll(all.flatMap((facts) => facts.reverse ?? [])),

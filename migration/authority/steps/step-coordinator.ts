@@ -158,7 +158,12 @@ export class StepCoordinator {
     const isBlocked = !open.every(isPassed);
     const blocked = `${open.length} gates are not green: ${open.join(', ')}`;
     const report = {
-      ...{ kind: of, prefix, from: before.phase, to, dryRun: order.dryRun, gates },
+      kind: of,
+      prefix,
+      from: before.phase,
+      to,
+      dryRun: order.dryRun,
+      gates,
       actions: actionsOf(of, before.phase, to),
       overridden: open.filter(isPassed),
       rule: before.rule ?? null,
@@ -341,7 +346,13 @@ export class StepCoordinator {
     fences: readonly LogPosition[],
   ): Promise<{ readonly rule: PhaseRule } | { readonly refused: string }> {
     const outcome = await this.#context.gateway.propose({
-      ...{ kind: 'migration-step', of, prefix, phase, expectStep, reason, overridden },
+      kind: 'migration-step',
+      of,
+      prefix,
+      phase,
+      expectStep,
+      reason,
+      overridden,
       fences: fences.map(({ origin, seq }) => ({ origin: origin as OriginId, seq })),
     });
     if (outcome.kind === 'refused') return { refused: outcome.message };

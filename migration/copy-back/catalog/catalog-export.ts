@@ -129,8 +129,10 @@ class CatalogExport implements CatalogExportPart {
 
   status(): object {
     return {
-      ...{ entries: this.#entries.size, sent: this.#entries.sent },
-      ...{ problem: this.#problem ?? null, refused: this.#entries.refusals.list },
+      entries: this.#entries.size,
+      sent: this.#entries.sent,
+      problem: this.#problem ?? null,
+      refused: this.#entries.refusals.list,
     };
   }
 
@@ -251,7 +253,9 @@ class CatalogExport implements CatalogExportPart {
   /** The nodes at the source that gateways registered, those of gateways that are gone among them. */
   async #gatewayNodesThere(): Promise<readonly string[]> {
     const answer = await this.#proxy.ask({
-      ...{ method: 'GET', path: '/v1/catalog/nodes?consistent', token: this.#token },
+      method: 'GET',
+      path: '/v1/catalog/nodes?consistent',
+      token: this.#token,
     });
     if (answer.kind !== 'answer' || answer.status !== 200) throw new Error(describeAnswer(answer));
     const nodes = await decodeInSlices(answer.body, decodeObjects);

@@ -114,7 +114,10 @@ export class SourceEntries {
   /** Registers an entry, without the fields that the source is too old for. */
   async #register(body: JsonObject): ReturnType<SourceProxy['ask']> {
     const answer = await this.#proxy.ask({
-      ...{ method: 'PUT', path: '/v1/catalog/register', token: this.#token, body: renderJson(body) },
+      method: 'PUT',
+      path: '/v1/catalog/register',
+      token: this.#token,
+      body: renderJson(body),
     });
     const field =
       answer.kind === 'answer' ? unknownField(answer.status, answer.body.toString('utf8')) : undefined;
@@ -135,7 +138,10 @@ export class SourceEntries {
     const text = renderJson(body);
     return this.tell({ ...entry, text, isRemoval: true }, () =>
       this.#proxy.ask({
-        ...{ method: 'PUT', path: '/v1/catalog/deregister', token: this.#token, body: text },
+        method: 'PUT',
+        path: '/v1/catalog/deregister',
+        token: this.#token,
+        body: text,
       }),
     );
   }

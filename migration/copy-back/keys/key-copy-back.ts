@@ -66,7 +66,11 @@ export function openKeyCopyBack(context: PartContext): KeyCopyBack {
     if (proxy === undefined) return undefined;
     const token = settings.source?.token ?? '';
     const one = new RuleCopyBack({
-      ...{ gateway, rule, token, store, zones },
+      gateway,
+      rule,
+      token,
+      store,
+      zones,
       source: proxy,
       reader: sharedReader(proxy, token, settings.source?.addresses[0] ?? ''),
       termKeys: new TermKeys(proxy, () => token),

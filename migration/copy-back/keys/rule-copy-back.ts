@@ -165,7 +165,10 @@ export class RuleCopyBack {
     const { baseline } = this.#continuity;
     this.#overflowed = false;
     const result = await sweepKeys({
-      ...{ ...this.#options, verdicts: this.#verdicts, baseline, signal },
+      ...this.#options,
+      verdicts: this.#verdicts,
+      baseline,
+      signal,
       isQueued: (key) => this.#queue.has(key),
       onDiffering: (key) => this.touched(key),
       onLock: (lock) => {

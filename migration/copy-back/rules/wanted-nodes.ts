@@ -47,8 +47,11 @@ export function gatewayNodes(
     const isUp = health === undefined || health.status === 'passing';
     const checks = entries(checksOfNode(view, nodeName), name, (each) => checkValue(each).checkId);
     checks.set(`${gatewayNodePrefix}health`, {
-      ...{ Node: name, CheckID: `${gatewayNodePrefix}health`, Name: `Gateway ${nodeName} answers` },
-      ...{ Status: isUp ? 'passing' : 'critical', Output: health?.output ?? '' },
+      Node: name,
+      CheckID: `${gatewayNodePrefix}health`,
+      Name: `Gateway ${nodeName} answers`,
+      Status: isUp ? 'passing' : 'critical',
+      Output: health?.output ?? '',
     });
     const services = entries(servicesOfNode(view, nodeName), name, (each) => serviceValue(each).id);
     for (const [id, service] of services) if (service['Service'] === 'consul') services.delete(id);

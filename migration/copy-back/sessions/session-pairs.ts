@@ -283,7 +283,14 @@ function valueOf(session: SourceSession, node: string): SessionValue {
   const { id, name, lockDelayNs, behavior } = session;
   // Without TTL and checks, which the source has.
   return {
-    ...{ id, name, node, lockDelayNs, behavior, ttl: '', nodeChecks: [], serviceChecks: null },
+    id,
+    name,
+    node,
+    lockDelayNs,
+    behavior,
+    ttl: '',
+    nodeChecks: [],
+    serviceChecks: null,
     ...(session.node === '' ? {} : { sourceNode: session.node }),
   };
 }

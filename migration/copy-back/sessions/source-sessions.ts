@@ -86,7 +86,9 @@ export class SourceSessions {
 
   async #read(path: string, blocksMs?: number, signal?: AbortSignal): Promise<SessionList> {
     const answer = await this.#proxy.ask({
-      ...{ method: 'GET', path, token: this.#token },
+      method: 'GET',
+      path,
+      token: this.#token,
       ...(blocksMs === undefined ? {} : { blocksMs }),
       ...(signal === undefined ? {} : { signal }),
     });
@@ -109,7 +111,11 @@ function decodeSessions(text: string): Result<readonly SourceSession[], string> 
   return ok(
     parsed.data.map(({ ID, Name, Node, LockDelay, Behavior, TTL }) => ({
       node: Node,
-      ...{ id: canonicalSessionId(ID), name: Name, lockDelayNs: LockDelay, behavior: Behavior, ttl: TTL },
+      id: canonicalSessionId(ID),
+      name: Name,
+      lockDelayNs: LockDelay,
+      behavior: Behavior,
+      ttl: TTL,
     })),
   );
 }

@@ -86,8 +86,11 @@ function noWayBack({ Policies, Tokens }: Lists): string {
 }
 
 const words: Readonly<Record<(typeof tables)[number], string>> = {
-  ...{ Policies: 'policies', Roles: 'roles', Tokens: 'tokens' },
-  ...{ AuthMethods: 'auth methods', BindingRules: 'binding rules' },
+  Policies: 'policies',
+  Roles: 'roles',
+  Tokens: 'tokens',
+  AuthMethods: 'auth methods',
+  BindingRules: 'binding rules',
 };
 
 async function sendLists(target: Requester, lists: Lists): Promise<void> {

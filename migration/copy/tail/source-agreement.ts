@@ -225,7 +225,10 @@ export class SourceAgreement {
     }
     if (this.#servers(id).join('\n') === text) return;
     await this.#options.gateway.propose({
-      ...{ kind: 'mirror-apply', source: id, timeline: this.#timeline, records: [] },
+      kind: 'mirror-apply',
+      source: id,
+      timeline: this.#timeline,
+      records: [],
       cursors: { [serversCursor]: text },
     });
   }

@@ -57,14 +57,26 @@ export class TailRun {
     setMaxListeners(0, signal);
     this.#zones = new Zones(readGrants(gateway.view));
     this.agreement = new SourceAgreement({
-      ...{ gateway, phases, reader, evidence, throttles, tokenGiven, signal },
+      gateway,
+      phases,
+      reader,
+      evidence,
+      throttles,
+      tokenGiven,
+      signal,
       sourceId: settings.sourceId,
       identityMs: limits.identityMs,
       onTimeline: () => this.#rebase(),
     });
     this.canary = new Canary(gateway, reader, signal, limits.canaryMs);
     this.#deps = {
-      ...{ gateway, phases, reader, limits, evidence, throttles, signal },
+      gateway,
+      phases,
+      reader,
+      limits,
+      evidence,
+      throttles,
+      signal,
       requests: this.#requests,
       source: () => this.agreement.facts,
       timeline: () => this.agreement.timeline,

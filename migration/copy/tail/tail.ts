@@ -206,7 +206,10 @@ class LiveTail implements Tail {
     const isLooked = leaves.every((leaf) => leaf.comparedAtMs >= 0 || leaf.absenceIgnored !== null);
     const isKnown = backfilled && isLooked && trouble === undefined && this.#paused === undefined;
     return {
-      ...{ backfilled, items, itemsTotal, problem },
+      backfilled,
+      items,
+      itemsTotal,
+      problem,
       bytes: compared.reduce((sum, leaf) => sum + leaf.bytes, 0),
       itemsPerSecond: rate.perSecond,
       etaMs: backfilled ? 0 : rate.etaMs,

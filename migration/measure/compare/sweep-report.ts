@@ -149,7 +149,9 @@ function shownEntry(redactor: Redactor, entry: SideEntry | undefined): ReportSam
   if (entry === undefined) return null;
   const { length, content, modifyIndex, flags, session, text } = entry;
   return {
-    ...{ length, hmac: redactor.hmac(content), modifyIndex },
+    length,
+    hmac: redactor.hmac(content),
+    modifyIndex,
     ...(entry.kind === 'kv' ? { flags: String(flags), held: session !== '' } : {}),
     ...(redactor.mode === 'revealed' && text !== null ? { text } : {}),
   };

@@ -201,7 +201,14 @@ function coverageOf(
 function sweepOf(sweep: SweepEvidence): NonNullable<Report['coverage']['sweeps']>[number] {
   const { of, prefix, throughIndex, compared, persistent, transient, indeterminate, unchecked } = sweep;
   return {
-    ...{ of, prefix, throughIndex, compared, persistent, transient, indeterminate, unchecked },
+    of,
+    prefix,
+    throughIndex,
+    compared,
+    persistent,
+    transient,
+    indeterminate,
+    unchecked,
     startedAt: iso(sweep.startedMs),
     finishedAt: iso(sweep.finishedMs),
     filtered: sweep.filtered,

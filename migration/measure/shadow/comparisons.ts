@@ -181,7 +181,9 @@ export class Comparisons {
         const version = question.key === undefined ? undefined : source.entries.get(question.key)?.version;
         const open: Open = {
           client: { ...client, answer: withEntry(client.answer, sampledId(question, difference)) },
-          ...{ version, difference, failures: 0 },
+          version,
+          difference,
+          failures: 0,
           ...sampledSides(question, difference, look),
         };
         if (recheckDelaysMs.length === 0) {

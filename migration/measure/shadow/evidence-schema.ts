@@ -58,7 +58,10 @@ const cell = z.object({
 const scopeEvidence = z.object({
   ...scope,
   coverage: z.object({
-    ...{ reads: count, writes: count, sampled: count, keys: z.array(count).max(1_000) },
+    reads: count,
+    writes: count,
+    sampled: count,
+    keys: z.array(count).max(1_000),
     // Older gateways do not count it.
     busy: count.default(0),
   }),

@@ -107,7 +107,9 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   const evidence = new Evidence(
     {
       gateway: { id: gateway.nodeId, name: gateway.nodeName, region: own?.region ?? '' },
-      ...{ rules: { version, sha256 }, redaction: redaction(), sampling: sampling() },
+      rules: { version, sha256 },
+      redaction: redaction(),
+      sampling: sampling(),
     },
     clock.now(),
   );
@@ -128,7 +130,9 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   });
   const sourceVersions = new SourceVersions(monoMs());
   const gatewayReader = openGatewayReader({
-    ...{ gateway, routes: options.routes, context: options.routeContext },
+    gateway,
+    routes: options.routes,
+    context: options.routeContext,
   });
   /** Names of the gateways' nodes, as they are here and as they are shown at the source. */
   const gatewayNodes = (): ReadonlySet<string> => {
@@ -136,15 +140,28 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     return new Set(names.flatMap((name) => [name, `${gatewayNodePrefix}${name}`]));
   };
   const guarantees = new ClientGuarantees({
-    ...{ evidence, redactor, gatewayVersions, clock, linearizablePercent },
+    evidence,
+    redactor,
+    gatewayVersions,
+    clock,
+    linearizablePercent,
     ruleOf: (key) => phases.ofKey(key),
   });
   const openComparisons = (asked: SourceAsker): Comparisons => {
     const shared = { evidence, queue, gatewayVersions, clock, monoMs };
     return new Comparisons({
-      ...{ ...shared, redactor, recheckDelaysMs, noisePercent, random: gateway.random },
+      ...shared,
+      redactor,
+      recheckDelaysMs,
+      noisePercent,
+      random: gateway.random,
       bothSides: new BothSides({
-        ...{ ...shared, source: asked, gatewayReader, sourceVersions, gatewayNodes, ownToken },
+        ...shared,
+        source: asked,
+        gatewayReader,
+        sourceVersions,
+        gatewayNodes,
+        ownToken,
         callerOf: context.callerOf ?? (() => unrestricted),
       }),
       isCompared: (question) => isCompared(ruleOfRead(phases, question)?.phase ?? 'final'),
@@ -155,8 +172,20 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   const agreement = new AgreementProbe(gateway, evidence);
   const fleetSecret = new FleetSecret(gateway, redactor);
   const intake = new Intake({
-    ...{ gateway, phases, evidence, redactor, queue, isSampledKey, gatewayNodes },
-    ...{ gatewayVersions, sourceVersions, guarantees, comparisons, visibility, agreement, agreementPercent },
+    gateway,
+    phases,
+    evidence,
+    redactor,
+    queue,
+    isSampledKey,
+    gatewayNodes,
+    gatewayVersions,
+    sourceVersions,
+    guarantees,
+    comparisons,
+    visibility,
+    agreement,
+    agreementPercent,
     rate: new AdaptiveRate(monoMs, options.load ?? eventLoopLoad()),
   });
   gateway.metrics.gauge('shadow.waiting', () => queue.waiting + intake.waiting);
@@ -274,14 +303,26 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
       if (source === undefined) {
         const nowMs = clock.now();
         return {
-          ...{ of, prefix, startedMs: nowMs, finishedMs: nowMs, throughIndex: 0 },
-          ...{ ...countsOf(undefined), ignored: {}, failure: 'this gateway has no source configured' },
+          of,
+          prefix,
+          startedMs: nowMs,
+          finishedMs: nowMs,
+          throughIndex: 0,
+          ...countsOf(undefined),
+          ignored: {},
+          failure: 'this gateway has no source configured',
         };
       }
       const result = await verify(
         {
-          ...{ gateway, source, gatewayReader, queue, recheckDelaysMs, gatewayNodes: gatewayNodes() },
-          ...{ token: ownToken, address: settings.source?.addresses[0] ?? 'the source' },
+          gateway,
+          source,
+          gatewayReader,
+          queue,
+          recheckDelaysMs,
+          gatewayNodes: gatewayNodes(),
+          token: ownToken,
+          address: settings.source?.addresses[0] ?? 'the source',
           ...(onDone === undefined ? {} : { onDone }),
         },
         of,

@@ -44,14 +44,22 @@ export async function verify(
     ignore: (rule, count) => (ignored[rule] = (ignored[rule] ?? 0) + count),
   };
   const connection = sourceConnection({
-    ...{ source: options.source, address: options.address, token: options.token },
-    ...{ untilAllowed: () => queue.untilAllowed(), signal: queue.signal },
+    source: options.source,
+    address: options.address,
+    token: options.token,
+    untilAllowed: () => queue.untilAllowed(),
+    signal: queue.signal,
   });
   const source = withoutGatewaysOwn(new HttpConsulReader(connection), own);
   const startedMs = gateway.clock.now();
   let throughIndex = 0;
   const evidenceOf = (result: SweepResult | undefined, failure: string): SweepEvidence => ({
-    ...{ of, prefix, startedMs, finishedMs: gateway.clock.now(), throughIndex, failure },
+    of,
+    prefix,
+    startedMs,
+    finishedMs: gateway.clock.now(),
+    throughIndex,
+    failure,
     ...countsOf(result),
     ignored: { ...result?.ignored, ...ignored },
   });

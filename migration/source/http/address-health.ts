@@ -56,8 +56,12 @@ export class AddressHealth {
   constructor(options: AddressHealthOptions) {
     this.#options = options;
     this.#addresses = Array.from({ length: options.count }, () => ({
-      ...{ heardMs: Number.NEGATIVE_INFINITY, isInTrouble: false, isProbed: false, tries: 0 },
-      ...{ requests: sharedController(), retry: undefined },
+      heardMs: Number.NEGATIVE_INFINITY,
+      isInTrouble: false,
+      isProbed: false,
+      tries: 0,
+      requests: sharedController(),
+      retry: undefined,
     }));
   }
 

@@ -82,7 +82,9 @@ export class Transport {
     this.#countMoved = gateway.metrics.counter('proxy.moved_on');
     this.#targets = settings.addresses.map((address) => targetOf(address, settings));
     this.#health = new AddressHealth({
-      ...{ count: this.#targets.length, monoMs: gateway.monoMs, noticeMs: settings.noticeMs },
+      count: this.#targets.length,
+      monoMs: gateway.monoMs,
+      noticeMs: settings.noticeMs,
       probe: (at, signal) => this.#probe(at, signal),
       onChange: (at, isInTrouble) => this.#changed(at, isInTrouble),
     });

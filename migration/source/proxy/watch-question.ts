@@ -50,7 +50,9 @@ export function watchOf(request: UpstreamRequest): WatchAsked | undefined {
 export function pollOf(question: WatchQuestion, index: bigint, waitMs: number): UpstreamRequest {
   const { path, query, headers } = question;
   return {
-    ...{ method: 'GET', headers, body: undefined },
+    method: 'GET',
+    headers,
+    body: undefined,
     path: `${path}?${query === '' ? '' : `${query}&`}index=${index}&wait=${waitMs}ms`,
     blocksMs: waitMs * (1 + 1 / jitterFraction),
   };

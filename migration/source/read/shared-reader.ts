@@ -19,7 +19,10 @@ export function sharedRequester(source: SourceAsker, token: string, address = 't
     address,
     request: async ({ method, path, body, bytesMax, blocksMs, signal }) => {
       const answer = await source.ask({
-        ...{ method, path, token, bytesMax },
+        method,
+        path,
+        token,
+        bytesMax,
         ...(body === undefined ? {} : { body }),
         ...(blocksMs === undefined ? {} : { blocksMs }),
         ...(signal === undefined ? {} : { signal }),

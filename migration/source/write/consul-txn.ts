@@ -108,7 +108,10 @@ export function entryOf(result: JsonObject | undefined, value: Uint8Array): KvEn
     return undefined;
   }
   return {
-    ...{ key, value, createIndex, modifyIndex },
+    key,
+    value,
+    createIndex,
+    modifyIndex,
     flags: typeof flags === 'bigint' ? flags : BigInt(typeof flags === 'number' ? flags : 0),
     session: typeof session === 'string' ? session : '',
     lockIndex: typeof lockIndex === 'number' ? lockIndex : 0,

@@ -108,7 +108,9 @@ export class TermKeys {
     const value = Buffer.from(String(of.term)).toString('base64');
     const operation = { KV: { Verb: 'cas', Key: termKey(of.prefix), Value: value, Index: index } };
     const answer = await this.#source.ask({
-      ...{ method: 'PUT', path: '/v1/txn', token: this.#token() },
+      method: 'PUT',
+      path: '/v1/txn',
+      token: this.#token(),
       body: txnBody([], [JSON.stringify(operation)], []),
     });
     if (answer.kind !== 'answer') return { kind: 'trouble', why: answer.why, denied: false };

@@ -330,7 +330,11 @@ function bootstrap(scope: WriteScope, order: AclBootstrapOrder): AclOutcome {
     by === 'configured' ? 'Initial Management Token' : 'Bootstrap Token (Global Management)';
   const ids = { accessorId, secretId };
   write(scope, 'token', accessorId, {
-    ...{ ...withoutGrants, ...ids, description, createTime, legacyType: 'management' },
+    ...withoutGrants,
+    ...ids,
+    description,
+    createTime,
+    legacyType: 'management',
     policies: [managementPolicyId],
   });
   if (before === undefined || by !== 'configured') write(scope, 'bootstrap', '', { accessorId });
@@ -338,8 +342,15 @@ function bootstrap(scope: WriteScope, order: AclBootstrapOrder): AclOutcome {
 }
 
 const withoutGrants = {
-  ...{ policies: [], roles: [], serviceIdentities: [], nodeIdentities: [], templatedPolicies: [] },
-  ...{ local: false, authMethod: '', expirationTime: '', expiresMs: 0 },
+  policies: [],
+  roles: [],
+  serviceIdentities: [],
+  nodeIdentities: [],
+  templatedPolicies: [],
+  local: false,
+  authMethod: '',
+  expirationTime: '',
+  expiresMs: 0,
   ...({ legacyType: '', legacyRules: '' } as const),
 };
 

@@ -65,7 +65,9 @@ function makeStep(scope: WriteScope, context: MigrationContext, command: Migrati
   if ('kind' in plan) return plan;
   const { zone, grants } = plan;
   const rule: PhaseRule = {
-    ...{ of, prefix, phase },
+    of,
+    prefix,
+    phase,
     step: (held?.step ?? 0) + 1,
     term: grants.reduce((highest, { term }) => Math.max(highest, term), held?.term ?? zone.value.term),
     sinceMs: scope.nowMs,

@@ -11,10 +11,18 @@ const settings = {
 };
 const newest = { acl: { ...settings, tokens: { ...tokens, initial_management: 'a', agent_recovery: 'b' } } };
 const oldest = {
-  ...{ acl_datacenter: 'dc1', acl_default_policy: 'deny', acl_down_policy: 'deny', acl_ttl: '7s' },
-  ...{ acl_enable_key_list_policy: true, enable_acl_replication: true, acl_enforce_version_8: true },
-  ...{ acl_master_token: 'a', acl_agent_master_token: 'b', acl_agent_token: 'c' },
-  ...{ acl_token: 'd', acl_replication_token: 'e' },
+  acl_datacenter: 'dc1',
+  acl_default_policy: 'deny',
+  acl_down_policy: 'deny',
+  acl_ttl: '7s',
+  acl_enable_key_list_policy: true,
+  enable_acl_replication: true,
+  acl_enforce_version_8: true,
+  acl_master_token: 'a',
+  acl_agent_master_token: 'b',
+  acl_agent_token: 'c',
+  acl_token: 'd',
+  acl_replication_token: 'e',
 };
 
 test.each([

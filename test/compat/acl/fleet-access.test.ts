@@ -34,8 +34,13 @@ describe("the fleet's own tokens", () => {
 
   function open(): FleetAccess {
     return new FleetAccess({
-      ...{ view: state.store, datacenter: 'dc1', nodeName: 'gateway', defaultPolicy: 'deny' },
-      ...{ keyListPolicy: false, downPolicy: 'extend-cache', nowMs: () => nowMs },
+      view: state.store,
+      datacenter: 'dc1',
+      nodeName: 'gateway',
+      defaultPolicy: 'deny',
+      keyListPolicy: false,
+      downPolicy: 'extend-cache',
+      nowMs: () => nowMs,
       tokens: new AgentTokens({ agent_recovery: 'rescue' }, undefined),
       catchUp: new CatchUp({
         confirm: () => {

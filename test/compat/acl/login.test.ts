@@ -83,7 +83,9 @@ describe('a login', () => {
       ClaimMappings: { sub: 'name', '/a/b': 'deep', n: 'number' },
     };
     expect(await login(config, jwt({ sub: 'Bob', a: { b: 'c' }, n: 5 }))).toEqual({
-      ...{ 'value.name': 'Bob', 'value.deep': 'c', 'value.number': '5' },
+      'value.name': 'Bob',
+      'value.deep': 'c',
+      'value.number': '5',
     });
     const stranger = generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey;
     const unsigned = `${part({ alg: 'none' })}.${part({ iat: now, sub: 'Bob' })}.`;
@@ -153,11 +155,9 @@ describe('a login', () => {
 
   test('gets what all matching rules bind, with names of its claims in lower case', async () => {
     const config = {
-      ...{
-        JWTValidationPubKeys: [pem],
-        ClaimMappings: { sub: 'name' },
-        ListClaimMappings: { groups: 'groups' },
-      },
+      JWTValidationPubKeys: [pem],
+      ClaimMappings: { sub: 'name' },
+      ListClaimMappings: { groups: 'groups' },
     };
     const rules = [
       rule({ bindName: 'svc-${value.name}', selector: '"g" in list.groups' }),
@@ -208,7 +208,9 @@ describe('a login', () => {
     }));
     asked.length = 0;
     expect((await opened.value.identify('good')).variables).toEqual({
-      ...{ 'serviceaccount.namespace': 'shop', 'serviceaccount.name': 'frontend', 'serviceaccount.uid': 'u' },
+      'serviceaccount.namespace': 'shop',
+      'serviceaccount.name': 'frontend',
+      'serviceaccount.uid': 'u',
     });
     expect(asked.every((each) => each.endsWith(' Bearer reviewer'))).toBe(true);
     await expect(opened.value.identify('bad')).rejects.toThrow('service account jwt not valid');

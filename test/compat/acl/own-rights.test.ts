@@ -24,7 +24,8 @@ describeRealConsul("what a fleet's own token shows and changes", () => {
     Promise.all(
       agents.map(async ({ url }) => {
         const response = await fetch(`${url}${path}`, {
-          ...{ method, headers: { 'X-Consul-Token': token } },
+          method,
+          headers: { 'X-Consul-Token': token },
           ...(body === undefined ? {} : { body: typeof body === 'string' ? body : JSON.stringify(body) }),
         });
         return { status: response.status, text: await response.text() };
@@ -58,7 +59,9 @@ describeRealConsul("what a fleet's own token shows and changes", () => {
             await makeAtBoth('/v1/acl/role', { Name, Policies: [{ Name: `${Name}-role` }] });
           }
           await makeAtBoth('/v1/acl/token', {
-            ...{ SecretID, Policies: [{ Name }], Roles: ofRole === null ? [] : [{ Name }] },
+            SecretID,
+            Policies: [{ Name }],
+            Roles: ofRole === null ? [] : [{ Name }],
             ServiceIdentities: service === null ? [] : [{ ServiceName: service }],
           });
           for (const [method, path, body] of [

@@ -52,7 +52,9 @@ async function statusesOf({ SecretID }: Token): Promise<readonly number[]> {
 
 test("a token of Vault's secrets engine works until its lease is revoked", async () => {
   const token = await gateway.json<Token>('/v1/acl/token', {
-    ...{ ...newToken, Description: 'Vault app token 1', Policies },
+    ...newToken,
+    Description: 'Vault app token 1',
+    Policies,
     ServiceIdentities: [{ ServiceName: 'web', Datacenters: ['dc1'] }],
     NodeIdentities: [{ NodeName: 'n1', Datacenter: 'dc1' }],
   });
@@ -65,9 +67,14 @@ test("Nomad's services and tasks log in by its key set, and each gets its own ri
   const AuthMethod = 'nomad-workloads';
   const claims = ['consul_namespace', 'nomad_namespace', 'nomad_service', 'nomad_task'];
   await gateway.json('/v1/acl/auth-method', {
-    ...{ ...unset, Name: AuthMethod, Type: 'jwt', DisplayName: AuthMethod, TokenLocality: 'local' },
+    ...unset,
+    Name: AuthMethod,
+    Type: 'jwt',
+    DisplayName: AuthMethod,
+    TokenLocality: 'local',
     Config: {
-      ...{ BoundAudiences: ['consul.io'], JWTSupportedAlgs: ['RS256'] },
+      BoundAudiences: ['consul.io'],
+      JWTSupportedAlgs: ['RS256'],
       ClaimMappings: Object.fromEntries(claims.map((name) => [name, name])),
       JWKSURL: `http://127.0.0.1:${(nomad.address() as AddressInfo).port}/.well-known/jwks.json`,
     },

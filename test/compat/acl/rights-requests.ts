@@ -31,11 +31,9 @@ export const contents: readonly (readonly [method: string, path: string, body: u
           'PUT',
           '/v1/catalog/register',
           {
-            ...{
-              Node: node,
-              Address: '127.0.0.9',
-              Service: { ID: `${service}1`, Service: service, Port: 80 },
-            },
+            Node: node,
+            Address: '127.0.0.9',
+            Service: { ID: `${service}1`, Service: service, Port: 80 },
             Checks: [
               { Node: node, CheckID: `on-${node}`, Name: 'node', Status: 'passing' },
               {

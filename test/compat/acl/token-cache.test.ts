@@ -177,7 +177,8 @@ test('a silent store is asked once in each time to live about a known token', as
 test('where the store wants it, lists of keys take the right to list', async () => {
   store.keyListPolicy = true;
   store.policies.set('p1', {
-    ...{ id: 'p1', datacenters: [] },
+    id: 'p1',
+    datacenters: [],
     rules: 'key_prefix "a/" { policy = "read" } key_prefix "b/" { policy = "list" }',
   });
   const resolution = await cacheWith('extend-cache').resolve('s1');

@@ -56,13 +56,14 @@ describeRealConsul('what a token shows and changes', () => {
       },
     };
     const tokens = new TokenCache({
-      ...{
-        store: new SourceTokens(asker, management),
-        datacenter: 'dc1',
-        defaultPolicy: 'deny',
-        keyListPolicy: false,
-      },
-      ...{ tokenTtlMs: 30_000, policyTtlMs: 30_000, roleTtlMs: 30_000, downPolicy: 'extend-cache' },
+      store: new SourceTokens(asker, management),
+      datacenter: 'dc1',
+      defaultPolicy: 'deny',
+      keyListPolicy: false,
+      tokenTtlMs: 30_000,
+      policyTtlMs: 30_000,
+      roleTtlMs: 30_000,
+      downPolicy: 'extend-cache',
       monoMs: () => performance.now(),
       nowMs: () => Date.now(),
       sleep: () => new Promise(() => {}),

@@ -50,9 +50,17 @@ describe("the agent's own node", () => {
     const first = await AgentFixture.start();
     const id = '22222222-c116-4fe6-0c17-c4038ba4e561';
     const check = {
-      ...{ node: 'n1', checkId: 'serfHealth', name: 'Serf Health Status', status: 'passing', notes: '' },
-      ...{ output: 'Agent alive and reachable', serviceId: '', serviceName: '', serviceTags: [] },
-      ...{ type: '', definition: '' },
+      node: 'n1',
+      checkId: 'serfHealth',
+      name: 'Serf Health Status',
+      status: 'passing',
+      notes: '',
+      output: 'Agent alive and reachable',
+      serviceId: '',
+      serviceName: '',
+      serviceTags: [],
+      type: '',
+      definition: '',
     } as const;
     await first.commit({ kind: 'member-health', node: 'n1', check: undefined });
     await first.commit({

@@ -79,7 +79,9 @@ function gce(): Promise<unknown> {
   };
   writeFileSync(file, JSON.stringify(account));
   const instance = (host: number, more: object = {}): object => ({
-    ...{ status: 'RUNNING', zone: 'https://x/zones/europe-west1-b', tags: { items: ['consul'] } },
+    status: 'RUNNING',
+    zone: 'https://x/zones/europe-west1-b',
+    tags: { items: ['consul'] },
     networkInterfaces: [{ networkIP: `10.1.0.${host}` }],
     ...more,
   });
@@ -158,11 +160,10 @@ async function k8s(): Promise<unknown> {
   writeFileSync(
     file,
     JSON.stringify({
-      ...{
-        clusters: [{ name: 'c', cluster: { server, 'certificate-authority': join(dir, 'ca.pem') } }],
-        users: [{ name: 'u', user: {} }],
-      },
-      ...{ contexts: [{ name: 'x', context: names }], 'current-context': 'x' },
+      clusters: [{ name: 'c', cluster: { server, 'certificate-authority': join(dir, 'ca.pem') } }],
+      users: [{ name: 'u', user: {} }],
+      contexts: [{ name: 'x', context: names }],
+      'current-context': 'x',
     }),
   );
   const entry = `provider=k8s kubeconfig=${file} label_selector="app=consul"`;

@@ -9,7 +9,9 @@ import { comparable, type ComparableResponse } from './comparable-response.ts';
 const config = { node_name: 'agent-one', dns_config: { service_ttl: { db: '7s' }, node_ttl: '3s' } };
 
 const instance = (Node: string, Address: string, service: object): object => ({
-  ...{ Node, Address, Service: service },
+  Node,
+  Address,
+  Service: service,
 });
 
 const registrations: readonly object[] = [
@@ -27,7 +29,8 @@ const queries: readonly object[] = [
   { Name: 'empty', Service: { Service: 'none', Failover: { NearestN: 3, Datacenters: ['dc9'] } } },
   { Name: 'by-ip', Service: { Service: 'db', Near: '_ip' } },
   {
-    ...{ Name: 'find-', Template: { Type: 'name_prefix_match', Regexp: '^find-([a-z]+)$' } },
+    Name: 'find-',
+    Template: { Type: 'name_prefix_match', Regexp: '^find-([a-z]+)$' },
     Service: { Service: '${match(1)}', Tags: ['primary'] },
   },
 ];
@@ -81,7 +84,8 @@ describeRealConsul('names of prepared queries', () => {
   test('the form of RFC 2782 works, as in newer versions of Consul', async () => {
     const [, gateway] = agents;
     const { packet } = await ask({
-      ...{ name: '_primary._tcp.query.consul', type: 'SRV' },
+      name: '_primary._tcp.query.consul',
+      type: 'SRV',
       port: gateway?.ports.dns as number,
     });
     expect(packet.answers).toMatchObject([{ ttl: 90, data: { port: 5432 } }]);

@@ -12,9 +12,22 @@ import { originOf } from '../../support/fleet.ts';
 
 function conflict(id: number, key: string, over: Partial<SetAside> = {}): SetAside {
   return {
-    ...{ id, kind: Kind.kv, key, ix: null, term: 1, timeline: 0, stamp: 1, born: 1 },
+    id,
+    kind: Kind.kv,
+    key,
+    ix: null,
+    term: 1,
+    timeline: 0,
+    stamp: 1,
+    born: 1,
     value: encodeKv({ flags: 3n, lockIndex: 4, session: 'gone', value: new TextEncoder().encode(`v${id}`) }),
-    ...{ origin: originOf('b'), seq: id, zone: '', zoneTerm: 2, atUs: 1, why: '', replayed: false },
+    origin: originOf('b'),
+    seq: id,
+    zone: '',
+    zoneTerm: 2,
+    atUs: 1,
+    why: '',
+    replayed: false,
     ...over,
   };
 }
@@ -86,9 +99,11 @@ describe('replaying conflicts', () => {
     answer = () => notOwned;
     expect(await replayConflicts(orders, ['1'])).toEqual([
       {
-        ...{ id: '1', key: 'a' },
+        id: '1',
+        key: 'a',
         outcome: {
-          ...{ kind: 'refused', status: 500 },
+          kind: 'refused',
+          status: 500,
           message: 'No cluster leader: zone "eu/" is owned by x (owned by another gateway)',
         },
       },

@@ -40,7 +40,9 @@ function register(nth: number): void {
     ['hub', `s${nth}`],
   ]) {
     write('/v1/catalog/register', {
-      ...{ Node, Address: mark, Service: { Service, Tags: [mark], Connect: { Native: true } } },
+      Node,
+      Address: mark,
+      Service: { Service, Tags: [mark], Connect: { Native: true } },
       Check: { CheckID: Service, ServiceID: Service, Name: mark, Status: nth % 2 ? 'passing' : 'warning' },
     });
   }

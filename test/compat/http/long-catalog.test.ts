@@ -34,7 +34,9 @@ function register(nth: number): void {
   const [Node, mark] = [`n${nth}`, `r${++registrations}`];
   write('/v1/catalog/deregister', { Node });
   write('/v1/catalog/register', {
-    ...{ Node, Address: mark, NodeMeta: { half: String(nth % 2) } },
+    Node,
+    Address: mark,
+    NodeMeta: { half: String(nth % 2) },
     Service: { Service: `s${nth}`, Tags: [mark] },
     Check: { CheckID: 'serfHealth', Name: mark, Status: 'passing' },
   });

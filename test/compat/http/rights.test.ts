@@ -87,8 +87,13 @@ test.each([
   ['with a password for a proxy', '', 'Basic YTpi'],
 ])('a request %s has none in another datacenter either', (_, raw, authorization) => {
   const request = {
-    ...{ method: 'GET', path: '/v1/kv/a', rest: 'a', body: new Uint8Array(), remoteAddress: '' },
-    ...{ query: { raw, has: () => raw !== '' }, caller: undefined },
+    method: 'GET',
+    path: '/v1/kv/a',
+    rest: 'a',
+    body: new Uint8Array(),
+    remoteAddress: '',
+    query: { raw, has: () => raw !== '' },
+    caller: undefined,
     header: (name: string) => (name === 'authorization' ? authorization : undefined),
   } as unknown as Parameters<typeof packRequest>[0];
   const headersWith = (token: string): unknown =>
@@ -128,10 +133,14 @@ test('an answer without an end ends with the right to it', async () => {
   jest.useFakeTimers({ doNotFake: notFaked });
   try {
     const endless: Route = {
-      ...{ path: '/v1/endless', common: 'none', state: 'same', guard: needsOperator },
+      path: '/v1/endless',
+      common: 'none',
+      state: 'same',
+      guard: needsOperator,
       methods: {
         GET: () => ({
-          ...{ kind: 'stream', contentType: 'text/plain' },
+          kind: 'stream',
+          contentType: 'text/plain',
           start: (sink) => {
             sink('begun');
             return () => undefined;

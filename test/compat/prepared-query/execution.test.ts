@@ -32,7 +32,9 @@ function gatewayWith(ports: Partial<ExecutionPorts> = {}) {
   });
   const routes = [...preparedQueryRoutes, ...catalogRoutes];
   state.request(routes, 'PUT', '/v1/catalog/register', {
-    ...{ Node: 'a', Address: '10.0.0.1', Service: { Service: 'redis', Port: 1 } },
+    Node: 'a',
+    Address: '10.0.0.1',
+    Service: { Service: 'redis', Port: 1 },
   });
   const create = (query: object): string => {
     const { status, body } = state.request(routes, 'POST', '/v1/query', query);
@@ -67,7 +69,7 @@ test('a query for the service mesh, which only a Consul can have made, is refuse
   const query = decodeDefinition(new GoFields({ Name: 'mesh', Service: service }, 'PreparedQuery'), id);
   state.step({ kind: 'prepared-query-put', query, isNew: true });
   expect(await ask('/v1/query/mesh/execute')).toEqual({
-    ...{ status: 500 },
+    status: 500,
     body: "prepared query 'mesh' is for the service mesh, which gateways do not have",
   });
 });
@@ -136,7 +138,10 @@ test('where this datacenter has no healthy instance the next one is asked, with 
   });
   const { status, body } = await ask('/v1/query/db/execute?stale');
   expect({ status, ...(JSON.parse(body) as object) }).toMatchObject({
-    ...{ status: 200, Datacenter: 'dc3', Failovers: 2, Nodes: [entry] },
+    status: 200,
+    Datacenter: 'dc3',
+    Failovers: 2,
+    Nodes: [entry],
   });
   expect(JSON.parse((await ask('/v1/query/own/execute')).body)).toMatchObject({ Failovers: 1 });
   expect(asked).toEqual([
@@ -148,7 +153,10 @@ test('where this datacenter has no healthy instance the next one is asked, with 
 
 test('instances of other datacenters have their wan addresses where the configuration wants them', async () => {
   const Service = {
-    ...{ ID: 'db', Service: 'db', Address: '10.0.0.3', Port: 2 },
+    ID: 'db',
+    Service: 'db',
+    Address: '10.0.0.3',
+    Port: 2,
     TaggedAddresses: { wan: { Address: '192.0.2.3', Port: 20 } },
   };
   const Node = { Node: 'b', Address: '10.0.0.2', TaggedAddresses: { lan: '10.0.0.2', wan: '192.0.2.2' } };
@@ -168,12 +176,14 @@ test('instances of other datacenters have their wan addresses where the configur
 test('a failover target that is a peer is refused, and one that is a datacenter is not', async () => {
   const { state, routes, create } = gatewayWith();
   const query = (target: object): object => ({
-    ...{ Name: 'q', Service: { Service: 'db', Failover: { Targets: [target] } } },
+    Name: 'q',
+    Service: { Service: 'db', Failover: { Targets: [target] } },
   });
   const createRoute = preparedQueryRoutes[0]?.methods.POST;
   const refused = createRoute?.(apiRequest('POST', '/v1/query', query({ Peer: 'far' })), state.context);
   expect(refused?.kind === 'deferred' && (await refused.reply)).toMatchObject({
-    ...{ status: 500, body: expect.stringContaining("the failover target 'far' is a peer") },
+    status: 500,
+    body: expect.stringContaining("the failover target 'far' is a peer"),
   });
   create(query({ Datacenter: 'dc2' }));
   expect(state.request(routes, 'GET', '/v1/query').body).toContain(

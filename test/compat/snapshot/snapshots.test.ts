@@ -212,8 +212,12 @@ describe('snapshots', () => {
     mkdirSync(left);
     writeFileSync(join(left, 'state.bin'), 'half');
     const options = {
-      ...{ backup: async () => undefined, directory: left, highestIndex: () => 1, nowMs: () => 1 },
-      ...{ view: new MemoryStore(), turns: new Turns(() => 0) },
+      backup: async () => undefined,
+      directory: left,
+      highestIndex: () => 1,
+      nowMs: () => 1,
+      view: new MemoryStore(),
+      turns: new Turns(() => 0),
     };
     const facts = {
       nodeName: 'a',

@@ -395,7 +395,8 @@ test('many clients are woken in turns, each once, also where one of them fails',
   const [woken, before]: [number[], number[]] = [[], []];
   const defects: unknown[] = [];
   const live = new LiveQueries({
-    ...{ view: machine.store, memoBytesMax: 1024 * 1024 },
+    view: machine.store,
+    memoBytesMax: 1024 * 1024,
     onDefect: (error) => defects.push(error),
     inTurn: async (work) => {
       before.push(await Promise.resolve(woken.length));

@@ -184,7 +184,11 @@ function run(gateway: Gateway, steps: readonly Step[]): void {
         break;
       case 'ask': {
         const client: Client = {
-          ...{ read: one.read, right: new Set<string>(), got: [], index: beforeAll, waiter: undefined },
+          read: one.read,
+          right: new Set<string>(),
+          got: [],
+          index: beforeAll,
+          waiter: undefined,
         };
         clients.push(client);
         ask(client);

@@ -13,22 +13,27 @@ function jwt(claims: object): string {
 }
 
 export const authMethod = {
-  ...{ Name: 'idp', Type: 'jwt', Description: 'd', MaxTokenTTL: '5m' },
+  Name: 'idp',
+  Type: 'jwt',
+  Description: 'd',
+  MaxTokenTTL: '5m',
   Config: {
-    ...{ JWTValidationPubKeys: [publicKey.export({ type: 'spki', format: 'pem' })], BoundIssuer: 'issuer' },
-    ...{
-      BoundAudiences: ['consul'],
-      ClaimMappings: { sub: 'name' },
-      ListClaimMappings: { groups: 'groups' },
-    },
+    JWTValidationPubKeys: [publicKey.export({ type: 'spki', format: 'pem' })],
+    BoundIssuer: 'issuer',
+    BoundAudiences: ['consul'],
+    ClaimMappings: { sub: 'name' },
+    ListClaimMappings: { groups: 'groups' },
   },
 };
 export const login = (claims: object): object => ({
-  ...{ AuthMethod: 'idp', BearerToken: jwt(claims), Meta: { b: '1', a: '2' } },
+  AuthMethod: 'idp',
+  BearerToken: jwt(claims),
+  Meta: { b: '1', a: '2' },
 });
 
 const keptService = {
-  ...{ Name: 'kept', Port: 1 },
+  Name: 'kept',
+  Port: 1,
   Check: { CheckID: 'kept-check', TTL: '10m', Status: 'passing' },
 };
 
@@ -53,7 +58,8 @@ const missing: StepOptions = {
 const gone = (what: string): StepOptions => ({
   expect: { status: 200, body: 'true' },
   differs: {
-    ...{ id: 'acl-delete', at: ['status', 'body', 'header'] },
+    id: 'acl-delete',
+    at: ['status', 'body', 'header'],
     gateway: { status: 404, body: `Cannot find ${what} to delete` },
   },
 });
@@ -125,7 +131,9 @@ export const accessControl: Area = {
       put(
         '/v1/acl/token',
         {
-          ...{ Description: 'd', Policies: [{ Name: 'linked' }], Roles: [{ Name: 'role' }] },
+          Description: 'd',
+          Policies: [{ Name: 'linked' }],
+          Roles: [{ Name: 'role' }],
           ServiceIdentities: [{ ServiceName: 'web', Datacenters: ['dc1'] }, { ServiceName: 'api' }],
           NodeIdentities: [
             { NodeName: 'n', Datacenter: 'dc1' },
@@ -295,7 +303,9 @@ export const accessControl: Area = {
       put(
         '/v1/acl/binding-rule',
         {
-          ...{ AuthMethod: 'idp', BindType: 'service', BindName: 'svc-${value.name}' },
+          AuthMethod: 'idp',
+          BindType: 'service',
+          BindName: 'svc-${value.name}',
           Selector: '"dev" in list.groups',
         },
         { capture: { rule: '$.ID' }, expect: { status: 200 } },
@@ -315,7 +325,9 @@ export const accessControl: Area = {
       by(
         'anonymous',
         request('POST', '/v1/acl/login', login({ sub: 'Bob', groups: ['dev'] }), {
-          ...{ mask, capture: { secret: '$.SecretID' }, expect: { status: 200, body: 'svc-bob' } },
+          mask,
+          capture: { secret: '$.SecretID' },
+          expect: { status: 200, body: 'svc-bob' },
         }),
       ),
       request('POST', '/v1/acl/login', login({ sub: 'Eve', groups: [] }), {

@@ -19,13 +19,16 @@ const refused = (body: object | string, text: string | RegExp, status = 500): Re
 /** An instance of `redis` on a node of its own. */
 const redis = (node: string, fields: object = {}, more: object = {}): RequestStep =>
   put('/v1/catalog/register', {
-    ...{ Node: node, Address: '10.0.0.1', ...more },
+    Node: node,
+    Address: '10.0.0.1',
+    ...more,
     Service: { Service: 'redis', Port: 8000, ...fields },
   });
 
 const check = (node: string, id: string, status: string): RequestStep =>
   put('/v1/catalog/register', {
-    ...{ Node: node, Address: '10.0.0.1' },
+    Node: node,
+    Address: '10.0.0.1',
     Check: { CheckID: id, Name: id, Status: status, ServiceID: 'redis' },
   });
 
@@ -54,20 +57,18 @@ export const preparedQueries: Area = {
       get('/v1/query/<<id>>', { expect: { status: 200, body: '"Name":"web"' } }),
       get('/v1/query'),
       put('/v1/query/<<id>>', {
-        ...{ Name: 'Other', Token: 'secret', DNS: { TTL: '10s' } },
+        Name: 'Other',
+        Token: 'secret',
+        DNS: { TTL: '10s' },
         Service: {
-          ...{
-            Service: 'redis',
-            OnlyPassing: true,
-            Near: '_agent',
-            Tags: ['a', '!b'],
-            IgnoreCheckIDs: ['x'],
-          },
-          ...{
-            NodeMeta: { k: 'v', a: '1' },
-            ServiceMeta: {},
-            Failover: { NearestN: 2, Datacenters: ['dc2'] },
-          },
+          Service: 'redis',
+          OnlyPassing: true,
+          Near: '_agent',
+          Tags: ['a', '!b'],
+          IgnoreCheckIDs: ['x'],
+          NodeMeta: { k: 'v', a: '1' },
+          ServiceMeta: {},
+          Failover: { NearestN: 2, Datacenters: ['dc2'] },
         },
       }),
       get('/v1/query/<<id>>?pretty', { expect: { status: 200, body: '"OnlyPassing": true' } }),
@@ -213,7 +214,8 @@ export const preparedQueries: Area = {
       'a template answers all names with its prefix, the longest one first',
       redis('a', { Tags: ['v1'] }),
       create({
-        ...{ Name: 'geo-', Template: { Type: name, Regexp: String.raw`^geo-(.*?)-([^\-]+)$` } },
+        Name: 'geo-',
+        Template: { Type: name, Regexp: String.raw`^geo-(.*?)-([^\-]+)$` },
         Service: { Service: '${match(1)}', Tags: ['${match(2)}'], Near: '${name.suffix}' },
       }),
       get('/v1/query/geo-redis-v1/explain', { expect: { body: '"Tags":["v1"]' } }),
@@ -249,14 +251,16 @@ export const preparedQueries: Area = {
         { Failover: { Datacenters: ['${name.suffix}'] }, IgnoreCheckIDs: ['${match(1)}'] },
       ].flatMap((fields) => [
         create({
-          ...{ Name: 'q', Template: { Type: name, Regexp: '^q(.)' } },
+          Name: 'q',
+          Template: { Type: name, Regexp: '^q(.)' },
           Service: { Service: 'x', ...fields },
         }),
         get('/v1/query/qab/explain', { expect: { status: 200 } }),
         del('/v1/query/<<id>>'),
       ]),
       create({
-        ...{ Name: 'q', Template: { Type: name, RemoveEmptyTags: true } },
+        Name: 'q',
+        Template: { Type: name, RemoveEmptyTags: true },
         Service: { Service: 'x', Tags: ['', '${match(1)}', 'a'] },
       }),
       get('/v1/query/q/explain', { expect: { body: '"Tags":["a"]' } }),
@@ -285,7 +289,8 @@ export const preparedQueries: Area = {
       get('/v1/query/<<id>>', { differs: { id: 'same-prepared-query', at: ['body $[0].ModifyIndex'] } }),
       get('/v1/query/q/execute?connect=true', {
         differs: {
-          ...{ id: 'prepared-query-connect', at: ['status', 'body', 'header'] },
+          id: 'prepared-query-connect',
+          at: ['status', 'body', 'header'],
           gateway: { status: 501, body: 'connect needs the service mesh' },
         },
       }),
@@ -296,13 +301,15 @@ export const preparedQueries: Area = {
         { Name: 'mesh', Service: { Service: 'redis', Connect: true } },
         {
           differs: {
-            ...{ id: 'prepared-query-connect', at: ['status', 'body', 'header'] },
+            id: 'prepared-query-connect',
+            at: ['status', 'body', 'header'],
             gateway: { status: 500, body: 'Connect needs the service mesh' },
           },
         },
       ),
       get('/v1/query/mesh/explain', {
-        ...{ capture: { mesh: '$.Query.ID' }, captureElse: 'none' },
+        capture: { mesh: '$.Query.ID' },
+        captureElse: 'none',
         differs: { id: 'prepared-query-connect', at: ['status', 'body', 'header'], gateway: { status: 404 } },
       }),
       del('/v1/query/<<mesh>>', {

@@ -49,11 +49,20 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
     await fleet.delegate('ap/', 'g5');
     await fleet.delegate(taken, 'g4');
     const clients = new Clients({
-      ...{ gateways: fleet.gateways, prefixes, taken, rng: rng.split('clients') },
-      ...{ clientsPerGateway: 3, thinkMs: 40, patienceMs: 5000 },
+      gateways: fleet.gateways,
+      prefixes,
+      taken,
+      rng: rng.split('clients'),
+      clientsPerGateway: 3,
+      thinkMs: 40,
+      patienceMs: 5000,
     });
     const nemesis = new Nemesis({
-      ...{ fleet, zones: ['', 'us/', 'ap/'], taken, rng: rng.split('nemesis'), log },
+      fleet,
+      zones: ['', 'us/', 'ap/'],
+      taken,
+      rng: rng.split('nemesis'),
+      log,
       faults: options.faults ?? faultKinds,
     });
     log(`seed ${seed}: all see all`);

@@ -57,7 +57,10 @@ async function startSyslog(): Promise<void> {
 }
 
 const line = (message: string): LogLine => ({
-  ...{ level: 'warn', time: '2026-11-02T15:04:05.000Z', name: 'agent', message },
+  level: 'warn',
+  time: '2026-11-02T15:04:05.000Z',
+  name: 'agent',
+  message,
   fields: { port: 1 },
 });
 

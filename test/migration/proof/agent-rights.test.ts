@@ -20,7 +20,8 @@ async function ask(
   token = management,
 ): Promise<Answer> {
   const response = await fetch(`${url}${path}`, {
-    ...{ method, headers: { 'X-Consul-Token': token } },
+    method,
+    headers: { 'X-Consul-Token': token },
     ...(body === undefined ? {} : { body: JSON.stringify(body) }),
   });
   return { status: response.status, text: await response.text() };
@@ -28,7 +29,9 @@ async function ask(
 
 const check = (ID: string): object => ({ ID, Name: ID, TTL: '600s', Status: 'passing' });
 const service = (name: string): object => ({
-  ...{ ID: `own-${name}`, Name: name, Port: 80 },
+  ID: `own-${name}`,
+  Name: name,
+  Port: 80,
   Check: { CheckID: `of-${name}`, TTL: '600s', Status: 'passing' },
 });
 

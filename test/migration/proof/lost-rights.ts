@@ -29,7 +29,8 @@ export async function loseRights(log: (text: string) => void): Promise<readonly 
       'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" } ' +
       'session_prefix "" { policy = "write" } agent_prefix "" { policy = "read" } acl = "read"';
     const policy = await asMaster<{ ID: string }>('PUT', '/v1/acl/policy', {
-      ...{ Name: 'gateways', Rules: rules('write') },
+      Name: 'gateways',
+      Rules: rules('write'),
     });
     const { SecretID: token } = await asMaster<{ SecretID: string }>('PUT', '/v1/acl/token', {
       Policies: [{ ID: policy.ID }],
@@ -70,7 +71,9 @@ export async function loseRights(log: (text: string) => void): Promise<readonly 
     };
     await check('before');
     await asMaster('PUT', `/v1/acl/policy/${policy.ID}`, {
-      ...{ ID: policy.ID, Name: 'gateways', Rules: rules('deny') },
+      ID: policy.ID,
+      Name: 'gateways',
+      Rules: rules('deny'),
     });
     log('the token may not read app/hidden/ any more');
     await running.until('the source shows the token less', async () => {
@@ -97,7 +100,9 @@ export async function loseRights(log: (text: string) => void): Promise<readonly 
       .catch(() => problems.push(`status, gate and report tell of unreadable keys: ${JSON.stringify(told)}`));
     log(`without rights: ${JSON.stringify(told)}`);
     await asMaster('PUT', `/v1/acl/policy/${policy.ID}`, {
-      ...{ ID: policy.ID, Name: 'gateways', Rules: rules('write') },
+      ID: policy.ID,
+      Name: 'gateways',
+      Rules: rules('write'),
     });
     log('it may again');
     await source.ask('DELETE', '/v1/kv/app/hidden/0');

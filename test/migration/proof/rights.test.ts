@@ -94,7 +94,8 @@ describeRealConsul('rights while a Consul with ACLs is moved', () => {
     consul = await startRealConsul({
       config: {
         acl: {
-          ...{ enabled: true, default_policy: 'deny' },
+          enabled: true,
+          default_policy: 'deny',
           tokens: { master: management, agent: management, default: management },
         },
       },

@@ -57,8 +57,12 @@ export class Testbed {
     this.#servers = cluster.servers.map(({ name, agent }) => ({ name, client: new FleetClient(agent.url) }));
     this.clients = new KeyClients({
       endpoints: (prefix) => this.#endpoints(prefix),
-      ...{ record: this.record, rng: this.rng.split('clients'), prefixes },
-      ...{ count: options.clients, thinkMs: options.thinkMs, patienceMs: options.patienceMs },
+      record: this.record,
+      rng: this.rng.split('clients'),
+      prefixes,
+      count: options.clients,
+      thinkMs: options.thinkMs,
+      patienceMs: options.patienceMs,
       readsBeforeWrites: options.readsBeforeWrites === true,
     });
   }

@@ -9,7 +9,10 @@ import type { AclProcess } from './process.ts';
 export class Operators {
   readonly entries: Entry[] = [
     {
-      ...{ table: 'token', id: anonymousTokenId, secret: '', isLogin: false },
+      table: 'token',
+      id: anonymousTokenId,
+      secret: '',
+      isLogin: false,
       writes: [{ content: { rules: [], links: [] }, gateway: '', sentMs: 0, doneMs: 0 }],
     },
   ];
@@ -93,11 +96,23 @@ export class Operators {
     const write = this.#write(at, content);
     const [id, secret] = [at.context.newId(), at.context.newId()];
     const { kind } = await at.acl.port.propose({
-      ...{ kind: 'acl-token-put', isNew: true },
+      kind: 'acl-token-put',
+      isNew: true,
       token: {
-        ...{ accessorId: id, secretId: secret, description: '', local: false, authMethod: 'idp' },
-        ...{ roles: [], serviceIdentities: [], nodeIdentities: [], templatedPolicies: [] },
-        ...{ createTime: '', expirationTime: '', expiresMs: 0, legacyType: '', legacyRules: '' },
+        accessorId: id,
+        secretId: secret,
+        description: '',
+        local: false,
+        authMethod: 'idp',
+        roles: [],
+        serviceIdentities: [],
+        nodeIdentities: [],
+        templatedPolicies: [],
+        createTime: '',
+        expirationTime: '',
+        expiresMs: 0,
+        legacyType: '',
+        legacyRules: '',
         policies: content.links.map((link) => ({ id: link.id, name: '' })),
       },
     });
@@ -134,7 +149,8 @@ export class Operators {
     const rng = this.#rng;
     if (table === 'policy') {
       const rules = Array.from({ length: rng.between(1, 4) }, () => ({
-        ...{ label: rng.pick(['', ...keys]), isPrefix: rng.chance(0.6) },
+        label: rng.pick(['', ...keys]),
+        isPrefix: rng.chance(0.6),
         level: rng.pick(['deny', 'read', 'write'] as const),
       }));
       return { rules, links: [] };

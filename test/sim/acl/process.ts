@@ -60,17 +60,31 @@ export class AclProcess {
       },
     };
     this.#services = new PeerServices({
-      ...{ nodeName: gateway.name, keyring: undefined, onEvent: () => {}, renewSession: () => false },
+      nodeName: gateway.name,
+      keyring: undefined,
+      onEvent: () => {},
+      renewSession: () => false,
       sealingKey: (body, from) => this.acl.sealingKey(body, from),
     });
     this.#fleet = new GossipFleet({
-      ...{ machine: must(gateway.machine), loop: loop as DriveLoop, services: this.#services },
-      ...{ encrypted: true, coordinates: false, transport: () => ({}), now: () => gateway.now },
+      machine: must(gateway.machine),
+      loop: loop as DriveLoop,
+      services: this.#services,
+      encrypted: true,
+      coordinates: false,
+      transport: () => ({}),
+      now: () => gateway.now,
     });
     const shared = {
       gateway: {
-        ...{ nodeName: gateway.name, nodeId: gateway.nodeId, datacenter: 'dc1', version: '0.0.0' },
-        ...{ address: gateway.endpoint.address, nodeMeta: {}, taggedAddresses: {}, serverPort: 8300 },
+        nodeName: gateway.name,
+        nodeId: gateway.nodeId,
+        datacenter: 'dc1',
+        version: '0.0.0',
+        address: gateway.endpoint.address,
+        nodeMeta: {},
+        taggedAddresses: {},
+        serverPort: 8300,
       },
       newId: () => [8, 4, 4, 4, 12].map((digits) => rng.hex(digits)).join('-'),
     };
@@ -81,10 +95,19 @@ export class AclProcess {
       configFileToken: '',
     };
     this.acl = openAcl({
-      ...{ ...shared, store, loop, fleet: this.#fleet, propose: loop.propose, source: noAccessControl },
+      ...shared,
+      store,
+      loop,
+      fleet: this.#fleet,
+      propose: loop.propose,
+      source: noAccessControl,
       config: {
-        ...{ server, acl: defaultAclSettings, dataDir: undefined, stateInMemory: true },
-        ...{ migration: { sources: [] }, gossip: { encryptVerifyOutgoing: true } },
+        server,
+        acl: defaultAclSettings,
+        dataDir: undefined,
+        stateInMemory: true,
+        migration: { sources: [] },
+        gossip: { encryptVerifyOutgoing: true },
         fleetAcl: { enabled: true, defaultPolicy, staleMsMax, persistsTokens: false, ...noTokens },
       },
       tokens: new AgentTokens({}, undefined),
@@ -93,7 +116,10 @@ export class AclProcess {
       log: { warn: onDefect, error: onDefect },
     });
     const context: Partial<RouteContext> = {
-      ...{ ...shared, view: store, acl: this.acl.port, nowMs: () => Date.now() },
+      ...shared,
+      view: store,
+      acl: this.acl.port,
+      nowMs: () => Date.now(),
       limits: { kvValueBytesMax: 524_288, txnBytesMax: 524_288, txnOpsMax: 64, sessionTtlMsMin: 10_000 },
     };
     this.context = context as RouteContext;

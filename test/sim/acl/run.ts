@@ -234,13 +234,12 @@ class AclRun {
       if (gateway.machine !== machine) return;
       this.#time.run(life, () => {
         process = new AclProcess({
-          ...{
-            life,
-            time: this.#time,
-            clients,
-            store: this.#mutation.view?.(gateway.store) ?? gateway.store,
-          },
-          ...{ server: isServer(gateway.name), defaultPolicy: this.#defaultPolicy },
+          life,
+          time: this.#time,
+          clients,
+          store: this.#mutation.view?.(gateway.store) ?? gateway.store,
+          server: isServer(gateway.name),
+          defaultPolicy: this.#defaultPolicy,
           staleMsMax: gateway.index % 2 === 1 ? staleMsMax : 0,
           onDefect: (error) => this.#problems.push(`${gateway.name} threw: ${inspect(error)}`),
         });

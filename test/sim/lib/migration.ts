@@ -59,7 +59,10 @@ export class Migration {
     this.time = new VirtualTime(fleet.queue);
     this.source = new SimSource(fleet.queue);
     this.links = new SourceLinks({
-      ...{ queue: fleet.queue, source: this.source, rng: rng.split('links'), gateways: fleet.gateways },
+      queue: fleet.queue,
+      source: this.source,
+      rng: rng.split('links'),
+      gateways: fleet.gateways,
       lifeOf: (gateway) => this.#lives.get(gateway),
       enter: (life, work) => this.time.run(life, work),
     });

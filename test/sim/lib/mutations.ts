@@ -10,14 +10,28 @@ import type { Plan } from './plan.ts';
 import { Rng } from './rng.ts';
 
 const quiet: WorkloadMix = {
-  ...{ put: 0, cas: 0, remove: 0, removeTree: 0, txn: 0 },
-  ...{ consistentRead: 0, localRead: 0, lock: 0, session: 0, catalog: 0 },
+  put: 0,
+  cas: 0,
+  remove: 0,
+  removeTree: 0,
+  txn: 0,
+  consistentRead: 0,
+  localRead: 0,
+  lock: 0,
+  session: 0,
+  catalog: 0,
 };
 
 /** Three gateways that do nothing but migrate one prefix, there and back. */
 const migrating: Partial<Plan> = {
-  ...{ gateways: 3, regions: 2, lentZones: 1, zones: 0, clientsPerGateway: 0 },
-  ...{ activeMs: 20_000, faultEveryMs: 1500, links: {} },
+  gateways: 3,
+  regions: 2,
+  lentZones: 1,
+  zones: 0,
+  clientsPerGateway: 0,
+  activeMs: 20_000,
+  faultEveryMs: 1500,
+  links: {},
 };
 
 /** The same, with partitions that last until some gateways seem to have failed, and are left out of steps. */
@@ -115,7 +129,11 @@ export const mutations: readonly CaughtMutation[] = [
     faults: ['handoff', 'loss-burst'],
     // One key that is written and read all the time while its zone changes hands.
     plan: {
-      ...{ thinkMs: 20, clientsPerGateway: 2, keysPerPrefix: 1, zones: 0, faultEveryMs: 500 },
+      thinkMs: 20,
+      clientsPerGateway: 2,
+      keysPerPrefix: 1,
+      zones: 0,
+      faultEveryMs: 500,
       links: { loss: 0.3 },
       mix: { ...quiet, put: 1, consistentRead: 2 },
     },

@@ -112,7 +112,11 @@ export function planOf(seed: string, rng: Rng, limits: PlanLimits = {}): Plan {
     },
     lentZones: limits.lent === true ? rng.between(1, 2) : 0,
     ...(limits.moves === true && {
-      ...{ lentZones: 1, zones: 0, clientsPerGateway: 0, faultEveryMs: 20_000, links: { jitterMs: 1 } },
+      lentZones: 1,
+      zones: 0,
+      clientsPerGateway: 0,
+      faultEveryMs: 20_000,
+      links: { jitterMs: 1 },
       faults: limits.faults ?? ['crash', 'partition-set'],
     }),
   };

@@ -89,7 +89,9 @@ export function MigrationPage() {
           const notices = noticesOf(now);
           const rules = now.rules.map((rule) => ({
             rule,
-            ...{ checks: checks.get(ruleKey(rule)), history, mayOrder },
+            checks: checks.get(ruleKey(rule)),
+            history,
+            mayOrder,
             onOrder: (what: RuleOrder) => orderOf(rule, what),
           }));
           return (

@@ -37,9 +37,15 @@ export function StepDialog({ target, phase, gateways, onClose, tell }: Props) {
   const send = async (dryRun: boolean): Promise<void> => {
     setState(dryRun ? 'looking' : 'making');
     const answer = await order('step', {
-      ...{ kind: target.kind, prefix: target.prefix, phase, dryRun, reason: reason.trim() },
+      kind: target.kind,
+      prefix: target.prefix,
+      phase,
+      dryRun,
+      reason: reason.trim(),
       // Refused where another operator has made a step meanwhile.
-      ...{ expectStep: target.step, override: !dryRun && override, without },
+      expectStep: target.step,
+      override: !dryRun && override,
+      without,
       ...(dryRun || opens === '' ? {} : { opens }),
     });
     const found = answer.ok ? readReport(answer.body) : undefined;

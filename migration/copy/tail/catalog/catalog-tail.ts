@@ -300,8 +300,12 @@ export class CatalogTail {
     if (names.length <= this.#allowed || !tripsBreaker(names.length, live)) return allowed;
     const { gateway, evidence } = this.#deps;
     this.question = {
-      ...{ where: 'the catalog', deletes: names.length, live, sinceMs: gateway.clock.now() },
-      ...{ examples: names.slice(0, 5), keys: names },
+      where: 'the catalog',
+      deletes: names.length,
+      live,
+      sinceMs: gateway.clock.now(),
+      examples: names.slice(0, 5),
+      keys: names,
     };
     const text = `${names.length} of ${live} entries of the catalog are gone at the source`;
     gateway.log.warn({ deletes: names.length, live }, `mass delete held back: ${text}`);

@@ -101,7 +101,8 @@ export class PreparedQueryCopy {
         held,
         { upserts: [], unchanged: [], kept: [], absent, suspects: [] },
         {
-          ...{ items: second.queries, index: absenceIndex(second.meta) },
+          items: second.queries,
+          index: absenceIndex(second.meta),
           hidden: new Set([...before, ...after, ...second.left.keys()]),
         },
       ),
@@ -134,7 +135,11 @@ export class PreparedQueryCopy {
 
 function heldQueries(view: ReadView): readonly Held[] {
   return [...view.range(Kind.preparedQuery, '', undefined)].map((row) => ({
-    ...{ key: row.key, term: row.term, timeline: row.timeline, stamp: row.stamp, storedAt: 0 },
+    key: row.key,
+    term: row.term,
+    timeline: row.timeline,
+    stamp: row.stamp,
+    storedAt: 0,
     deleted: row.value === null,
     digest: row.value === null ? '' : digestQuery(preparedQueryValue(row)),
   }));

@@ -180,7 +180,13 @@ function summaryOf(input: LeafComparisonInput, changed: readonly ListedEntry[]):
   let live = 0;
   for (const entry of input.held.values()) if (!entry.deleted) live += 1;
   return {
-    ...{ kind: 'difference', upserts, live, items: input.entries.length, bytes, skipped, locks },
+    kind: 'difference',
+    upserts,
+    live,
+    items: input.entries.length,
+    bytes,
+    skipped,
+    locks,
     names: input.names ?? digestNames(input.entries.map(({ key }) => key)),
   };
 }

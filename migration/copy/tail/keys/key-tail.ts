@@ -173,13 +173,19 @@ export class KeyTail implements LeafHost, DiscoveryHost {
       Object.assign(leaf, next);
       return () =>
         Object.assign(leaf, {
-          ...{ index: wasIndex, items: wasItems, bytes: wasBytes, names: wasNames, compared },
+          index: wasIndex,
+          items: wasItems,
+          bytes: wasBytes,
+          names: wasNames,
+          compared,
           encoded: undefined,
         });
     };
     if (records.length > 0 || (isMoved && (sinceMs > cursorEveryMs || !leaf.compared))) {
       await this.#commits.add({
-        ...{ timeline, records, complete },
+        timeline,
+        records,
+        complete,
         count: (part, undo) => this.#count(part, copied, undo ? -1 : 1),
       });
       this.#cursorAtMs = this.deps.gateway.monoMs();

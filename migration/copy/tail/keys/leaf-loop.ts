@@ -238,8 +238,15 @@ async function compare(
   const rows = cache.current().size;
   const isPrompt = arrivedMs - askedMs < 20;
   const found = await compareLeaf({
-    ...{ timeline, askedAt, meta, indexIsTable: answer.indexIsTable, entries },
-    ...{ held: heldNow(), settled: cache.settled, termOf: deps.termOf, heldNow },
+    timeline,
+    askedAt,
+    meta,
+    indexIsTable: answer.indexIsTable,
+    entries,
+    held: heldNow(),
+    settled: cache.settled,
+    termOf: deps.termOf,
+    heldNow,
     names: isShared ? undefined : decoded?.names,
     proveEveryAbsence: deps.source().aclsEnabled || deps.source().tokenGiven,
     prove: async (keys) => {

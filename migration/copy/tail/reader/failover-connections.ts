@@ -30,7 +30,9 @@ export class FailoverConnections implements Requester {
   constructor(addresses: readonly AddressConnections[], noticeMs?: number) {
     this.#addresses = addresses;
     this.#health = new AddressHealth({
-      ...{ count: addresses.length, monoMs: () => performance.now(), noticeMs },
+      count: addresses.length,
+      monoMs: () => performance.now(),
+      noticeMs,
       probe: async (at, signal) => {
         const request = { method: 'GET', path: probePath, bytesMax: probeBytesMax, signal } as const;
         const answer = await this.#address(at).probe.request(request);

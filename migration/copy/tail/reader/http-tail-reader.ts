@@ -153,7 +153,9 @@ export class HttpTailReader implements TailReader {
     for (let at = 0; at < resources.length; at += authorizationsMax) {
       const some = resources.slice(at, at + authorizationsMax);
       const body = some.map(({ resource, name, access = 'read' }) => ({
-        ...{ Resource: resource, Segment: name, Access: access },
+        Resource: resource,
+        Segment: name,
+        Access: access,
       }));
       const answer = await this.#requests.authorize(body, defaultBounds.other, signal);
       const told =
@@ -248,7 +250,9 @@ export class HttpTailReader implements TailReader {
 function versionsOn(node: JsonObject): readonly InstanceVersion[] {
   const services = node['Services'];
   return (Array.isArray(services) ? services : []).filter(isJsonObject).map((service) => ({
-    ...{ node: stringOf(node, 'Node'), id: stringOf(service, 'ID'), service: stringOf(service, 'Service') },
+    node: stringOf(node, 'Node'),
+    id: stringOf(service, 'ID'),
+    service: stringOf(service, 'Service'),
     modifyIndex: Number(service['ModifyIndex']),
   }));
 }

@@ -42,7 +42,11 @@ export function openGatewayReader({ gateway, routes, context }: GatewayReaderOpt
     if (ports === undefined || match?.route.methods[method] === undefined || query === undefined)
       return undefined;
     const request: ApiRequest = {
-      ...{ method, path, rest: match.rest, query, body },
+      method,
+      path,
+      rest: match.rest,
+      query,
+      body,
       header: () => undefined,
       remoteAddress: '127.0.0.1',
       token: '',

@@ -65,8 +65,12 @@ export function* normalizeAnswer(
   const { status, index, body } = answer;
   const contentType = answer.contentType?.split(';', 1)[0]?.trim().toLowerCase();
   const none: NormalizedAnswer = {
-    ...{ status, index, contentType },
-    ...{ entries: new Map(), isOrdered: false, leftOut: '' },
+    status,
+    index,
+    contentType,
+    entries: new Map(),
+    isOrdered: false,
+    leftOut: '',
   };
   // For a key that is not there 404 is the true answer, without entries.
   if (status === 404 && question.of === 'kv') return none;

@@ -115,7 +115,10 @@ function catalogRead({ path, query }: ApiRequest): ReadKind | undefined {
     if (below && (name === '' || name.includes('/'))) return undefined;
     const blocking = isBlocking(query);
     return {
-      ...{ of: 'catalog', form, key: undefined, blocking },
+      of: 'catalog',
+      form,
+      key: undefined,
+      blocking,
       endpoint: blocking ? `${endpoint}?index` : endpoint,
       subject: `${endpoint}/${name}`,
     };

@@ -132,14 +132,17 @@ describe('a registration is shown as in Consul', () => {
   test('what newer clients say of a node, a service and its upstreams is shown as they said it', () => {
     const Locality = { Region: 'eu', Zone: 'a' };
     const upstream = {
-      ...{
-        DestinationType: 'service',
-        DestinationPartition: 'p',
-        DestinationPeer: 'peer',
-        DestinationName: 'db',
-      },
-      ...{ DestinationPort: 'grpc', Datacenter: '', LocalBindPort: 0 },
-      ...{ LocalBindSocketPath: '/run/db', LocalBindSocketMode: '0600', Config: null, MeshGateway: {} },
+      DestinationType: 'service',
+      DestinationPartition: 'p',
+      DestinationPeer: 'peer',
+      DestinationName: 'db',
+      DestinationPort: 'grpc',
+      Datacenter: '',
+      LocalBindPort: 0,
+      LocalBindSocketPath: '/run/db',
+      LocalBindSocketMode: '0600',
+      Config: null,
+      MeshGateway: {},
     };
     const Service = { Service: 'px', Kind: 'connect-proxy', Locality, SocketPath: '/run/px' };
     const Proxy = { DestinationServiceName: 'web', Upstreams: [upstream] };

@@ -130,17 +130,20 @@ describe('conflicts', () => {
     expect(body).toContain('"Flags":9223372036854775808');
     expect(JSON.parse(body)).toMatchObject([
       {
-        ...{
-          ID: '000001',
-          Zone: 'us/',
-          Kind: 'kv',
-          Key: 'us/1',
-          Deleted: false,
-          Value: 'aGVsbG8=',
-          Entry: null,
-        },
-        ...{ Term: 2, ZoneTerm: 3, Written: '2023-11-14T22:13:20.123Z', Node: 'b', Seq: 1 },
-        ...{ Kept: '2023-11-14T22:15:00Z', Replayed: false },
+        ID: '000001',
+        Zone: 'us/',
+        Kind: 'kv',
+        Key: 'us/1',
+        Deleted: false,
+        Value: 'aGVsbG8=',
+        Entry: null,
+        Term: 2,
+        ZoneTerm: 3,
+        Written: '2023-11-14T22:13:20.123Z',
+        Node: 'b',
+        Seq: 1,
+        Kept: '2023-11-14T22:15:00Z',
+        Replayed: false,
       },
       { Deleted: true, Value: null, Flags: null, Replayed: true },
       { Kind: 'check', Key: 'ext/ping', Entry: { node: 'ext' }, Value: null },
@@ -197,8 +200,14 @@ describe('conflicts', () => {
   test('quarantined records have their own list', async () => {
     fleet.quarantineList = [
       {
-        ...{ id: '1', reason: 'not the authority', kind: 99, key: 'k', origin: originOf('b'), seq: 7 },
-        ...{ node: 'b', keptMs: 1_700_000_000_000 },
+        id: '1',
+        reason: 'not the authority',
+        kind: 99,
+        key: 'k',
+        origin: originOf('b'),
+        seq: 7,
+        node: 'b',
+        keptMs: 1_700_000_000_000,
       },
     ];
     expect(await get('quarantine')).toMatchObject([
@@ -240,11 +249,17 @@ describe('why', () => {
     fleet.fresh = () => ({ knownLeader: true, lastContactMs: 41, remote: true });
     await ask(fixture, 'PUT', '/v1/kv/us/x?flags=7', 'hello');
     expect(await get('why/kv/us/x')).toMatchObject({
-      ...{ Key: 'us/x', Exists: true, Deleted: false, Bytes: 5, Flags: 7, Session: '' },
+      Key: 'us/x',
+      Exists: true,
+      Deleted: false,
+      Bytes: 5,
+      Flags: 7,
+      Session: '',
       Version: { Term: 1, Timeline: 0, Written: '2023-11-14T22:13:20.001Z' },
       Writer: { Node: 'a', Seq: expect.any(Number) },
       Zone: { Prefix: 'us/', Owner: 'b' },
-      ...{ KnownLeader: true, LastContactMs: 41 },
+      KnownLeader: true,
+      LastContactMs: 41,
       OwnerLogs: [{ Node: 'b', Missing: 1 }],
       Behind: [{ Node: 'b' }],
     });
@@ -252,23 +267,37 @@ describe('why', () => {
 
   test('why/kv says of a copied key that a Consul wrote and decides it, and gives no time', async () => {
     fixture.step({
-      ...{ kind: 'migration-step', of: 'kv', prefix: 'us/', phase: 'mirror', expectStep: 0 },
-      ...{ reason: '', overridden: [], fences: [] },
+      kind: 'migration-step',
+      of: 'kv',
+      prefix: 'us/',
+      phase: 'mirror',
+      expectStep: 0,
+      reason: '',
+      overridden: [],
+      fences: [],
     });
     fixture.step({
-      ...{ kind: 'mirror-apply', source: 'dc1', timeline: 0, cursors: {} },
+      kind: 'mirror-apply',
+      source: 'dc1',
+      timeline: 0,
+      cursors: {},
       records: [{ kind: Kind.kv, key: 'us/x', stamp: 42, born: 41, value: encodeKv(value), ix: null }],
     });
     expect(await get('why/kv/us/x')).toMatchObject({
       Version: { Written: null, Stamp: 42 },
-      ...{ Phase: 'mirror', DecidedBySource: true },
+      Phase: 'mirror',
+      DecidedBySource: true,
     });
     expect(await get('why/kv/other')).toMatchObject({ Phase: '', DecidedBySource: false });
   });
 
   test('why/kv also answers for a missing or deleted key', async () => {
     expect(await get('why/kv/nope')).toMatchObject({
-      ...{ Exists: false, Deleted: false, Version: null, Writer: null, ModifyIndex: null },
+      Exists: false,
+      Deleted: false,
+      Version: null,
+      Writer: null,
+      ModifyIndex: null,
       Zone: { Prefix: '', Owner: 'a' },
     });
     await ask(fixture, 'PUT', '/v1/kv/gone', 'x');

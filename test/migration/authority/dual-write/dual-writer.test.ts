@@ -158,7 +158,10 @@ test('intents that a crash left behind are repaired after the next start', async
   const { machine } = migrating.http;
   for (const key of ['app/there', 'app/gone']) {
     machine.step({
-      ...{ kind: 'mirror-apply', source: 'dc1:test', timeline: 0, cursors: {} },
+      kind: 'mirror-apply',
+      source: 'dc1:test',
+      timeline: 0,
+      cursors: {},
       records: [
         {
           kind: Kind.kv,

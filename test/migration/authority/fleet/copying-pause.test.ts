@@ -22,7 +22,10 @@ describe('a pause of copying', () => {
 
   const portOf = (name: string, state: LiveGateway): GatewayPort =>
     ({
-      ...{ nodeId: name, nodeName: name, view: state.view, clock: { ...systemClock, now: () => nowMs } },
+      nodeId: name,
+      nodeName: name,
+      view: state.view,
+      clock: { ...systemClock, now: () => nowMs },
       propose: (command) => state.propose(command),
       serve: (topic, handler) => void handlers.set(`${name} ${topic}`, handler),
       call: async (to, topic, body) => {

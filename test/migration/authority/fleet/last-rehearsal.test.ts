@@ -17,11 +17,16 @@ class Fleet {
   gateway(name: string): LastRehearsal {
     const { store, step } = at(new StateFixture());
     const port: Partial<GatewayPort> = {
-      ...{ nodeId: name, nodeName: name, view: store },
+      nodeId: name,
+      nodeName: name,
+      view: store,
       propose: (command) => Promise.resolve(step(command)),
       gateways: () =>
         this.#names.map((each) => ({
-          ...{ nodeId: each, nodeName: each, region: '', alive: !this.away.has(each) },
+          nodeId: each,
+          nodeName: each,
+          region: '',
+          alive: !this.away.has(each),
         })),
       onGatewaysChanged: (listener) => {
         this.#listeners.push(listener);

@@ -13,7 +13,8 @@ function callerOf(options: {
 }): Caller {
   let looks = 0;
   return {
-    ...{ nodeId: 'g1-id', random: () => 0 },
+    nodeId: 'g1-id',
+    random: () => 0,
     clock: { now: () => 0, sleep: () => new Promise((resolve) => setImmediate(resolve)) },
     gateways: () => [{ nodeId: 'g2-id', nodeName: 'g2', region: '', alive: options.alive(looks) }],
     call: (_: string, topic: string): Promise<unknown> => {
@@ -41,7 +42,8 @@ describe('a call that may take minutes', () => {
     const served = new Map<string, (body: unknown, from: string) => Promise<unknown>>();
     const port: Pick<GatewayPort, 'serve' | 'clock' | 'random'> = {
       serve: (topic, handler) => void served.set(topic, handler),
-      ...{ clock: { now: () => 7, sleep: () => Promise.resolve() }, random: () => 0 },
+      clock: { now: () => 7, sleep: () => Promise.resolve() },
+      random: () => 0,
     };
     let end = (): void => {};
     serveLong(port, 'work', () => new Promise<void>((resolve) => (end = resolve)));

@@ -17,12 +17,34 @@ import { readGrants, Zones } from '../../../../src/state/zones/zones.ts';
 import { StateFixture } from '../../../support/state.ts';
 
 const rule = (prefix: string, phase: Phase = 'local-reads', of: MigrationKind = 'kv'): PhaseRule => ({
-  ...{ of, prefix, phase, step: 5, term: 1, sinceMs: 0, byNode: '', reason: '', overridden: [], history: [] },
+  of,
+  prefix,
+  phase,
+  step: 5,
+  term: 1,
+  sinceMs: 0,
+  byNode: '',
+  reason: '',
+  overridden: [],
+  history: [],
 });
 const sweep = (prefix: string, given: Partial<SweepEvidence> = {}): SweepEvidence => ({
-  ...{ of: 'kv', prefix, startedMs: 1000, finishedMs: 2000, throughIndex: 100 },
-  ...{ compared: 9, matched: 9, transient: 0, persistent: 0, indeterminate: 0, unchecked: 0 },
-  ...{ kinds: {}, longestOpenMs: 0, filtered: false, ignored: {}, failure: '' },
+  of: 'kv',
+  prefix,
+  startedMs: 1000,
+  finishedMs: 2000,
+  throughIndex: 100,
+  compared: 9,
+  matched: 9,
+  transient: 0,
+  persistent: 0,
+  indeterminate: 0,
+  unchecked: 0,
+  kinds: {},
+  longestOpenMs: 0,
+  filtered: false,
+  ignored: {},
+  failure: '',
   ...given,
 });
 const evidence = (...sweeps: SweepEvidence[]): EvidenceSnapshot => ({
@@ -34,7 +56,11 @@ const evidence = (...sweeps: SweepEvidence[]): EvidenceSnapshot => ({
 describe('the count of entries that changed since a sweep', () => {
   const fixture = new StateFixture();
   const mirrored = (key: string, stamp: number, value: string | null = 'v') => ({
-    ...{ kind: Kind.kv, key, stamp, born: stamp, ix: null },
+    kind: Kind.kv,
+    key,
+    stamp,
+    born: stamp,
+    ix: null,
     value:
       value === null ? null : encodeKv({ flags: 0n, value: Buffer.from(value), lockIndex: 0, session: '' }),
   });
@@ -79,7 +105,11 @@ describe('the count of entries that changed since a sweep', () => {
 
   test('goes by the time of a write where this fleet decided', async () => {
     fixture.step({
-      ...{ kind: 'kv-put', key: 'here/key', value: Buffer.from('v'), flags: 0n, mode: { kind: 'plain' } },
+      kind: 'kv-put',
+      key: 'here/key',
+      value: Buffer.from('v'),
+      flags: 0n,
+      mode: { kind: 'plain' },
     });
     const atMs = fixture.nowUs / 1000;
     expect(await counted([rule('here/', 'cutover')], sweep('here/', { startedMs: atMs - 1 }))).toBe(1);

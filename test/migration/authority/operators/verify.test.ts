@@ -53,23 +53,31 @@ const sweep =
       1,
     );
     const result: SweepResult = {
-      ...{ tally, seen: { source: none, target: none }, bytes: { source: 0, target: 0 } },
-      ...{ filtered: { source: false, target: false }, ignored: {}, leaves: 2 },
+      tally,
+      seen: { source: none, target: none },
+      bytes: { source: 0, target: 0 },
+      filtered: { source: false, target: false },
+      ignored: {},
+      leaves: 2,
     };
     if (failure === '') onDone?.(result);
     return Promise.resolve({
-      ...{
-        of,
-        prefix,
-        startedMs: 1000,
-        finishedMs: 1500,
-        throughIndex: 7,
-        compared: 4,
-        matched: 1,
-        transient: 1,
-      },
-      ...{ persistent: 2, indeterminate: 0, unchecked: 0, kinds: {}, longestOpenMs: 1, filtered: false },
-      ...{ ignored: {}, failure },
+      of,
+      prefix,
+      startedMs: 1000,
+      finishedMs: 1500,
+      throughIndex: 7,
+      compared: 4,
+      matched: 1,
+      transient: 1,
+      persistent: 2,
+      indeterminate: 0,
+      unchecked: 0,
+      kinds: {},
+      longestOpenMs: 1,
+      filtered: false,
+      ignored: {},
+      failure,
     });
   };
 
@@ -84,7 +92,13 @@ test('a comparison of the catalog counts differences by kind, and names entries 
   const found = await verify(context, reader, sweep(), { prefix: '', kind: 'catalog' });
   expect(found).toMatchObject({ of: ['catalog'], compared: 0, keys: [] });
   expect(found.catalog).toMatchObject({
-    ...{ compared: 4, equal: 2, missing: 1, extra: 0, different: 1, unsettled: 0, failure: '' },
+    compared: 4,
+    equal: 2,
+    missing: 1,
+    extra: 0,
+    different: 1,
+    unsettled: 0,
+    failure: '',
     kinds: {
       node: { compared: 2, equal: 1, missing: 1 },
       service: { compared: 1, equal: 0, different: 1 },

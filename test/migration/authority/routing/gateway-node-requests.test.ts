@@ -58,7 +58,9 @@ test("a session on checks of the gateway's agent names what stands for them at t
       ).toString(),
     );
   expect(atSource({ Name: 'x', Checks: ['serfHealth', 'alive'] })).toEqual({
-    ...{ Name: 'x', Node: 'grapevine-gateway', Checks: ['grapevine-health', 'alive'] },
+    Name: 'x',
+    Node: 'grapevine-gateway',
+    Checks: ['grapevine-health', 'alive'],
   });
   for (const body of [{ Name: 'x' }, { Node: 'elsewhere', Checks: ['alive'] }, { Checks: ['unknown'] }])
     expect(atSource(body)).toEqual(body);

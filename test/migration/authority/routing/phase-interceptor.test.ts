@@ -31,10 +31,17 @@ const ask = (path: string, method = 'GET', body?: string) =>
   migrating.http.request(path, body === undefined ? { method } : { method, body });
 const mirror = (key: string, text: string, stamp: number, session = ''): void => {
   migrating.http.machine.step({
-    ...{ kind: 'mirror-apply', source: 'dc1:test', timeline: 0, cursors: {} },
+    kind: 'mirror-apply',
+    source: 'dc1:test',
+    timeline: 0,
+    cursors: {},
     records: [
       {
-        ...{ kind: Kind.kv, key, stamp, born: stamp, ix: session === '' ? null : session },
+        kind: Kind.kv,
+        key,
+        stamp,
+        born: stamp,
+        ix: session === '' ? null : session,
         value: encodeKv({ flags: 0n, lockIndex: 0, session, value: Buffer.from(text) }),
       },
     ],

@@ -3,19 +3,35 @@ import { gatesOf, notGreen, type GateFacts } from '../../../../migration/authori
 import type { TailProgress } from '../../../../migration/ports/parts.ts';
 
 const tail: TailProgress = {
-  ...{ backfilled: true, items: 10, bytes: 100, itemsTotal: 10, itemsPerSecond: 1, lagMs: 20, etaMs: 0 },
-  ...{ throttledBy: [], breaker: undefined, verifiedThroughIndex: 5, problem: undefined },
+  backfilled: true,
+  items: 10,
+  bytes: 100,
+  itemsTotal: 10,
+  itemsPerSecond: 1,
+  lagMs: 20,
+  etaMs: 0,
+  throttledBy: [],
+  breaker: undefined,
+  verifiedThroughIndex: 5,
+  problem: undefined,
 };
 
 const allGreen: GateFacts = {
-  ...{ of: 'kv', prefix: 'app/', from: 'local-reads', to: 'cutover', step: 5 },
+  of: 'kv',
+  prefix: 'app/',
+  from: 'local-reads',
+  to: 'cutover',
+  step: 5,
   gateways: [
     { name: 'g1', alive: true, without: false, step: 5, older: 0, problem: undefined, enforcesAcl: true },
     { name: 'g2', alive: true, without: false, step: 5, older: 0, problem: undefined, enforcesAcl: true },
   ],
   access: { acl: 'deny', policiesReadable: true },
   missingRights: [],
-  ...{ sourceProblem: undefined, tail, paused: undefined, lagMsMax: 1000 },
+  sourceProblem: undefined,
+  tail,
+  paused: undefined,
+  lagMsMax: 1000,
   repairs: { keys: 0, oldestMs: 0 },
   locked: { count: 0, some: [] },
   rehearsal: { atMs: 1, ok: true, current: true },

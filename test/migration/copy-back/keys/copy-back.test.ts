@@ -51,7 +51,10 @@ describeRealConsul('after a cutover', () => {
   };
   const put = (key: string, value: string): Promise<unknown> =>
     gateway.propose({
-      ...{ kind: 'kv-put', key: prefix + key, value: Buffer.from(value), flags: 7n },
+      kind: 'kv-put',
+      key: prefix + key,
+      value: Buffer.from(value),
+      flags: 7n,
       mode: { kind: 'plain' },
     });
   const remove = (key: string): Promise<unknown> => gateway.propose({ kind: 'kv-delete', key: prefix + key });
@@ -210,7 +213,10 @@ describeRealConsul('after a cutover', () => {
       const save = async (): Promise<ArrayBuffer> => (await fetch(`${consul.url}/v1/snapshot`)).arrayBuffer();
       const before = when === 'after it' ? undefined : emptySnapshot;
       await gateway.propose({
-        ...{ kind: 'mirror-apply', source: 'dc1:test', timeline: 0, cursors: {} },
+        kind: 'mirror-apply',
+        source: 'dc1:test',
+        timeline: 0,
+        cursors: {},
         records: [
           { kind: Kind.kv, key: `${prefix}copied`, stamp: 1, born: 1, value: copied, ix: null },
           { kind: Kind.kv, key: `${prefix}old`, stamp: 1, born: 1, value: copied, ix: null },
@@ -306,7 +312,10 @@ describeRealConsul('after a cutover', () => {
       const made = { ...about, ttl: '', nodeChecks: [], serviceChecks: null, ...(paired && { paired }) };
       await gateway.propose({ kind: 'session-create', session: made });
       const outcome = await gateway.propose({
-        ...{ kind: 'kv-put', key: prefix + key, value: Buffer.from('holder'), flags: 7n },
+        kind: 'kv-put',
+        key: prefix + key,
+        value: Buffer.from('holder'),
+        flags: 7n,
         mode: { kind: 'acquire', session: id },
       });
       expect(outcome).toMatchObject({ applied: true });

@@ -10,7 +10,9 @@ import {
 const text = (value: string): Content => ({ value: Buffer.from(value), flags: 0n });
 const at = (value: string, modifyIndex: number): SourceContent => ({ ...text(value), modifyIndex });
 const known = (more: Partial<Known> = {}): Known => ({
-  ...{ baseline: 100, written: undefined, untouched: false },
+  baseline: 100,
+  written: undefined,
+  untouched: false,
   ...more,
 });
 

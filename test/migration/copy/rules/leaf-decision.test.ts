@@ -171,11 +171,20 @@ describe('in a zone that is lent to the source', () => {
   const term = 7;
   const trust = { timeline: 1, askedAt: 1, knownLeader: true, filtered: false };
   const lent = (heldTerm: number, stamp: number, deleted = false): Held => ({
-    ...{ key: 'a', term: heldTerm, timeline: 1, stamp, deleted, digest: 'here', storedAt: 0 },
+    key: 'a',
+    term: heldTerm,
+    timeline: 1,
+    stamp,
+    deleted,
+    digest: 'here',
+    storedAt: 0,
   });
   const decided = (register: Held, items: readonly Listed[]): unknown =>
     decideLeaf({
-      ...{ timeline: 1, termOf: () => term, held: [register], proveEveryAbsence: false },
+      timeline: 1,
+      termOf: () => term,
+      held: [register],
+      proveEveryAbsence: false,
       answer: { ...trust, index: 20, indexIsTable: true, items },
     });
 

@@ -60,8 +60,14 @@ export class FakeSource implements TailReader {
     const index = this.#next();
     const before = this.entries.get(key);
     this.entries.set(key, {
-      ...{ key, value: Buffer.from(value), flags: 0n, session: '', lockIndex: 0 },
-      ...{ createIndex: before?.createIndex ?? index, modifyIndex: index, ...more },
+      key,
+      value: Buffer.from(value),
+      flags: 0n,
+      session: '',
+      lockIndex: 0,
+      createIndex: before?.createIndex ?? index,
+      modifyIndex: index,
+      ...more,
     });
     this.tombstones.delete(key);
     this.wake();

@@ -14,7 +14,13 @@ import { decodeKv } from '../../../../src/state/values.ts';
 import { StateFixture } from '../../../support/state.ts';
 
 export const fastLimits: Partial<TailLimits> = {
-  ...{ hotMinMs: 1, coldPollMs: 30, tickMs: 10, canaryMs: 50, identityMs: 50, catalogMinMs: 5, waitMs: 2000 },
+  hotMinMs: 1,
+  coldPollMs: 30,
+  tickMs: 10,
+  canaryMs: 50,
+  identityMs: 50,
+  catalogMinMs: 5,
+  waitMs: 2000,
 };
 
 /** What survives a crash of the gateway: its database. */
@@ -55,18 +61,23 @@ export class TailFixture {
     this.phases = new ReplicaPhases(() => ({ rules: phaseRules(store), source: migrationSource(store) }));
     this.phases.becameKnown();
     const source: SourceSettings = options.source ?? {
-      ...{
-        addresses: ['fake'],
-        token: '',
-        tls: {},
-        requestsPerSecondMax: 500,
-        connectionsMax: 64,
-        timeoutMs: 5000,
-      },
+      addresses: ['fake'],
+      token: '',
+      tls: {},
+      requestsPerSecondMax: 500,
+      connectionsMax: 64,
+      timeoutMs: 5000,
     };
     const settings: MigrationSettings = {
-      ...{ source, sourceId: undefined, holdMsMax: 1, lagMsMax: 1, reverseKeysMax: 1 },
-      ...{ acl: defaultAclSettings, shadowPercent: 0, shadowRequestsPerSecondMax: 1, reportWindowMs: 1 },
+      source,
+      sourceId: undefined,
+      holdMsMax: 1,
+      lagMsMax: 1,
+      reverseKeysMax: 1,
+      acl: defaultAclSettings,
+      shadowPercent: 0,
+      shadowRequestsPerSecondMax: 1,
+      reportWindowMs: 1,
     };
     const context: Partial<PartContext> = {
       gateway: this.#gateway(),
@@ -99,8 +110,14 @@ export class TailFixture {
   step(of: MigrationKind, prefix: string, phase: Phase): CommandOutcome {
     const held = ruleAt(this.phases, of, prefix);
     return this.run({
-      ...{ kind: 'migration-step', of, prefix, phase, expectStep: held?.step ?? 0 },
-      ...{ reason: 'test', overridden: [], fences: [] },
+      kind: 'migration-step',
+      of,
+      prefix,
+      phase,
+      expectStep: held?.step ?? 0,
+      reason: 'test',
+      overridden: [],
+      fences: [],
     });
   }
 
@@ -134,7 +151,10 @@ export class TailFixture {
   #gateway(): GatewayPort {
     const log = { info: () => undefined, warn: () => undefined, error: logError, debug: () => undefined };
     const port: Partial<GatewayPort> = {
-      ...{ nodeId: 'gateway-id', nodeName: 'gateway', datacenter: 'dc1', view: this.state.store },
+      nodeId: 'gateway-id',
+      nodeName: 'gateway',
+      datacenter: 'dc1',
+      view: this.state.store,
       propose: async (command) => {
         await new Promise<void>((resolve) => setImmediate(resolve));
         this.beforeCommand(command);
@@ -147,7 +167,10 @@ export class TailFixture {
       },
       gateways: () => this.members,
       backlog: () => this.unacknowledged,
-      ...{ clock: systemClock, monoMs: () => performance.now() + this.skippedMs, random: Math.random, log },
+      clock: systemClock,
+      monoMs: () => performance.now() + this.skippedMs,
+      random: Math.random,
+      log,
       metrics: {
         counter: () => () => undefined,
         gauge: () => undefined,

@@ -39,7 +39,11 @@ describeRealConsul('the tail of a real Consul', () => {
     const source: SourceSettings = {
       // Nothing listens at the first address.
       addresses: ['127.0.0.1:1', consul.url],
-      ...{ token: '', tls: {}, requestsPerSecondMax: 1000, connectionsMax: 64, timeoutMs: 10_000 },
+      token: '',
+      tls: {},
+      requestsPerSecondMax: 1000,
+      connectionsMax: 64,
+      timeoutMs: 10_000,
     };
     const fixture = new TailFixture(undefined, {
       disk,
@@ -148,11 +152,9 @@ describeRealConsul('the tail of a real Consul', () => {
     const { url } = consul;
     const node = (name: string, service: string): Promise<string> =>
       register(url, {
-        ...{
-          Node: name,
-          Address: '10.0.0.1',
-          Service: { ID: service, Service: service, Port: 80, Tags: ['a'] },
-        },
+        Node: name,
+        Address: '10.0.0.1',
+        Service: { ID: service, Service: service, Port: 80, Tags: ['a'] },
         Check: { Node: name, CheckID: `${service}-up`, Name: 'up', Status: 'passing', ServiceID: service },
       });
     await node('web-1', 'web');

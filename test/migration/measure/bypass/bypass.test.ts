@@ -56,7 +56,8 @@ beforeEach(async () => {
   openParts = gateways.map((migrating, at) => {
     migrating.gateway.base.serve('acting', () => Promise.resolve({}));
     const gateway = Object.assign(Object.create(migrating.gateway) as GatewayPort, {
-      ...{ nodeId: names[at], nodeName: names[at] },
+      nodeId: names[at],
+      nodeName: names[at],
       gateways: () =>
         names
           .filter((nodeName) => nodeName !== away)
@@ -71,7 +72,8 @@ beforeEach(async () => {
     return ({ isHere, patienceMs }) =>
       openBypass(
         {
-          ...{ ...context, proxy: migrating.proxy },
+          ...context,
+          proxy: migrating.proxy,
           copier: { isHere, nodeName: isHere ? names[at] : 'a', onChange: () => () => {} },
           evidence: { ...context.evidence, mark: (_what, detail) => void marks.push(detail) },
         },
@@ -81,7 +83,8 @@ beforeEach(async () => {
               names[at] === forgetful ? undefined : migrating.requests.dual?.ownWrites.latest(key, index),
           },
           isOpen: (key) => migrating.requests.intents.isOpen(key),
-          ...{ graceMs: 20, patienceMs },
+          graceMs: 20,
+          patienceMs,
         },
       );
   });
@@ -188,7 +191,10 @@ test('a write past the gateways that the copier has stored is not taken for its 
   const { modify = 0 } = source.entries.get('app/past') ?? {};
   const entry = { key: 'app/past', modifyIndex: modify, createIndex: modify, flags: 0n, lockIndex: 0 };
   await gateways[0]?.gateway.propose({
-    ...{ kind: 'mirror-apply', source: 'dc1:test', timeline: 0, cursors: {} },
+    kind: 'mirror-apply',
+    source: 'dc1:test',
+    timeline: 0,
+    cursors: {},
     records: [kvRecord({ ...entry, session: '', value: Buffer.from('theirs') })],
   });
   await until(() => status().waiting === 0);

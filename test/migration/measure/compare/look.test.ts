@@ -6,8 +6,15 @@ const delays = [1000, 5000, 30_000];
 
 function entry(content: string, modifyIndex: number): SideEntry {
   return {
-    ...{ kind: 'kv', key: 'k', content, flags: 0n, session: '', modifyIndex, length: content.length },
-    ...{ fields: null, text: null },
+    kind: 'kv',
+    key: 'k',
+    content,
+    flags: 0n,
+    session: '',
+    modifyIndex,
+    length: content.length,
+    fields: null,
+    text: null,
   };
 }
 
@@ -43,6 +50,8 @@ test('a change of either side starts the rounds of a difference anew', () => {
 test('a difference that has cleared is shown as it was while it differed', () => {
   const difference = differenceOf(look('a', 'b'), 0, delays);
   expect(lookAgain(difference, look('a', 'a'), 1000, delays)).toEqual({
-    ...{ outcome: 'transient', openMs: 1000, difference },
+    outcome: 'transient',
+    openMs: 1000,
+    difference,
   });
 });

@@ -21,15 +21,13 @@ const { prefix } = rule;
 /** A row at each of these hours before the end. */
 const windowOf = (rows: readonly (readonly [hoursAgo: number, counts: Partial<typeof none>])[]): number => {
   const timeline = rows.map(([hoursAgo, counts]) => ({
-    ...{
-      of: 'kv' as const,
-      prefix,
-      phase: 'shadow' as const,
-      atMs: endMs - hoursAgo * hourMs,
-      widthMs: 10_000,
-      ...none,
-      ...counts,
-    },
+    of: 'kv' as const,
+    prefix,
+    phase: 'shadow' as const,
+    atMs: endMs - hoursAgo * hourMs,
+    widthMs: 10_000,
+    ...none,
+    ...counts,
   }));
   return continuousMs(countsOverTime([{ ...part, timeline }]), [{ ...rule, of: 'kv' }], endMs);
 };

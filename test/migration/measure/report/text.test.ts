@@ -42,14 +42,21 @@ async function writtenReport(differ: number, reveal = false): Promise<Report> {
   const shared = { prefixes: [''], kv: true, catalog: false, recheckDelaysMs: [1000] };
   const result = await new Sweep({
     ...shared,
-    ...{ source, target, targetNode: 'gateway', reveal, clock: jumpingClock() },
+    source,
+    target,
+    targetNode: 'gateway',
+    reveal,
+    clock: jumpingClock(),
   }).run();
   const written = sweepReport({
     ...shared,
-    ...{ id: 'sweep', startedAtMs: 1_800_000_000_000, finishedAtMs: 1_800_000_001_000, toolVersion: '0' },
+    id: 'sweep',
+    startedAtMs: 1_800_000_000_000,
+    finishedAtMs: 1_800_000_001_000,
+    toolVersion: '0',
     source: { address: 'http://10.0.0.1:8500', self },
     target: { address: 'http://10.0.0.2:8500', self },
-    ...{ redactor: new Redactor(reveal ? 'revealed' : 'redacted', 'per-run', Buffer.from('secret')) },
+    redactor: new Redactor(reveal ? 'revealed' : 'redacted', 'per-run', Buffer.from('secret')),
     retries: { source: 0, target: 0 },
     result,
   });
@@ -152,7 +159,12 @@ describe('the next command', () => {
 
 test('an override of the catalog is named so, in the text and among the caveats', () => {
   const override = {
-    ...{ of: 'catalog', prefix: '', phase: 'cutover', atMs: endMs, by: 'ann', reason: 'late' },
+    of: 'catalog',
+    prefix: '',
+    phase: 'cutover',
+    atMs: endMs,
+    by: 'ann',
+    reason: 'late',
     gates: ['sweep'],
   };
   const report = buildReport(syntheticEvidence(), facts({ overrides: [override] }));
@@ -163,7 +175,10 @@ test('an override of the catalog is named so, in the text and among the caveats'
 describe('a report as a page', () => {
   test('groups marks that are too close, and says where there is nothing to judge by', () => {
     const marks = [0, 1000, 2000].map((ms) => ({
-      ...{ atMs: endMs - 3_600_000 + ms, what: 'step', detail: `step ${ms}`, gateway: 'gw-1' },
+      atMs: endMs - 3_600_000 + ms,
+      what: 'step',
+      detail: `step ${ms}`,
+      gateway: 'gw-1',
     }));
     const report = buildReport(syntheticEvidence(), facts({ marks }));
     const page = reportHtml({ ...report, gamma: { ...gammaOf(report), writes: 0, violations: 0 } });

@@ -24,7 +24,9 @@ test('a difference that survives 1, 5 and 30 seconds with nothing changing is pe
   recheck = again(recheck, 'unchanged', 5000);
   expect(recheck.dueMs).toBe(30_000);
   expect(nextRecheck(recheck, 'unchanged', 30_000, delays)).toMatchObject({
-    ...{ outcome: 'persistent', openMs: 30_000, recheck: { looks: 4 } },
+    outcome: 'persistent',
+    openMs: 30_000,
+    recheck: { looks: 4 },
   });
 });
 
@@ -35,7 +37,8 @@ test('a look that comes late is not followed by another one at once', () => {
 
 test('a difference that clears is transient, with how long it was open', () => {
   expect(nextRecheck(startRecheck(0, delays), 'cleared', 1000, delays)).toMatchObject({
-    ...{ outcome: 'transient', openMs: 1000 },
+    outcome: 'transient',
+    openMs: 1000,
   });
 });
 

@@ -76,7 +76,8 @@ describe('the agreement of gateways', () => {
     }
     await a.reads(...Array.from({ length: 10 }, (_, at) => `/v1/kv/k/${at}`));
     expect(sumScopes(a.shadow.ownEvidence().scopes).agreement).toEqual({
-      ...{ all: { asked: 10, agreed: 7, unknown: 0 }, zone: { asked: 0, agreed: 0, unknown: 0 } },
+      all: { asked: 10, agreed: 7, unknown: 0 },
+      zone: { asked: 0, agreed: 0, unknown: 0 },
     });
     fleet.silent.add('gw-b');
     await a.reads('/v1/kv/k/0');

@@ -13,15 +13,29 @@ import { facts } from '../report/synthetic.ts';
 import { Rig, type RigOptions } from './rig.ts';
 
 const rates: Readonly<Partial<Record<DifferenceKind, number>>> = {
-  ...{ missing: 0.08, extra: 0.06, value: 0.1, flags: 0.05, session: 0.05 },
-  ...{ order: 0.1, status: 0.12, header: 0.06, 'metadata-only': 0.08, 'target-newer': 0.06 },
+  missing: 0.08,
+  extra: 0.06,
+  value: 0.1,
+  flags: 0.05,
+  session: 0.05,
+  order: 0.1,
+  status: 0.12,
+  header: 0.06,
+  'metadata-only': 0.08,
+  'target-newer': 0.06,
 };
 const kinds = Object.keys(rates) as DifferenceKind[];
 const recheckDelaysMs = [1_000, 5_000, 30_000];
 
 function reportOf(rig: Rig): Report {
   const rules = rig.phases.rules.map(({ of, prefix, phase, step, term, sinceMs, reason }) => ({
-    ...{ of, prefix, phase, step, term, sinceMs, reason },
+    of,
+    prefix,
+    phase,
+    step,
+    term,
+    sinceMs,
+    reason,
   }));
   return buildReport(rig.snapshot, facts({ atMs: rig.time.clock.now(), rules }));
 }
@@ -173,7 +187,9 @@ describe('two runs', () => {
     expect(a.totals.transient).toBeGreaterThan(0);
     const same = compareReports(a, b, limits, { force: false });
     expect({ result: same.result, obstacles: same.obstacles, reasons: same.reasons }).toEqual({
-      ...{ result: 'same', obstacles: [], reasons: [] },
+      result: 'same',
+      obstacles: [],
+      reasons: [],
     });
     expect(compareReports(a, worse, limits, { force: false }).result).toBe('worse');
   });

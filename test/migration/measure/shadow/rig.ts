@@ -72,7 +72,10 @@ export class NamedGateway implements GatewayPort {
   serve = (...served: Parameters<GatewayPort['serve']>): void => this.base.serve(...served);
   gateways = (): readonly GatewayMember[] =>
     [...this.#fleet.members.values()].map(({ nodeId, nodeName, region }) => ({
-      ...{ nodeId, nodeName, region, alive: true },
+      nodeId,
+      nodeName,
+      region,
+      alive: true,
     }));
   onGatewaysChanged = (): (() => void) => () => undefined;
   call = async (nodeName: string, topic: string, body: unknown): Promise<unknown> => {
@@ -122,8 +125,14 @@ export class Rig {
       ...settings,
     });
     this.shadow = openShadow(callerOf === undefined ? context : { ...context, callerOf }, {
-      ...{ routes: rigRoutes, routeContext: () => this.gateway.base.state.context, store: disk },
-      ...{ noisePercent: 0, linearizablePercent: 0, agreementPercent: 0, load: () => 0, ...given },
+      routes: rigRoutes,
+      routeContext: () => this.gateway.base.state.context,
+      store: disk,
+      noisePercent: 0,
+      linearizablePercent: 0,
+      agreementPercent: 0,
+      load: () => 0,
+      ...given,
       source: ask ?? this.source,
     });
   }
@@ -156,7 +165,10 @@ export class Rig {
   apply(records: readonly MirrorRecord[]): void {
     for (let at = 0; at < records.length; at += 200) {
       void this.gateway.propose({
-        ...{ kind: 'mirror-apply', source: 'dc1:test', timeline: 0, cursors: {} },
+        kind: 'mirror-apply',
+        source: 'dc1:test',
+        timeline: 0,
+        cursors: {},
         records: records.slice(at, at + 200),
       });
     }

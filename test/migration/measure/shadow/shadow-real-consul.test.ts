@@ -123,14 +123,12 @@ describeRealConsul('shadow reads beside a real Consul', () => {
       const index = Number(response.headers.get('x-consul-index') ?? 0);
       const contentType = response.headers.get('content-type');
       shadow.observed({
-        ...{
-          request: { ...request, rest },
-          answeredBy: 'source',
-          status: response.status,
-          index,
-          body,
-          tookMs: 1,
-        },
+        request: { ...request, rest },
+        answeredBy: 'source',
+        status: response.status,
+        index,
+        body,
+        tookMs: 1,
         ...(contentType === null ? {} : { contentType }),
       });
     } else {
@@ -149,7 +147,12 @@ describeRealConsul('shadow reads beside a real Consul', () => {
   };
   const shownDifferences = (): unknown =>
     shadow.ownEvidence().samples.map(({ endpoint, outcome, kind, key, source, here }) => ({
-      ...{ endpoint, outcome, kind, key: key.key, source: source?.text, here: here?.text },
+      endpoint,
+      outcome,
+      kind,
+      key: key.key,
+      source: source?.text,
+      here: here?.text,
     }));
 
   beforeAll(async () => {
@@ -176,7 +179,9 @@ describeRealConsul('shadow reads beside a real Consul', () => {
       ['n3', 'warning'],
     ] as const) {
       await ask('PUT', '/v1/catalog/register', {
-        ...{ Node: node, Address: `10.0.0.${node.slice(1)}`, NodeMeta: { rack: 'r1', empty: '' } },
+        Node: node,
+        Address: `10.0.0.${node.slice(1)}`,
+        NodeMeta: { rack: 'r1', empty: '' },
         Service: { ID: `web-${node}`, Service: 'web', Tags: ['blue', 'a'], Port: 80, Meta: { v: '1' } },
         Checks: [
           { Node: node, CheckID: 'serfHealth', Name: 'alive', Status: 'passing', Output: 'alive' },
@@ -193,7 +198,8 @@ describeRealConsul('shadow reads beside a real Consul', () => {
     }
     await ask('PUT', '/v1/catalog/register', { Node: 'n1', Address: '10.0.0.1', Service: { Service: 'db' } });
     await ask('PUT', '/v1/catalog/register', {
-      ...{ Node: 'n2', Address: '10.0.0.2' },
+      Node: 'n2',
+      Address: '10.0.0.2',
       Service: {
         ID: 'web-proxy',
         Service: 'web-proxy',
@@ -210,7 +216,9 @@ describeRealConsul('shadow reads beside a real Consul', () => {
     });
     // Which others see at the source under another name.
     await ask('PUT', '/v1/catalog/register', {
-      ...{ Node: 'grapevine-gateway', Address: '127.0.0.1', NodeMeta: { 'grapevine-origin': 'gateway' } },
+      Node: 'grapevine-gateway',
+      Address: '127.0.0.1',
+      NodeMeta: { 'grapevine-origin': 'gateway' },
       Service: { Service: 'own' },
     });
     await mirror();
@@ -220,8 +228,12 @@ describeRealConsul('shadow reads beside a real Consul', () => {
     phases = new FakePhases();
     const context = { ...partContext(gateway, phases, sourceSettings(consul.url)), proxy };
     shadow = openShadow(context, {
-      ...{ routes: rigRoutes, routeContext: () => gateway.state.context, store: undefined, reveal: true },
-      ...{ recheckDelaysMs: [20, 60], noisePercent: 100 },
+      routes: rigRoutes,
+      routeContext: () => gateway.state.context,
+      store: undefined,
+      reveal: true,
+      recheckDelaysMs: [20, 60],
+      noisePercent: 100,
     });
     shadow.start();
   });
@@ -242,8 +254,13 @@ describeRealConsul('shadow reads beside a real Consul', () => {
       const { counts, noise } = await settled();
       expect(shownDifferences()).toEqual([]);
       expect(counts).toMatchObject({
-        ...{ compared: kvPaths.length + catalogPaths.length, indeterminate: 0, transient: 0, persistent: 0 },
-        ...{ dropped: 0, sourceErrors: 0, hereErrors: 0 },
+        compared: kvPaths.length + catalogPaths.length,
+        indeterminate: 0,
+        transient: 0,
+        persistent: 0,
+        dropped: 0,
+        sourceErrors: 0,
+        hereErrors: 0,
       });
       // Left out are this gateway's own node, the source's servers, and term keys.
       expect(counts.ignored).toBeGreaterThan(0);
@@ -257,7 +274,9 @@ describeRealConsul('shadow reads beside a real Consul', () => {
     await ask('PUT', '/v1/kv/app/a?flags=42', 'changed');
     await ask('PUT', '/v1/kv/app/new', 'x');
     await ask('PUT', '/v1/catalog/register', {
-      ...{ Node: 'n3', Address: '10.0.0.3', SkipNodeUpdate: true },
+      Node: 'n3',
+      Address: '10.0.0.3',
+      SkipNodeUpdate: true,
       Check: { Node: 'n3', CheckID: 'c-n3', Name: 'web', Status: 'critical', ServiceID: 'web-n3' },
     });
     const met = [

@@ -123,7 +123,8 @@ describe('a connection', () => {
       );
       const reasons: string[] = [];
       const connection = connect(await serve(turns.handler), {
-        ...{ clock: jumpingClock(), timeoutMs: 2000 },
+        clock: jumpingClock(),
+        timeoutMs: 2000,
         onRetry: ({ reason }) => reasons.push(reason),
       });
       await expect(connection.request({ ...request, signal: stop.signal })).rejects.toThrow('interrupted');

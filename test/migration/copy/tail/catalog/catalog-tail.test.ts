@@ -26,12 +26,15 @@ function register(
     const raw = { Node: node, Address: '10.0.0.1', Meta: more.meta ?? {} };
     fake.nodeItems.push({ ...shared, id: '', raw });
     fake.checkItems.push({
-      ...{ ...shared, id: 'serfHealth' },
+      ...shared,
+      id: 'serfHealth',
       raw: { Node: node, CheckID: 'serfHealth', Name: 'Serf', Status: 'passing' },
     });
   }
   fake.serviceItems.push({
-    ...{ ...shared, id: service, name: service },
+    ...shared,
+    id: service,
+    name: service,
     raw: { ID: service, Service: service, Port: port, Tags: ['a'] },
   });
   fake.touchCatalog();

@@ -13,9 +13,13 @@ function listOf(items: ReadonlyMap<string, Item>): Buffer {
     const { value, index, session } = items.get(key) as Item;
     const text = value === '' ? null : Buffer.from(value).toString('base64');
     return JSON.stringify({
-      ...{ LockIndex: 0, Key: key, Flags: 0, Value: text },
+      LockIndex: 0,
+      Key: key,
+      Flags: 0,
+      Value: text,
       ...(session ? { Session: '},{"LockIndex":' } : {}),
-      ...{ CreateIndex: 1, ModifyIndex: index },
+      CreateIndex: 1,
+      ModifyIndex: index,
     });
   });
   return Buffer.from(`[${entries.join(',')}]`);

@@ -36,7 +36,13 @@ function normalized(url: string, body: unknown, more: Partial<SideAnswer> = {}):
 }
 
 const check = (id: string, status: string, more: object = {}): object => ({
-  ...{ Node: 'n1', CheckID: id, Name: id, Status: status, ServiceID: '', CreateIndex: 1, ModifyIndex: 2 },
+  Node: 'n1',
+  CheckID: id,
+  Name: id,
+  Status: status,
+  ServiceID: '',
+  CreateIndex: 1,
+  ModifyIndex: 2,
   ...more,
 });
 

@@ -81,7 +81,9 @@ describe('the guarantees of a client', () => {
     const entry = rig.put('k', 'x');
     for (const index of [10, 12, 5, 6, 7, 7]) {
       rig.read('/v1/kv/k', {
-        ...{ status: 200, index, answeredBy: 'source' },
+        status: 200,
+        index,
+        answeredBy: 'source',
         body: JSON.stringify([{ Key: 'k', Value: 'eA==', Flags: 0, ModifyIndex: entry.modifyIndex }]),
       });
       await rig.time.advance(1);
@@ -114,7 +116,10 @@ describe('the guarantees of a client', () => {
     rig.read('/v1/kv/k', { client: 'bob' });
     await rig.time.advance(10);
     rig.read('/v1/kv/k', {
-      ...{ client: 'carol', answeredBy: 'source', status: 200, index: old.modifyIndex },
+      client: 'carol',
+      answeredBy: 'source',
+      status: 200,
+      index: old.modifyIndex,
       body: JSON.stringify([{ Key: 'k', Value: 'b2xk', Flags: 0, ModifyIndex: old.modifyIndex }]),
     });
     rig.put('fine', 'x');
@@ -152,7 +157,10 @@ describe('a blocking query', () => {
       // The source wakes its client now. The write arrives here 80 ms later.
       rig.shadow.observed({
         request: rig.request(`/v1/kv/${key}?index=${entry.modifyIndex - 1}`),
-        ...{ answeredBy: 'source', status: 200, index: entry.modifyIndex, tookMs: 3_000 },
+        answeredBy: 'source',
+        status: 200,
+        index: entry.modifyIndex,
+        tookMs: 3_000,
         body: JSON.stringify([
           {
             Key: key,
