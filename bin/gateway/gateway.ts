@@ -34,7 +34,7 @@ import { gatewayFacts } from './gateway-facts.ts';
 import { startMetrics } from './gateway-metrics.ts';
 import { ownApi } from './own-api.ts';
 import { joinFleet } from './join-fleet.ts';
-import { agentTokens, openAcl } from './open-acl.ts';
+import { agentTokens, openAcl } from '../../compat/acl/fleet-acl.ts';
 import { listen, openHttp, tlsOnReload } from './open-http.ts';
 import { listDirectory, openState, ownershipWarning, snapshotDirectory } from './open-state.ts';
 import { openCollectors } from '../../compat/agent/metric-collectors.ts';

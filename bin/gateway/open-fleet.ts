@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { BlockList, isIPv6 } from 'node:net';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
-import { aclJoinProblem } from './open-acl.ts';
+import { aclJoinProblem } from '../../compat/acl/admission.ts';
 import { serverTag } from '../../compat/acl/servers.ts';
 import { serverTags } from '../../compat/agent/server-tags.ts';
 import { PeerServices } from '../../compat/fleet/peer-services.ts';

@@ -1,4 +1,4 @@
-import { openAcl, type Acl } from '../../../bin/gateway/open-acl.ts';
+import { openAcl, type Acl } from '../../../compat/acl/fleet-acl.ts';
 import { noAccessControl, type Caller } from '../../../compat/acl/access-control.ts';
 import { defaultAclSettings, type FleetAclSettings } from '../../../compat/acl/acl-settings.ts';
 import { AgentTokens } from '../../../compat/acl/agent-tokens.ts';

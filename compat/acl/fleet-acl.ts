@@ -1,30 +1,28 @@
-import { existsSync, readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
-import type { AccessControl } from '../../compat/acl/access-control.ts';
-import { AgentTokens } from '../../compat/acl/agent-tokens.ts';
-import { CatchUp } from '../../compat/acl/catch-up.ts';
-import { FleetAccess } from '../../compat/acl/fleet-access.ts';
-import { Sealing } from '../../compat/acl/sealing.ts';
-import { allReadSealed, otherMembers, otherServers } from '../../compat/acl/servers.ts';
-import { StaleLimit } from '../../compat/acl/stale-limit.ts';
-import type { AgentConfig } from '../../compat/config/agent-config.ts';
-import type { FleetPort } from '../../compat/fleet/fleet-port.ts';
-import type { GossipFleet } from '../../compat/fleet/gossip-fleet.ts';
-import { isLive } from '../../compat/fleet/member-status.ts';
-import type { AclPort } from '../../compat/routes/acl/acl-port.ts';
-import type { GatewayFacts } from '../../compat/routes/context.ts';
-import { goTimeMs } from '../../compat/wire/go-time.ts';
+import type { AccessControl } from './access-control.ts';
+import { disabledProblem, plaintextProblem, writeProblem } from './admission.ts';
+import { AgentTokens } from './agent-tokens.ts';
+import { bootstrapProblem, makeInitialToken, resetFile } from './bootstrap.ts';
+import { CatchUp } from './catch-up.ts';
+import { FleetAccess } from './fleet-access.ts';
+import { Sealing } from './sealing.ts';
+import { allReadSealed, otherMembers, otherServers } from './servers.ts';
+import { StaleLimit } from './stale-limit.ts';
+import type { AgentConfig } from '../config/agent-config.ts';
+import type { FleetPort } from '../fleet/fleet-port.ts';
+import type { GossipFleet } from '../fleet/gossip-fleet.ts';
+import type { AclPort } from '../routes/acl/acl-port.ts';
+import type { GatewayFacts } from '../routes/context.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
-import { inTurns, type InTurn } from '../../compat/watch/in-turns.ts';
+import { inTurns, type InTurn } from '../watch/in-turns.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import { unseal } from '../../src/state/acl/secrets.ts';
-import { findAcl, getAcl, tokensOver } from '../../src/state/acl/values.ts';
+import { getAcl, tokensOver } from '../../src/state/acl/values.ts';
 import type { Command, CommandOutcome, Propose } from '../../src/state/command.ts';
 import { migrationSource, phaseRules } from '../../src/state/migration/rules.ts';
 import type { Store } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
-import { handOn } from '../../compat/fleet/other-datacenter.ts';
+import { handOn } from '../fleet/other-datacenter.ts';
 
 export interface AclParts {
   readonly config: Pick<AgentConfig, 'acl' | 'fleetAcl' | 'server' | 'dataDir' | 'stateInMemory'> & {
@@ -65,6 +63,8 @@ const expiryMs = 30_000;
 /** So many deletions fill one log entry. */
 const expiredAtOnce = 128;
 const repairMs = 2000;
+
+const noServerProblem = 'only gateways with server = true handle secrets, and none of them can be reached';
 
 const monoMs = (): number => performance.now();
 /** By the global timers, which the simulator replaces. */
@@ -169,7 +169,14 @@ export function openAcl(parts: AclParts): Acl {
     await staleLimit?.renew();
     own.becameComplete();
     // As in Consul, only servers take this setting.
-    if (config.server) await makeInitialToken(parts, port, () => isOn, stopped.signal);
+    if (config.server)
+      await makeInitialToken(
+        parts,
+        port,
+        () => isOn,
+        () => sleep(retryMs),
+        stopped.signal,
+      );
   };
   const expire = async (): Promise<void> => {
     const ownsRoot = fleet.zones().find(({ prefix }) => prefix === '')?.ownerId === gateway.nodeId;
@@ -217,8 +224,8 @@ export function openAcl(parts: AclParts): Acl {
 /** Their code is loaded with the first login: few gateways ever see one. */
 async function openLoginMethods(store: Store): ReturnType<AclPort['loginMethods']> {
   const [{ LoginMethods }, { askJson }] = await Promise.all([
-    import('../../compat/acl/login/login-methods.ts'),
-    import('../../compat/acl/login/ask-json.ts'),
+    import('./login/login-methods.ts'),
+    import('./login/ask-json.ts'),
   ]);
   return new LoginMethods(askJson, Date.now, (stored) => unseal(store, stored));
 }
@@ -228,33 +235,6 @@ function countsHere({ store, config }: AclParts): boolean {
   if (getAcl(store, 'bootstrap', '') !== undefined) return true;
   if (!config.fleetAcl.enabled || config.migration.sources.length > 0) return false;
   return phaseRules(store).length === 0 || migrationSource(store)?.acl === 'off';
-}
-
-/** Why no token may be written now. */
-function writeProblem(fleet: FleetPort, isEncrypted: boolean): string | undefined {
-  const others = otherMembers(fleet);
-  const open = others.filter(({ facts }) => !enforcesAcls(facts.tags)).map(({ facts }) => facts.name);
-  if (open.length > 0) {
-    return (
-      `ACLs cannot be written before every gateway enforces them: ${open.join(', ')} would not. Set ` +
-      'acl { enabled = true } there, with a version that has it'
-    );
-  }
-  return others.length > 0 && !isEncrypted ? plaintextProblem : undefined;
-}
-
-/** After a takeover two gateways may own the root zone, and each would hand out a first token. */
-function bootstrapProblem(store: Store, fleet: FleetPort): string | undefined {
-  if (getAcl(store, 'bootstrap', '') !== undefined) return undefined;
-  if (fleet.zones().find(({ prefix }) => prefix === '')?.cause !== 'taken-over') return undefined;
-  const away = otherMembers(fleet)
-    .filter((member) => !isLive(member))
-    .map(({ facts }) => facts.name);
-  if (away.length === 0) return undefined;
-  return (
-    `the root zone was taken over, and ${away.join(', ')} may have bootstrapped the ACLs. ` +
-    'Wait until they are back, or remove them with `grapevine force-leave`'
-  );
 }
 
 /** Resolves once this replica has all ACLs that there were. */
@@ -267,78 +247,6 @@ async function untilComplete(store: Store, catchUp: CatchUp, stopped: AbortSigna
     stopped.throwIfAborted();
   }
   if (!hadAll && !stopped.aborted) store.transact(() => store.setMeta(completeName, '1'));
-}
-
-/** Makes the token of `acl.tokens.initial_management` once that is possible. */
-async function makeInitialToken(
-  { config, store, newId, log }: AclParts,
-  port: AclPort,
-  isOn: () => boolean,
-  stopped: AbortSignal,
-): Promise<void> {
-  const secretId = config.fleetAcl.initialManagementToken;
-  const isMissing = (): boolean => secretId !== '' && findAcl(store, 'token', secretId) === undefined;
-  let told = '';
-  while (isMissing()) {
-    let problem = port.writeProblem();
-    if (isOn() && problem === undefined) {
-      const createTime = goTimeMs(Date.now());
-      const order = { kind: 'acl-bootstrap', by: 'configured', accessorId: newId(), resetIndex: 0 } as const;
-      const outcome = await port.propose({ ...order, secretId, createTime });
-      if (outcome.kind === 'refused') problem = outcome.message;
-    }
-    if (problem !== undefined && problem !== told) {
-      told = problem;
-      log.warn(`the token of acl.tokens.initial_management is not made yet: ${problem}`);
-    }
-    if (isMissing()) await sleep(retryMs);
-    stopped.throwIfAborted();
-  }
-}
-
-/** Consul's file that allows to bootstrap once more: who can write into the data directory may take the fleet over. */
-function resetFile({
-  dataDir,
-  stateInMemory,
-}: AclParts['config']): Pick<AclPort, 'resetIndex' | 'resetDone'> {
-  const file = stateInMemory || dataDir === undefined ? undefined : join(dataDir, 'acl-bootstrap-reset');
-  return {
-    resetIndex: () => {
-      if (file === undefined || !existsSync(file)) return 0;
-      const index = Number(readFileSync(file, 'utf8').trim());
-      return Number.isSafeInteger(index) && index > 0 ? index : 0;
-    },
-    resetDone: () => {
-      if (file !== undefined) rmSync(file, { force: true });
-    },
-  };
-}
-
-const disabledProblem =
-  'ACLs cannot be written through a gateway that would not enforce them: set acl { enabled = true } here, and restart it';
-
-const noServerProblem = 'only gateways with server = true handle secrets, and none of them can be reached';
-
-const plaintextProblem =
-  'ACLs hold secrets, which do not travel over gossip that is not encrypted: give all gateways one key with -encrypt ' +
-  '(`grapevine keygen` prints one), and leave encrypt_verify_outgoing on';
-
-function enforcesAcls(tags: Readonly<Record<string, string>>): boolean {
-  return tags['acls'] === '1';
-}
-
-/** Why a gateway must not join a fleet that has ACLs; undefined: it may. */
-export function aclJoinProblem(
-  store: Store,
-  tags: Readonly<Record<string, string>>,
-  encrypted: boolean,
-): string | undefined {
-  if (getAcl(store, 'bootstrap', '') === undefined) return undefined;
-  if (!encrypted) return plaintextProblem;
-  return enforcesAcls(tags)
-    ? undefined
-    : 'this fleet has access control lists, which it would not enforce: set acl { enabled = true } there, with a version ' +
-        'that has it';
 }
 
 export function agentTokens({ acl, fleetAcl, dataDir, stateInMemory }: AgentConfig): AgentTokens {
