@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { consulBinary } from '../../test/support/real-consul.ts';
+import { consulBinary, withoutGrpc } from '../../test/support/real-consul.ts';
 import { type Fleet, type Setup, logsOf, startServer, untilAll } from './fleet.ts';
 import { ports, type Region, regions } from './network.ts';
 
@@ -24,7 +24,7 @@ export async function startConsulFleet(setup: Setup): Promise<Fleet> {
         serf_lan: ports.consul.serfLan,
         serf_wan: -1,
         dns: -1,
-        grpc: -1,
+        ...withoutGrpc(),
       },
     }),
     // It holds a key.

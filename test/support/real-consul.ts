@@ -47,6 +47,27 @@ export function consulBinary(): string {
   return binary.path;
 }
 
+let version: string | undefined;
+
+/** The binary's version, such as `1.21.4`. Throws where it cannot be had. */
+export function consulVersion(): string {
+  version ??= /^Consul v?(\d+\.\d+\.\d+)/.exec(
+    execFileSync(consulBinary(), ['version'], { encoding: 'utf8' }),
+  )?.[1];
+  if (version === undefined) throw new Error(`"${consulBinary()} version" names no version`);
+  return version;
+}
+
+/** Whether the binary has this version, such as `1.14`, or a later one. False if there is no binary. */
+export function consulIsAtLeast(wanted: string): boolean {
+  return 'path' in findConsulBinary() && consulVersion().localeCompare(wanted, 'en', { numeric: true }) >= 0;
+}
+
+/** The `ports` that turn gRPC off. Since 1.14 a server listens on 8503 by default; older versions refuse that key. */
+export function withoutGrpc(): { readonly grpc: -1; readonly grpc_tls?: -1 } {
+  return consulIsAtLeast('1.14') ? { grpc: -1, grpc_tls: -1 } : { grpc: -1 };
+}
+
 /**
  * Starts a durable (not `-dev`) server that elects itself, and waits until it has a leader and the
  * serfHealth check of its own node, which is when sessions and health queries begin to work.
@@ -75,7 +96,7 @@ export async function startRealConsul(options: AgentOptions = {}): Promise<RealC
           server: ports.server,
           serf_lan: ports.serfLan,
           serf_wan: ports.serfWan,
-          grpc: -1,
+          ...withoutGrpc(),
         },
       }),
     },
@@ -92,9 +113,10 @@ export async function startRealConsul(options: AgentOptions = {}): Promise<RealC
 
 /**
  * `describe` for tests that need a real Consul. Where the binary cannot be had they are skipped, with the
- * reason in the title; with GRAPEVINE_REQUIRE_CONSUL=1 that is an error instead.
+ * reason in the title; with GRAPEVINE_REQUIRE_CONSUL=1 that is an error instead. With `since`, such as `1.21`, they
+ * are also skipped for an older binary.
  */
-export function describeRealConsul(title: string, fn: () => void): void {
+export function describeRealConsul(title: string, fn: () => void, since = '0'): void {
   // Taken from jest's globals, not imported: demo and benchmarks use this module too, outside of jest.
   const { describe, test } = globalThis as unknown as {
     describe: typeof jestDescribe;
@@ -102,7 +124,9 @@ export function describeRealConsul(title: string, fn: () => void): void {
   };
   const binary = findConsulBinary();
   if ('path' in binary) {
-    describe(title, fn);
+    const skip = (): void =>
+      test.todo(`skipped: needs Consul ${since} in CONSUL_BIN, not ${consulVersion()}`);
+    describe(title, since === '0' || consulIsAtLeast(since) ? fn : skip);
     return;
   }
   if (process.env['GRAPEVINE_REQUIRE_CONSUL'] === '1') throw new Error(`${title}: ${binary.missing}`);

@@ -7,7 +7,7 @@ import {
 } from './agent-process.ts';
 import type { CommandResult } from './agent-process.ts';
 import { FleetClient } from './fleet-client.ts';
-import { consulBinary } from './real-consul.ts';
+import { consulBinary, withoutGrpc } from './real-consul.ts';
 
 /** One server of a real Consul cluster. */
 export interface SourceServer {
@@ -129,7 +129,7 @@ async function startServer(
         server: ports.server,
         serf_lan: ports.serfLan,
         serf_wan: -1,
-        grpc: -1,
+        ...withoutGrpc(),
       },
     };
   };
