@@ -2,7 +2,6 @@ import { spawnSync } from 'node:child_process';
 import { startGateway } from '../test/support/gateway-process.ts';
 import { startRealConsul } from '../test/support/real-consul.ts';
 import type { AgentProcess } from '../test/support/agent-process.ts';
-import { ask } from './ask.ts';
 import { blockedClients } from './blocked-clients.ts';
 import { fillForBench } from './fill.ts';
 import { longestHoldMs, untilNothingHeld } from './held.ts';
@@ -74,23 +73,10 @@ function load(
   };
 }
 
-/** While anybody reads, a gateway flushes its commits in the background. */
-function besideReader(scenario: Scenario): Scenario {
-  return {
-    ...scenario,
-    measure: async (agent) => {
-      const reader = setInterval(() => void ask(agent, 'GET', '/v1/kv/bench/single'), 50);
-      return scenario.measure(agent).finally(() => clearInterval(reader));
-    },
-  };
-}
-
 const scenarios: readonly Scenario[] = [
-  load('GET one key, 64 connections', 1.4, '/v1/kv/bench/single', 64),
-  load('PUT 1,000 keys, 64 connections', 3.5, '/', 64, putScript),
-  load('PUT 1,000 keys, 1 connection', 2.2, '/', 1, putScript),
-  besideReader(load('PUT, 64 connections, beside a reader', 1, '/', 64, putScript)),
-  besideReader(load('PUT, 1 connection, beside a reader', 1, '/', 1, putScript)),
+  load('GET one key, 64 connections', 1.5, '/v1/kv/bench/single', 64),
+  load('PUT 1,000 keys, 64 connections', 2.2, '/', 64, putScript),
+  load('PUT 1,000 keys, 1 connection', 1, '/', 1, putScript),
   load('?recurse of 100 keys, 64 connections', 1, '/v1/kv/tree/?recurse', 64),
   load('health of a 31-instance service, 64 connections', 3, '/v1/health/service/web', 64),
   {

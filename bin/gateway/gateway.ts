@@ -305,7 +305,6 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   const http = openHttp({
     config,
     holds,
-    onReader: () => loop.noteReader(),
     context,
     live,
     agent,

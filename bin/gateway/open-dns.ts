@@ -40,7 +40,6 @@ export async function openDns(parts: DnsParts): Promise<DnsServer | undefined> {
     onCommit: (listener) => loop.onCommit(listener),
     freshness: () => freshness({ kind: 'catalog' }),
     caller: () => {
-      loop.noteReader();
       const resolution = access.resolve(config.acl.dnsToken);
       return resolution instanceof Promise ? resolution.then(callerOf) : callerOf(resolution);
     },

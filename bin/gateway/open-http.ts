@@ -34,8 +34,6 @@ export interface HttpParts {
   readonly interceptor: Interceptor;
   readonly access: AccessControl;
   readonly holds: LoopHolds;
-  /** See `DriveLoop.noteReader`. */
-  readonly onReader: () => void;
 }
 
 /** The HTTP API; it listens nowhere yet. */
@@ -48,18 +46,13 @@ export function openHttp(parts: HttpParts): HttpServer {
   const router = new Router(routeTable);
   let hasPeers = fleet.members('lan').length > 1;
   fleet.onMembersChanged(() => (hasPeers = fleet.members('lan').length > 1));
-  const count = countedRequests(agent.metrics, routeTable);
   const dispatcher = new Dispatcher({
     routes: routeTable,
     context,
     live,
     interceptor,
     propose: agent.propose,
-    onRequest: (route, method) => {
-      count(route, method);
-      // During a migration, writes that go to the source need no commit either.
-      if (method === 'GET' || interceptor.isIdle !== true) parts.onReader();
-    },
+    onRequest: countedRequests(agent.metrics, routeTable),
     highestIndex: () => replica.highestIndex,
     hasPeers: () => hasPeers,
     freshness: (scope) => fleet.freshness(scope),

@@ -2,12 +2,6 @@ import type { Disk } from '../state/store.ts';
 
 // All times are in milliseconds.
 
-/** After a client that needs no commit, more of them are expected for so long. Guess. */
-const readersMs = 250;
-
-/** After a commit that took longer than the first, the disk counts as slow for the second. A shorter one may have waited for a processor. */
-const [quickMsMax, slowForMs] = [50, 10_000];
-
 /** Inputs that have waited so long for the disk are late: probes among them are answered without the machine. */
 const lateMs = 20;
 
@@ -28,15 +22,9 @@ export interface DiskWaitsOptions {
   readonly onError: (error: unknown) => void;
 }
 
-/**
- * Decides how the drive loop waits for its disk. A flush in the background lets readers go on, and costs each commit two switches
- * between threads. So the loop saves these while nobody reads and the disk is quick.
- */
+/** Waits for the disk on behalf of the drive loop, and acts when a wait gets long. */
 export class DiskWaits {
   readonly #options: DiskWaitsOptions;
-  #beganMs = 0;
-  #readMs = -Infinity;
-  #slowMs = -Infinity;
   #isLate = false;
 
   constructor(options: DiskWaitsOptions) {
@@ -46,22 +34,6 @@ export class DiskWaits {
   /** Whether the present wait is a long one. */
   get isLate(): boolean {
     return this.#isLate;
-  }
-
-  noteReader(): void {
-    this.#readMs = this.#options.nowMs();
-  }
-
-  /** A commit begins. Answers whether to flush it in the background. */
-  beginCommit(): boolean {
-    const now = (this.#beganMs = this.#options.nowMs());
-    return now - this.#readMs < readersMs || now - this.#slowMs < slowForMs;
-  }
-
-  /** The commit is on disk. */
-  endCommit(): void {
-    const now = this.#options.nowMs();
-    if (now - this.#beganMs > quickMsMax) this.#slowMs = now;
   }
 
   /** Calls once, when a transaction may begin. */

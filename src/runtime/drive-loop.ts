@@ -134,11 +134,6 @@ export class DriveLoop {
     );
   }
 
-  /** Call it for each request that is answered without a commit. While such come, the loop does not wait for the disk. */
-  noteReader(): void {
-    this.#diskWaits?.noteReader();
-  }
-
   /** Queues a command. `done` gets its outcome when it is durable. */
   propose(command: Command, done: (outcome: CommandOutcome) => void): void {
     this.ask({ kind: 'command', command }, (answer) => {
@@ -230,7 +225,7 @@ export class DriveLoop {
 
   #runBatch(): void {
     const { store } = this.#options;
-    const disk = this.#diskWaits?.beginCommit() === true ? store.disk : undefined;
+    const { disk } = store;
     const batch: Batch = { inputs: [], touched: nothing };
     const work = (): void => this.#step(batch);
     const isFlushing = this.#orFatal(() =>
@@ -257,7 +252,6 @@ export class DriveLoop {
   }
 
   #committed({ inputs, touched }: Batch): void {
-    this.#diskWaits?.endCommit();
     const commands = inputs.reduce((sum, input) => sum + Number(input.kind === 'command'), 0);
     this.#commands += commands;
     // Only commits with commands count: the statistic shows how many commands share a commit.

@@ -23,25 +23,6 @@ beforeEach(() => {
 });
 afterEach(() => void jest.useRealTimers());
 
-/** Answers whether the commit was flushed in the background. */
-function commit(afterMs: number, takesMs = 1): boolean {
-  jest.advanceTimersByTime(afterMs);
-  const inBackground = waits.beginCommit();
-  jest.advanceTimersByTime(takesMs);
-  waits.endCommit();
-  return inBackground;
-}
-
-test('commits are flushed in the background while clients read', () => {
-  expect(commit(0)).toBe(false);
-  waits.noteReader();
-  expect([commit(200), commit(200)]).toEqual([true, false]);
-});
-
-test('commits are flushed in the background for ten seconds after a slow one', () => {
-  expect([commit(0, 51), commit(9000, 51), commit(9000), commit(2000)]).toEqual([false, true, true, false]);
-});
-
 test.each([
   [10, ['idle']],
   [50, ['late', 'idle']],

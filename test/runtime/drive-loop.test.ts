@@ -204,7 +204,7 @@ describe('the drive loop', () => {
   });
 });
 
-describe('the drive loop with readers and a disk', () => {
+describe('the drive loop with a disk', () => {
   let dir: string;
   let store: SqliteStore;
   let machine: Machine;
@@ -223,7 +223,6 @@ describe('the drive loop with readers and a disk', () => {
       onFatal: (error) => events.push(String(error)),
     });
     loop.onCommit(() => events.push('listener'));
-    loop.noteReader();
   });
   afterEach(() => {
     loop.stop();
