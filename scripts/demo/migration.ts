@@ -13,7 +13,7 @@ import { heading, ms, say, sayCommand, check } from './terminal.ts';
 // Moves one prefix of a live Consul from passthrough to a cutover and back again, while clients go on working.
 
 const prefix = 'app/';
-/** Why the demo passes over gates of the cutover. */
+/** Why the demo skips gates of the cutover. */
 const reason = 'a demo has minutes, not a day of evidence';
 const settleMsMax = 45_000;
 /** The operator orders steps at the gateway of this region. */
@@ -271,15 +271,16 @@ function moveAllClients({ fleet, clients }: Demo): void {
 
 async function cutOver(demo: Demo): Promise<void> {
   const { fleet, clients, source } = demo;
-  // The gates of the report ask for a day and hundreds of thousands of reads. The demo passes over no others.
+  // The gates of the report ask for a day and hundreds of thousands of reads. The demo skips no others.
   const own = /^(gateways|source|mirror|mass|copying|repair-queue-empty|no-held|indexes|rollback)/;
   await demo.operator.untilGreen('cutover', ({ name }) => own.test(name));
   await demo.operator.run(['migrate', 'phase', prefix, 'cutover', '-dry-run'], [0, 1]);
   say(
     'What is left asks for more reads than a demo has, or remembers two clients that wrote straight at Consul.\n' +
-      'An operator may pass over it, with a reason that every later report prints:',
+      'An operator may skip it, with a reason that every later report prints:',
   );
-  await demo.operator.step('cutover', ['-override', '-reason', reason]);
+  const skips = await demo.operator.skipFlags('cutover', ({ name }) => name.startsWith('report-'));
+  await demo.operator.step('cutover', [...skips, '-reason', reason]);
   await clients.work(keysWritten, settleMsMax);
   const key = `${prefix}demo/after-cutover`;
   const put = await writeKey(fleet.gateways.us.url, key, 'decided here');

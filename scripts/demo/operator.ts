@@ -43,6 +43,11 @@ export class Operator {
     if (green === undefined) check(false, `the gates of ${phase} do not open: ${red}`);
   }
 
+  /** The flags that skip the gates of a step that are among `some`. */
+  async skipFlags(phase: string, some: (gate: Gate) => boolean): Promise<readonly string[]> {
+    return (await this.#gates(phase)).filter(some).flatMap(({ name }) => ['-skip', name]);
+  }
+
   async #gates(phase: string): Promise<readonly Gate[]> {
     const order = JSON.stringify({ prefix: this.#prefix, phase, dryRun: true });
     const { status, text } = await ask('PUT', `${this.#url}${base}/step`, order);

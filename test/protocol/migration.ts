@@ -94,6 +94,7 @@ export class Migration {
       prefix,
       phase: 'cutover',
       dryRun: false,
+      skip: [],
       override: true,
       reason: 'a scenario',
       without: [...without],

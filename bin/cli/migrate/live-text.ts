@@ -81,7 +81,7 @@ export function renderStep(report: StepReport): string {
     `${report.kind} ${shownPrefix(report.prefix)}: ${report.from} -> ${report.to}${report.dryRun ? ' (dry run)' : ''}`,
     // What blocks the step comes first.
     ...report.gates.toSorted(byState).map(({ name, state, detail }) => {
-      const passed = state !== 'green' && report.overridden.includes(name) ? ' (passed over)' : '';
+      const passed = state !== 'green' && report.overridden.includes(name) ? ' (skipped)' : '';
       return `  ${gateMark(state)} ${name}: ${detail}${passed}`;
     }),
     ...(report.dryRun ? ['would:', ...report.actions.map((each) => `  - ${each}`)] : []),
@@ -145,7 +145,7 @@ export function renderStatus(body: StatusBody, nowMs: number): string {
         `${acts} of ${body.gateways.length} gateways act on it${progress.length === 0 ? '' : `; ${progress.join('; ')}`}`,
       ...(rule.overridden.length === 0
         ? []
-        : [`    passed over: ${rule.overridden.join(', ')} (${printable(rule.reason)})`]),
+        : [`    skipped: ${rule.overridden.join(', ')} (${printable(rule.reason)})`]),
     ];
   });
   const gateways = columns([

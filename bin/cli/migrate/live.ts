@@ -17,6 +17,7 @@ interface PhaseFlags extends MigrateFlags {
   readonly kind?: string;
   readonly dryRun?: boolean;
   readonly reason?: string;
+  readonly skip?: readonly string[];
   readonly override?: boolean;
   readonly opens?: string;
   readonly without?: readonly string[];
@@ -99,9 +100,16 @@ function registerPhase(migrate: Command): void {
       .addOption(boolFlag('dry-run', 'Print the gates and what would be done; change nothing.'))
       .addOption(textFlag('reason', 'text', 'Why. Kept with the rule.'))
       .addOption(
+        listFlag(
+          'skip',
+          'gate',
+          'Make the step although this gate is not green. Needs -reason; every later report says so.',
+        ),
+      )
+      .addOption(
         boolFlag(
           'override',
-          'Pass over gates that are not green. Needs -reason; every later report says so.',
+          'Skip most gates at once, also those that you did not expect to be red. Prefer -skip. Needs -reason.',
         ),
       )
       .addOption(
@@ -127,22 +135,28 @@ function registerPhase(migrate: Command): void {
 Examples:
   $ grapevine migrate phase app/ mirror
   $ grapevine migrate phase app/ cutover -dry-run
+  $ grapevine migrate phase app/ cutover -skip report-window -reason "staging"
   $ grapevine migrate phase app/ local-reads -reason "latency"     # the way back
 
-Exit codes: 0 done, or a dry run whose gates are green; 1 refused, gates not green, called off, or not every gateway
-acts on it yet (the output says which); 2 usage.`,
+Exit codes: 0 done, or a dry run whose gates are green or named by -skip; 1 refused, gates not green, called off,
+or not every gateway acts on it yet (the output says which); 2 usage.`,
     )
     .action(async (prefix: string, phase: string, flags: PhaseFlags) => {
-      const { kind, dryRun, reason, override, opens, without, hold } = flags;
+      const { kind, dryRun, reason, skip, override, opens, without, hold } = flags;
       process.exitCode = await sendOrder<StepReport>(
         flags,
         'Error stepping',
         'step',
         // JSON leaves out what is undefined.
-        { prefix, phase, kind, dryRun, reason, override, opens, without, hold },
+        { prefix, phase, kind, dryRun, reason, skip, override, opens, without, hold },
         renderStep,
-        ({ result, gates }) =>
-          result === 'would' ? gates.every(({ state }) => state === 'green') : result === 'done',
+        ({ result, gates, overridden }) =>
+          result === 'would'
+            ? gates.every(
+                ({ name, state }) =>
+                  state === 'green' || (skip?.includes(name) === true && overridden.includes(name)),
+              )
+            : result === 'done',
       );
     });
 }

@@ -44,6 +44,8 @@ export class CopyingPause {
   }
 
   #apply(reason: string | null): void {
+    if (reason === null) this.#gateway.log.info({}, 'replication from Consul is resumed');
+    else this.#gateway.log.info({ reason }, 'replication from Consul is paused');
     if (reason === null) this.#tail?.resume();
     else this.#tail?.pause(reason);
   }

@@ -117,6 +117,7 @@ async function makeStep(
     kind: 'kv',
     dryRun: false,
     reason: 'rehearsal',
+    skip: [],
     override: false,
     without: [],
   };

@@ -1,11 +1,11 @@
 import {
   authorityOf,
   phases,
-  readerOf,
   type MigrationKind,
   type Phase,
   type SourceAcl,
 } from '../../../src/state/migration/phases.ts';
+import { reportGateNames } from '../../measure/report/gate-names.ts';
 import type { TailProgress } from '../../ports/parts.ts';
 
 export interface Gate {
@@ -20,7 +20,12 @@ export interface Gate {
    * order has to name it. Left out: nothing.
    */
   readonly opens?: string;
+  /** What passes the gate while it is not green: only `-skip NAME`, or nothing. Left out: `-skip NAME` or `-override`. */
+  readonly passedBy?: 'skip' | 'nothing';
 }
+
+/** What a gate finds. */
+export type Verdict = Omit<Gate, 'name' | 'passedBy'>;
 
 /** What the gates of a step are judged by, gathered from all gateways. */
 export interface GateFacts {
@@ -89,28 +94,61 @@ export interface ReverseFact {
 export const heldLocks = 'no-held-locks';
 export const writesPastGateways = 'no-writes-past-the-gateways';
 
+type Step = Pick<GateFacts, 'of' | 'from' | 'to'>;
+
+type GateRule = {
+  readonly name: string;
+  /** Which forward steps have the gate. */
+  readonly forward: (step: Step) => boolean;
+  readonly judge: (facts: GateFacts) => Verdict;
+} & (
+  | { readonly passedBy?: undefined; readonly rollback?: (step: Step) => boolean }
+  // `-override` must always get an operator back, so a gate that it does not pass has no say in a rollback.
+  | { readonly passedBy: 'skip' | 'nothing'; readonly rollback?: undefined }
+);
+
+const always = (): boolean => true;
+const never = (): boolean => false;
+const into =
+  (...some: readonly Phase[]) =>
+  ({ to }: Step): boolean =>
+    some.includes(to);
+/** Steps into `first` and the later phases, up to the cutover. */
+const upToCutover = (first: Phase) => into(...phases.slice(phases.indexOf(first), phases.indexOf('final')));
+const outOfCutover = ({ from, to }: Step): boolean => from === 'cutover' && to === 'local-reads';
+
+/** All gates but the report's, in the order in which they are shown. A new gate is a row here and a field of `GateFacts`. */
+const gateRules: readonly GateRule[] = [
+  { name: 'gateways-act-on-this-step', forward: always, rollback: always, judge: gatewaysGate },
+  { name: 'source-reachable', forward: upToCutover('mirror'), rollback: outOfCutover, judge: sourceGate },
+  { name: 'mirror-complete', forward: upToCutover('dual'), judge: mirrorGate },
+  { name: 'mirror-lag', forward: upToCutover('dual'), judge: lagGate },
+  { name: 'mass-delete-breaker', forward: upToCutover('dual'), judge: breakerGate },
+  { name: 'copying-runs', forward: upToCutover('dual'), judge: pausedGate },
+  { name: 'repair-queue-empty', forward: upToCutover('shadow'), judge: repairGate },
+  { name: 'access-control', forward: upToCutover('local-reads'), judge: accessGate },
+  { name: 'way-back', forward: never, rollback: outOfCutover, judge: wayBackGate },
+  { name: writesPastGateways, forward: into('final'), rollback: outOfCutover, judge: bypassGate },
+  { name: heldLocks, forward: upToCutover('local-reads'), rollback: outOfCutover, judge: lockGate },
+  { name: 'indexes-grow', forward: into('cutover'), judge: indexGate },
+  { name: 'way-back-rights', forward: into('cutover'), judge: rightsGate },
+  { name: 'rollback-rehearsed', forward: into('cutover'), judge: rehearsalGate },
+];
+
+/** Every name that a gate of some step can have. */
+export const gateNames: readonly string[] = [
+  ...gateRules.map(({ name }) => name),
+  'report',
+  ...reportGateNames.map((name) => `report-${name}`),
+];
+
 /** The gates of a step, in the order in which they are shown. */
 export function gatesOf(facts: GateFacts): readonly Gate[] {
-  const { from, to } = facts;
-  const forward = phases.indexOf(to) > phases.indexOf(from);
-  const gates: Gate[] = [gatewaysGate(facts)];
-  if (forward && authorityOf(from) === 'source') gates.push(sourceGate(facts));
-  if (forward && phases.indexOf(to) >= phases.indexOf('dual') && authorityOf(from) === 'source') {
-    gates.push(mirrorGate(facts), lagGate(facts), breakerGate(facts), pausedGate(facts));
-  }
-  if (forward && phases.indexOf(to) >= phases.indexOf('shadow') && authorityOf(from) === 'source') {
-    gates.push(repairGate(facts));
-  }
-  if (forward && authorityOf(from) === 'source' && readerOf(to) === 'here') gates.push(accessGate(facts));
-  if (to === 'local-reads' && forward) gates.push(lockGate(facts));
-  if (to === 'cutover' && forward) {
-    gates.push(lockGate(facts), indexGate(facts), rightsGate(facts), rehearsalGate(facts));
-    gates.push(...evidenceGates(facts));
-  }
-  if (from === 'cutover' && to === 'local-reads')
-    gates.push(sourceGate(facts), wayBackGate(facts), bypassGate(facts), lockGate(facts));
-  if (from === 'cutover' && to === 'final') gates.push(bypassGate(facts));
-  return gates;
+  const isForward = phases.indexOf(facts.to) > phases.indexOf(facts.from);
+  const gates = gateRules
+    .filter(({ forward, rollback = never }) => (isForward ? forward : rollback)(facts))
+    .map(({ name, passedBy, judge }): Gate => ({ name, ...judge(facts), ...(passedBy && { passedBy }) }));
+  return isForward && facts.to === 'cutover' ? [...gates, ...evidenceGates(facts)] : gates;
 }
 
 /** The names of gates that are not green. */
@@ -118,12 +156,11 @@ export function notGreen(gates: readonly Gate[]): readonly string[] {
   return gates.filter(({ state }) => state !== 'green').map(({ name }) => name);
 }
 
-const green = (name: string, detail: string): Gate => ({ name, state: 'green', detail });
-const red = (name: string, detail: string): Gate => ({ name, state: 'red', detail });
-const unknown = (name: string, detail: string): Gate => ({ name, state: 'unknown', detail });
+const green = (detail: string): Verdict => ({ state: 'green', detail });
+const red = (detail: string): Verdict => ({ state: 'red', detail });
+const unknown = (detail: string): Verdict => ({ state: 'unknown', detail });
 
-function gatewaysGate({ gateways, step }: GateFacts): Gate {
-  const name = 'gateways-act-on-this-step';
+function gatewaysGate({ gateways, step }: GateFacts): Verdict {
   const missing = gateways
     .filter(({ without }) => !without)
     .map((one) => {
@@ -136,130 +173,110 @@ function gatewaysGate({ gateways, step }: GateFacts): Gate {
     .filter((each) => each !== undefined);
   if (missing.length > 0) {
     return red(
-      name,
       `${missing.join('; ')}: start it again, or remove it with "force-leave", or leave it out with -without and a reason`,
     );
   }
   const left = gateways.filter(({ without }) => without).map((one) => one.name);
   const all = gateways.length - left.length;
-  return green(name, left.length === 0 ? `all ${all}` : `${all}, without ${left.join(', ')}`);
+  return green(left.length === 0 ? `all ${all}` : `${all}, without ${left.join(', ')}`);
 }
 
-function sourceGate({ sourceProblem }: GateFacts): Gate {
-  const name = 'source-reachable';
-  return sourceProblem === undefined ? green(name, 'it answers') : red(name, sourceProblem);
+function sourceGate({ sourceProblem }: GateFacts): Verdict {
+  return sourceProblem === undefined ? green('it answers') : red(sourceProblem);
 }
 
 /** A step must not open what the source denies. */
-function accessGate({ access, gateways, of, prefix }: GateFacts): Gate {
-  const name = 'access-control';
-  if (access?.acl === 'off') return green(name, 'the source has no ACLs');
+function accessGate({ access, gateways, of, prefix }: GateFacts): Verdict {
+  if (access?.acl === 'off') return green('the source has no ACLs');
   const open = gateways.filter(({ enforcesAcl }) => !enforcesAcl).map((one) => one.name);
   if (open.length > 0) {
     const opens = of === 'catalog' ? of : `${prefix}*`;
     const detail =
-      `${open.join(', ')} would answer everybody: enforcing ACLs needs this release on every gateway. No override passes ` +
-      `over that, only "-opens '${opens}'"`;
-    return { ...red(name, detail), opens };
+      `${open.join(', ')} would answer everybody: enforcing ACLs needs this release on every gateway. No -skip passes ` +
+      `that, only "-opens '${opens}'"`;
+    return { ...red(detail), opens };
   }
-  if (access === undefined) return unknown(name, "the source's ACLs are not known");
+  if (access === undefined) return unknown("the source's ACLs are not known");
   if (!access.policiesReadable) {
-    return red(name, 'the migration token lacks acl:read at the source, so nobody knows what clients may do');
+    return red('the migration token lacks acl:read at the source, so nobody knows what clients may do');
   }
-  return green(name, "the gateways enforce the source's ACLs");
+  return green("the gateways enforce the source's ACLs");
 }
 
-function mirrorGate({ tail }: GateFacts): Gate {
-  const name = 'mirror-complete';
-  if (tail === undefined) return unknown(name, 'nobody copies it yet');
-  if (tail.problem !== undefined) return red(name, tail.problem);
-  return tail.backfilled
-    ? green(name, `${tail.items} entries`)
-    : red(name, `${tail.items} entries copied so far`);
+function mirrorGate({ tail }: GateFacts): Verdict {
+  if (tail === undefined) return unknown('nobody copies it yet');
+  if (tail.problem !== undefined) return red(tail.problem);
+  return tail.backfilled ? green(`${tail.items} entries`) : red(`${tail.items} entries copied so far`);
 }
 
-function lagGate({ tail, lagMsMax }: GateFacts): Gate {
-  const name = 'mirror-lag';
-  if (tail === undefined || tail.lagMs === Infinity) return unknown(name, 'not known');
+function lagGate({ tail, lagMsMax }: GateFacts): Verdict {
+  if (tail === undefined || tail.lagMs === Infinity) return unknown('not known');
   const text = `${Math.round(tail.lagMs)} ms, ${lagMsMax} ms are allowed`;
-  return tail.lagMs <= lagMsMax ? green(name, text) : red(name, text);
+  return tail.lagMs <= lagMsMax ? green(text) : red(text);
 }
 
-function breakerGate({ tail }: GateFacts): Gate {
-  const name = 'mass-delete-breaker';
-  return tail?.breaker === undefined ? green(name, 'asks nothing') : red(name, tail.breaker);
+function breakerGate({ tail }: GateFacts): Verdict {
+  return tail?.breaker === undefined ? green('asks nothing') : red(tail.breaker);
 }
 
-function pausedGate({ paused }: GateFacts): Gate {
-  const name = 'copying-runs';
-  return paused === undefined ? green(name, 'it runs') : red(name, `paused: ${paused}`);
+function pausedGate({ paused }: GateFacts): Verdict {
+  return paused === undefined ? green('it runs') : red(`paused: ${paused}`);
 }
 
-function repairGate({ repairs }: GateFacts): Gate {
-  const name = 'repair-queue-empty';
-  if (repairs.keys === 0) return green(name, 'empty');
-  return red(name, `${repairs.keys} keys, the oldest for ${Math.round(repairs.oldestMs)} ms`);
+function repairGate({ repairs }: GateFacts): Verdict {
+  if (repairs.keys === 0) return green('empty');
+  return red(`${repairs.keys} keys, the oldest for ${Math.round(repairs.oldestMs)} ms`);
 }
 
-function lockGate({ locked, from }: GateFacts): Gate {
-  const name = heldLocks;
+function lockGate({ locked, from }: GateFacts): Verdict {
   const isBack = authorityOf(from) === 'here';
-  if (locked.count === 0) return green(name, isBack ? 'all go along with their sessions' : 'none');
+  if (locked.count === 0) return green(isBack ? 'all go along with their sessions' : 'none');
   const some = locked.some.map((key) => JSON.stringify(key)).join(', ');
   const gate = red(
-    name,
     `${locked.count} keys are held by sessions${isBack ? ' that the source does not know' : ''}, ${some} among them: ` +
       'let them be released first',
   );
   return { ...gate, keys: locked.some };
 }
 
-function indexGate({ indexes }: GateFacts): Gate {
-  const name = 'indexes-grow';
+function indexGate({ indexes }: GateFacts): Verdict {
   const { source, lowestHere } = indexes;
-  if (source === 0) return unknown(name, "the source's index is not known");
+  if (source === 0) return unknown("the source's index is not known");
   const text = `the source is at ${source}, the lowest gateway at ${lowestHere}`;
   return lowestHere > source
-    ? green(name, text)
-    : red(name, `${text}: clients that wait would see indexes fall, and start over`);
+    ? green(text)
+    : red(`${text}: clients that wait would see indexes fall, and start over`);
 }
 
-function rightsGate({ missingRights }: GateFacts): Gate {
-  const name = 'way-back-rights';
-  if (missingRights === undefined)
-    return unknown(name, 'the source does not tell what the migration token may do');
-  if (missingRights.length === 0)
-    return green(name, 'the migration token may write there what is copied back');
-  return red(name, `nothing could be copied back: give the migration token ${missingRights.join(' and ')}`);
+function rightsGate({ missingRights }: GateFacts): Verdict {
+  if (missingRights === undefined) return unknown('the source does not tell what the migration token may do');
+  if (missingRights.length === 0) return green('the migration token may write there what is copied back');
+  return red(`nothing could be copied back: give the migration token ${missingRights.join(' and ')}`);
 }
 
-function rehearsalGate({ rehearsal }: GateFacts): Gate {
-  const name = 'rollback-rehearsed';
-  if (rehearsal === undefined) return red(name, 'never: run "grapevine migrate rehearse"');
+function rehearsalGate({ rehearsal }: GateFacts): Verdict {
+  if (rehearsal === undefined) return red('never: run "grapevine migrate rehearse"');
   const at = new Date(rehearsal.atMs).toISOString();
-  if (!rehearsal.ok) return red(name, `failed at ${at}`);
+  if (!rehearsal.ok) return red(`failed at ${at}`);
   return rehearsal.current
-    ? green(name, `at ${at}`)
-    : red(name, `at ${at}, before the authority last moved: rehearse again`);
+    ? green(`at ${at}`)
+    : red(`at ${at}, before the authority last moved: rehearse again`);
 }
 
 function evidenceGates({ evidence }: GateFacts): readonly Gate[] {
-  return evidence.length > 0 ? evidence : [unknown('report', 'there is no report')];
+  return evidence.length > 0 ? evidence : [{ name: 'report', ...unknown('there is no report') }];
 }
 
-function wayBackGate({ reverse }: GateFacts): Gate {
-  const name = 'way-back';
-  if (reverse === undefined) return unknown(name, 'nobody copies back');
-  if (reverse.lost) return red(name, 'too many keys wait to be copied back');
-  if (reverse.problem !== undefined) return red(name, reverse.problem);
-  return green(name, `${reverse.pending} keys wait to be copied back`);
+function wayBackGate({ reverse }: GateFacts): Verdict {
+  if (reverse === undefined) return unknown('nobody copies back');
+  if (reverse.lost) return red('too many keys wait to be copied back');
+  if (reverse.problem !== undefined) return red(reverse.problem);
+  return green(`${reverse.pending} keys wait to be copied back`);
 }
 
-function bypassGate({ reverse }: GateFacts): Gate {
-  const name = writesPastGateways;
-  if (reverse === undefined || reverse.quarantined === 0) return green(name, 'none');
+function bypassGate({ reverse }: GateFacts): Verdict {
+  if (reverse === undefined || reverse.quarantined === 0) return green('none');
   return red(
-    name,
     `${reverse.quarantined} keys were written at the source past the gateways: see "grapevine migrate quarantine"`,
   );
 }

@@ -14,8 +14,9 @@ import { callLong } from '../fleet/long-call.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import { moveAuthority, type MoveActions, type MoveOutcome, type MoveStage } from './authority-move.ts';
 import { gatherGateFacts, type GateFactParts, type RuleBefore } from './gate-facts.ts';
-import { gatesOf, heldLocks, notGreen, writesPastGateways, type Gate } from './gates.ts';
+import { gatesOf, heldLocks, writesPastGateways, type Gate } from './gates.ts';
 import { actionsOf, orderProblem } from './phase-order.ts';
+import { blockedText, isSkipped, skipProblem } from './skipped-gates.ts';
 import {
   compareAnswer,
   drainAnswer,
@@ -43,7 +44,7 @@ export interface StepReport {
    */
   readonly result: 'would' | 'blocked' | 'called-off' | 'waiting' | 'done';
   readonly gates: readonly Gate[];
-  /** Gates that were not green, and that the operator passed over with a reason. */
+  /** Gates that were not green, and that the operator skipped with a reason. */
   readonly overridden: readonly string[];
   /** What the step does, in words. */
   readonly actions: readonly string[];
@@ -116,9 +117,14 @@ export class StepCoordinator {
         status: 400,
       };
     }
-    if ((order.override || order.opens !== undefined) && order.reason.trim() === '') {
+    const mistyped = skipProblem(order.skip);
+    if (mistyped !== undefined) return { refused: mistyped, status: 400 };
+    if (
+      (order.override || order.skip.length > 0 || order.opens !== undefined) &&
+      order.reason.trim() === ''
+    ) {
       return {
-        refused: 'passing over a gate needs a reason: it is kept, and printed in every later report',
+        refused: 'skipping a gate needs a reason: it is kept, and printed in every later report',
         status: 400,
       };
     }
@@ -151,12 +157,10 @@ export class StepCoordinator {
     const { kind: of, prefix, phase: to, without } = order;
     const facts = await gatherGateFacts(this.#context, this.#parts, { of, prefix, to, without }, before);
     const gates = gatesOf(facts);
-    const open = notGreen(gates.filter((gate) => !isPassedOver(gate)));
-    const opening = gates.find(({ opens }) => opens !== undefined);
-    const isPassed = (name: string): boolean =>
-      name === opening?.name ? order.opens === opening.opens : order.override;
-    const isBlocked = !open.every(isPassed);
-    const blocked = `${open.length} gates are not green: ${open.join(', ')}`;
+    const open = gates.filter((gate) => gate.state !== 'green' && !isPassedOver(gate));
+    const blocking = open.filter((gate) => !isSkipped(gate, order));
+    const isBlocked = blocking.length > 0;
+    const blocked = blockedText(blocking, order);
     const report = {
       kind: of,
       prefix,
@@ -165,7 +169,7 @@ export class StepCoordinator {
       dryRun: order.dryRun,
       gates,
       actions: actionsOf(of, before.phase, to),
-      overridden: open.filter(isPassed),
+      overridden: open.filter((gate) => isSkipped(gate, order)).map(({ name }) => name),
       rule: before.rule ?? null,
       waitingFor: [],
       heldMs: null,
@@ -175,10 +179,16 @@ export class StepCoordinator {
     }
     if (isBlocked) return { ...report, result: 'blocked', message: `${blocked}. Nothing was changed` };
     const change = await this.#change(order, before, report.overridden);
+    const { log } = this.#context.gateway;
+    const logged = { of, prefix, from: before.phase, to, reason: order.reason, writePauseMs: change.heldMs };
     if ('calledOff' in change) {
+      log.info({ ...logged, why: change.calledOff }, 'a migration step was called off');
       return { ...report, result: 'called-off', message: change.calledOff, heldMs: change.heldMs };
     }
     const { rule, heldMs } = change;
+    log.info({ ...logged, without }, 'a migration step was made');
+    for (const { name, state } of open)
+      log.info({ of, prefix, to, gate: name, state, reason: order.reason }, 'a gate was skipped');
     if (!isRehearsalRule({ of, prefix }))
       this.#context.evidence.mark('step', `${ruleText(of, prefix)}: ${before.phase} -> ${to}`);
     const waitingFor = await this.#untilActed(rule, without);

@@ -21,6 +21,9 @@ export const stepOrder = z.strictObject({
   kind: kindSchema.default('kv'),
   dryRun: z.boolean().default(false),
   reason: reasonSchema.default(''),
+  /** Names of gates that do not block the step. */
+  skip: z.array(z.string().max(256)).max(64).default([]),
+  /** Skips all gates but those that say otherwise (`Gate.passedBy`). */
   override: z.boolean().default(false),
   /** What the step may leave open to everybody, as the gate `access-control` names it. */
   opens: z

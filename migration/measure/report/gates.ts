@@ -1,5 +1,6 @@
 import { wilson95 } from '../evidence/intervals.ts';
 import { count, plural } from '../../terminal/format.ts';
+import type { ReportGateName } from './gate-names.ts';
 import type { Gate, GateState, Report, ReportRate } from './model.ts';
 import { hitsText, msText, rateText } from './number-text.ts';
 import type { GateLimits, Thresholds } from './thresholds.ts';
@@ -43,7 +44,7 @@ export function readsForBound(bound: number): number {
 
 type Judged = { readonly state: GateState; readonly observed: string; readonly why?: string };
 
-function gate(name: string, title: string, limit: string | null, judged: () => Judged): Gate {
+function gate(name: ReportGateName, title: string, limit: string | null, judged: () => Judged): Gate {
   if (limit === null) {
     return { name, title, state: 'off', observed: '', limit: '', why: 'Left out by the thresholds.' };
   }
@@ -246,7 +247,7 @@ function copyGate(troubles: readonly string[] | null | undefined): Gate {
 function operationsGates(report: Report, limits: GateLimits): readonly Gate[] {
   const { operations } = report;
   const most = (
-    name: string,
+    name: ReportGateName,
     title: string,
     value: number | null | undefined,
     max: number | null,

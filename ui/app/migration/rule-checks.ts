@@ -8,6 +8,8 @@ export interface Gate {
   readonly detail: string;
   /** What the step would open to everybody; the order has to name it. */
   readonly opens: string | null;
+  /** `skip`: a request has to name the gate to skip it. `nothing`: it cannot be skipped. */
+  readonly passedBy: string | null;
 }
 
 export type RuleChecks = ReturnType<typeof readChecks>;
@@ -64,5 +66,6 @@ export function readGate(each: unknown): Gate {
     state: gate['state'] === 'green' || gate['state'] === 'red' ? gate['state'] : 'unknown',
     detail: text(gate['detail']) ?? '',
     opens: text(gate['opens']),
+    passedBy: text(gate['passedBy']),
   };
 }

@@ -34,8 +34,14 @@ export function StepDialog({ target, phase, gateways, onClose, tell }: Props) {
   const [opens, setOpens] = useState('');
   const [without, setWithout] = useState<readonly string[]>([]);
 
+  const stopping = stoppingOf(report?.gates ?? []);
+  const opening = stopping.find((gate) => gate.opens !== null);
+  const others = stopping.filter((gate) => gate !== opening && gate.passedBy !== 'nothing');
+
   const send = async (dryRun: boolean): Promise<void> => {
     setState(dryRun ? 'looking' : 'making');
+    // Gateways of earlier releases refuse `skip`, and have no gate that needs it.
+    const skip = others.filter(({ passedBy }) => passedBy === 'skip').map(({ name }) => name);
     const answer = await order('step', {
       kind: target.kind,
       prefix: target.prefix,
@@ -45,6 +51,7 @@ export function StepDialog({ target, phase, gateways, onClose, tell }: Props) {
       // Refused where another operator has made a step meanwhile.
       expectStep: target.step,
       override: !dryRun && override,
+      ...(!dryRun && override && skip.length > 0 && { skip }),
       without,
       ...(dryRun || opens === '' ? {} : { opens }),
     });
@@ -57,13 +64,11 @@ export function StepDialog({ target, phase, gateways, onClose, tell }: Props) {
   };
   useEffect(() => void send(true), []);
 
-  const stopping = stoppingOf(report?.gates ?? []);
-  const opening = stopping.find((gate) => gate.opens !== null);
-  const others = stopping.filter((gate) => gate !== opening);
   const isReady =
     state === 'asking' &&
     report !== undefined &&
     reason.trim() !== '' &&
+    stopping.every(({ passedBy }) => passedBy !== 'nothing') &&
     (others.length === 0 || override) &&
     (opening === undefined || opens === opening.opens);
   const isMade = state === 'made';
@@ -116,7 +121,7 @@ export function StepDialog({ target, phase, gateways, onClose, tell }: Props) {
             checked={override}
             onChange={(event) => setOverride(event.currentTarget.checked)}
           />{' '}
-          Pass over {others.map(({ name }) => visible(name)).join(', ')}: every later report says so
+          Skip {others.map(({ name }) => visible(name)).join(', ')}: every later report says so
         </label>
       )}
       {!isMade && stopping.some(({ name }) => name === 'gateways-act-on-this-step') && (

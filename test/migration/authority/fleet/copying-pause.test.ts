@@ -24,6 +24,7 @@ describe('a pause of copying', () => {
     ({
       nodeId: name,
       nodeName: name,
+      log: { info: () => {}, warn: () => {}, error: () => {}, debug: () => {} },
       view: state.view,
       clock: { ...systemClock, now: () => nowMs },
       propose: (command) => state.propose(command),

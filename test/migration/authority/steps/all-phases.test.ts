@@ -192,7 +192,13 @@ describeRealConsul('a prefix of a live Consul', () => {
         expect((await gateway.keys('_gw/rehearsal/')).size).toBe(0);
       }
 
-      const cutover = await walkTo('cutover', { override: true, reason: 'no day of evidence in a test' });
+      const reason = 'no day of evidence in a test';
+      const onlyOne = await step('cutover', { skip: ['report-window'], reason });
+      expect(onlyOne).toMatchObject({ result: 'blocked', overridden: ['report-window'] });
+      const mistyped = { prefix: 'app/', phase: 'cutover', skip: ['report-windw'], reason };
+      expect((await g1.put(`${base}/step`, JSON.stringify(mistyped))).status).toBe(400);
+      const skip = onlyOne.gates.map(({ name }) => name).filter((name) => name.startsWith('report-'));
+      const cutover = await walkTo('cutover', { skip, reason });
       expect(cutover.overridden).not.toContain('rollback-rehearsed');
       expect(cutover.heldMs).toBeLessThan(2000);
       const counted = writers.count;
