@@ -51,14 +51,14 @@ export function ipHex(ip: IpBytes): string {
   return Buffer.from(ip).toString('hex');
 }
 
-/**
- * Parses a label of an `.addr` name. `none`: its length is not that of an address; undefined: it is not hexadecimal.
- * 32 digits are always an IPv6 address, even for IPv4 written as IPv6.
- */
-export function parseIpHex(hex: string): IpBytes | 'none' | undefined {
-  const bytes = Math.floor(hex.length / 2);
-  if (bytes !== 4 && bytes !== 16) return 'none';
-  return hex.length % 2 === 0 && /^[0-9a-f]+$/.test(hex) ? [...Buffer.from(hex, 'hex')] : undefined;
+/** Parses a label of an `.addr` name. 32 digits are always an IPv6 address, even for IPv4 written as IPv6. */
+export function parseIpHex(hex: string): IpBytes | undefined {
+  return /^([0-9a-f]{8}|[0-9a-f]{32})$/.test(hex) ? [...Buffer.from(hex, 'hex')] : undefined;
+}
+
+/** Whether a lower-case name stands for a network, such as `0.10.in-addr.arpa`, so that addresses are below it. */
+export function isReverseNetwork(name: string): boolean {
+  return /^((\d{1,3}\.){0,3}in-addr\.|([0-9a-f]\.){0,31}ip6\.)?arpa$/.test(name);
 }
 
 /** The address that a lower-case name below `in-addr.arpa` or `ip6.arpa` stands for. */

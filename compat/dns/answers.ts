@@ -14,7 +14,7 @@ export interface AnswerContext {
   readonly answersMax: number;
   readonly random: () => number;
   readonly catalogOf: (datacenter: string) => DnsCatalog | undefined;
-  /** The main domain without the final dot. Names in answers are in it, even if the alternative domain was asked. */
+  /** The domain as the question spells it, without the final dot. Names in answers are in it. */
   readonly domain: string;
   /** The datacenter of the question. */
   readonly datacenter: string;

@@ -1,11 +1,11 @@
 import type { Steps } from '../../src/kernel/steps.ts';
 import { collected, each } from '../wire/stepped-answer.ts';
 import { isMaintenanceId } from '../agent/local-entries.ts';
-import { IndexMax, instancesOf, namesByAddress, withChecks } from '../../src/state/catalog/reads.ts';
+import { IndexMax, instancesOf, withChecks } from '../../src/state/catalog/reads.ts';
 import { getNode, nodeValue, serviceValue } from '../../src/state/catalog/catalog.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import type { ReadView, RowView } from '../../src/state/store.ts';
+import type { ReadView, Row, RowView } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
 import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values.ts';
 import type { CheckedInstance } from '../prepared-query/instances.ts';
@@ -29,11 +29,15 @@ export interface DnsCatalog {
    */
   instances(service: string, onlyPassing: boolean): readonly Endpoint[];
   node(name: string): NodeValue | undefined;
-  /** The name of the first node with this address. */
-  nodeAt(ip: IpBytes): string | undefined;
-  /** The name of the first service with an instance at this address. */
-  serviceAt(ip: IpBytes): string | undefined;
+  /** The names of the nodes that have more than one label. */
+  nodesWithDots(): readonly string[];
+  /** The names of the nodes with this address. */
+  nodesAt(ip: IpBytes): readonly string[];
+  /** The instances with this address. */
+  servicesAt(ip: IpBytes): readonly InstanceNames[];
 }
+
+type InstanceNames = Pick<ServiceValue, 'service' | 'node'>;
 
 /** What one question waits for: see `QuestionReads`. */
 interface Reads {
@@ -43,8 +47,8 @@ interface Reads {
 
 /** This gateway's catalog, for one question. What takes many steps to read is missing until `reads` has it. */
 export function dnsCatalog(view: ReadView, memo: TopicMemo, reads: Reads): DnsCatalog {
-  const nameAt = (ip: IpBytes, key: string, read: typeof nodesByAddress): string | undefined =>
-    reads.result(key, () => memo.get(key, read))?.get(ipText(ip));
+  const group = <T>(memoKey: string, read: ReadGroups<T>, key: string): readonly T[] =>
+    reads.result(memoKey, () => memo.get(memoKey, read))?.get(key) ?? [];
   return {
     instances: (service, onlyPassing) => {
       const key = `${onlyPassing ? 'passing' : 'usable'}:${service}`;
@@ -56,9 +60,10 @@ export function dnsCatalog(view: ReadView, memo: TopicMemo, reads: Reads): DnsCa
       const row = getNode(view, name);
       return row === undefined ? undefined : nodeValue(row);
     },
-    nodeAt: (ip) => nameAt(ip, 'node-addresses', nodesByAddress),
+    nodesWithDots: () => group('node-dots', nodesByDots, 'dots'),
+    nodesAt: (ip) => group('node-addresses', nodesByAddress, ipText(ip)),
     // While the nodes are being read, one of them may still have the address.
-    serviceAt: (ip) => (reads.wants ? undefined : nameAt(ip, 'service-addresses', servicesByAddress)),
+    servicesAt: (ip) => (reads.wants ? [] : group('service-addresses', servicesByAddress, ipText(ip))),
   };
 }
 
@@ -66,8 +71,6 @@ export function dnsCatalog(view: ReadView, memo: TopicMemo, reads: Reads): DnsCa
 export function visibleCatalog(catalog: DnsCatalog, { rights, shares }: Caller): DnsCatalog {
   if (shares === '') return catalog;
   const sees = (resource: 'node' | 'service', name: string): boolean => rights.allows(resource, name, 'read');
-  const seen = (resource: 'node' | 'service', name: string | undefined): string | undefined =>
-    name !== undefined && sees(resource, name) ? name : undefined;
   return {
     instances: (service, onlyPassing) =>
       catalog
@@ -77,8 +80,10 @@ export function visibleCatalog(catalog: DnsCatalog, { rights, shares }: Caller):
       const node = catalog.node(name);
       return node !== undefined && sees('node', node.node) ? node : undefined;
     },
-    nodeAt: (ip) => seen('node', catalog.nodeAt(ip)),
-    serviceAt: (ip) => seen('service', catalog.serviceAt(ip)),
+    nodesWithDots: () => catalog.nodesWithDots().filter((node) => sees('node', node)),
+    nodesAt: (ip) => catalog.nodesAt(ip).filter((node) => sees('node', node)),
+    servicesAt: (ip) =>
+      catalog.servicesAt(ip).filter(({ service, node }) => sees('service', service) && sees('node', node)),
   };
 }
 
@@ -116,20 +121,49 @@ function weightOf(service: ServiceValue, checks: readonly CheckValue[]): number 
   return statuses.has('warning') ? service.weights.warning : service.weights.passing;
 }
 
-function nodesByAddress(view: RowView, dependencies: Dependencies): Steps<ReadonlyMap<string, string>> {
+type Groups<T> = Steps<ReadonlyMap<string, readonly T[]>>;
+type ReadGroups<T> = (view: RowView, dependencies: Dependencies) => Groups<T>;
+
+function nodesByDots(view: RowView, dependencies: Dependencies): Groups<string> {
   dependencies.add(topic.nodes);
-  return namesByAddress(view.range(Kind.node, '', undefined), (row) => {
+  return grouped(view.range(Kind.node, '', undefined), (row) => [
+    row.key.includes('.') ? 'dots' : undefined,
+    nodeValue(row).node,
+  ]);
+}
+
+function nodesByAddress(view: RowView, dependencies: Dependencies): Groups<string> {
+  dependencies.add(topic.nodes);
+  return grouped(view.range(Kind.node, '', undefined), (row) => {
     const { address, node } = nodeValue(row);
     return [canonicalIp(address), node];
   });
 }
 
-function servicesByAddress(view: RowView, dependencies: Dependencies): Steps<ReadonlyMap<string, string>> {
+function servicesByAddress(view: RowView, dependencies: Dependencies): Groups<InstanceNames> {
   dependencies.add(topic.services);
-  return namesByAddress(view.range(Kind.service, '', undefined), (row) => {
-    const { address, service } = serviceValue(row);
-    return [canonicalIp(address), service];
+  return grouped(view.range(Kind.service, '', undefined), (row) => {
+    const { address, service, node } = serviceValue(row);
+    return [canonicalIp(address), { service, node }];
   });
+}
+
+/** Groups rows by the key that `entryOf` finds. Rows without a key are left out. */
+function* grouped<T>(
+  rows: Iterable<Row>,
+  entryOf: (row: Row) => readonly [string | undefined, T],
+): Groups<T> {
+  const groups = new Map<string, T[]>();
+  for (const row of rows) {
+    yield;
+    if (row.value === null) continue;
+    const [key, entry] = entryOf(row);
+    if (key === undefined) continue;
+    const held = groups.get(key);
+    if (held === undefined) groups.set(key, [entry]);
+    else held.push(entry);
+  }
+  return groups;
 }
 
 function canonicalIp(address: string): string | undefined {

@@ -266,8 +266,7 @@ export class QueryHandler {
     }
   }
 
-  #recurse(query: Query, transport: Transport): Buffer | Promise<Buffer> {
-    if (this.#config.recursors.length === 0) return this.#plain(query, ResponseCode.servFail, true);
+  #recurse(query: Query, transport: Transport): Promise<Buffer> {
     return this.#recursor
       .forward(query.packet, transport)
       .then((answer) => answer ?? this.#plain(query, ResponseCode.servFail, true));

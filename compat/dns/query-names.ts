@@ -48,14 +48,24 @@ export type Target =
     }
   | { readonly kind: 'node'; readonly node: string; readonly datacenter: string | undefined }
   | { readonly kind: 'address'; readonly hex: string }
-  /** // A prepared query, by its name or id. */
+  /** A prepared query, by its name or id. */
   | { readonly kind: 'query'; readonly query: string; readonly datacenter: string | undefined }
-  /** // A valid name of the service mesh, which does not exist here. */
-  | { readonly kind: 'nothing' }
+  /** The virtual address of a service in the mesh, which no service has here. */
+  | { readonly kind: 'virtual' }
+  /** A name that has no records, but names below it, such as `service.dc1` or `_tcp.dc1`. */
+  | { readonly kind: 'parent'; readonly datacenter: string | undefined }
   | { readonly kind: 'invalid' };
 
 const invalid: Target = { kind: 'invalid' };
-const keywords: ReadonlySet<string> = new Set(['service', 'node', 'addr', 'query', 'connect', 'ingress']);
+const keywords: ReadonlySet<string> = new Set([
+  'service',
+  'node',
+  'addr',
+  'query',
+  'connect',
+  'ingress',
+  'virtual',
+]);
 
 /**
  * Parses the lower-case labels before the domain: `[tag.]service.service[.port.port][.dc]`,
@@ -69,18 +79,28 @@ export function parseTarget(labels: readonly string[], srv: boolean): Target {
     if (keywords.has(label)) return targetOf(label, labels.slice(0, i), labels.slice(i + 1));
     if (srv && label.startsWith('_')) return targetOf('service', labels.slice(0, i + 1), labels.slice(i + 1));
   }
-  return invalid;
+  return parentOf(labels);
+}
+
+/** What may follow the keyword, with `_service._tag` before it or not, or an end of that. */
+const ending = /^(?:_[^.]*\.){0,2}(?:(?:[^.]+\.)?port\.)?(?:dc\.|([^.]+)\.(?:dc\.)?)?$/;
+
+/** The target of a name without a keyword. */
+function parentOf(labels: readonly string[]): Target {
+  const match = ending.exec(labels.map((label) => `${label}.`).join(''));
+  return match === null ? invalid : { kind: 'parent', datacenter: match[1] };
 }
 
 function targetOf(keyword: string, before: readonly string[], after: readonly string[]): Target {
-  if (before.length === 0) return invalid;
-  if (keyword === 'addr') {
+  if (keyword === 'addr' && before.length > 0) {
     return before.length === 1 ? { kind: 'address', hex: before[0] as string } : invalid;
   }
   const hasPort = keyword === 'service' && after[1] === 'port';
   const place = hasPort ? after.slice(2) : after;
   if (place.length > 1 && !(place.length === 2 && place[1] === 'dc')) return invalid;
   const datacenter = place[0];
+  if (keyword === 'connect' || keyword === 'ingress') return invalid;
+  if (before.length === 0) return { kind: 'parent', datacenter };
   switch (keyword) {
     case 'service':
       return { kind: 'service', datacenter, port: hasPort ? after[0] : undefined, ...serviceAndTag(before) };
@@ -89,7 +109,7 @@ function targetOf(keyword: string, before: readonly string[], after: readonly st
     case 'query':
       return { kind: 'query', datacenter, query: queryName(before) };
     default:
-      return { kind: 'nothing' };
+      return { kind: 'virtual' };
   }
 }
 

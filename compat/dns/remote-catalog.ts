@@ -2,7 +2,6 @@ import { instanceOf } from '../prepared-query/instances.ts';
 import { decodeNode } from '../wire/catalog-decode.ts';
 import { GoFields, isJsonObject, type JsonObject, type JsonValue } from '../wire/go-json.ts';
 import { decodeJsonBody } from '../wire/json-body.ts';
-import type { NodeValue } from '../../src/state/values.ts';
 import { ipText, parseIp, type IpBytes } from './addresses.ts';
 import { endpointOf, isUsable, type DnsCatalog, type Endpoint } from './dns-catalog.ts';
 
@@ -92,8 +91,12 @@ export class QuestionReads {
         const found = read('/v1/catalog/nodes?stale').find((each) => isNamed(each, name));
         return found === undefined ? undefined : decodeNode(new GoFields(found, 'Node'), 'Meta');
       },
-      nodeAt: (ip) => nodeAt(read('/v1/catalog/nodes?stale'), ip)?.node,
-      serviceAt: () => undefined,
+      nodesWithDots: () =>
+        read('/v1/catalog/nodes?stale').flatMap(({ Node }) =>
+          typeof Node === 'string' && Node.includes('.') ? Node : [],
+        ),
+      nodesAt: (ip) => nodesAt(read('/v1/catalog/nodes?stale'), ip),
+      servicesAt: () => [],
     };
   }
 
@@ -135,12 +138,10 @@ function isNamed(node: JsonObject, name: string): boolean {
   return typeof found === 'string' && found.toLowerCase() === name.toLowerCase();
 }
 
-function nodeAt(nodes: readonly JsonObject[], ip: IpBytes): NodeValue | undefined {
+function nodesAt(nodes: readonly JsonObject[], ip: IpBytes): readonly string[] {
   const wanted = ipText(ip);
-  for (const each of nodes) {
-    const node = decodeNode(new GoFields(each, 'Node'), 'Meta');
-    const address = parseIp(node.address);
-    if (address !== undefined && ipText(address) === wanted) return node;
-  }
-  return undefined;
+  return nodes.flatMap(({ Node, Address }) => {
+    const address = typeof Address === 'string' ? parseIp(Address) : undefined;
+    return typeof Node === 'string' && address !== undefined && ipText(address) === wanted ? Node : [];
+  });
 }

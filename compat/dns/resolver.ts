@@ -1,6 +1,6 @@
 import type { DnsConfig } from '../config/agent-config.ts';
 import { atNamedPort } from '../wire/service-ports.ts';
-import { ipText, parseIpHex, parseReverse } from './addresses.ts';
+import { ipText, isReverseNetwork, parseIpHex, parseReverse } from './addresses.ts';
 import { nodeRecords, serviceRecords, type AnswerContext } from './answers.ts';
 import type { DnsCatalog, Endpoint } from './dns-catalog.ts';
 import {
@@ -30,7 +30,7 @@ export interface Sections {
 
 /**
  * - `answer`: an authoritative answer;
- * - `recurse`: to be answered by the recursors, or with SERVFAIL if there are none;
+ * - `recurse`: to be answered by the recursors;
  * - `refused`: not in our domain, and there are no recursors;
  * - `names-wanted`: ask the recursors for these external names, then resolve again with the result.
  */
@@ -78,6 +78,9 @@ export type QueryResult =
       readonly ttl: string;
     };
 
+/** With the domain that the question is in, as the question spells it. */
+type OwnContext = ResolverContext & { readonly domain: string };
+
 /** The state of following CNAMEs for one answer. */
 interface Following {
   /** External names that recursors must resolve. */
@@ -94,7 +97,11 @@ const followsMax = 3;
 /** Highest number of NS records in an answer. */
 const nameServersMax = 3;
 
-/** Answers one question as Consul 1.8 does. */
+/**
+ * Answers one question as Consul does, with one exception: a name that has no records but names below it, such as
+ * `service.consul`, gets NOERROR. Consul's NXDOMAIN says that nothing is below it (RFC 8020), and so stops resolvers that ask
+ * label by label (RFC 9156).
+ */
 export function resolve(question: Question, context: ResolverContext): Resolution {
   const { config } = context;
   const name = question.name.toLowerCase();
@@ -103,7 +110,8 @@ export function resolve(question: Question, context: ResolverContext): Resolutio
   // DS records belong to the parent zone (RFC 4035, 3.1.4.1).
   if (domain !== undefined && !(question.type === RecordType.DS && recursive)) {
     const following: Following = { wanted: new Set(), known: new Map() };
-    const sections = answerOwn(question, labelsAbove(name, domain), context, following);
+    const own = { ...context, domain: question.name.slice(question.name.length - domain.length) };
+    const sections = answerOwn(question, labelsAbove(name, domain), own, following);
     const { wanted } = following;
     if (wanted.size > 0) return { kind: 'names-wanted', names: [...wanted] };
     return { kind: 'answer', ...sections };
@@ -124,13 +132,13 @@ function domainOf(name: string, config: DnsConfig): string | undefined {
 function answerOwn(
   question: Question,
   labels: readonly string[],
-  context: ResolverContext,
+  context: OwnContext,
   following: Following,
 ): Sections {
   switch (question.type) {
     case RecordType.SOA: {
       const { names, glue } = nameServers(context, following);
-      return found([soaRecord(context.config, context.nowMs)], glue, names);
+      return found([soaOf(context)], glue, names);
     }
     case RecordType.NS: {
       const { names, glue } = nameServers(context, following);
@@ -146,7 +154,7 @@ function answerOwn(
 function answerTarget(
   question: Question,
   labels: readonly string[],
-  context: ResolverContext,
+  context: OwnContext,
   following: Following,
   followsLeft: number,
 ): Sections {
@@ -167,24 +175,34 @@ function answerTarget(
     case 'query':
       return answerQuery(question, target, context, following, followsLeft);
     case 'address':
-      return answerAddress(target.hex, labels, context);
-    case 'nothing':
+      return answerAddress(question, target.hex, context);
+    case 'virtual':
+      return found([]);
+    case 'parent':
+      return withoutRecords(hasDatacenter(context, target.datacenter), context);
     case 'invalid':
       return notThere(context);
   }
 }
 
+function hasDatacenter(context: ResolverContext, datacenter = context.datacenter): boolean {
+  return context.catalogOf(datacenter) !== undefined;
+}
+
+/** Whether a label is the `_tag` of RFC 2782, below which are the names of services and queries. */
+function isProtocol(label: string): boolean {
+  return /^_[^.]*$/.test(label);
+}
+
 function answerContext(
-  context: ResolverContext,
+  context: OwnContext,
   following: Following,
   followsLeft: number,
   datacenter: string | undefined,
 ): AnswerContext {
-  const { config } = context;
   const asked = datacenter ?? context.datacenter;
   return {
     ...context,
-    domain: withoutFinalDot(config.domain),
     datacenter: asked,
     translateWan: context.translateWanAddrs && asked !== context.datacenter,
     follow: (name) => follow(name, context, following, followsLeft),
@@ -194,7 +212,7 @@ function answerContext(
 /** Resolves a name that a record refers to. */
 function follow(
   name: string,
-  context: ResolverContext,
+  context: OwnContext,
   following: Following,
   followsLeft: number,
 ): readonly DnsRecord[] {
@@ -214,13 +232,13 @@ function follow(
 function followOwn(
   name: string,
   domain: string,
-  context: ResolverContext,
+  context: OwnContext,
   following: Following,
   followsLeft: number,
 ): readonly DnsRecord[] {
   const question = { name, type: RecordType.ANY, edns: false };
   const labels = labelsAbove(name.toLowerCase(), domain);
-  const limited = { ...context, answersMax: context.followedMax };
+  const limited = { ...context, domain, answersMax: context.followedMax };
   const sections = answerTarget(question, labels, limited, following, followsLeft - 1);
   return sections.limited === true ? sections.answers.slice(0, context.followedMax) : sections.answers;
 }
@@ -238,7 +256,16 @@ function answerService(
       ? usable
       : usable.filter((endpoint) => endpoint.service.tags.some((each) => each.toLowerCase() === tag));
   const endpoints = port === undefined ? tagged : tagged.flatMap((endpoint) => endpointAt(endpoint, port));
-  if (endpoints.length === 0) return notThere(context);
+  if (endpoints.length === 0) {
+    // A tag may have dots, so `b.web.service` is above `a.b.web.service`.
+    const isParent =
+      tag === undefined
+        ? isProtocol(service) && context.catalogOf(context.datacenter) !== undefined
+        : usable.some((endpoint) =>
+            endpoint.service.tags.some((each) => each.toLowerCase().endsWith(`.${tag}`)),
+          );
+    return withoutRecords(isParent, context);
+  }
   const ttl = serviceTtlSeconds(context.config, service);
   const { answers, additionals } = serviceRecords(
     question,
@@ -254,12 +281,14 @@ function answerService(
 function answerQuery(
   question: Question,
   target: Extract<Target, { kind: 'query' }>,
-  context: ResolverContext,
+  context: OwnContext,
   following: Following,
   followsLeft: number,
 ): Sections {
   const result = context.executed(target.query, target.datacenter ?? context.datacenter);
-  if (result.kind === 'unknown') return notThere(context);
+  if (result.kind === 'unknown') {
+    return withoutRecords(isProtocol(target.query) && hasDatacenter(context, target.datacenter), context);
+  }
   if (result.kind !== 'found') return { ...found([]), rcode: ResponseCode.servFail };
   const { service, endpoints, datacenter, ttl: given } = result;
   const ttl = given === '' ? serviceTtlSeconds(context.config, service) : ttlSecondsOf(given);
@@ -285,8 +314,12 @@ const nodeTypes: ReadonlySet<number> = new Set([
 function answerNode(question: Question, name: string, context: AnswerContext): Sections {
   const { type } = question;
   if (!nodeTypes.has(type)) return found([]);
-  const node = context.catalogOf(context.datacenter)?.node(name);
-  if (node === undefined) return notThere(context);
+  const catalog = context.catalogOf(context.datacenter);
+  const node = catalog?.node(name);
+  if (node === undefined) {
+    const below = catalog?.nodesWithDots().some((each) => each.toLowerCase().endsWith(`.${name}`));
+    return withoutRecords(below === true, context);
+  }
   const ttl = nodeTtlSeconds(context.config);
   const addresses = type === RecordType.TXT ? [] : nodeRecords(type, question.name, node, ttl, context);
   const metaAsked = type === RecordType.TXT || type === RecordType.ANY;
@@ -296,17 +329,17 @@ function answerNode(question: Question, name: string, context: AnswerContext): S
 }
 
 /**
- * Answers an `.addr` name with the address in it, whatever the type of the question and the labels after the
- * keyword.
+ * Answers an `.addr` name with the address in it, whatever the labels after the keyword. If another type was asked for, the
+ * address is an additional record.
  */
-function answerAddress(hex: string, labels: readonly string[], context: ResolverContext): Sections {
+function answerAddress(question: Question, hex: string, context: OwnContext): Sections {
   const ip = parseIpHex(hex);
   if (ip === undefined) return notThere(context);
-  if (ip === 'none') return found([]);
-  const domain = withoutFinalDot(context.config.domain);
-  const name = domain === '' ? labels.join('.') : `${labels.join('.')}.${domain}`;
+  const above = question.name.slice(0, question.name.length - context.domain.length).toLowerCase();
   const type = ip.length === 4 ? 'A' : 'AAAA';
-  return found([stringRecord(type, name, ipText(ip), nodeTtlSeconds(context.config))]);
+  const record = stringRecord(type, above + context.domain, ipText(ip), nodeTtlSeconds(context.config));
+  const isAsked = question.type === RecordType[type] || question.type === RecordType.ANY;
+  return isAsked ? found([record]) : found([], [record]);
 }
 
 /**
@@ -314,27 +347,29 @@ function answerAddress(hex: string, labels: readonly string[], context: Resolver
  * the question.
  */
 function answerReverse(question: Question, name: string, context: ResolverContext): Resolution {
-  const ip = parseReverse(name);
-  const catalog = context.catalogOf(context.datacenter);
-  if (ip === undefined || catalog === undefined) return { kind: 'recurse' };
   const { config, datacenter } = context;
-  const node = catalog.nodeAt(ip);
-  const service = node === undefined ? catalog.serviceAt(ip) : undefined;
-  if (node === undefined && service === undefined) return { kind: 'recurse' };
+  const own = { ...context, domain: withoutFinalDot(config.domain) };
+  const ip = parseReverse(name);
+  const catalog = context.catalogOf(datacenter);
+  const [node] = (ip && catalog?.nodesAt(ip)) ?? [];
+  const service = node === undefined ? ip && catalog?.servicesAt(ip)[0]?.service : undefined;
+  if (node === undefined && service === undefined) {
+    if (config.recursors.length > 0) return { kind: 'recurse' };
+    return { kind: 'answer', ...withoutRecords(isReverseNetwork(name), own) };
+  }
   const place = node === undefined ? `${service}.service` : `${node}.node`;
-  const pointer = stringRecord('PTR', question.name, inDomain(`${place}.${datacenter}`, config), 0);
-  const soa = question.type === RecordType.SOA ? [soaRecord(config, context.nowMs)] : [];
+  const pointer = stringRecord('PTR', question.name, inDomain(`${place}.${datacenter}`, own), 0);
+  const soa = question.type === RecordType.SOA ? [soaOf(own)] : [];
   return { kind: 'answer', ...found([pointer], [], soa) };
 }
 
-function inDomain(name: string, config: DnsConfig): string {
-  const domain = withoutFinalDot(config.domain);
+function inDomain(name: string, { domain }: OwnContext): string {
   return domain === '' ? name : `${name}.${domain}`;
 }
 
 /** NS records for the gateways, which are the instances of the service `consul`, with their addresses. */
 function nameServers(
-  context: ResolverContext,
+  context: OwnContext,
   following: Following,
 ): { readonly names: readonly DnsRecord[]; readonly glue: readonly DnsRecord[] } {
   const { config, datacenter } = context;
@@ -345,8 +380,8 @@ function nameServers(
   for (const { node } of shuffled(servers, context.random)) {
     // Resolvers refuse NS names that are no host names (RFC 1123).
     if (!/^[A-Za-z0-9-]+$/.test(node.node)) continue;
-    const name = inDomain(`${node.node}.node.${datacenter}`, config);
-    names.push(stringRecord('NS', withoutFinalDot(config.domain), name, ttl));
+    const name = inDomain(`${node.node}.node.${datacenter}`, context).toLowerCase();
+    names.push(stringRecord('NS', context.domain, name, ttl));
     glue.push(
       ...nodeRecords(
         RecordType.ANY,
@@ -369,10 +404,20 @@ function found(
   return { rcode: ResponseCode.noError, answers, authorities, additionals };
 }
 
-function notThere(context: Pick<ResolverContext, 'config' | 'nowMs'>): Sections {
+type SoaContext = Pick<OwnContext, 'config' | 'nowMs' | 'domain'>;
+
+function withoutRecords(hasNamesBelow: boolean, context: SoaContext): Sections {
+  return hasNamesBelow ? nothingOfThisType(context) : notThere(context);
+}
+
+function notThere(context: SoaContext): Sections {
   return { ...nothingOfThisType(context), rcode: ResponseCode.nxDomain };
 }
 
-function nothingOfThisType(context: Pick<ResolverContext, 'config' | 'nowMs'>): Sections {
-  return found([], [], [soaRecord(context.config, context.nowMs)]);
+function nothingOfThisType(context: SoaContext): Sections {
+  return found([], [], [soaOf(context)]);
+}
+
+function soaOf({ domain, config, nowMs }: SoaContext): DnsRecord {
+  return soaRecord(domain.toLowerCase(), config, nowMs);
 }

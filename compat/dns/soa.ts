@@ -1,10 +1,8 @@
 import type { DnsConfig } from '../config/agent-config.ts';
-import { withoutFinalDot } from './query-names.ts';
 import type { DnsRecord } from './records.ts';
 
-/** The SOA record of the domain. Its TTL is that of negative answers, so that both expire together. */
-export function soaRecord(config: DnsConfig, nowMs: number): DnsRecord {
-  const name = withoutFinalDot(config.domain);
+/** The SOA record of a domain. Its TTL is that of negative answers, so that both expire together. */
+export function soaRecord(name: string, config: DnsConfig, nowMs: number): DnsRecord {
   const below = (label: string): string => (name === '' ? label : `${label}.${name}`);
   return {
     type: 'SOA',

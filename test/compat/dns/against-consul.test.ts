@@ -5,7 +5,13 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import type { DnsConfig } from '../../../compat/config/agent-config.ts';
 import type { DnsServer } from '../../../compat/dns/dns-server.ts';
-import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
+import {
+  consulIsAtLeast,
+  consulVersion,
+  describeRealConsul,
+  startRealConsul,
+  type RealConsul,
+} from '../../support/real-consul.ts';
 import { ask, type DnsQuestion } from './dns-client.ts';
 import { startFakeRecursor, type FakeRecursor } from './fake-recursor.ts';
 import { CatalogFixture, defaultDnsConfig, serve, type Registration } from './catalog-fixture.ts';
@@ -124,11 +130,25 @@ const anyName = fc.oneof(
   { weight: 1, arbitrary: fc.constantFrom(...reverses) },
 );
 const question = fc.record({
-  name: anyName,
+  name: anyName.filter((name) => !differsDeliberately(name)),
   type: fc.constantFrom(...types),
   tcp: fc.boolean(),
   ednsBytes: fc.constantFrom(undefined, undefined, 100, 512, 1232, 4096),
 });
+
+/** Names that may have names below them but no records: NOERROR here, NXDOMAIN at Consul. resolver.test.ts has them. */
+const parents =
+  /^((_[^.]*\.){0,2}|(_[^.]*\.)?(service|query)\.|(node|addr)\.)(dc1\.)?(consul|alt\.example)$|^((\d+\.){0,3}in-addr\.|(.\.){0,31}ip6\.)?arpa$/i;
+/** Consul answers in the main domain here, although the alternative one was asked. */
+const soaOfMainDomain = /ALT\.Example$/;
+/** What has changed since Consul 1.8: the domain of targets, `.addr` with other types, and unknown addresses. */
+const changedNames = /alt\.example$|Consul$|addr\.(?!arpa)|^(8\.8\.8\.10|1\.1\.1\.1)\./;
+
+function differsDeliberately(name: string): boolean {
+  return (
+    parents.test(name) || soaOfMainDomain.test(name) || (!consulIsAtLeast('1.21') && changedNames.test(name))
+  );
+}
 
 const profiles: readonly Profile[] = [
   { title: 'defaults', consul: {}, ours: {} },
@@ -183,7 +203,10 @@ describeRealConsul('DNS compared with a real Consul', () => {
       Node: 'server-1',
       Address: '127.0.0.1',
       TaggedAddresses: loopback,
-      NodeMeta: { 'consul-network-segment': '' },
+      NodeMeta: {
+        'consul-network-segment': '',
+        ...(consulIsAtLeast('1.17') && { 'consul-version': consulVersion() }),
+      },
       Service: { Service: 'consul', Port: consul.ports.server },
     });
     catalog.memberHealth('server-1', 'passing');

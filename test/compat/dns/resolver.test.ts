@@ -2,6 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { addressFor, ipText, parseIp, parseReverse } from '../../../compat/dns/addresses.ts';
 import { dnsCatalog, type DnsCatalog } from '../../../compat/dns/dns-catalog.ts';
 import { isEncodable, parseTarget, RecordType } from '../../../compat/dns/query-names.ts';
+import { ResponseCode } from '../../../compat/dns/records.ts';
 import { QuestionReads, RemoteCatalogs } from '../../../compat/dns/remote-catalog.ts';
 import { resolve, type Resolution, type ResolverContext } from '../../../compat/dns/resolver.ts';
 import { TopicMemo } from '../../../compat/watch/topic-memo.ts';
@@ -71,7 +72,7 @@ describe('the parts of a name', () => {
   test('only questions for SRV records may leave out `service`', () => {
     const labels = ['_web', '_tcp', 'dc1'];
     expect(parseTarget(labels, true)).toMatchObject({ kind: 'service', service: 'web', datacenter: 'dc1' });
-    expect(parseTarget(labels, false)).toEqual({ kind: 'invalid' });
+    expect(parseTarget(labels, false)).toEqual({ kind: 'parent', datacenter: 'dc1' });
   });
 
   test('isEncodable refuses names that DNS cannot encode', () => {
@@ -150,13 +151,13 @@ describe('answers', () => {
     const ask = resolverOf({ dc1: catalog });
     const reverse = '1.0.0.10.in-addr.arpa';
     expect(ask('db.service.consul', RecordType.A)).toMatchObject({ rcode: 3 });
-    expect(ask(reverse, RecordType.A)).toEqual({ kind: 'recurse' });
+    expect(ask(reverse, RecordType.A)).toMatchObject({ rcode: ResponseCode.nxDomain });
     catalog.register(db);
     expect(dataOf(ask('db.service.consul', RecordType.A))).toEqual(['10.0.0.1']);
     expect(dataOf(ask(reverse, RecordType.A))).toEqual(['n1.node.dc1.consul']);
     catalog.register({ ...db, Address: '10.0.0.9' });
     expect(dataOf(ask('db.service.consul', RecordType.A))).toEqual(['10.0.0.9']);
-    expect(ask(reverse, RecordType.A)).toEqual({ kind: 'recurse' });
+    expect(ask(reverse, RecordType.A)).toMatchObject({ rcode: ResponseCode.nxDomain });
     catalog.register({
       ...db,
       Address: '10.0.0.9',
@@ -268,4 +269,85 @@ describe('the memo', () => {
     memo.touch(['topic-999']);
     expect(memo.size).toBe(9);
   });
+});
+
+describe('names without records', () => {
+  const catalog = catalogWith(
+    { Node: 'Host.eu.example', Address: '10.0.0.1', Service: { Service: 'web', Tags: ['v1.2.Blue'] } },
+    db,
+  );
+  const ask = resolverOf({ dc1: catalog }, { config: { ...defaultDnsConfig, altDomain: 'alt.test.' } });
+  const empty = (rcode: number, domain = 'consul'): object => ({
+    rcode,
+    answers: [],
+    authorities: [{ type: 'SOA', name: domain }],
+  });
+
+  test.each([
+    ['web.service.consul', RecordType.A],
+    ['v1.2.blue.web.service.dc1.consul', RecordType.A],
+    ['web.service.dc1.dc.alt.test', RecordType.A],
+    ['_web._tcp.service.consul', RecordType.SRV],
+    ['_db._tcp.dc1.consul', RecordType.SRV],
+    ['host.eu.example.node.dc1.consul', RecordType.A],
+    ['0a000001.addr.dc1.consul', RecordType.A],
+    ['1.0.0.10.in-addr.arpa', RecordType.ANY],
+  ])('a resolver that asks label by label reaches %s', (name, type) => {
+    const labels = name.split('.');
+    const ancestors = labels.map((_, i) => labels.slice(i).join('.')).filter((each) => each !== 'test');
+    const missing = ancestors.filter((each) => {
+      const resolution = ask(each, RecordType.A);
+      return resolution.kind !== 'answer' || resolution.rcode !== ResponseCode.noError;
+    });
+    expect(missing).toEqual([]);
+    expect(dataOf(ask(name, type))).toHaveLength(1);
+  });
+
+  test.each([
+    'service',
+    'query.dc1',
+    '_tcp.query',
+    'service.http.port',
+    'http.port.dc1',
+    'port',
+    'example.node',
+  ])('%s.consul has names below it, so it is NOERROR with the SOA record', (name) =>
+    expect(ask(`${name}.consul`, RecordType.A)).toMatchObject(empty(ResponseCode.noError)),
+  );
+
+  test.each([
+    ...[
+      'nope',
+      'service.nowhere',
+      '_tcp.service.nowhere',
+      'nope.service',
+      'red.web.service',
+      'lue.web.service',
+    ],
+    ...['ample.node', 'nope.query', 'connect', 'zz.addr', '0a0000.addr'],
+  ])('%s.consul is NXDOMAIN', (name) => {
+    expect(ask(`${name}.consul`, RecordType.A)).toMatchObject(empty(ResponseCode.nxDomain));
+  });
+
+  test('an unknown address is NXDOMAIN, unless there are recursors', () => {
+    const name = '9.9.9.10.in-addr.arpa';
+    expect(ask(name, RecordType.ANY)).toMatchObject(empty(ResponseCode.nxDomain));
+    const config = { ...defaultDnsConfig, recursors: ['127.0.0.1:1'] };
+    expect(resolverOf({ dc1: catalog }, { config })(name, RecordType.ANY)).toEqual({ kind: 'recurse' });
+  });
+});
+
+test.each([
+  ['db.service.alt.test', RecordType.SRV],
+  ['_consul._tcp.ALT.test', RecordType.SRV],
+  ['nope.service.Alt.Test', RecordType.A],
+  ['0a000001.addr.alt.test', RecordType.A],
+  ['alt.test', RecordType.SOA],
+  ['alt.test', RecordType.NS],
+])('every name in the answer for %s (type %s) is under the alternative domain', (name, type) => {
+  const server = { Node: 's1', Address: '10.0.0.2', Service: { Service: 'consul', Address: '10.0.0.3' } };
+  const config = { ...defaultDnsConfig, altDomain: 'alt.test.' };
+  const text = JSON.stringify(resolverOf({ dc1: catalogWith(db, server) }, { config })(name, type));
+  expect(text).toMatch(/alt\.test"/i);
+  expect(text).not.toContain('consul"');
 });
