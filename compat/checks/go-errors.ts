@@ -118,3 +118,8 @@ export function splitHostPort(
   if (!/^\d{1,5}$/.test(port) || Number(port) > 65_535) return { problem: `address ${port}: invalid port` };
   return { host: host === '' ? 'localhost' : host, port: Number(port) };
 }
+
+/** In Go `:8080` is a port of this machine. Libraries of Node need its name. */
+export function withHost(address: string): string {
+  return /^:\d/.test(address) ? `localhost${address}` : address;
+}

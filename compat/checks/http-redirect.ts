@@ -1,10 +1,19 @@
 import { validateHeaderName, validateHeaderValue } from 'node:http';
 import type { CheckHeader } from './definition.ts';
+import {
+  type GoUrl,
+  fromByteString,
+  goUrlText,
+  parseGoUrl,
+  placeOf,
+  resolveGoUrl,
+  toByteString,
+} from './go-url.ts';
 
-/** A request in a chain of redirects. */
+/** A request in a chain of redirects. The values of its headers are byte strings. */
 export type Hop = {
   readonly method: string;
-  readonly url: URL;
+  readonly url: GoUrl;
   readonly header: CheckHeader;
   readonly body: string;
 };
@@ -20,21 +29,24 @@ export function checkTarget(
   method: string,
   url: string,
   header: CheckHeader,
-): { readonly url: URL; readonly header: CheckHeader } | { readonly problem: string } {
+): { readonly url: GoUrl; readonly header: CheckHeader } | { readonly problem: string } {
   const fail = (reason: string): { readonly problem: string } => ({
     problem: `${operation(method)} "${url}": ${reason}`,
   });
   if (!/^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/.test(method))
     return { problem: `net/http: invalid method "${method}"` };
-  const scheme = /^([a-z][a-z0-9+.-]*):/i.exec(url)?.[1]?.toLowerCase() ?? '';
-  const host = /^[^/]*\/\/([^/?#]*)/.exec(url)?.[1];
-  const strange = host === undefined ? null : /[\s<>"]/.exec(host);
-  if (strange !== null) return { problem: `parse "${url}": invalid character "${strange[0]}" in host name` };
-  if (scheme !== 'http' && scheme !== 'https') return fail(`unsupported protocol scheme "${scheme}"`);
-  if (host === undefined || host === '') return fail('http: no Host in request URL');
-  if (!URL.canParse(url)) return { problem: `parse "${url}": invalid URL` };
-  const badHeader = headerProblem(header);
-  return badHeader === undefined ? { url: new URL(url), header } : fail(badHeader);
+  const parsed = parseGoUrl(toByteString(url));
+  if (!parsed.ok) return { problem: `parse ${JSON.stringify(url)}: ${parsed.error}` };
+  const sent = Object.fromEntries(
+    Object.entries(header).map(([name, values]) => [name, values.map(toByteString)]),
+  );
+  const problem = urlProblem(parsed.value) ?? headerProblem(sent);
+  return problem === undefined ? { url: parsed.value, header: sent } : fail(problem);
+}
+
+function urlProblem({ scheme, host }: GoUrl): string | undefined {
+  if (scheme !== 'http' && scheme !== 'https') return `unsupported protocol scheme "${scheme}"`;
+  return host === '' ? 'http: no Host in request URL' : undefined;
 }
 
 function headerProblem(header: CheckHeader): string | undefined {
@@ -42,9 +54,10 @@ function headerProblem(header: CheckHeader): string | undefined {
     if (throws(() => validateHeaderName(name))) {
       return `net/http: invalid header field name ${JSON.stringify(name)}`;
     }
-    const bad = values.find((value) => throws(() => validateHeaderValue(name, value)));
-    if (bad !== undefined)
-      return `net/http: invalid header field value ${JSON.stringify(bad)} for key ${name}`;
+    // The value is not shown, since it may be a secret.
+    if (values.some((value) => throws(() => validateHeaderValue(name, value)))) {
+      return `net/http: invalid header field value for ${JSON.stringify(name)}`;
+    }
   }
   return undefined;
 }
@@ -80,17 +93,13 @@ export function redirectHop(
   const repeats = code === 307 || code === 308;
   if (!repeats && code !== 301 && code !== 302 && code !== 303) return undefined;
   const { location } = response.headers;
-  if (location === undefined || location === '') {
-    return repeats ? undefined : { problem: `${code} response missing Location header` };
-  }
-  if (!URL.canParse(location, hop.url.href)) {
-    return { problem: `failed to parse Location header "${location}": invalid URL` };
-  }
-  const url = new URL(location, hop.url);
-  if (url.protocol !== 'http:' && url.protocol !== 'https:') {
-    return { problem: `unsupported protocol scheme "${url.protocol.slice(0, -1)}"` };
-  }
-  const header = headerForHop(hop, url, !URL.canParse(location));
+  if (location === undefined || location === '') return undefined;
+  const reference = parseGoUrl(location);
+  if (!reference.ok) return { problem: `failed to parse Location header "${location}": ${reference.error}` };
+  const url = resolveGoUrl(hop.url, reference.value);
+  const problem = urlProblem(url);
+  if (problem !== undefined) return { problem };
+  const header = headerForHop(hop, url, reference.value.scheme === '');
   if (repeats) return { hop: { ...hop, url, header }, location };
   const method = hop.method === 'HEAD' ? 'HEAD' : 'GET';
   return { hop: { method, url, header, body: '' }, location };
@@ -102,25 +111,21 @@ const secretNames = new Set(['authorization', 'www-authenticate', 'cookie', 'coo
  * The headers of a redirected request. Credentials are sent only to the same host and its subdomains, and a custom
  * Host header only for relative redirects.
  */
-function headerForHop(hop: Hop, url: URL, relative: boolean): CheckHeader {
-  const sameSite = url.hostname === hop.url.hostname || url.hostname.endsWith(`.${hop.url.hostname}`);
+function headerForHop(hop: Hop, url: GoUrl, relative: boolean): CheckHeader {
+  const [from, to] = [placeOf(hop.url).host.toLowerCase(), placeOf(url).host.toLowerCase()];
+  const sameSite = to === from || to.endsWith(`.${from}`);
   const kept = Object.entries(hop.header).filter(([name]) => {
     const lower = name.toLowerCase();
     if (lower === 'referer') return false;
     if (lower === 'host') return relative;
     return sameSite || !secretNames.has(lower);
   });
-  const referer = new URL(hop.url);
-  referer.username = '';
-  referer.password = '';
-  const leaks = hop.url.protocol === 'https:' && url.protocol === 'http:';
-  return { ...Object.fromEntries(kept), ...(!leaks && { Referer: [referer.href] }) };
+  const referer = goUrlText({ ...hop.url, user: undefined });
+  const leaks = hop.url.scheme === 'https' && url.scheme === 'http';
+  return { ...Object.fromEntries(kept), ...(!leaks && { Referer: [referer] }) };
 }
 
 /** A URL for output, with its password hidden. */
-export function shownUrl(url: URL): string {
-  if (url.password === '') return url.href;
-  const shown = new URL(url);
-  shown.password = '***';
-  return shown.href;
+export function shownUrl(url: GoUrl): string {
+  return fromByteString(goUrlText(url));
 }

@@ -1,6 +1,7 @@
 import type { ChannelCredentials, Client, ServiceError } from '@grpc/grpc-js';
 import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import type { CheckDefinition } from './definition.ts';
+import { withHost } from './go-errors.ts';
 import type { Probe, ProbeResult } from './probe.ts';
 import { networkTimeoutMs } from './probe-tcp.ts';
 
@@ -24,7 +25,7 @@ export function grpcProbe(definition: CheckDefinition): Probe {
     ]);
     if (signal.aborted)
       return { status: 'critical', output: goStatus(grpc, grpc.status.CANCELLED, 'canceled') };
-    const client = new grpc.Client(server, credentialsOf(grpc, definition), {
+    const client = new grpc.Client(withHost(server), credentialsOf(grpc, definition), {
       // Every run uses its own connection, without a proxy and without hidden retries.
       'grpc.use_local_subchannel_pool': 1,
       'grpc.enable_http_proxy': 0,

@@ -2,7 +2,7 @@ import { isIP } from 'node:net';
 import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import { startDeadline } from './deadline.ts';
 import type { CheckDefinition } from './definition.ts';
-import { goNetworkError, splitHostPort } from './go-errors.ts';
+import { goNetworkError, splitHostPort, withHost } from './go-errors.ts';
 import type { Probe, ProbeResult } from './probe.ts';
 import { networkTimeoutMs } from './probe-tcp.ts';
 
@@ -21,7 +21,7 @@ export function h2pingProbe(definition: CheckDefinition): Probe {
         session.destroy();
         resolve({ status, output });
       };
-      const session = connect(`${h2pingPlain ? 'http' : 'https'}://${address}`, {
+      const session = connect(`${h2pingPlain ? 'http' : 'https'}://${withHost(address)}`, {
         ...(tlsServerName || isIP(host) === 0 ? { servername: tlsServerName || host } : {}),
         rejectUnauthorized: !tlsSkipVerify,
       });

@@ -6,6 +6,7 @@ import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.t
 import { startDeadline, type Deadline } from './deadline.ts';
 import type { CheckDefinition } from './definition.ts';
 import { goNetworkError } from './go-errors.ts';
+import { basicAuthorization, hostHeader, placeOf, requestTarget } from './go-url.ts';
 import {
   checkTarget,
   type Hop,
@@ -76,20 +77,17 @@ async function follow(definition: CheckDefinition, first: Hop, run: Run): Promis
 
 function send(definition: CheckDefinition, hop: Hop, signal: AbortSignal): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
-    const isSecure = hop.url.protocol === 'https:';
+    const isSecure = hop.url.scheme === 'https';
     if (isSecure) trustMachineAuthorities();
     // No connection is kept between runs, because it would hide that the server no longer accepts new ones.
     const options: RequestOptions = {
       method: hop.method,
+      path: requestTarget(hop.url),
       headers: headersOf(hop),
       createConnection: () => {
-        const place = {
-          host: hop.url.hostname.replaceAll(/[[\]]/g, ''),
-          port: Number(hop.url.port) || (isSecure ? 443 : 80),
-          lookup: sharedLookup,
-        };
+        const place = { ...placeOf(hop.url), lookup: sharedLookup };
         return withLenientAnswers(
-          isSecure ? connectTls({ ...place, ...tlsOptions(definition, hop.url) }) : connect(place),
+          isSecure ? connectTls({ ...place, ...tlsOptions(definition, place.host) }) : connect(place),
         );
       },
       signal,
@@ -97,25 +95,19 @@ function send(definition: CheckDefinition, hop: Hop, signal: AbortSignal): Promi
       insecureHTTPParser: true,
       maxHeaderSize: headerBytesMax,
     };
-    const request = requestHttp({ ...options, ...partsOf(hop.url) });
+    const request = requestHttp(options);
     request.once('response', resolve);
     // Not `once`: the socket may fail after the response, which the reader of the body handles.
     request.on('error', reject);
-    request.end(hop.body === '' ? undefined : hop.body);
+    // With a body that is a string, Node would encode the head as UTF-8 once more.
+    request.end(hop.body === '' ? undefined : Buffer.from(hop.body));
   });
-}
-
-/** Of a URL for `http.request`, which takes none with https. */
-function partsOf({ hostname, port, pathname, search, username, password }: URL): RequestOptions {
-  const auth = [username, password].map((part) => decodeURIComponent(part)).join(':');
-  return { hostname, port, path: `${pathname}${search}`, ...(username || password ? { auth } : {}) };
 }
 
 function tlsOptions(
   definition: CheckDefinition,
-  url: URL,
+  host: string,
 ): { servername: string; rejectUnauthorized: boolean } {
-  const host = url.hostname.replaceAll(/[[\]]/g, '');
   return {
     servername: definition.tlsServerName || (isIP(host) === 0 ? host : ''),
     rejectUnauthorized: !definition.tlsSkipVerify,
@@ -125,23 +117,31 @@ function tlsOptions(
 /** Headers of a definition that are ignored, because the client sets them itself, as Go's does. */
 const framingNames = new Set(['connection', 'content-length', 'trailer', 'transfer-encoding']);
 
-function headersOf(hop: Hop): Record<string, string | string[]> {
-  const headers: Record<string, string | string[]> = {};
-  const given = new Set<string>();
-  for (const [name, values] of Object.entries(hop.header)) {
-    const lower = name.toLowerCase();
-    if (framingNames.has(lower) || values.length === 0) continue;
-    given.add(lower);
-    headers[name] = lower === 'host' ? (values[0] ?? '') : [...values];
-  }
-  if (!given.has('user-agent')) headers['User-Agent'] = 'Consul Health Check';
-  if (!given.has('accept')) headers['Accept'] = 'text/plain, text/*, */*';
-  if (!given.has('accept-encoding')) headers['Accept-Encoding'] = 'gzip';
+/** Names and values in turn. In this form Node adds no header, and keeps names that differ only in case. */
+function headersOf(hop: Hop): string[] {
+  const pairs = Object.entries(hop.header)
+    .filter(([name]) => !framingNames.has(name.toLowerCase()))
+    .flatMap(([name, values]) =>
+      values.map((value) => [name, value.replaceAll(/^[ \t]+|[ \t]+$/g, '')] as const),
+    );
+  const given = (wanted: string): string | undefined =>
+    pairs.find(([name]) => name.toLowerCase() === wanted.toLowerCase())?.[1];
+  const defaults = Object.entries({
+    'User-Agent': 'Consul Health Check',
+    Accept: 'text/plain, text/*, */*',
+    'Accept-Encoding': 'gzip',
+    ...(hop.url.user !== undefined && { Authorization: basicAuthorization(hop.url.user) }),
+  }).filter(([name]) => !given(name));
+  const replaced = new Set(['host', ...defaults.map(([name]) => name.toLowerCase())]);
+  const headers = [
+    ['Host', given('Host') || hostHeader(hop.url)],
+    ...pairs.filter(([name]) => !replaced.has(name.toLowerCase())),
+    ...defaults,
+  ].flat();
   if (hop.body !== '' || sendsEmptyLength(hop.method)) {
-    headers['Content-Length'] = String(Buffer.byteLength(hop.body));
+    headers.push('Content-Length', String(Buffer.byteLength(hop.body)));
   }
-  headers['Connection'] = 'close';
-  return headers;
+  return [...headers, 'Connection', 'close'];
 }
 
 async function conclude(
@@ -193,14 +193,14 @@ function critical(method: string, url: string, reason: string): ProbeResult {
  * The URL for the output: of the first request as registered, of later ones as sent, and always without a password.
  */
 function shownHref(hop: Hop, first: Hop, definition: CheckDefinition): string {
-  return hop === first && first.url.password === '' ? definition.http : shownUrl(hop.url);
+  return hop === first && first.url.user?.includes(':') !== true ? definition.http : shownUrl(hop.url);
 }
 
 function errorText(error: unknown, hop: Hop, run: Run): string {
   if (run.deadline.timedOut()) {
     return 'context deadline exceeded (Client.Timeout exceeded while awaiting headers)';
   }
-  const port = hop.url.port === '' ? (hop.url.protocol === 'https:' ? '443' : '80') : hop.url.port;
-  const text = goNetworkError(error, 'tcp', `${hop.url.hostname}:${port}`);
+  const { host, port } = placeOf(hop.url);
+  const text = goNetworkError(error, 'tcp', `${isIP(host) === 6 ? `[${host}]` : host}:${port}`);
   return text.startsWith('tls: first record') ? 'http: server gave HTTP response to HTTPS client' : text;
 }

@@ -1,4 +1,4 @@
-import { createServer } from 'node:net';
+import { createServer, type Socket } from 'node:net';
 import { ServerCredentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { type CheckDefinition, decodeCheckDefinition } from '../../../compat/checks/definition.ts';
@@ -7,7 +7,12 @@ import { checkKind, checkType } from '../../../compat/checks/probe.ts';
 import { systemProbes } from '../../../compat/checks/check-runner.ts';
 import { validateCheck, validateServiceChecks } from '../../../compat/checks/validate.ts';
 import { isJsonObject, type JsonObject, type JsonValue, parseJson } from '../../../compat/wire/go-json.ts';
-import { describeRealConsul, type RealConsul, startRealConsul } from '../../support/real-consul.ts';
+import {
+  consulIsAtLeast,
+  describeRealConsul,
+  type RealConsul,
+  startRealConsul,
+} from '../../support/real-consul.ts';
 import { type HealthServer, startHealthServer } from './grpc-server.ts';
 import { closedPort, listen, startWebServer, type TestServer } from './servers.ts';
 
@@ -163,6 +168,9 @@ describeRealConsul('agent checks compared with a real Consul', () => {
       rawServers.push(server);
       return { HTTP: `http://127.0.0.1:${server.port}/` };
     };
+    const mirror = await listen(createServer(mirrorRequest));
+    rawServers.push(mirror);
+    const mirrored = `http://127.0.0.1:${mirror.port}`;
     const bodies: Record<string, JsonObject> = {
       echo: { HTTP: `${base}/echo` },
       'length-twice': await raw('HTTP/1.1 200 OK\r\nContent-Length: 2\r\nContent-Length: 2\r\n\r\nok'),
@@ -175,7 +183,8 @@ describeRealConsul('agent checks compared with a real Consul', () => {
       broken: { HTTP: `${base}/500` },
       empty: { HTTP: `${base}/204` },
       odd: { HTTP: `${base}/odd` },
-      nowhere: { HTTP: `${base}/nowhere` },
+      // Older versions of Go call a redirect without a Location an error.
+      ...(consulIsAtLeast('1.14') && { nowhere: { HTTP: `${base}/nowhere` } }),
       loop: { HTTP: `${base}/loop` },
       hang: { HTTP: `${base}/hang`, Timeout: '300ms' },
       // Long enough for the headers to come on a busy machine.
@@ -186,6 +195,23 @@ describeRealConsul('agent checks compared with a real Consul', () => {
       plain: { HTTP: `https://127.0.0.1:${web.port}/200` },
       space: { HTTP: 'http://a b/' },
       method: { HTTP: base, Method: 'B AD' },
+      'no-host': { HTTP: `http://:${mirror.port}/up` },
+      'bad-port': { HTTP: 'http://127.0.0.1:x/' },
+      'bad-escape': { HTTP: `${mirrored}/100%zz` },
+      dots: { HTTP: `${mirrored}/a/../b/./%2e%2e//c` },
+      escapes: { HTTP: `${mirrored}/a b\\ü|{x}%2F?q='ü"<>{}&%zz#fragment` },
+      'kept-escapes': { HTTP: `${mirrored}/a%2fb[1]!'?` },
+      'no-path': { HTTP: `HTTP://LOCALHOST:${mirror.port}?a` },
+      user: { HTTP: `http://m%C3%A9:p@s:s@127.0.0.1:${mirror.port}/` },
+      'utf-8': { HTTP: mirrored, Method: 'POST', Body: 'ü', Header: { 'X-Name': ['Zürich €', ' padded '] } },
+      'empty-headers': {
+        HTTP: mirrored,
+        Header: { 'User-Agent': [''], Host: [''], 'X-A': [''], 'x-a': ['b'] },
+      },
+      'moved-up': { HTTP: `${mirrored}/a/b/moved?../ü/./c` },
+      'moved-away': { HTTP: `${mirrored}/moved?//:${mirror.port}/c` },
+      'tcp-no-host': { TCP: `:${tcp.port}` },
+      'grpc-no-host': { GRPC: `:${grpc.port}/up` },
       tcp: { TCP: `127.0.0.1:${tcp.port}` },
       'tcp-refused': { TCP: `127.0.0.1:${closedPort}` },
       'tcp-portless': { TCP: '127.0.0.1' },
@@ -260,6 +286,17 @@ describeRealConsul('agent checks compared with a real Consul', () => {
     expect(renderHealthDefinition(own.value)).toEqual(row['Definition']);
   });
 });
+
+/** Responds with the bytes of the request line and of the sorted headers. `/moved?TARGET` redirects. */
+function mirrorRequest(socket: Socket): void {
+  socket.on('error', () => {});
+  socket.once('data', (bytes: Buffer) => {
+    const [line = '', ...headers] = bytes.toString().split('\r\n\r\n')[0]?.split('\r\n') ?? [];
+    const target = /\/moved\?(\S*)/.exec(line)?.[1];
+    const head = target === undefined ? '200 OK' : `302 Found\r\nLocation: ${target}`;
+    socket.end(`HTTP/1.0 ${head}\r\n\r\n${[line, ...headers.toSorted()].join('\n')}`);
+  });
+}
 
 /** Replaces the parts of an output that legitimately differ between Consul and Grapevine. */
 function comparable(id: string, output: string): string {

@@ -43,7 +43,7 @@ describe('the status', () => {
 });
 
 describe('the request', () => {
-  test('the request has the headers of Consul 1.8.7', async () => {
+  test('the request has the headers of Consul', async () => {
     const { output } = await probe(`${base}/echo`);
     for (const header of [
       `"Host","127.0.0.1:${web.port}"`,
@@ -116,9 +116,7 @@ describe('redirects', () => {
   });
 
   test('a redirect without a Location is critical', async () => {
-    expect((await probe(`${base}/nowhere`)).output).toBe(
-      `Get "${base}/nowhere": 302 response missing Location header`,
-    );
+    expect((await probe(`${base}/nowhere`)).output).toBe(`HTTP GET ${base}/nowhere: 302 Found Output: x`);
   });
 
   test('redirects are not followed if the check disables them', async () => {
