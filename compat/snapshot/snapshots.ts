@@ -107,7 +107,7 @@ export class Snapshots implements SnapshotPort {
       );
     }
     const { gateway, propose, view, turns } = this.#options;
-    const opened = openArchiveDatabase(stateFile, gateway.datacenter);
+    const opened = openArchiveDatabase(stateFile);
     if (!opened.ok) return refusedRestore(opened.error);
     let diff: ArchiveDiff | undefined;
     try {

@@ -157,6 +157,13 @@ describe('snapshots', () => {
     expect([from.directory, to.directory].map((directory) => existsSync(directory))).toEqual([false, false]);
   });
 
+  test('an archive is restored in a datacenter of another name', async () => {
+    const [from, to] = [gateway('a', 'live'), gateway('b', 'spare')];
+    from.put('k', 'v');
+    expect(await to.snapshots.restore(inPieces(await archiveOf(from)))).toMatchObject({ kind: 'restored' });
+    expect(to.keys()).toEqual({ k: 'v' });
+  });
+
   test('an archive names its gateway, datacenter and version', async () => {
     const from = gateway('a');
     from.put('k', 'v');
@@ -245,12 +252,9 @@ describe('snapshots', () => {
 });
 
 describe('an archive that cannot be restored changes nothing', () => {
-  test('of another datacenter, of Consul, of a newer version, or with a damaged database', async () => {
+  test('of Consul, of a newer version, or with a damaged database', async () => {
     const to = gateway('b');
     to.put('k', 'v');
-    expect(await refusal(to, await archiveOf(gateway('c', 'dc2')))).toBe(
-      'the snapshot is of datacenter "dc2", this gateway is in "dc1"',
-    );
     expect(await refusal(to, await forge(Buffer.from('raft'), { ...meta, Grapevine: undefined }))).toMatch(
       /^this is a snapshot of Consul, /,
     );

@@ -4,27 +4,21 @@ import { applicationId, schemaVersion, UnusableDatabaseError } from './open.ts';
 import { SqliteStore } from './store.ts';
 
 /**
- * Opens the database of an archive, which was unpacked to `file`. It is checked first: whether it is Grapevine's, its version
- * and its datacenter. Whether all of it can be read shows only when it is read: see `damage`. An older version is migrated in that file. The error tells
+ * Opens the database of an archive, which was unpacked to `file`. It is checked first: whether it is Grapevine's, and its
+ * version. Whether all of it can be read shows only when it is read: see `damage`. An older version is migrated in that file. The error tells
  * the operator why the archive cannot be restored here.
  */
-export function openArchiveDatabase(file: string, datacenter: string): Result<SqliteStore, string> {
+export function openArchiveDatabase(file: string): Result<SqliteStore, string> {
   const problem = checkFile(file);
   if (problem !== undefined) return err(problem);
-  let store: SqliteStore;
   try {
-    store = new SqliteStore({ file, isArchive: true });
+    return ok(new SqliteStore({ file, isArchive: true }));
   } catch (error) {
     const damaged = damage(error);
     if (damaged !== undefined) return err(damaged);
     if (!(error instanceof UnusableDatabaseError)) throw error;
     return err(`the snapshot cannot be used: ${error.message}`);
   }
-  const held = store.getMeta('datacenter');
-  if (held === datacenter) return ok(store);
-  store.close();
-  const names = [held ?? '', datacenter].map((name) => JSON.stringify(name));
-  return err(`the snapshot is of datacenter ${names[0]}, this gateway is in ${names[1]}`);
 }
 
 /** Why a database cannot be read, if this error says so. */
