@@ -13,12 +13,21 @@ export function replaceFile(file: string, text: string): void {
     const fresh = `${file}.new`;
     writeFileSync(fresh, text, { mode: 0o600, flush: true });
     renameSync(fresh, file);
-    const dir = openSync(dirname(file), 'r');
-    fsyncSync(dir);
-    closeSync(dir);
+    flushDirectory(dirname(file));
   } catch (error) {
     throw new StartupError(
       `cannot write ${file}: ${(error as Error).message}: check space, ownership and permissions of data_dir`,
     );
+  }
+}
+
+/** Makes a rename durable. Windows cannot flush a directory; NTFS records the rename in its journal. */
+function flushDirectory(path: string): void {
+  if (process.platform === 'win32') return;
+  const directory = openSync(path, 'r');
+  try {
+    fsyncSync(directory);
+  } finally {
+    closeSync(directory);
   }
 }

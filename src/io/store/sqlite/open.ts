@@ -114,6 +114,8 @@ export function openDatabase(options: SqliteOptions): OpenDatabase {
     }
     db.pragma('journal_mode = WAL');
     db.pragma(options.isArchive === true ? 'synchronous = OFF' : 'synchronous = FULL');
+    // On macOS a plain fsync leaves the data in the drive's cache. Node's own flushes already go further.
+    db.pragma('fullfsync = ON');
     db.pragma('foreign_keys = ON');
     db.pragma('cache_size = -16000');
     if (options.isArchive !== true) expectWhole(db, file);

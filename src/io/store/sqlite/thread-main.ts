@@ -64,6 +64,8 @@ function checkpoint(descriptor: number): void {
 reply(() => {
   db = new Database(name, { fileMustExist: true });
   db.pragma('synchronous = FULL');
+  // On macOS a plain fsync leaves the data in the drive's cache. This covers checkpoints too.
+  db.pragma('fullfsync = ON');
   db.pragma('wal_autocheckpoint = 0');
 });
 port.on('message', (request: ThreadRequest) =>
