@@ -142,7 +142,7 @@ const parents =
 /** Consul answers in the main domain here, although the alternative one was asked. */
 const soaOfMainDomain = /ALT\.Example$/;
 /** What has changed since Consul 1.8: the domain of targets, `.addr` with other types, and unknown addresses. */
-const changedNames = /alt\.example$|Consul$|addr\.(?!arpa)|^(8\.8\.8\.10|1\.1\.1\.1)\./;
+const changedNames = /alt\.example$|Consul$|addr\.(?!arpa)|^((88\.0\.0|8\.8\.8)\.10|1\.1\.1\.1)\./;
 
 function differsDeliberately(name: string): boolean {
   return (
