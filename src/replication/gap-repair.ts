@@ -1,8 +1,8 @@
 import type { OriginId } from '../crdt/log-entry.ts';
 import { contiguousHead, countSeqs, headOf, missingRanges, type SeqRanges } from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
+import { TimerQueue } from '../kernel/timer-queue.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
-import { TimerQueue } from './timer-queue.ts';
 import type { EntryApplier } from './entry-applier.ts';
 import type { ReplicatedLog } from './log.ts';
 import { bodyOf, type EntryBody, type OriginRanges } from './message-parts.ts';

@@ -1,5 +1,5 @@
 import type { OriginId } from '../crdt/log-entry.ts';
-import { TimerQueue } from './timer-queue.ts';
+import { TimerQueue } from '../kernel/timer-queue.ts';
 import { hashText } from './hash.ts';
 import type { EntryBody, OriginRanges } from './message-parts.ts';
 import { unsigned, type DotsMessage } from './messages.ts';

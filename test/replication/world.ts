@@ -1,7 +1,7 @@
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { must } from '../../src/kernel/assert.ts';
 import type { Instant } from '../../src/kernel/instant.ts';
-import { TimerQueue } from '../../src/replication/timer-queue.ts';
+import { TimerQueue } from '../../src/kernel/timer-queue.ts';
 import { replicationMessage, type ReplicationMessage } from '../../src/replication/messages.ts';
 import type { ReplicationTiming } from '../../src/replication/options.ts';
 import { Replication } from '../../src/replication/replication.ts';

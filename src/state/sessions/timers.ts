@@ -1,3 +1,4 @@
+import { TimerQueue } from '../../kernel/timer-queue.ts';
 import { Kind } from '../kinds.ts';
 import { sessionValue } from './health.ts';
 import type { ReadView, Row } from '../store.ts';
@@ -13,12 +14,6 @@ export interface SessionTimersOptions {
   readonly isOwn: (row: Row) => boolean;
 }
 
-interface Entry {
-  readonly id: string;
-  /** When the entry is examined: the deadline, or an earlier one that a renewal has moved since. */
-  dueMs: number;
-}
-
 /**
  * When the sessions of this gateway expire. Without I/O: it is given the time and returns the ids of expired
  * sessions. The driver
@@ -28,13 +23,13 @@ interface Entry {
  * - calls `onCommit` with the topics of each commit, which adds new sessions and removes ended ones;
  * - keeps one timer for `nextDueMs`, calls `due` when it fires, and proposes a `session-destroy` for each id.
  *
- * A renewal changes one map entry. The heap is corrected only when the entry reaches its top.
+ * A renewal changes one map entry. The queue is corrected only when the session reaches its front.
  */
 export class SessionTimers {
   readonly #options: SessionTimersOptions;
   readonly #deadlines = new Map<string, { readonly ttlMs: number; deadlineMs: number }>();
-  /** A binary heap by `dueMs`. Entries whose id has no deadline any more are skipped. */
-  readonly #heap: Entry[] = [];
+  /** Ids by their deadline, or by an earlier one that a renewal has moved since. Ids without a deadline are skipped. */
+  readonly #queue = new TimerQueue<string>();
 
   constructor(options: SessionTimersOptions) {
     this.#options = options;
@@ -46,8 +41,9 @@ export class SessionTimers {
 
   /** When to call `due` next, in ms on the caller's clock. Never later than the next expiry. */
   get nextDueMs(): number | undefined {
-    this.#dropStale();
-    return this.#heap[0]?.dueMs;
+    this.#queue.dropStale((id) => !this.#deadlines.has(id));
+    const { nextMs } = this.#queue;
+    return nextMs === Infinity ? undefined : nextMs;
   }
 
   restore(view: ReadView, nowMs: number): void {
@@ -73,21 +69,12 @@ export class SessionTimers {
   /** Ids of the sessions that have expired. Each is returned once. */
   due(nowMs: number): readonly string[] {
     const expired: string[] = [];
-    for (;;) {
-      const first = this.#heap[0];
-      if (first === undefined || first.dueMs > nowMs) return expired;
-      const timer = this.#deadlines.get(first.id);
-      if (timer !== undefined && timer.deadlineMs > nowMs) {
-        first.dueMs = timer.deadlineMs;
-        this.#sink(0);
-        continue;
-      }
-      this.#pop();
-      if (timer !== undefined) {
-        this.#deadlines.delete(first.id);
-        expired.push(first.id);
-      }
+    for (let id = this.#queue.popDue(nowMs); id !== undefined; id = this.#queue.popDue(nowMs)) {
+      const timer = this.#deadlines.get(id);
+      if (timer !== undefined && timer.deadlineMs > nowMs) this.#queue.push(timer.deadlineMs, id);
+      else if (this.#deadlines.delete(id)) expired.push(id);
     }
+    return expired;
   }
 
   #follow(id: string, row: Row | undefined, nowMs: number): void {
@@ -100,56 +87,7 @@ export class SessionTimers {
     if (ttlMs <= 0) return;
     const deadlineMs = nowMs + sessionTtlMultiplier * ttlMs;
     this.#deadlines.set(id, { ttlMs, deadlineMs });
-    this.#heap.push({ id, dueMs: deadlineMs });
-    this.#rise(this.#heap.length - 1);
-  }
-
-  #dropStale(): void {
-    for (;;) {
-      const first = this.#heap[0];
-      if (first === undefined || this.#deadlines.has(first.id)) return;
-      this.#pop();
-    }
-  }
-
-  #pop(): void {
-    const last = this.#heap.pop();
-    if (last === undefined || this.#heap.length === 0) return;
-    this.#heap[0] = last;
-    this.#sink(0);
-  }
-
-  #rise(from: number): void {
-    let at = from;
-    while (at > 0) {
-      const above = (at - 1) >> 1;
-      if (this.#dueAt(above) <= this.#dueAt(at)) return;
-      this.#swap(at, above);
-      at = above;
-    }
-  }
-
-  #sink(from: number): void {
-    let at = from;
-    for (;;) {
-      const left = 2 * at + 1;
-      if (left >= this.#heap.length) return;
-      const right = left + 1;
-      const least = right < this.#heap.length && this.#dueAt(right) < this.#dueAt(left) ? right : left;
-      if (this.#dueAt(at) <= this.#dueAt(least)) return;
-      this.#swap(at, least);
-      at = least;
-    }
-  }
-
-  #dueAt(at: number): number {
-    return (this.#heap[at] as Entry).dueMs;
-  }
-
-  #swap(a: number, b: number): void {
-    const held = this.#heap[a] as Entry;
-    this.#heap[a] = this.#heap[b] as Entry;
-    this.#heap[b] = held;
+    this.#queue.push(deadlineMs, id);
   }
 }
 

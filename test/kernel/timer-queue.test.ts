@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
-import { TimerQueue } from '../../src/replication/timer-queue.ts';
+import { TimerQueue } from '../../src/kernel/timer-queue.ts';
 
 describe('a timer queue', () => {
   test('gives items back in the order of their times', () => {

@@ -41,7 +41,7 @@ export class TimerQueue<T> {
     heap[i] = due;
   }
 
-  /** Removes and answers the first item that is due; undefined when none is. */
+  /** Removes and returns the first item that is due; undefined when none is. */
   popDue(nowMs: number): T | undefined {
     const heap = this.#heap;
     const first = heap[0];
