@@ -1,3 +1,5 @@
+import { countLeading } from '../../../src/kernel/binary-search.ts';
+
 /** How long a write is remembered. The copier is never later than this, unless it is paused. */
 const rememberedMs = 120_000;
 /** Guesses. */
@@ -70,11 +72,5 @@ export class OwnWrites {
 
 /** How many of the ordered writes have this index or a lower one. */
 function countUpTo(writes: readonly OwnWrite[], index: number): number {
-  let [low, high] = [0, writes.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((writes[middle] as OwnWrite).index <= index) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return countLeading(writes, (write) => write.index <= index);
 }

@@ -1,3 +1,5 @@
+import { countLeading } from '../../../src/kernel/binary-search.ts';
+
 // Estimates how many distinct keys there were from the smallest of their hashes (k minimum values). Gateways can add their
 // hashes up without knowing the keys. The estimate is exact below 128 keys, and about 9 % off above.
 
@@ -13,14 +15,9 @@ export function hashOfDigest(hex: string): number {
 export function addHash(hashes: number[], hash: number): void {
   const greatest = hashes.at(-1);
   if (hashes.length >= hashesKept && greatest !== undefined && hash >= greatest) return;
-  let [low, high] = [0, hashes.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((hashes[middle] ?? 0) < hash) low = middle + 1;
-    else high = middle;
-  }
-  if (hashes[low] === hash) return;
-  hashes.splice(low, 0, hash);
+  const at = countLeading(hashes, (each) => each < hash);
+  if (hashes[at] === hash) return;
+  hashes.splice(at, 0, hash);
   if (hashes.length > hashesKept) hashes.pop();
 }
 

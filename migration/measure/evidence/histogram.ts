@@ -1,3 +1,5 @@
+import { countLeading } from '../../../src/kernel/binary-search.ts';
+
 /**
  * A histogram with a bounded relative error, after DDSketch. A value falls into bucket ⌈log γ (value)⌉, and the middle of
  * its bucket is at most 2 % off. Histograms of several gateways add up, bucket by bucket and in any order, to the one that
@@ -67,13 +69,8 @@ export function middleOf(bucket: number): number {
 }
 
 function addToBucket(buckets: [number, number][], bucket: number, count: number): void {
-  let [low, high] = [0, buckets.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((buckets[middle]?.[0] ?? 0) < bucket) low = middle + 1;
-    else high = middle;
-  }
-  const there = buckets[low];
+  const at = countLeading(buckets, ([each]) => each < bucket);
+  const there = buckets[at];
   if (there !== undefined && there[0] === bucket) there[1] += count;
-  else buckets.splice(low, 0, [bucket, count]);
+  else buckets.splice(at, 0, [bucket, count]);
 }

@@ -1,3 +1,4 @@
+import { countLeading } from '../../../src/kernel/binary-search.ts';
 import { commonPrefix, compareUtf8 } from '../../../src/kernel/utf8-order.ts';
 
 /**
@@ -34,12 +35,7 @@ export function* splitLeaves(
 export function* branchesOf(prefix: string, names: readonly string[]): Generator<readonly string[]> {
   for (let from = names[0] === prefix ? 1 : 0; from < names.length;) {
     const next = characterAt(names[from] ?? '', prefix.length);
-    let to = from + 1;
-    for (let high = names.length; to < high;) {
-      const middle = (to + high) >>> 1;
-      if (characterAt(names[middle] ?? '', prefix.length) === next) to = middle + 1;
-      else high = middle;
-    }
+    const to = countLeading(names, (name, at) => at <= from || characterAt(name, prefix.length) === next);
     yield names.slice(from, to);
     from = to;
   }

@@ -1,3 +1,4 @@
+import { countLeading } from '../../kernel/binary-search.ts';
 import { compareBytes } from '../../kernel/codec.ts';
 import { compareUtf8 } from '../../kernel/utf8-order.ts';
 import { Kind } from '../kinds.ts';
@@ -76,13 +77,7 @@ export class ArchiveDiff {
 const [rowsPerStep, bytesPerStep] = [250, 1024 * 1024];
 
 function includes(sorted: readonly string[], key: string): boolean {
-  let [low, high] = [0, sorted.length];
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if (compareUtf8(sorted[middle] as string, key) < 0) low = middle + 1;
-    else high = middle;
-  }
-  return sorted[low] === key;
+  return sorted[countLeading(sorted, (each) => compareUtf8(each, key) < 0)] === key;
 }
 
 /** A locked key is looked at anyway: its session may not come back. */

@@ -1,3 +1,4 @@
+import { countLeading } from '../../../../src/kernel/binary-search.ts';
 import type { Leaf } from '../../../source/rules/leaves.ts';
 import { compareUtf8 } from '../../../../src/kernel/utf8-order.ts';
 import { hasTrueName } from '../../../source/rules/key-rules.ts';
@@ -39,14 +40,7 @@ export class LeafTable {
 
   /** A binary search: `isSo` holds for the prefixes of the first leaves, and for no later one. */
   #countWhile(isSo: (prefix: string) => boolean): number {
-    let low = 0;
-    let high = this.#leaves.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (isSo((this.#leaves[middle] as LeafState).prefix)) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return countLeading(this.#leaves, (leaf) => isSo(leaf.prefix));
   }
 
   /**

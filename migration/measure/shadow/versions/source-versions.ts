@@ -1,3 +1,4 @@
+import { countLeading } from '../../../../src/kernel/binary-search.ts';
 import { LruMap } from '../load/lru-map.ts';
 
 /** What is known of one version of a key at the source. Times are monotonic milliseconds of this gateway. */
@@ -108,13 +109,8 @@ class WriteTimes {
 
   /** A moment at which `index` was not written yet; undefined: none is known. */
   notBefore(index: number): number | undefined {
-    let [low, high] = [0, this.#entries.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#entries[middle]?.index ?? 0) < index) low = middle + 1;
-      else high = middle;
-    }
-    return this.#entries[low - 1]?.ms;
+    const before = countLeading(this.#entries, (entry) => entry.index < index);
+    return this.#entries[before - 1]?.ms;
   }
 
   clear(): void {
