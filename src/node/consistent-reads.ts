@@ -1,3 +1,4 @@
+import { backoffMs } from '../kernel/backoff.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import type { AppliedWaiters } from './applied-waiters.ts';
@@ -65,8 +66,7 @@ interface Asked {
 /** How many questions may wait for answers. Further reads are refused. */
 const askedMax = 50_000;
 /** Delay between two attempts while a zone changes hands: at first, and at most. */
-const retryMsMin = 10;
-const retryMsMax = 200;
+const backoff = { firstMs: 10, ceilingMs: 200 };
 
 const confirmed: Confirmation = { kind: 'confirmed' };
 
@@ -247,7 +247,7 @@ export class ConsistentReads {
   /** Tries again in a moment, since a zone is on its way to another owner. */
   #retry(read: Read, problem: Unconfirmed): void {
     if (read.isDone) return;
-    const delayMs = Math.min(retryMsMin * 2 ** read.retries, retryMsMax);
+    const delayMs = backoffMs(read.retries, backoff);
     read.retries += 1;
     this.#retries.push({ atMs: Math.min(this.#nowMs + delayMs, read.dueMs), read, problem });
   }

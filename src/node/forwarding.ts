@@ -1,3 +1,4 @@
+import { backoffMs } from '../kernel/backoff.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import { isFreshIndex } from '../kernel/stamp.ts';
@@ -37,8 +38,7 @@ export interface ForwardingOptions {
 const pendingMax = 50_000;
 
 /** Retry delay while a zone's new owner has not received its grant: at first, and at most. */
-const retryMsMin = 10;
-const retryMsMax = 200;
+const backoff = { firstMs: 10, ceilingMs: 200 };
 
 /** A client's command for a zone of another gateway. */
 interface Pending {
@@ -213,7 +213,7 @@ export class Forwarding {
     const all = [...asked, pending.refusal.owner];
     const next = { ...pending, refusal };
     if (!all.includes(refusal.owner)) return this.#toOwner({ ...next, asked: all, retries }, now);
-    const atMs = now.monoMs + Math.min(retryMsMin * 2 ** retries, retryMsMax);
+    const atMs = now.monoMs + backoffMs(retries, backoff);
     // No gateway took the write. The refusal names the owner.
     if (atMs >= pending.dueMs) return this.#options.answer(pending.token, refusal);
     this.#retries.push({ atMs, pending: { ...next, asked: [], retries: retries + 1 } });

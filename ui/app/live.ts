@@ -1,4 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
+import { backoffMs } from '../../src/kernel/backoff.ts';
 import { token } from './token.ts';
 
 /** How long the gateway may hold a request that waits for a change. */
@@ -76,7 +77,7 @@ async function follow<T>(
       // After a failure the next answer comes at once.
       index = '';
       failures += 1;
-      await pause(Math.min(failedMsMax, 1000 * 2 ** (failures - 1)), stop);
+      await pause(backoffMs(failures - 1, { firstMs: 1000, ceilingMs: failedMsMax }), stop);
       continue;
     }
     failures = 0;

@@ -1,3 +1,4 @@
+import { backoffMs } from '../../../src/kernel/backoff.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { authorityOf } from '../../../src/state/migration/phases.ts';
 import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
@@ -28,7 +29,7 @@ export interface RepairerOptions {
 /** For each cause, so that many repairs of one cause do not keep the few of another waiting. Guess. */
 const limits = { perSecond: 50, burst: 25 };
 const atOnce = 4;
-const backoffMs = { first: 500, ceiling: 60_000 };
+const backoff = { firstMs: 500, ceilingMs: 60_000 };
 const sleepMsMax = 60_000;
 
 /**
@@ -137,8 +138,8 @@ export class Repairer {
       return;
     }
     const tries = (this.#failed.get(target)?.tries ?? 0) + 1;
-    const delayMs = Math.min(backoffMs.first * 2 ** (tries - 1), backoffMs.ceiling);
-    this.#failed.set(target, { tries, dueMs: gateway.monoMs() + delayMs * (0.5 + gateway.random() / 2) });
+    const delayMs = backoffMs(tries - 1, backoff, gateway.random());
+    this.#failed.set(target, { tries, dueMs: gateway.monoMs() + delayMs });
     this.#countFailed();
   }
 

@@ -1,4 +1,4 @@
-import { backoffMs } from '../../source/http/retry-policy.ts';
+import { backoffMs } from '../../../src/kernel/backoff.ts';
 
 /** Pauses between attempts to tell the source of one entry. Guess. */
 const pace = { firstMs: 2000, ceilingMs: 60_000 };
@@ -41,7 +41,7 @@ export class Refusals {
     this.#all.set(name, {
       ...refused,
       attempts,
-      againMs: this.#monoMs() + backoffMs(attempts, pace, 1),
+      againMs: this.#monoMs() + backoffMs(attempts, pace),
     });
     return before?.why !== why;
   }

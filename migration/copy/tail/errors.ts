@@ -1,6 +1,6 @@
+import { backoffMs } from '../../../src/kernel/backoff.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { ConnectionError } from '../../source/http/connection.ts';
-import { backoffMs } from '../../source/http/retry-policy.ts';
 
 const backoff = { firstMs: 100, ceilingMs: 5000 };
 

@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events';
+import { backoffMs } from '../../../src/kernel/backoff.ts';
 
 // A link that is cut says nothing: a request over it would wait until its time limit. So when an address stays silent for a
 // while, it is probed with a question that is answered at once. If the probe is not answered either, requests go to another
@@ -12,7 +13,7 @@ const probeTicks = 10;
 /** The same as `noticeMs` for a blocking query, which is silent in good times, too. */
 const blockingNoticeMs = 4000;
 /** Least and greatest time until an address in trouble is probed again. */
-const retryMs = { first: 1000, max: 10_000 };
+const probeBackoff = { firstMs: 1000, ceilingMs: 10_000 };
 
 export interface AddressHealthOptions {
   /** How many addresses there are. Everywhere else an address is its place among them. */
@@ -159,7 +160,7 @@ export class AddressHealth {
 
   #probeLater(at: number): void {
     const address = this.#addresses[at] as Address;
-    const ms = Math.min(retryMs.max, retryMs.first * 2 ** Math.min(address.tries, 10));
+    const ms = backoffMs(address.tries, probeBackoff);
     address.tries += 1;
     clearTimeout(address.retry);
     address.retry = setTimeout(() => void this.#probe(at), ms);

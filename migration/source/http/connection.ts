@@ -2,10 +2,11 @@ import http from 'node:http';
 import https from 'node:https';
 import type { Readable } from 'node:stream';
 import type { AxiosInstance, CreateAxiosDefaults } from 'axios';
+import { backoffMs } from '../../../src/kernel/backoff.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { parseAddress, type TlsSettings } from './address.ts';
 import { tooLarge, wholeBody } from './bodies.ts';
-import { backoffMs, judgeAttempt, limitedAttempts, type Attempt } from './retry-policy.ts';
+import { judgeAttempt, limitedAttempts, type Attempt } from './retry-policy.ts';
 import { fullBucket, takeToken, type TokenBucket } from './token-bucket.ts';
 
 /** A request got no answer, or none that the caller can use. `message` is one line for people. */

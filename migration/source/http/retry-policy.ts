@@ -73,11 +73,3 @@ function retryAfterMs(header: (name: string) => string | undefined): number {
   const seconds = Number(header('retry-after') ?? '0');
   return Number.isFinite(seconds) && seconds > 0 ? Math.min(seconds, 60) * 1000 : 0;
 }
-
-export type BackoffLimits = { readonly firstMs: number; readonly ceilingMs: number };
-
-/** Exponential backoff. The upper half of each wait is random: `chance` is in [0, 1). */
-export function backoffMs(attempt: number, limits: BackoffLimits, chance: number): number {
-  const span = Math.min(limits.ceilingMs, limits.firstMs * 2 ** Math.min(attempt, 30));
-  return Math.round(span / 2 + (span / 2) * chance);
-}

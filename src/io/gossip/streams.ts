@@ -1,4 +1,5 @@
 import { connect, isIP, type Server, type Socket } from 'node:net';
+import { backoffMs } from '../../kernel/backoff.ts';
 import { endpointText, type Endpoint } from '../../wire/endpoint.ts';
 import { Connection, type CloseReason, type ConnectionEvents, type ConnectionOptions } from './connection.ts';
 import type { DropReason, LossReason } from './counters.ts';
@@ -31,8 +32,7 @@ export interface StreamsOptions extends ConnectionOptions {
 
 /** Connections before their hello. When there are more, the oldest is closed. */
 const greetingsMax = 256;
-const backoffMsMin = 100;
-const backoffMsMax = 3000;
+const backoff = { firstMs: 100, ceilingMs: 3000 };
 const sweepMsMax = 1000;
 
 interface Peer {
@@ -261,8 +261,7 @@ export class Streams {
     if (peer.dialling === connection) {
       peer.dialling = undefined;
       this.#options.counters.counts.connectsFailed++;
-      const backoffMs = Math.min(backoffMsMin * 2 ** Math.min(peer.failures, 10), backoffMsMax);
-      peer.retryAtMs = performance.now() + backoffMs * (0.5 + Math.random() / 2);
+      peer.retryAtMs = performance.now() + backoffMs(peer.failures, backoff, Math.random());
       peer.failures++;
       this.#dropQueue(peer, 'unreachable');
     } else if (this.#closed) {

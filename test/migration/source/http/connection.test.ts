@@ -8,7 +8,6 @@ import { gzipSync } from 'node:zlib';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { parseAddress } from '../../../../migration/source/http/address.ts';
 import { HttpConsulReader, defaultBounds } from '../../../../migration/source/read/http-consul-reader.ts';
-import { backoffMs } from '../../../../migration/source/http/retry-policy.ts';
 import { fullBucket, takeToken } from '../../../../migration/source/http/token-bucket.ts';
 import { connect, jumpingClock } from '../../support.ts';
 
@@ -227,12 +226,6 @@ describe('parts of a connection', () => {
     expect(parseAddress('unix:///run/c.sock')).toMatchObject({ value: { socketPath: '/run/c.sock' } });
     expect(parseAddress('http://user:pw@h:1')).toMatchObject({ ok: false });
     expect(parseAddress('ftp://h')).toMatchObject({ ok: false });
-  });
-
-  test('the backoff doubles up to its ceiling, and its upper half is random', () => {
-    const limits = { firstMs: 100, ceilingMs: 1000 };
-    expect([0, 1, 2, 9].map((attempt) => backoffMs(attempt, limits, 0))).toEqual([50, 100, 200, 500]);
-    expect(backoffMs(9, limits, 0.999)).toBeLessThanOrEqual(1000);
   });
 
   test('a token bucket answers how long each request must wait', () => {
