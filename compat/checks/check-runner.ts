@@ -1,9 +1,9 @@
 import { assert, must } from '../../src/kernel/assert.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
+import { Slots } from '../../src/kernel/slots.ts';
 import { type Nanoseconds, nsPerMs } from '../wire/go-duration.ts';
 import { type AliasTarget, type AliasView, evaluateAlias } from './alias.ts';
 import { type CheckDefinition, sameDefinition } from './definition.ts';
-import { Limiter } from './limiter.ts';
 import { truncateOutput, outputBytesMaxDefault } from './bounded-output.ts';
 import {
   type CheckResult,
@@ -125,8 +125,8 @@ export class CheckRunner {
   readonly #probes: Readonly<Record<ProbeKind, ProbeMaker>>;
   readonly #outputBytesMax: number;
   readonly #updateIntervalMs: number;
-  readonly #network: Limiter;
-  readonly #scripts: Limiter;
+  readonly #network: Slots;
+  readonly #scripts: Slots;
   readonly #checks = new Map<string, Running>();
   /** Cancelled runs that may still hold their target. The next run of the same check waits for them. */
   readonly #draining = new Map<string, Promise<void>>();
@@ -142,8 +142,8 @@ export class CheckRunner {
     this.#outputBytesMax = options.outputBytesMax || outputBytesMaxDefault;
     this.#updateIntervalMs = options.updateIntervalMs ?? updateIntervalMsDefault;
     this.discardOutput = options.discardOutput ?? false;
-    this.#network = new Limiter(options.networkProbesMax ?? 512);
-    this.#scripts = new Limiter(options.scriptsMax ?? 32);
+    this.#network = new Slots(options.networkProbesMax ?? 512);
+    this.#scripts = new Slots(options.scriptsMax ?? 32);
   }
 
   has(checkId: string): boolean {
@@ -326,19 +326,19 @@ export class CheckRunner {
     lookSoon();
   }
 
-  #beginProbe(running: Running, make: ProbeMaker, limiter: Limiter): void {
+  #beginProbe(running: Running, make: ProbeMaker, slots: Slots): void {
     const intervalMs = intervalOf(running.definition) / nsPerMs;
     const probe = make(running.definition, running.outputBytesMax);
     const schedule = (afterMs: number): void => {
       running.cancelNext = this.#ports.setTimer(afterMs, () => {
-        void this.#run(running, probe, limiter, () => schedule(intervalMs));
+        void this.#run(running, probe, slots, () => schedule(intervalMs));
       });
     };
     // Starts after a random part of the interval, so that checks registered together do not run together.
     schedule(this.#ports.random() * intervalMs);
   }
 
-  async #run(running: Running, probe: Probe, limiter: Limiter, next: () => void): Promise<void> {
+  async #run(running: Running, probe: Probe, slots: Slots, next: () => void): Promise<void> {
     const { checkId } = running;
     const { signal } = running.abort;
     await this.#draining.get(checkId);
@@ -349,12 +349,11 @@ export class CheckRunner {
     });
     this.#draining.set(checkId, drained);
     try {
-      await limiter.run(signal, async () => {
-        if (signal.aborted) return;
+      await slots.run(async () => {
         const result = await runSafely(probe, signal);
         if (!signal.aborted) this.#count(running, result);
         await result.settled;
-      });
+      }, signal);
     } finally {
       this.#draining.delete(checkId);
       free();

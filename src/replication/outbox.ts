@@ -1,7 +1,7 @@
 import type { OriginId } from '../crdt/log-entry.ts';
+import { TokenBucket } from '../kernel/token-bucket.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import type { Lane } from '../wire/lane.ts';
-import { TokenBucket } from './token-bucket.ts';
 import type { ReplicationMessage } from './messages.ts';
 
 /** What a message is sent for. Each class has a budget of its own, so that repairs never delay new writes. */

@@ -1,4 +1,5 @@
 import { backoffMs } from '../../../src/kernel/backoff.ts';
+import { TokenBucket } from '../../../src/kernel/token-bucket.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { authorityOf } from '../../../src/state/migration/phases.ts';
 import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
@@ -9,7 +10,6 @@ import type { SourceAsker } from '../../source/proxy/source-proxy.ts';
 import { readKey, readNames } from '../../source/read/read-key.ts';
 import { isGatewayKey } from '../../source/rules/gateway-keys.ts';
 import { kvAbsence, kvRecord } from '../../source/rules/kv-record.ts';
-import { takeToken, fullBucket, type TokenBucket } from '../../source/http/token-bucket.ts';
 import { repairCauses, type IntentLog, type RepairCause } from './intent-log.ts';
 import type { KeyMutexes } from './key-mutexes.ts';
 import { deleteInParts, relay } from './relay.ts';
@@ -112,13 +112,13 @@ export class Repairer {
         waitMs = Math.min(waitMs, failed.dueMs - nowMs);
         continue;
       }
-      const taken = takeToken(this.#buckets.get(cause) ?? fullBucket(limits, nowMs), limits, nowMs);
-      if (taken.waitMs > 0) {
+      const bucket = this.#buckets.get(cause) ?? new TokenBucket(limits.perSecond, limits.burst, nowMs);
+      this.#buckets.set(cause, bucket);
+      if (!bucket.tryTake(1, nowMs)) {
         spent.add(cause);
-        waitMs = Math.min(waitMs, taken.waitMs);
+        waitMs = Math.min(waitMs, bucket.waitMs(nowMs));
         continue;
       }
-      this.#buckets.set(cause, taken.bucket);
       due.push(target);
     }
     return { due, waitMs };

@@ -3,11 +3,12 @@ import https from 'node:https';
 import type { Readable } from 'node:stream';
 import type { AxiosInstance, CreateAxiosDefaults } from 'axios';
 import { backoffMs } from '../../../src/kernel/backoff.ts';
+import { Slots } from '../../../src/kernel/slots.ts';
+import { TokenBucket } from '../../../src/kernel/token-bucket.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { parseAddress, type TlsSettings } from './address.ts';
 import { tooLarge, wholeBody } from './bodies.ts';
 import { judgeAttempt, limitedAttempts, type Attempt } from './retry-policy.ts';
-import { fullBucket, takeToken, type TokenBucket } from './token-bucket.ts';
 
 /** A request got no answer, or none that the caller can use. `message` is one line for people. */
 export class ConnectionError extends Error {
@@ -98,10 +99,9 @@ export class Connection implements Requester {
   readonly #settings: CreateAxiosDefaults;
   /** Made with the first request, since loading axios takes memory that a gateway without a source does not need. */
   #http: AxiosInstance | undefined;
-  readonly #waiting: (() => void)[] = [];
   readonly #agents: readonly http.Agent[];
-  #inFlight = 0;
-  #bucket: TokenBucket;
+  readonly #slots: Slots;
+  readonly #bucket: TokenBucket;
 
   constructor(options: ConnectionOptions) {
     this.#options = options;
@@ -112,7 +112,8 @@ export class Connection implements Requester {
     const httpAgent = new http.Agent(agentOptions);
     const httpsAgent = new https.Agent({ ...agentOptions, ...options.tls });
     this.#agents = [httpAgent, httpsAgent];
-    this.#bucket = fullBucket(this.#limits, options.clock.now());
+    this.#slots = new Slots(options.concurrencyMax);
+    this.#bucket = new TokenBucket(options.requestsPerSecondMax, burst, options.clock.now());
     this.#settings = {
       baseURL: target.value.baseUrl,
       ...(target.value.socketPath === undefined ? {} : { socketPath: target.value.socketPath }),
@@ -163,17 +164,14 @@ export class Connection implements Requester {
     return AbortSignal.any([request.signal, signal]);
   }
 
-  get #limits(): { perSecond: number; burst: number } {
-    return { perSecond: this.#options.requestsPerSecondMax, burst };
-  }
-
   async #attempt(request: WireRequest): Promise<Attempt> {
     const signal = this.#signalOf(request);
     const { default: axios, isAxiosError } = await import('axios');
     this.#http ??= axios.create(this.#settings);
-    await this.#enter(signal);
+    const release = await this.#slots.take();
     let isAnswered = false;
     try {
+      await this.#throttle(signal);
       const response = await this.#http.request<Readable>({
         method: request.method,
         url: request.path,
@@ -201,40 +199,28 @@ export class Connection implements Requester {
       const { code = 'unknown', message } = error as NodeJS.ErrnoException;
       return message === tooLarge ? { kind: 'too-large' } : { kind: 'none', code };
     } finally {
-      this.#leave();
+      release?.();
     }
   }
 
-  async #enter(signal: AbortSignal | undefined): Promise<void> {
-    if (this.#inFlight >= this.#options.concurrencyMax) {
-      await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    }
-    this.#inFlight += 1;
+  async #throttle(signal: AbortSignal | undefined): Promise<void> {
     const waitMs = this.#takeToken();
     if (waitMs === 0) return;
     this.#options.onThrottle?.(waitMs);
     await this.#options.clock.sleep(waitMs, signal);
   }
 
-  /** Answers how long the request has to wait for it. */
+  /** Returns how long the request has to wait for it. */
   #takeToken(): number {
     const { clock, borrowsFrom: lender } = this.#options;
-    const own = takeToken(this.#bucket, this.#limits, clock.now());
-    if (lender !== undefined) {
-      const lent = takeToken(lender.#bucket, lender.#limits, clock.now());
-      // The lender's own requests wait behind a few borrowed ones at most.
-      if (lent.waitMs < own.waitMs && lent.bucket.tokens >= -burst) {
-        lender.#bucket = lent.bucket;
-        return lent.waitMs;
-      }
-    }
-    this.#bucket = own.bucket;
-    return own.waitMs;
-  }
-
-  #leave(): void {
-    this.#inFlight -= 1;
-    this.#waiting.shift()?.();
+    const nowMs = clock.now();
+    const lent = lender === undefined ? undefined : lender.#bucket;
+    // The lender's own requests wait behind a few borrowed ones at most.
+    const borrows =
+      lent !== undefined &&
+      lent.waitMs(nowMs) < this.#bucket.waitMs(nowMs) &&
+      lent.balance(nowMs) - 1 >= -burst;
+    return (borrows ? lent : this.#bucket).reserve(nowMs);
   }
 
   #failure(request: WireRequest, code: string, attempts: number): ConnectionError {

@@ -3,12 +3,12 @@ import type { Readable } from 'node:stream';
 import { observedBytesMax, type ProxiedReply } from '../../../compat/http/interceptor.ts';
 import { failure, type Method } from '../../../compat/wire/http.ts';
 import { backoffMs } from '../../../src/kernel/backoff.ts';
+import { Slots, type Release } from '../../../src/kernel/slots.ts';
 import type { GatewayPort, SourceSettings } from '../../ports/gateway-port.ts';
 import { isRateLimit, limitedAttempts } from '../http/retry-policy.ts';
 import { beginning, wholeBody } from '../http/bodies.ts';
 import { ownReply, passedHeaders, unreachable } from './replies.ts';
 import { SharedWaits, type PollOutcome } from './shared-waits.ts';
-import { Slots, type Slot } from './slots.ts';
 import { codeOf, Transport, type Response } from './transport.ts';
 import type { UpstreamRequest } from './upstream-request.ts';
 
@@ -66,6 +66,9 @@ const shortShare = 1 / 4;
 /** Of the connections for blocking queries, the share for this gateway's own. */
 const ownShare = 1 / 8;
 
+/** How many requests may wait for a connection, and for how long. */
+const queue = { lengthMax: 4096, waitMsMax: 5000 };
+
 /** Pauses of requests that were refused for their rate. */
 const limitedBackoff = { firstMs: 50, ceilingMs: 2000 };
 
@@ -99,9 +102,8 @@ export class SourceProxy {
     });
     const waitingMax = Math.max(1, Math.floor(settings.connectionsMax * (1 - shortShare)));
     const ownMax = Math.max(1, Math.floor(waitingMax * ownShare));
-    const waits = { waitingMax: 4096, waitMsMax: 5000 };
-    this.#blocking = new Slots({ slotsMax: ownMax, ...waits });
-    this.#short = new Slots({ slotsMax: Math.max(1, settings.connectionsMax - waitingMax), ...waits });
+    this.#blocking = new Slots(ownMax);
+    this.#short = new Slots(Math.max(1, settings.connectionsMax - waitingMax));
     this.#waits = new SharedWaits({
       gateway,
       placesMax: Math.max(1, waitingMax - ownMax),
@@ -272,8 +274,7 @@ export class SourceProxy {
   async #send(request: UpstreamRequest, signal: AbortSignal): Promise<Sending> {
     this.#count.requests();
     const slots = request.blocksMs === undefined ? this.#short : this.#blocking;
-    const taken = slots.take(signal);
-    const release: Slot = taken instanceof Promise ? await taken : taken;
+    const release = slots.tryTake() ?? (await waitForSlot(slots, signal));
     if (release === undefined) {
       this.#count.crowded();
       return { kind: 'crowded' };
@@ -288,4 +289,9 @@ export class SourceProxy {
       if (!keep) release();
     }
   }
+}
+
+async function waitForSlot(slots: Slots, signal: AbortSignal): Promise<Release | undefined> {
+  if (slots.waiting >= queue.lengthMax) return undefined;
+  return slots.take(signal, AbortSignal.timeout(queue.waitMsMax));
 }

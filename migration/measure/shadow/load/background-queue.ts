@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events';
-import { fullBucket, takeToken, type TokenBucket } from '../../../source/http/token-bucket.ts';
+import { Slots } from '../../../../src/kernel/slots.ts';
+import { TokenBucket } from '../../../../src/kernel/token-bucket.ts';
 
 export interface BackgroundQueueOptions {
   /** How much work runs at once. */
@@ -16,16 +17,17 @@ export interface BackgroundQueueOptions {
 export class BackgroundQueue {
   readonly #options: BackgroundQueueOptions;
   readonly #stopping = new AbortController();
-  readonly #queue: (() => Promise<void>)[] = [];
-  #bucket: TokenBucket;
-  #running = 0;
-  #idle: (() => void)[] = [];
+  readonly #slots: Slots;
+  readonly #bucket: TokenBucket;
+  readonly #unfinished = new Set<Promise<void>>();
 
   constructor(options: BackgroundQueueOptions) {
     // Each difference that waits for its next look listens to the signal.
     setMaxListeners(0, this.#stopping.signal);
     this.#options = options;
-    this.#bucket = fullBucket(this.#limits, options.monoMs());
+    const { concurrencyMax, perSecondMax, monoMs } = options;
+    this.#slots = new Slots(concurrencyMax);
+    this.#bucket = new TokenBucket(Math.max(0.1, perSecondMax), concurrencyMax, monoMs());
   }
 
   get signal(): AbortSignal {
@@ -33,57 +35,36 @@ export class BackgroundQueue {
   }
 
   get waiting(): number {
-    return this.#queue.length;
+    return this.#slots.waiting;
   }
 
   get isFull(): boolean {
-    return this.#queue.length >= this.#options.queueMax;
+    return this.waiting >= this.#options.queueMax;
   }
 
   /** False: there is no room, or the queue has stopped. Work must not reject. */
   offer(work: () => Promise<void>): boolean {
     if (this.#stopping.signal.aborted || this.isFull) return false;
-    this.#queue.push(work);
-    this.#next();
+    const run: Promise<void> = this.#slots.run(work, this.signal).finally(() => this.#unfinished.delete(run));
+    this.#unfinished.add(run);
     return true;
   }
 
   /** Resolves when the next request to the source may be made. */
   async untilAllowed(): Promise<void> {
-    const taken = takeToken(this.#bucket, this.#limits, this.#options.monoMs());
-    this.#bucket = taken.bucket;
-    if (taken.waitMs > 0) await this.#options.sleep(taken.waitMs, this.#stopping.signal);
+    const waitMs = this.#bucket.reserve(this.#options.monoMs());
+    if (waitMs > 0) await this.#options.sleep(waitMs, this.signal);
   }
 
   /** Resolves when nothing waits or runs. */
   async idle(): Promise<void> {
-    if (this.#running === 0 && this.#queue.length === 0) return;
-    await new Promise<void>((resolve) => this.#idle.push(resolve));
+    // oxlint-disable-next-line no-await-in-loop -- work may offer more work
+    while (this.#unfinished.size > 0) await Promise.all(this.#unfinished);
   }
 
   /** Drops the work that waits, aborts `signal`, and resolves when the work that runs has ended. */
   async stop(): Promise<void> {
     this.#stopping.abort();
-    this.#queue.length = 0;
     await this.idle();
-  }
-
-  get #limits(): { perSecond: number; burst: number } {
-    const { perSecondMax, concurrencyMax } = this.#options;
-    return { perSecond: Math.max(0.1, perSecondMax), burst: concurrencyMax };
-  }
-
-  #next(): void {
-    while (this.#running < this.#options.concurrencyMax) {
-      const work = this.#queue.shift();
-      if (work === undefined) break;
-      this.#running += 1;
-      void work().finally(() => {
-        this.#running -= 1;
-        this.#next();
-      });
-    }
-    if (this.#running > 0 || this.#queue.length > 0) return;
-    for (const resolve of this.#idle.splice(0)) resolve();
   }
 }

@@ -8,7 +8,6 @@ import { gzipSync } from 'node:zlib';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { parseAddress } from '../../../../migration/source/http/address.ts';
 import { HttpConsulReader, defaultBounds } from '../../../../migration/source/read/http-consul-reader.ts';
-import { fullBucket, takeToken } from '../../../../migration/source/http/token-bucket.ts';
 import { connect, jumpingClock } from '../../support.ts';
 
 type Handler = (request: IncomingMessage, response: ServerResponse) => void;
@@ -227,28 +226,4 @@ describe('parts of a connection', () => {
     expect(parseAddress('http://user:pw@h:1')).toMatchObject({ ok: false });
     expect(parseAddress('ftp://h')).toMatchObject({ ok: false });
   });
-
-  test('a token bucket answers how long each request must wait', () => {
-    const limits = { perSecond: 100, burst: 1 };
-    let bucket = fullBucket(limits, 0);
-    const waits: number[] = [];
-    for (let at = 0; at < 3; at += 1) {
-      const taken = takeToken(bucket, limits, 0);
-      bucket = taken.bucket;
-      waits.push(taken.waitMs);
-    }
-    expect(waits).toEqual([0, 10, 20]);
-  });
-});
-
-test('a connection borrows the spare requests of another one, which then waits behind two at most', async () => {
-  const address = await serve(reply(200, '[]', consul));
-  const waits: number[] = [];
-  const clock = { now: () => 0, sleep: async (ms: number) => void waits.push(ms) };
-  const lender = connect(address, { clock, requestsPerSecondMax: 10 });
-  const borrower = connect(address, { clock, requestsPerSecondMax: 10, borrowsFrom: lender });
-  for (let sent = 0; sent < 11; sent += 1) await borrower.request(request);
-  expect(waits.splice(0)).toEqual([100, 100, 200, 200, 300, 400, 500]);
-  await lender.request(request);
-  expect(waits).toEqual([300]);
 });

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { setMaxListeners } from 'node:events';
 import { upstreamRequest } from '../../../../migration/source/proxy/upstream-request.ts';
-import { Slots } from '../../../../migration/source/proxy/slots.ts';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
 import { apiRequest } from '../../../support/state.ts';
 import { MigratingGateway } from '../../authority/migrating-gateway.ts';
@@ -162,7 +162,7 @@ test('a write that the source may have seen is not sent twice', async () => {
   expect([answer.status, source.seen.length]).toEqual([500, 1]);
 });
 
-test('blocking queries never take the last connections, and too many requests are answered with 429', async () => {
+test('blocking queries never take the last connections', async () => {
   const few = await new MigratingGateway(source.address, phases(), { connectionsMax: 4 }).open();
   source.set('a', 'one');
   await few.http.request('/v1/kv/a');
@@ -175,13 +175,25 @@ test('blocking queries never take the last connections, and too many requests ar
   gone.abort();
   await Promise.all(waiting);
   await few.close();
-  const slots = new Slots({ slotsMax: 1, waitingMax: 1, waitMsMax: 5 });
-  const first = slots.take();
-  const second = slots.take();
-  expect([typeof first, second instanceof Promise, slots.take()]).toEqual(['function', true, undefined]);
-  expect(await second).toBeUndefined();
-  (first as () => void)();
-  expect(slots.taken).toBe(0);
+});
+
+test('a request is answered with 429 while 4,096 others wait for a connection', async () => {
+  const few = await new MigratingGateway(source.address, phases(), { connectionsMax: 4 }).open();
+  const gone = new AbortController();
+  setMaxListeners(0, gone.signal);
+  const request = {
+    method: 'GET',
+    path: '/v1/kv/a',
+    headers: {},
+    body: undefined,
+    blocksMs: undefined,
+  } as const;
+  const replies = Array.from({ length: 1 + 4096 + 1 }, async () => few.proxy?.pass(request, gone.signal));
+  expect(few.proxy?.status).toMatchObject({ underWay: 1, waiting: 4096 });
+  expect((await replies.at(-1))?.status).toBe(429);
+  gone.abort();
+  await Promise.all(replies);
+  await few.close();
 });
 
 test('endpoints that a gateway lacks go to the source during a migration, and are counted', async () => {

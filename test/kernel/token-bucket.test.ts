@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
-import { TokenBucket } from '../../src/replication/token-bucket.ts';
+import { TokenBucket } from '../../src/kernel/token-bucket.ts';
 
 describe('a token bucket', () => {
   test('never lets more pass than its burst and its rate', () => {
@@ -16,6 +16,11 @@ describe('a token bucket', () => {
         expect(passed).toBeLessThanOrEqual(2000 + nowMs * 10 + 1e-6);
       }),
     );
+  });
+
+  test('tells each reservation how long it must wait, and earns the debt back', () => {
+    const bucket = new TokenBucket(100, 1, 0);
+    expect([0, 0, 0, 15, 1000].map((nowMs) => bucket.reserve(nowMs))).toEqual([0, 10, 20, 15, 0]);
   });
 
   test('lets a message larger than its burst pass once it is full, and tells when', () => {
