@@ -22,7 +22,7 @@ import { Kind } from '../../src/state/kinds.ts';
 import { instant } from '../../src/io/host/clock.ts';
 import { renewMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import { rememberLeaving } from '../../src/io/store/persisted-members.ts';
-import type { Log, Logging } from '../../src/io/host/logging.ts';
+import type { Logging } from '../../src/io/host/logging.ts';
 import { fatalDatabaseError } from '../../src/io/store/sqlite/open.ts';
 import { SqliteStore } from '../../src/io/store/sqlite/store.ts';
 import { startHousekeeping } from '../../src/runtime/housekeeping.ts';
@@ -194,7 +194,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     view: store,
     propose: (command, done) => loop.propose(command, done),
     onCommit: (listener) => loop.onCommit(listener),
-    log: agentLog(log),
+    log,
     registrations: {
       standingOf: standingBy((secret) => acl.access.resolve(secret)),
       configFileToken: () => tokens.get('config_file_service_registration'),
@@ -449,13 +449,5 @@ function reloaded(running: AgentConfig, read: AgentConfig): AgentConfig {
       allowedPrefixes: read.telemetry.allowedPrefixes,
       blockedPrefixes: read.telemetry.blockedPrefixes,
     },
-  };
-}
-
-function agentLog(log: Log): Parameters<typeof buildAgent>[0]['log'] {
-  return {
-    info: (message, fields = {}) => log.info(fields, message),
-    warn: (message, fields = {}) => log.warn(fields, message),
-    error: (message, fields = {}) => log.error(fields, message),
   };
 }

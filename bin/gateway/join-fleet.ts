@@ -69,10 +69,7 @@ export function joinFleet(parts: JoinParts): () => void {
         timer.unref();
         return () => clearTimeout(timer);
       },
-      log: {
-        info: (message, facts) => log.info(facts, message),
-        warn: (message, facts) => log.warn(facts, message),
-      },
+      log,
       onExhausted: parts.onExhausted,
     });
     retryJoin.start();

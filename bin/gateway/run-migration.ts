@@ -7,7 +7,7 @@ import { notOwnedText } from '../../compat/wire/refusal-reply.ts';
 import type { MigrationSettings } from '../../migration/ports/parts.ts';
 import { systemClock } from '../../migration/ports/clock.ts';
 import { openMigrator, type Migrator } from '../../migration/authority/migrator.ts';
-import type { GatewayPort, PartLog, PartMetrics } from '../../migration/ports/gateway-port.ts';
+import type { GatewayPort, PartMetrics } from '../../migration/ports/gateway-port.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { contiguousHead } from '../../src/crdt/seq-ranges.ts';
 import type { Log } from '../../src/io/host/logging.ts';
@@ -145,7 +145,7 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
     clock: systemClock,
     monoMs: () => performance.now(),
     random: parts.random ?? Math.random,
-    log: partLog(log),
+    log,
     metrics: partMetrics(parts.metrics),
   };
 }
@@ -176,15 +176,6 @@ function untilSeen(
       else reject(new Error(`the log ${origin} did not get here up to ${seq} within ${waitMs} ms`));
     };
   });
-}
-
-function partLog(log: Log): PartLog {
-  return {
-    info: (fields, message) => log.info(fields, message),
-    warn: (fields, message) => log.warn(fields, message),
-    error: (fields, message) => log.error(fields, message),
-    debug: (fields, message) => log.debug(fields, message),
-  };
 }
 
 function partMetrics(metrics: Metrics): PartMetrics {

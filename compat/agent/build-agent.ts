@@ -1,3 +1,4 @@
+import type { Logger } from '../../src/kernel/logger.ts';
 import type { Propose } from '../../src/state/command.ts';
 import { lookup } from 'node:dns/promises';
 import { hostname } from 'node:os';
@@ -11,7 +12,7 @@ import type { GatewayFacts } from '../routes/context.ts';
 import { consulMembers } from './consul-members.ts';
 import { addFleetMetrics } from './fleet-metrics.ts';
 import { hostFacts } from './host-description.ts';
-import { LocalAgent, type AgentLog, type LocalAgentOptions } from './local-agent.ts';
+import { LocalAgent, type LocalAgentOptions } from './local-agent.ts';
 import { MembershipCatalog } from './membership-catalog.ts';
 import type { MetricSink } from './metric-sink.ts';
 import { Metrics } from './metrics.ts';
@@ -29,7 +30,7 @@ export interface BuildAgentOptions {
   readonly view: ReadView;
   readonly propose: Propose;
   readonly onCommit: (listener: CommitListener) => () => void;
-  readonly log: AgentLog;
+  readonly log: Logger;
   /** What registrations are published by: see `LocalAgentOptions`. */
   readonly registrations?: Pick<LocalAgentOptions, 'standingOf' | 'configFileToken'>;
   readonly logs: LogPort;

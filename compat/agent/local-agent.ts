@@ -28,12 +28,6 @@ import { checkDeletes, checkPuts, serviceDeletes, servicePuts } from './agent-re
 import type { CheckRegistration, ServiceRegistration } from './registration.ts';
 import { missingService, reservedId, unknownCheck, unknownService } from './error-texts.ts';
 
-export interface AgentLog {
-  info(message: string, fields?: Readonly<Record<string, string>>): void;
-  warn(message: string, fields?: Readonly<Record<string, string>>): void;
-  error(message: string, fields?: Readonly<Record<string, string>>): void;
-}
-
 export interface LocalAgentOptions extends PublishingOptions {
   readonly gateway: GatewayFacts;
   readonly view: ReadView;
@@ -44,7 +38,6 @@ export interface LocalAgentOptions extends PublishingOptions {
   readonly coordinates: boolean;
   /** Whether the gateway is leaving. Its node may then be removed from the catalog. */
   readonly leaving?: () => boolean;
-  readonly log: AgentLog;
   /** Clock, timers and randomness. Default: the system's. */
   readonly ports?: RunnerPorts;
   /** The probes of checks, which tests replace. */
@@ -123,7 +116,7 @@ export class LocalAgent implements LocalPort {
     const problem = this.#held.missingService(definitions.value);
     if (problem !== undefined) throw new StartupError(problem);
     for (const { register, why } of orphans) {
-      this.#options.log.warn('A stored check was dropped', { check: register.key, why });
+      this.#options.log.warn({ check: register.key, why }, 'A stored check was dropped');
     }
     const { deletes } = this.#held.applyDefinitions(definitions.value);
     this.#held.adoptTags();
@@ -252,9 +245,12 @@ export class LocalAgent implements LocalPort {
     if (this.#held.checks.has(maintenanceId(serviceId))) return Promise.resolve(done);
     const check = maintenanceCheck(serviceId, reason);
     this.#held.checks.set(check.definition.checkId, check);
-    this.#options.log.info(`${serviceId === undefined ? 'Node' : 'Service'} entered maintenance mode`, {
-      ...(serviceId === undefined ? {} : { service: serviceId }),
-    });
+    this.#options.log.info(
+      {
+        ...(serviceId === undefined ? {} : { service: serviceId }),
+      },
+      `${serviceId === undefined ? 'Node' : 'Service'} entered maintenance mode`,
+    );
     return this.#addCheck(check);
   }
 
@@ -264,9 +260,12 @@ export class LocalAgent implements LocalPort {
     }
     const id = maintenanceId(serviceId);
     if (!this.#held.checks.has(id)) return Promise.resolve(done);
-    this.#options.log.info(`${serviceId === undefined ? 'Node' : 'Service'} left maintenance mode`, {
-      ...(serviceId === undefined ? {} : { service: serviceId }),
-    });
+    this.#options.log.info(
+      {
+        ...(serviceId === undefined ? {} : { service: serviceId }),
+      },
+      `${serviceId === undefined ? 'Node' : 'Service'} left maintenance mode`,
+    );
     return this.deregisterCheck(id);
   }
 
@@ -290,7 +289,7 @@ export class LocalAgent implements LocalPort {
     const commands = await this.#diff();
     if (this.#rights.awaitsRights) this.#armSync(unknownRightsMs);
     if (commands.length > 0)
-      this.#options.log.info('Catalog of this node put right', { changes: String(commands.length) });
+      this.#options.log.info({ changes: String(commands.length) }, 'Catalog of this node put right');
     return this.#propose([], [], commands);
   }
 
@@ -364,7 +363,7 @@ export class LocalAgent implements LocalPort {
     const check = this.#held.checks.get(checkId);
     if (check === undefined) return;
     if (statusChanged && status === 'critical')
-      this.#options.log.warn('Check is now critical', { check: checkId });
+      this.#options.log.warn({ check: checkId }, 'Check is now critical');
     if (publish) {
       const published = { ...check, published: { status, output } };
       this.#held.checks.set(checkId, published);
@@ -392,11 +391,14 @@ export class LocalAgent implements LocalPort {
 
   #reap(due: readonly ServiceToDeregister[]): void {
     for (const { serviceId, checkId, criticalMs } of due) {
-      this.#options.log.info('Deregistered service that was critical for too long', {
-        service: serviceId,
-        check: checkId,
-        critical_seconds: String(Math.round(criticalMs / 1000)),
-      });
+      this.#options.log.info(
+        {
+          service: serviceId,
+          check: checkId,
+          critical_seconds: String(Math.round(criticalMs / 1000)),
+        },
+        'Deregistered service that was critical for too long',
+      );
       void this.deregisterService(serviceId);
     }
   }
@@ -412,7 +414,7 @@ export class LocalAgent implements LocalPort {
     fields: Readonly<Record<string, string>>,
   ): Promise<AgentOutcome> {
     const settled = await outcome;
-    if (settled.kind === 'done') this.#options.log.info(message, fields);
+    if (settled.kind === 'done') this.#options.log.info(fields, message);
     return settled;
   }
 
@@ -432,7 +434,7 @@ export class LocalAgent implements LocalPort {
         }
         const message = outcome.kind === 'refused' ? outcome.message : notOwnedText(outcome);
         // The agent's state stays. The next comparison with the catalog tries again.
-        log.error('A change of this agent was not published', { error: message });
+        log.error({ error: message }, 'A change of this agent was not published');
         resolve({ kind: 'refused', status: 500, message });
       });
     });

@@ -1,3 +1,4 @@
+import type { Logger } from '../../src/kernel/logger.ts';
 import type { CommitListener } from '../../src/runtime/drive-loop.ts';
 import type { Command, CommandOutcome, Propose } from '../../src/state/command.ts';
 import type { ReadView } from '../../src/state/store.ts';
@@ -5,7 +6,6 @@ import { topic } from '../../src/state/topics.ts';
 import type { FleetPort } from '../fleet/fleet-port.ts';
 import { notOwnedText } from '../wire/refusal-reply.ts';
 import type { RunnerPorts } from '../checks/runner-ports.ts';
-import type { AgentLog } from './local-agent.ts';
 import { membershipCommands } from './membership-commands.ts';
 
 export interface MembershipCatalogOptions {
@@ -13,7 +13,7 @@ export interface MembershipCatalogOptions {
   readonly view: ReadView;
   readonly propose: Propose;
   readonly onCommit: (listener: CommitListener) => () => void;
-  readonly log: AgentLog;
+  readonly log: Logger;
   readonly ports: Pick<RunnerPorts, 'setTimer' | 'nowMs'>;
 }
 
@@ -110,12 +110,12 @@ export class MembershipCatalog {
     const node = 'node' in command && typeof command.node === 'string' ? command.node : '';
     if (outcome.kind === 'refused' || outcome.kind === 'not-owned') {
       const error = outcome.kind === 'refused' ? outcome.message : notOwnedText(outcome);
-      log.warn('What membership says of a node was not written, and will be again', { node, error });
+      log.warn({ node, error }, 'What membership says of a node was not written, and will be again');
       this.#later(retryMs);
     } else if (command.kind === 'catalog-deregister') {
-      log.info('Deregistered the node of a gateway that left', { node });
+      log.info({ node }, 'Deregistered the node of a gateway that left');
     } else if (command.kind === 'member-health' && command.check !== undefined) {
-      log.info('Health of a gateway changed', { node, status: command.check.status });
+      log.info({ node, status: command.check.status }, 'Health of a gateway changed');
     }
     this.#open -= 1;
     if (this.#open === 0 && this.#again) this.#react();

@@ -1,9 +1,9 @@
 import { createSocket } from 'node:dgram';
 import { connect, isIPv6, type Socket } from 'node:net';
+import type { Logger } from '../../src/kernel/logger.ts';
 import { flatMetricName } from './flat-metric-name.ts';
 import type { Measurement, MetricSink } from './metric-sink.ts';
 import type { CollectorConfig } from '../config/agent-config.ts';
-import type { Log } from '../../src/io/host/logging.ts';
 
 // The protocols of statsd, statsite and DogStatsD, as Consul speaks them. The packages for them open a lost connection no more,
 // or need a compiler.
@@ -20,7 +20,7 @@ const unsentBytesMax = 1024 * 1024;
 const complaintMs = 60_000;
 
 /** The collectors of `telemetry`, as one. Undefined where none is configured. */
-export function openCollectors(collectors: readonly CollectorConfig[], log: Log): MetricSink | undefined {
+export function openCollectors(collectors: readonly CollectorConfig[], log: Logger): MetricSink | undefined {
   if (collectors.length === 0) return undefined;
   const sinks = collectors.map((collector) => {
     const { kind, host, port, tags } = collector;

@@ -1,3 +1,4 @@
+import type { Logger } from '../../src/kernel/logger.ts';
 import type { CatalogCommand } from '../../src/state/catalog/catalog.ts';
 import type { Standing, StandingOf } from '../acl/registration-rights.ts';
 import type { LocalCheck, LocalService } from './local-entries.ts';
@@ -10,7 +11,7 @@ export interface PublishingOptions {
   readonly configFileToken?: () => string;
   /** Told of each service or check that its token kept from being published. */
   readonly onBlocked?: (what: 'service' | 'check') => void;
-  readonly log: { warn(message: string, fields: Readonly<Record<string, string>>): void };
+  readonly log: Logger;
 }
 
 /** Decides by their tokens which services and checks of the agent may be published in the catalog. */
@@ -73,7 +74,7 @@ export class PublishingRights {
     const [what, id] = describe(held);
     this.#options.onBlocked?.(what);
     const message = `${what === 'service' ? 'Service' : 'Check'} registration blocked by ACLs`;
-    this.#options.log.warn(message, { [what]: id });
+    this.#options.log.warn({ [what]: id }, message);
     return false;
   }
 }

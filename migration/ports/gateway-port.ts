@@ -1,5 +1,6 @@
 import type { KeepBody } from '../../compat/http/body-store.ts';
 import type { Read } from '../../compat/wire/http.ts';
+import type { Logger } from '../../src/kernel/logger.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { Clock } from './clock.ts';
@@ -44,7 +45,7 @@ export interface GatewayPort {
   /** Monotonic milliseconds. */
   readonly monoMs: () => number;
   readonly random: () => number;
-  readonly log: PartLog;
+  readonly log: Logger;
   readonly metrics: PartMetrics;
 }
 
@@ -53,13 +54,6 @@ export interface GatewayMember {
   readonly nodeName: string;
   readonly region: string;
   readonly alive: boolean;
-}
-
-export interface PartLog {
-  info(fields: object, message: string): void;
-  warn(fields: object, message: string): void;
-  error(fields: object, message: string): void;
-  debug(fields: object, message: string): void;
 }
 
 /** Names are dotted, without the prefix `grapevine.migration.`. Labels have few values. */

@@ -1,3 +1,4 @@
+import type { Logger } from '../kernel/logger.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import { endpointText } from '../wire/endpoint.ts';
 
@@ -114,10 +115,7 @@ export interface RetryJoinOptions extends JoinSteps {
   readonly nowMs: () => number;
   /** Answers how to cancel the timer. */
   readonly setTimer: (run: () => void, afterMs: number) => () => void;
-  readonly log: {
-    readonly info: (message: string, facts: Readonly<Record<string, string | number>>) => void;
-    readonly warn: (message: string, facts: Readonly<Record<string, string | number>>) => void;
-  };
+  readonly log: Pick<Logger, 'info' | 'warn'>;
   /** The first join was given up. The process must end, as Consul's does. */
   readonly onExhausted: (reason: string) => void;
 }
@@ -186,19 +184,25 @@ export class RetryJoin {
   #report(attempt: JoinAttempt): void {
     const { log, pool, policy, connected, nowMs } = this.#options;
     if (attempt.kind === 'joined') {
-      log.info('Join cluster completed. Synced with initial agents', {
-        cluster: pool,
-        num_agents: attempt.count,
-      });
+      log.info(
+        {
+          cluster: pool,
+          num_agents: attempt.count,
+        },
+        'Join cluster completed. Synced with initial agents',
+      );
     }
     if (attempt.kind === 'failed') {
       const exhausted = decideRetry(this.#state, policy, connected(), nowMs()).kind === 'exhausted';
-      log.warn(exhausted ? 'Join cluster failed' : 'Join cluster failed, will retry', {
-        cluster: pool,
-        retry_interval_ms: policy.intervalMs,
-        attempt: this.#state.failures,
-        error: attempt.problems.slice(0, problemsShown).join('; '),
-      });
+      log.warn(
+        {
+          cluster: pool,
+          retry_interval_ms: policy.intervalMs,
+          attempt: this.#state.failures,
+          error: attempt.problems.slice(0, problemsShown).join('; '),
+        },
+        exhausted ? 'Join cluster failed' : 'Join cluster failed, will retry',
+      );
     }
   }
 

@@ -20,7 +20,7 @@ class World {
   readonly logged: {
     readonly level: string;
     readonly message: string;
-    readonly facts: Readonly<Record<string, string | number>>;
+    readonly facts: Readonly<Record<string, unknown>>;
   }[] = [];
   readonly exhausted: string[] = [];
   connected = false;
@@ -55,8 +55,8 @@ class World {
   retryJoin(options: Partial<RetryJoinOptions> = {}): RetryJoin {
     const log =
       (level: string) =>
-      (message: string, facts: Readonly<Record<string, string | number>>): void => {
-        this.logged.push({ level, message, facts });
+      (facts: object, message: string): void => {
+        this.logged.push({ level, message, facts: { ...facts } });
       };
     return new RetryJoin({
       ...this.steps(),

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import type { Logger } from '../../../src/kernel/logger.ts';
 import type { WatchConfig } from '../../config/resolve-watches.ts';
 import { parseJson, renderJson } from '../../wire/go-json.ts';
-import type { Log } from '../../../src/io/host/logging.ts';
 import { runHandler } from './watch-handler.ts';
 import { dataOf, pathOf } from './watch-request.ts';
 
@@ -22,10 +22,10 @@ const retryMsMax = 180_000;
 /** Runs the `watches` of the configuration. */
 export class Watches {
   readonly #ask: AskOwnApi;
-  readonly #log: Log;
+  readonly #log: Logger;
   #running = new AbortController();
 
-  constructor(ask: AskOwnApi, log: Log) {
+  constructor(ask: AskOwnApi, log: Logger) {
     this.#ask = ask;
     this.#log = log;
   }

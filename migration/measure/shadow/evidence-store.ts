@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import type { PartLog } from '../../ports/gateway-port.ts';
+import type { Logger } from '../../../src/kernel/logger.ts';
 import type { EvidencePart } from '../evidence/snapshot.ts';
 import { replaceFile } from '../replace-file.ts';
 import { parsePart } from './evidence-schema.ts';
@@ -32,7 +32,7 @@ export interface SavedEvidence {
 }
 
 /** Never rejects. What cannot be read is logged, and counts as nothing. */
-export async function loadEvidence(store: EvidenceStore | undefined, log: PartLog): Promise<SavedEvidence> {
+export async function loadEvidence(store: EvidenceStore | undefined, log: Logger): Promise<SavedEvidence> {
   const nothing = { part: undefined, secret: undefined };
   try {
     const text = await store?.load();
@@ -52,7 +52,7 @@ export async function saveEvidence(
   store: EvidenceStore | undefined,
   secret: Uint8Array,
   part: EvidencePart,
-  log: PartLog,
+  log: Logger,
 ): Promise<void> {
   try {
     await store?.save(JSON.stringify({ secret: Buffer.from(secret).toString('hex'), part }));

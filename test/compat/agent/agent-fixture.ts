@@ -102,7 +102,7 @@ export class AgentFixture {
     };
     const http: ProbeMaker = (definition) => async () =>
       this.answers.get(definition.http) ?? { status: 'critical', output: 'nobody there' };
-    const log = (message: string): void => void this.logged.push(message);
+    const log = (_: object, message: string): void => void this.logged.push(message);
     this.agent = new LocalAgent({
       gateway: this.gateway,
       view: store,
@@ -113,7 +113,7 @@ export class AgentFixture {
       leaving: config.leaving ?? (() => false),
       ...(config.standingOf === undefined ? {} : { standingOf: config.standingOf }),
       configFileToken: () => 'of files',
-      log: { info: log, warn: log, error: log },
+      log: { debug: log, info: log, warn: log, error: log },
       ports,
       probes: { ...systemProbes, http },
     });

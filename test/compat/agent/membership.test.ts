@@ -42,7 +42,7 @@ beforeEach(() => {
   logged = [];
   refuse = undefined;
   listeners.clear();
-  const note = (message: string): void => void logged.push(message);
+  const note = (_: object, message: string): void => void logged.push(message);
   catalog = new MembershipCatalog({
     fleet,
     view: fixture.store,
@@ -54,7 +54,7 @@ beforeEach(() => {
       listeners.add(listener);
       return () => listeners.delete(listener);
     },
-    log: { info: note, warn: note, error: note },
+    log: { debug: note, info: note, warn: note, error: note },
     ports,
   });
 });
@@ -198,7 +198,7 @@ describe('the node of a gateway that is gone', () => {
       view: fixture.store,
       propose: (command, done) => done(commit(command)),
       onCommit: () => () => undefined,
-      log: { info: () => undefined, warn: () => undefined, error: () => undefined },
+      log: { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined },
       ports,
     });
     again.start();
