@@ -1,6 +1,19 @@
 import type { Clock } from '../ports/clock.ts';
-import type { ProgressDisplay } from './progress-display.ts';
 import type { Environment } from './settings.ts';
+
+export type ProgressStep = {
+  readonly phase: string;
+  readonly done: number;
+  readonly total: number;
+  readonly detail: string;
+};
+
+export type ProgressDisplay = {
+  readonly step: (step: ProgressStep) => void;
+  /** Prints a message, such as the reason for a wait, without disturbing the bar. */
+  readonly line: (text: string) => void;
+  readonly end: () => void;
+};
 
 /** What a command needs of the process that runs it. */
 export type Host = {

@@ -63,7 +63,7 @@ function registerPlan(migrate: Command): void {
 async function showPlanProgress(flags: MigrateFlags, over: AbortSignal): Promise<void> {
   const client = openClient(flags);
   if (!client.ok) return;
-  const { progressDisplay } = await import('../../../migration/terminal/progress-display.ts');
+  const { progressDisplay } = await import('./progress-display.ts');
   const { isTTY } = process.stderr;
   const display = progressDisplay({ isTTY, stream: process.stderr }, systemClock);
   while (!over.aborted) {

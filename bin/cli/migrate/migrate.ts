@@ -173,7 +173,7 @@ function addCommonFlags(command: Command): Command {
 async function runOn(command: (host: Host) => Promise<number>): Promise<void> {
   const [{ systemClock }, { progressDisplay }, { trustMachineAuthorities }] = await Promise.all([
     import('../../../migration/ports/clock.ts'),
-    import('../../../migration/terminal/progress-display.ts'),
+    import('./progress-display.ts'),
     import('../../../src/io/host/machine-authorities.ts'),
   ]);
   allowSlowAddresses();

@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, tes
 import { MemoryTarget } from './memory-target.ts';
 import { copyCommand, type CopyFlags } from '../../../../migration/copy/once/copy-command.ts';
 import { bytes, duration, percent, shellWord } from '../../../../migration/terminal/format.ts';
-import { lineDisplay } from '../../../../migration/terminal/progress-display.ts';
+import { lineDisplay } from '../../../../bin/cli/migrate/progress-display.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../../support/real-consul.ts';
 import { startMirrorServer, type MirrorServer } from './mirror-server.ts';
 import { ask, jumpingClock, put, putByTxn, testHost } from '../../support.ts';

@@ -1,21 +1,8 @@
 import { SingleBar } from 'cli-progress';
-import type { Clock } from '../ports/clock.ts';
-import { count, duration, terminalText } from './format.ts';
-import { RateMeter } from './rate-meter.ts';
-
-export type ProgressStep = {
-  readonly phase: string;
-  readonly done: number;
-  readonly total: number;
-  readonly detail: string;
-};
-
-export type ProgressDisplay = {
-  readonly step: (step: ProgressStep) => void;
-  /** Prints a message, such as the reason for a wait, without disturbing the bar. */
-  readonly line: (text: string) => void;
-  readonly end: () => void;
-};
+import type { Clock } from '../../../migration/ports/clock.ts';
+import { count, duration, terminalText } from '../../../migration/terminal/format.ts';
+import type { ProgressDisplay, ProgressStep } from '../../../migration/terminal/host.ts';
+import { RateMeter } from '../../../migration/terminal/rate-meter.ts';
 
 export type ProgressOutput = {
   readonly isTTY: boolean;
