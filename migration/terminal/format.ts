@@ -18,15 +18,16 @@ export function bytes(value: number): string {
   return `${unit === 0 ? amount : amount.toFixed(1)} ${units[unit] ?? 'B'}`;
 }
 
-/** `850 ms`, `2.3 s`, `12 s`, `4 min 10 s`, `2 h 5 min`. */
+/** `850 ms`, `2.3 s`, `12 s`, `4 min 10 s`, `2 h 5 min`, `4 d 3 h`. */
 export function duration(ms: number): string {
   if (Math.round(ms) < 1000) return `${Math.round(ms)} ms`;
-  if (ms < 10_000) return `${(ms / 1000).toFixed(1)} s`;
+  if (ms < 9950) return `${(ms / 1000).toFixed(1)} s`;
   const seconds = Math.round(ms / 1000);
   if (seconds < 60) return `${seconds} s`;
   const minutes = Math.floor(seconds / 60);
   if (minutes < 60) return `${minutes} min ${seconds % 60} s`;
-  return `${Math.floor(minutes / 60)} h ${minutes % 60} min`;
+  const hours = Math.floor(minutes / 60);
+  return hours < 48 ? `${hours} h ${minutes % 60} min` : `${Math.floor(hours / 24)} d ${hours % 24} h`;
 }
 
 /** A share from 0 to 1 as a percentage, with enough digits to tell a small one from zero. */

@@ -269,7 +269,7 @@ describe('status', () => {
       '  ! 1 record quarantined: GET /v1/grapevine/quarantine',
       "  ! state differed from a peer's 1 time, 4 registers repaired",
     ]);
-    expect(ran.out).toMatch(/^b +eu +10 +3 +1 m +5-6, 9$/m);
+    expect(ran.out).toMatch(/^b +eu +10 +3 +1 min 0 s +5-6, 9$/m);
     expect(ran.out).toMatch(/^c +eu +10 +- +never proved +-$/m);
   });
 

@@ -1,5 +1,6 @@
 import type { MemberRow, OriginRow, ZoneRow } from '../../../compat/fleet/fleet-json.ts';
-import { ago, columns, count, duration, roundTrip } from '../shared/table.ts';
+import { duration } from '../../../migration/terminal/format.ts';
+import { ago, columns, count, roundTrip } from '../shared/table.ts';
 import { causeText, ownerName, zoneName } from './zone.ts';
 
 /** `/v1/grapevine/status`. */

@@ -1,10 +1,11 @@
 import type { Command } from 'commander';
 import type { OriginRow, ZoneRow } from '../../../compat/fleet/fleet-json.ts';
+import { duration } from '../../../migration/terminal/format.ts';
 import { ok } from '../../../src/kernel/result.ts';
 import { askJson, askShownJson, jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
 import { addClientFlags, type ClientFlags } from '../shared/client-flags.ts';
 import { gapText } from './render-status.ts';
-import { ago, count, duration, printable } from '../shared/table.ts';
+import { ago, count, printable } from '../shared/table.ts';
 import { causeText, ownerName, zoneName } from './zone.ts';
 
 /** `/v1/grapevine/why/kv/:key`. */

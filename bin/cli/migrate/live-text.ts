@@ -7,9 +7,9 @@ import {
   type Verification,
 } from '../../../migration/authority/operators/verification.ts';
 import type { Gate } from '../../../migration/authority/steps/gates.ts';
-import { shellWord } from '../../../migration/terminal/format.ts';
+import { duration, shellWord } from '../../../migration/terminal/format.ts';
 import { phases } from '../../../src/state/migration/phases.ts';
-import { columns, count, duration, printable } from '../shared/table.ts';
+import { columns, count, printable } from '../shared/table.ts';
 
 // The texts that the commands of a live migration print.
 

@@ -1,4 +1,4 @@
-import { terminalText } from '../../../migration/terminal/format.ts';
+import { duration, terminalText } from '../../../migration/terminal/format.ts';
 
 /** Columns as wide as their widest cell, two spaces between. */
 export function columns(rows: readonly (readonly string[])[]): string {
@@ -8,23 +8,6 @@ export function columns(rows: readonly (readonly string[])[]): string {
       row.map((cell, i) => (i === row.length - 1 ? cell : cell.padEnd(widths[i] ?? 0))).join('  '),
     )
     .join('\n');
-}
-
-/** A duration as people say it: `0 ms`, `1.2 s`, `3 m 10 s`, `2 h 5 m`, `4 d 3 h`. */
-export function duration(ms: number): string {
-  if (ms < 1000) return `${Math.round(ms)} ms`;
-  const seconds = ms / 1000;
-  if (seconds < 60) return `${seconds < 10 ? seconds.toFixed(1) : Math.round(seconds)} s`;
-  const whole = Math.round(seconds);
-  if (whole < 3600) return pair(whole, 60, 'm', 1, 's');
-  if (whole < 86_400) return pair(whole, 3600, 'h', 60, 'm');
-  return pair(whole, 86_400, 'd', 3600, 'h');
-}
-
-function pair(seconds: number, big: number, bigUnit: string, small: number, smallUnit: string): string {
-  const rest = Math.floor((seconds % big) / small);
-  const first = `${Math.floor(seconds / big)} ${bigUnit}`;
-  return rest === 0 ? first : `${first} ${rest} ${smallUnit}`;
 }
 
 /** How long ago an RFC 3339 time was; empty for one before 1971, which is none. */

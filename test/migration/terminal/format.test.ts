@@ -4,9 +4,11 @@ import { duration, terminalText } from '../../../migration/terminal/format.ts';
 test.each([
   [999.6, '1.0 s'],
   [9_940, '9.9 s'],
+  [9_960, '10 s'],
   [59_700, '1 min 0 s'],
   [119_600, '2 min 0 s'],
   [3_599_900, '1 h 0 min'],
+  [172_799_900, '2 d 0 h'],
 ])('a duration of %d ms is rounded before it is split into units', (ms, text) => {
   expect(duration(ms)).toBe(text);
 });

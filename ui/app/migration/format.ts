@@ -1,3 +1,4 @@
+import { duration as durationText } from '../../../migration/terminal/format.ts';
 import { visible } from '../parts/text.ts';
 
 // Numbers and times as text. `null` stands for a number that is not known.
@@ -13,15 +14,7 @@ export function counted(value: number, one: string, many = `${one}s`): string {
 }
 
 export function duration(ms: number | null): string {
-  if (ms === null) return 'not known';
-  if (ms < 1000) return `${Math.round(ms)} ms`;
-  const seconds = ms / 1000;
-  if (seconds < 9.95) return `${seconds.toFixed(1)} s`;
-  if (seconds < 59.5) return `${Math.round(seconds)} s`;
-  const minutes = Math.floor((seconds + 0.5) / 60);
-  if (minutes < 60) return `${minutes} min ${Math.floor(seconds + 0.5) % 60} s`;
-  const hours = Math.floor(minutes / 60);
-  return hours < 48 ? `${hours} h ${minutes % 60} min` : `${Math.floor(hours / 24)} d ${hours % 24} h`;
+  return ms === null ? 'not known' : durationText(ms);
 }
 
 /** How long ago that was, without the smallest unit. */
