@@ -21,7 +21,7 @@ export interface MigrationParts {
   readonly settings: MigrationSettings;
   readonly gateway: GatewayFacts;
   readonly replica: Replica;
-  readonly fleet: Fleet;
+  readonly fleet: Pick<Fleet, 'machine' | 'loop' | 'port'>;
   readonly metrics: Metrics;
   readonly log: Log;
   readonly keepBody: GatewayPort['keepBody'];

@@ -1,4 +1,5 @@
 import type { Disk } from '../state/store.ts';
+import type { Timers } from './timers.ts';
 
 // All times are in milliseconds.
 
@@ -13,6 +14,7 @@ const hungMs = 10_000;
 
 export interface DiskWaitsOptions {
   readonly disk: Disk;
+  readonly timers: Timers;
   /** Monotonic. */
   readonly nowMs: () => number;
   /** Called when `isLate` turns true. */
@@ -38,16 +40,16 @@ export class DiskWaits {
 
   /** Calls once, when a transaction may begin. */
   whenIdle(call: () => void): void {
-    const { disk, nowMs, onLate, onSlow } = this.#options;
+    const { disk, timers, nowMs, onLate, onSlow } = this.#options;
     if (!disk.isBusy()) return call();
     const beganMs = nowMs();
-    let timer = setTimeout(() => {
-      timer = setTimeout(() => this.#block(), hungMs);
+    let cancel = timers.after(lateMs, () => {
+      cancel = timers.after(hungMs, () => this.#block());
       this.#isLate = true;
       onLate();
-    }, lateMs);
+    });
     disk.whenIdle(() => {
-      clearTimeout(timer);
+      cancel();
       this.#isLate = false;
       const ms = nowMs() - beganMs;
       if (ms >= reportedMs) onSlow?.(ms);

@@ -8,6 +8,7 @@ import type { Store } from '../state/store.ts';
 import { topic } from '../state/topics.ts';
 import { DiskWaits } from './disk-waits.ts';
 import type { LoopHolds } from './loop-holds.ts';
+import { nodeTimers, type Timers } from './timers.ts';
 
 /**
  * Called once for each commit, when it is durable and its writers were answered. `touched`: the topics that changed.
@@ -36,6 +37,8 @@ export interface DriveLoopOptions {
   readonly machine: DriveMachine;
   readonly store: Store;
   readonly now: () => Instant;
+  /** Left out: Node's. */
+  readonly timers?: Timers;
   /** Called for each effect that answers no token, when its batch is durable. */
   readonly onEffect?: (effect: AdapterEffect) => void;
   /** Called after the effects of a batch: queued packets can be sent. */
@@ -89,6 +92,7 @@ const tickMsMax = 60_000;
 export class DriveLoop {
   readonly #options: DriveLoopOptions;
   readonly #listeners = new Set<CommitListener>();
+  readonly #timers: Timers;
   readonly #diskWaits: DiskWaits | undefined;
   #waiting = new Map<number, (answer: Answer) => void>();
   #queue: Input[] = [];
@@ -99,7 +103,7 @@ export class DriveLoop {
   #nextToken = 1;
   #scheduled = false;
   #stopped = false;
-  #timer: NodeJS.Timeout | undefined;
+  #cancelTick: (() => void) | undefined;
   #armedForMs = Infinity;
   #commits = 0;
   #commands = 0;
@@ -107,10 +111,12 @@ export class DriveLoop {
   constructor(options: DriveLoopOptions) {
     this.#options = options;
     const { store, now, onSlowDisk } = options;
+    this.#timers = options.timers ?? nodeTimers;
     this.#diskWaits =
       store.disk &&
       new DiskWaits({
         disk: store.disk,
+        timers: this.#timers,
         nowMs: () => now().monoMs,
         onLate: () => this.#queue.forEach((input) => this.#answerProbes(input)),
         onSlow: onSlowDisk,
@@ -174,7 +180,7 @@ export class DriveLoop {
       this.#drain();
     } while (this.#hasWork);
     this.#stopped = true;
-    clearTimeout(this.#timer);
+    this.#cancelTick?.();
   }
 
   get #hasWork(): boolean {
@@ -191,7 +197,7 @@ export class DriveLoop {
     // After this round of I/O callbacks, so that every request that was read in it joins the same commit.
     const gather = (): void => {
       const before = this.#queue.length;
-      setImmediate(() => this.#gather(before, 1));
+      this.#timers.soon(() => this.#gather(before, 1));
     };
     if (this.#diskWaits === undefined) gather();
     else this.#diskWaits.whenIdle(gather);
@@ -201,7 +207,7 @@ export class DriveLoop {
   #gather(before: number, round: number): void {
     const queued = this.#queue.length;
     if (queued >= before + gatheredMin && round < roundsMax)
-      setImmediate(() => this.#gather(queued, round + 1));
+      this.#timers.soon(() => this.#gather(queued, round + 1));
     else this.#drain();
   }
 
@@ -305,15 +311,14 @@ export class DriveLoop {
     const { machine, now } = this.#options;
     const nextMs = machine.nextTickMs;
     if (this.#stopped || nextMs >= this.#armedForMs) return;
-    clearTimeout(this.#timer);
+    this.#cancelTick?.();
     this.#armedForMs = nextMs;
     // Rounded up, since a timer that fires early finds nothing to do.
     const delayMs = Math.min(Math.max(Math.ceil(nextMs - now().monoMs), 0), tickMsMax);
-    this.#timer = setTimeout(() => {
+    this.#cancelTick = this.#timers.after(delayMs, () => {
       this.#armedForMs = Infinity;
       this.input({ kind: 'tick' });
-    }, delayMs);
-    this.#timer.unref();
+    });
   }
 
   /** Runs a callback. The batch is committed, so an error in one callback must not keep others from their answers. */
@@ -324,7 +329,7 @@ export class DriveLoop {
       const { onDefect } = this.#options;
       if (onDefect !== undefined) onDefect(error);
       else
-        setImmediate(() => {
+        this.#timers.soon(() => {
           throw error;
         });
     }

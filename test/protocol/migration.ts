@@ -236,10 +236,10 @@ class ScenarioGateway implements GatewayPort {
       now: () => epochUs / 1000 + fleet.queue.nowMs,
       sleep: (ms, signal) => fleet.sleep(ms, signal),
     };
-    fleet.onCall(sim, async (body, from) => {
+    sim.process.services.migration = async (body, from) => {
       const { topic, body: asked } = decode(body) as { readonly topic: string; readonly body: unknown };
       return encode((await this.#handlers.get(topic)?.(asked, from)) ?? null);
-    });
+    };
   }
 
   get view(): GatewayPort['view'] {
@@ -259,7 +259,7 @@ class ScenarioGateway implements GatewayPort {
   }
 
   onCommit(listener: (touched: ReadonlySet<string>) => void): () => void {
-    return this.#fleet.onCommit(this.#sim, listener);
+    return this.#sim.process.loop.onCommit(listener);
   }
 
   gateways(): ReturnType<GatewayPort['gateways']> {

@@ -1,4 +1,3 @@
-import { MemoryStore } from '../support/memory-store.ts';
 import type { Effect, Input } from '../../src/node/machine-port.ts';
 import type { Message } from '../../src/node/message.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
@@ -6,6 +5,7 @@ import { Kind } from '../../src/state/kinds.ts';
 import { bootMachine, firstOrigin, ownNode } from '../sim/lib/boot.ts';
 import { cities, type City } from '../sim/lib/cities.ts';
 import { NodeClock } from '../sim/lib/clock.ts';
+import { Disk } from '../sim/lib/disk.ts';
 import { EventQueue } from '../sim/lib/event-queue.ts';
 import { SimGateway } from '../sim/lib/gateway.ts';
 import { noMutation } from '../sim/lib/mutation.ts';
@@ -60,8 +60,6 @@ export class SmallFleet {
   readonly #network: Network;
   readonly #cuts = new Set<string>();
   readonly #waiting = new Map<number, (effect: Effect) => void>();
-  readonly #listeners = new Map<SimGateway, ((touched: ReadonlySet<string>) => void)[]>();
-  readonly #callees = new Map<SimGateway, (body: Uint8Array, from: string) => Promise<Uint8Array>>();
   /** What each register of each gateway was when it was last looked at. */
   readonly #registers = new Map<string, string>();
   /** Log entries by the tag under which their receiver acknowledges them. */
@@ -104,7 +102,7 @@ export class SmallFleet {
         index,
         name,
         region: regions.indexOf(region),
-        store: new MemoryStore(),
+        store: new Disk(true),
         nodeId: `00000000-0000-4000-8000-${String(index + 1).padStart(12, '0')}`,
         clock: new NodeClock({ offsetUs: 0, driftPpm: 0, monoZeroMs: 0 }),
         endpoint: { address: `10.0.0.${index + 1}`, port: 8301 },
@@ -112,9 +110,9 @@ export class SmallFleet {
       {
         queue: this.queue,
         network: this.#network,
-        commitMs: () => 0.1,
+        flushMs: () => 0.1,
         fate: () => 'live',
-        committed: (each) => this.#committed(each),
+        committed: (each) => this.#noteChanges(each),
         effect: (each, effect) => this.#effect(each, effect),
         sent: (from, to, _lane, messages) => {
           for (const message of messages) this.#sent(from, this.gateway(this.names.of(to.address)), message);
@@ -159,18 +157,6 @@ export class SmallFleet {
 
   heal(): void {
     this.#cuts.clear();
-  }
-
-  /** Calls after every commit of a gateway with the topics that it touched. */
-  onCommit(gateway: SimGateway, listener: (touched: ReadonlySet<string>) => void): () => void {
-    const listeners = this.#listeners.get(gateway) ?? [];
-    this.#listeners.set(gateway, [...listeners, listener]);
-    return () => {};
-  }
-
-  /** Answers calls of other gateways to the process of this one. */
-  onCall(gateway: SimGateway, answer: (body: Uint8Array, from: string) => Promise<Uint8Array>): void {
-    this.#callees.set(gateway, answer);
   }
 
   /** Lets time pass, a millisecond at a time: promises that an event settles run before the next one. */
@@ -255,32 +241,9 @@ export class SmallFleet {
       const { event, member } = effect.change;
       this.noteOf('membership', `${gateway.name}: ${member.facts.name} ${event}`);
     }
-    if (effect.kind === 'called') {
-      const { pool, to, from, id, body } = effect;
-      void this.#callees
-        .get(gateway)?.(body, from)
-        .then(
-          (answer) =>
-            gateway.propose({ kind: 'call-answer', pool, to, id, result: { ok: true, body: answer } }),
-          (error: Error) =>
-            gateway.propose({
-              kind: 'call-answer',
-              pool,
-              to,
-              id,
-              result: { ok: false, error: error.message },
-            }),
-        );
-    }
     if (!('token' in effect)) return;
     this.#waiting.get(effect.token)?.(effect);
     this.#waiting.delete(effect.token);
-  }
-
-  #committed(gateway: SimGateway): void {
-    this.#noteChanges(gateway);
-    const touched = gateway.machine?.takeTouched() ?? new Set();
-    for (const listener of this.#listeners.get(gateway) ?? []) listener(touched);
   }
 
   /** Notes which registers of the shown topics have changed. */

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { DiskWaits } from '../../src/runtime/disk-waits.ts';
+import { nodeTimers } from '../../src/runtime/timers.ts';
 
 let events: string[];
 let idle: (() => void) | undefined;
@@ -15,6 +16,7 @@ beforeEach(() => {
       whenIdle: (call) => (idle = call),
       hurry: () => events.push('blocked'),
     },
+    timers: nodeTimers,
     nowMs: () => performance.now(),
     onLate: () => events.push('late'),
     onSlow: (ms) => events.push(`slow ${ms}`),

@@ -88,7 +88,7 @@ class World {
 
   /** Answers how to start the gateway from its disk as it is now. */
   backUp(gateway: SimGateway): () => void {
-    const disk = gateway.store as Disk;
+    const disk = gateway.store;
     const backup = disk.restoredTo(disk.mark);
     return () => this.startWith(gateway, backup);
   }

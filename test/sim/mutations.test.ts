@@ -14,7 +14,9 @@ test.each(named)('found: %s', async (name, mutation) => {
   const seeds = [mutation.seed, ...Array.from({ length: seedsMax }, (_, i) => String(i + 1))];
   let found = 'none';
   for (const seed of seeds) {
-    if ((await runSeed(seed, { mutation })).problems.length === 0) continue;
+    const { problems } = await runSeed(seed, { mutation });
+    // A checker that gives up has found nothing.
+    if (problems.every((problem) => problem.includes('not decided'))) continue;
     found = seed;
     break;
   }

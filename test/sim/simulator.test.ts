@@ -204,6 +204,26 @@ describe('the disk', () => {
     expect(names.filter((name) => !readers.has(name) && !writers.includes(name))).toEqual([]);
   });
 
+  test.each([
+    ['its flush ends', (_: Disk, end: () => void) => end(), 2, 1],
+    ['the next transaction cannot wait', (disk: Disk) => disk.transact(() => {}), 2, 1],
+    ['power is lost', (disk: Disk, end: () => void) => [disk.losePower(), end()], 1, 0],
+  ])('a commit of the loop is hidden from readers until %s', (_, then, stamp, acknowledgements) => {
+    const disk = new Disk(true);
+    const ends: (() => void)[] = [];
+    disk.device = { flushLater: (end) => ends.push(end), onFlushEnd: () => {}, onFlushed: () => {} };
+    disk.transact(() => put(disk, 'a', 1));
+    let acknowledged = 0;
+    disk.disk.transact(
+      () => put(disk, 'a', 2),
+      () => (acknowledged += 1),
+    );
+    expect([disk.get(Kind.kv, 'a')?.stamp, acknowledged]).toEqual([1, 0]);
+    then(disk, must(ends[0]));
+    expect([disk.get(Kind.kv, 'a')?.stamp, acknowledged]).toEqual([stamp, acknowledgements]);
+    expect(disk.restoredTo(disk.mark).get(Kind.kv, 'a')?.stamp).toBe(stamp);
+  });
+
   test('a transaction that throws leaves nothing', () => {
     const disk = new Disk(true);
     disk.transact(() => put(disk, 'a', 1));

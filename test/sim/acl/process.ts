@@ -2,8 +2,6 @@ import { openAcl, type Acl } from '../../../compat/acl/fleet-acl.ts';
 import { noAccessControl, type Caller } from '../../../compat/acl/access-control.ts';
 import { defaultAclSettings, type FleetAclSettings } from '../../../compat/acl/acl-settings.ts';
 import { AgentTokens } from '../../../compat/acl/agent-tokens.ts';
-import { GossipFleet } from '../../../compat/fleet/gossip-fleet.ts';
-import { PeerServices } from '../../../compat/fleet/peer-services.ts';
 import { Router } from '../../../compat/http/router.ts';
 import { answerHere } from '../../../compat/routes/answer-here.ts';
 import type { RouteContext } from '../../../compat/routes/context.ts';
@@ -11,17 +9,13 @@ import { callerOf } from '../../../compat/routes/rights.ts';
 import { routeTable } from '../../../compat/routes/table.ts';
 import type { Method, Reply } from '../../../compat/wire/http.ts';
 import { must } from '../../../src/kernel/assert.ts';
-import type { Effect } from '../../../src/node/machine-port.ts';
-import type { DriveLoop } from '../../../src/runtime/drive-loop.ts';
 import type { Store } from '../../../src/state/store.ts';
 import { apiRequest } from '../../support/state.ts';
-import type { Clients } from '../lib/clients.ts';
 import type { Life, VirtualTime } from '../lib/virtual-time.ts';
 
 export interface AclProcessOptions extends Pick<FleetAclSettings, 'defaultPolicy' | 'staleMsMax'> {
   readonly life: Life;
   readonly time: VirtualTime;
-  readonly clients: Clients;
   readonly store: Store;
   readonly server: boolean;
   readonly onDefect: (error: unknown) => void;
@@ -29,52 +23,18 @@ export interface AclProcessOptions extends Pick<FleetAclSettings, 'defaultPolicy
 
 const router = new Router(routeTable);
 
-/** All of the real access control and its routes, on the machine of one run of a gateway. To be made inside that run. */
+/** All of the real access control and its routes, on the loop of one run of a gateway. To be made inside that run. */
 export class AclProcess {
   readonly options: AclProcessOptions;
   readonly acl: Acl;
   readonly context: RouteContext;
-  readonly #fleet: GossipFleet;
-  readonly #services: PeerServices;
-  readonly #onCommit = new Set<(touched: ReadonlySet<string>) => void>();
 
   constructor(options: AclProcessOptions) {
     this.options = options;
-    const { life, clients, store, server, defaultPolicy, staleMsMax, onDefect } = options;
+    const { life, store, server, defaultPolicy, staleMsMax, onDefect } = options;
     const { gateway, rng } = life;
-    const loop: Pick<DriveLoop, 'ask' | 'propose' | 'onCommit' | 'flushed'> = {
-      ask: (input, done) =>
-        this.run(() =>
-          clients.ask(
-            gateway,
-            (token) => ({ ...input, token }),
-            (answer) => this.run(() => done(answer as never)),
-          ),
-        ),
-      flushed: () => Promise.resolve(),
-      propose: (command, done) =>
-        this.run(() => clients.command(gateway, command, (outcome) => this.run(() => done(outcome)))),
-      onCommit: (listener) => {
-        this.#onCommit.add(listener);
-        return () => this.#onCommit.delete(listener);
-      },
-    };
-    this.#services = new PeerServices({
-      nodeName: gateway.name,
-      keyring: undefined,
-      onEvent: () => {},
-      renewSession: () => false,
-      sealingKey: (body, from) => this.acl.sealingKey(body, from),
-    });
-    this.#fleet = new GossipFleet({
-      machine: must(gateway.machine),
-      loop: loop as DriveLoop,
-      services: this.#services,
-      encrypted: true,
-      coordinates: false,
-      transport: () => ({}),
-      now: () => gateway.now,
-    });
+    const { loop, port, services } = gateway.process;
+    services.sealingKey = (body, from) => this.acl.sealingKey(body, from);
     const shared = {
       gateway: {
         nodeName: gateway.name,
@@ -98,8 +58,8 @@ export class AclProcess {
       ...shared,
       store,
       loop,
-      fleet: this.#fleet,
-      propose: loop.propose,
+      fleet: port,
+      propose: (command, done) => loop.propose(command, done),
       source: noAccessControl,
       config: {
         server,
@@ -130,20 +90,6 @@ export class AclProcess {
   run(work: () => unknown): void {
     const { time, life, onDefect } = this.options;
     time.run(life, () => Promise.resolve(work()).catch(onDefect));
-  }
-
-  committed(touched: ReadonlySet<string>): void {
-    for (const listener of this.#onCommit) this.run(() => listener(touched));
-  }
-
-  effect(effect: Effect): void {
-    if (effect.kind === 'member') this.#fleet.membersChanged(effect.change.member.facts.id);
-    if (effect.kind !== 'called') return;
-    const { pool, to, id } = effect;
-    this.run(async () => {
-      const result = await this.#services.answer(effect);
-      this.options.life.gateway.propose({ kind: 'call-answer', pool, to, id, result });
-    });
   }
 
   async callerOf(secret: string): Promise<Caller> {

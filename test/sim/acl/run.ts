@@ -31,7 +31,18 @@ export interface AclResult {
 /** Takeovers and restored backups are left out: they may lose acknowledged writes. */
 const faults: readonly FaultKind[] = [
   ...(['partition-set', 'partition-region', 'partition-one-way', 'slow-links', 'loss-burst'] as const),
-  ...(['crash', 'crash-after-commit', 'pause', 'clock-step', 'leave', 'handoff', 'join', 'join'] as const),
+  ...([
+    'slow-disk',
+    'crash',
+    'crash-before-commit',
+    'crash-after-commit',
+    'pause',
+    'clock-step',
+    'leave',
+    'handoff',
+    'join',
+    'join',
+  ] as const),
 ];
 const activeMs = 25_000;
 const settleMs = 90_000;
@@ -208,35 +219,20 @@ class AclRun {
     );
   }
 
-  /** Starts access control beside a machine that is about to start, and lets it hear what the machine does. */
+  /** Starts access control beside a machine that is about to start. */
   #attach(machine: GatewayMachine, gateway: SimGateway): void {
-    const { queue, clients } = this.#fleet;
+    const { queue } = this.#fleet;
     this.#mutation.machine?.(machine, gateway);
+    gateway.enter = (work) => work();
     if (!this.#firstStartMs.has(gateway.name)) this.#firstStartMs.set(gateway.name, queue.nowMs);
-    let process: AclProcess | undefined;
-    const [takeEffects, takeTouched] = [machine.takeEffects.bind(machine), machine.takeTouched.bind(machine)];
-    machine.takeEffects = () => {
-      const effects = takeEffects();
-      for (const effect of effects) process?.effect(effect);
-      return effects;
-    };
-    machine.takeTouched = () => {
-      const touched = takeTouched();
-      if (process === undefined || !touched.has(topic.acl)) return touched;
-      process.committed(touched);
-      // A token that has just arrived may have overtaken its policy.
-      for (const token of this.#operators.tokens.slice(1))
-        if (touched.has(topic.aclToken(token.id))) this.#probe(process, token);
-      return touched;
-    };
     queue.after(0, () => {
       const life = { gateway, run: gateway.run, rng: this.#rng.split(`${gateway.name} ${gateway.run}`) };
       if (gateway.machine !== machine) return;
-      this.#time.run(life, () => {
-        process = new AclProcess({
+      gateway.enter = (work) => this.#time.run(life, work);
+      gateway.enter(() => {
+        const process = new AclProcess({
           life,
           time: this.#time,
-          clients,
           store: this.#mutation.view?.(gateway.store) ?? gateway.store,
           server: isServer(gateway.name),
           defaultPolicy: this.#defaultPolicy,
@@ -244,6 +240,12 @@ class AclRun {
           onDefect: (error) => this.#problems.push(`${gateway.name} threw: ${inspect(error)}`),
         });
         this.#processes.set(gateway, process);
+        // A token that has just arrived may have overtaken its policy.
+        gateway.process.loop.onCommit((touched) => {
+          if (!touched.has(topic.acl)) return;
+          for (const token of this.#operators.tokens.slice(1))
+            if (touched.has(topic.aclToken(token.id))) this.#probe(process, token);
+        });
       });
     });
   }

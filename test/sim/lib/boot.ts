@@ -60,6 +60,7 @@ export function bootMachine(gateway: SimGateway, options: BootOptions): GatewayM
     random: () => rng.float(),
     now: gateway.now,
     holdMs,
+    postponesLarge: true,
     ttlMsOf: () => 0,
     newOrigin: () => rng.hex(32) as OriginId,
     persist: options.known === undefined ? (members) => keep(store, members) : () => {},

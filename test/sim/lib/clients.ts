@@ -135,6 +135,12 @@ export class Clients {
     );
   }
 
+  /** Reads a key of a zone consistently, beside the clients that the gateway has. */
+  readZone(gateway: SimGateway, prefix: string): void {
+    if (!this.#running || !gateway.isUp || !this.#options.prefixes.includes(prefix)) return;
+    this.#consistentRead(gateway, `${prefix}reg/0`, () => {});
+  }
+
   #think(gateway: SimGateway, rng: Rng): void {
     const { queue, thinkMs, mix, patienceMs } = this.#options;
     queue.after(rng.exponential(thinkMs), () => {
@@ -252,19 +258,24 @@ export class Clients {
     done: (seen: { readonly value: string | null; readonly index: number } | undefined) => void,
   ): void {
     const id = this.registers.invoke(gateway.name, key, { kind: 'read' }, this.#now);
-    this.ask(
-      gateway,
-      (token) => ({ kind: 'confirm', token, scope: { kind: 'key', key } }),
-      (answer) => {
-        if (answer.kind !== 'confirmed' || answer.confirmation.kind !== 'confirmed') {
-          this.registers.refused(id);
-          return done(undefined);
-        }
-        const seen = readReplica(gateway, key);
-        this.registers.complete(id, { value: seen.value }, this.#now);
-        return done(seen);
-      },
-    );
+    this.#confirm(gateway, key, (isConfirmed) => {
+      if (!isConfirmed) {
+        this.registers.refused(id);
+        return done(undefined);
+      }
+      const seen = readReplica(gateway, key);
+      this.registers.complete(id, { value: seen.value }, this.#now);
+      return done(seen);
+    });
+  }
+
+  /** Asks as the HTTP server does before a consistent read. */
+  #confirm(gateway: SimGateway, key: string, done: (isConfirmed: boolean) => void): void {
+    const { run } = gateway;
+    gateway.whenAwake(async () => {
+      const { kind } = await gateway.process.port.confirm({ kind: 'key', key });
+      if (gateway.run === run) done(kind === 'confirmed');
+    });
   }
 
   #localRead(gateway: SimGateway, key: string): { readonly value: string | null; readonly index: number } {
@@ -352,21 +363,17 @@ export class Clients {
 
   #holder(gateway: SimGateway, key: string, next: () => void): void {
     const id = this.locks.invoke(gateway.name, key, { kind: 'holder' }, this.#now);
-    this.ask(
-      gateway,
-      (token) => ({ kind: 'confirm', token, scope: { kind: 'key', key } }),
-      (answer) => {
-        if (answer.kind === 'confirmed' && answer.confirmation.kind === 'confirmed') {
-          const row = gateway.store.get(Kind.kv, key);
-          const entry = row === undefined ? undefined : kvEntry(row);
-          const holder = entry === undefined || entry.session === '' ? null : entry.session;
-          this.locks.complete(id, { holder }, this.#now);
-        } else {
-          this.locks.refused(id);
-        }
-        next();
-      },
-    );
+    this.#confirm(gateway, key, (isConfirmed) => {
+      if (isConfirmed) {
+        const row = gateway.store.get(Kind.kv, key);
+        const entry = row === undefined ? undefined : kvEntry(row);
+        const holder = entry === undefined || entry.session === '' ? null : entry.session;
+        this.locks.complete(id, { holder }, this.#now);
+      } else {
+        this.locks.refused(id);
+      }
+      next();
+    });
   }
 
   #catalog(gateway: SimGateway, rng: Rng, next: () => void): void {

@@ -1,5 +1,6 @@
+import { must } from '../../../src/kernel/assert.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
-import type { Row } from '../../../src/state/store.ts';
+import type { Disk as DiskPort, Row } from '../../../src/state/store.ts';
 
 /** Methods of the store that change nothing themselves. */
 export const readers: ReadonlySet<string> = new Set([
@@ -54,11 +55,39 @@ export interface Change {
   readonly after: Row;
 }
 
+/** How a running process times and watches the flushes of its disk. */
+export interface Device {
+  /** Calls `end` when the flush that begins now has taken its time. */
+  readonly flushLater: (end: () => void) => void;
+  /** The last moment at which the commit can be lost. */
+  readonly onFlushEnd: (hasRegisters: boolean) => void;
+  readonly onFlushed: () => void;
+}
+
+/** A commit that is not on disk yet. */
+interface Unflushed {
+  readonly calls: readonly Call[];
+  readonly done: (error: unknown) => void;
+}
+
 /**
- * A gateway's disk, which survives its process. It has everything that was committed, and nothing of a transaction that
+ * A gateway's disk, which survives its process. It has everything that was flushed, and nothing of a transaction that
  * threw. It can record its transactions, so that it can be restored to an earlier state.
+ *
+ * A transaction of the drive loop is run, recorded and rolled back. Its writes are repeated when its flush ends. So readers
+ * see the state before it meanwhile, as with SQLite, while the machine's memory is ahead.
  */
 export class Disk extends MemoryStore {
+  /** Set while a process runs on this disk. */
+  device: Device | undefined;
+  readonly disk: DiskPort = {
+    transact: (work, done) => this.#transactInBackground(work, done),
+    isBusy: () => this.#unflushed !== undefined,
+    whenIdle: (call) => (this.#unflushed === undefined ? call() : void this.#whenIdle.push(call)),
+    hurry: () => this.#endFlush(),
+  };
+  #unflushed: Unflushed | undefined;
+  #whenIdle: (() => void)[] = [];
   readonly #log: Call[] = [];
   readonly #keeps: boolean;
   #changes: Change[] = [];
@@ -79,6 +108,7 @@ export class Disk extends MemoryStore {
   }
 
   override transact<T>(work: () => T): T {
+    this.#endFlush();
     this.#changes = [];
     const mark = this.#log.length;
     let value: T;
@@ -88,6 +118,7 @@ export class Disk extends MemoryStore {
       this.#log.length = mark;
       throw error;
     }
+    if (!this.#keeps) this.#log.length = 0;
     const changes = this.#changes;
     this.#changes = [];
     if (changes.length > 0) this.onCommit?.(changes);
@@ -121,16 +152,58 @@ export class Disk extends MemoryStore {
   /** A new disk with the state that this one had at a mark. */
   restoredTo(mark: number): Disk {
     const disk = new Disk(this.#keeps);
-    const methods = disk as unknown as Record<string, (...args: readonly unknown[]) => unknown>;
-    disk.transact(() => {
-      for (const { name, args } of this.#log.slice(0, mark)) methods[name]?.(...args);
-    });
+    disk.#repeat(this.#log.slice(0, mark));
     return disk;
+  }
+
+  /** The process ends: a commit that is not flushed is lost. */
+  losePower(): void {
+    this.device = this.#unflushed = undefined;
+    this.#whenIdle = [];
+  }
+
+  /** The commit that is being flushed reaches the disk, but the process does not learn of it. */
+  keepUnflushed(): void {
+    const calls = this.#unflushed?.calls ?? [];
+    this.#unflushed = undefined;
+    this.#repeat(calls);
+  }
+
+  #transactInBackground(work: () => void, done: (error: unknown) => void): boolean {
+    const calls = this.transact(() =>
+      this.attempt(() => {
+        const { mark } = this;
+        work();
+        return { keep: false, value: this.#log.slice(mark) };
+      }),
+    );
+    if (calls.length === 0) return false;
+    const unflushed = (this.#unflushed = { calls, done });
+    must(this.device).flushLater(() => this.#unflushed === unflushed && this.#endFlush());
+    return true;
+  }
+
+  #endFlush(): void {
+    const unflushed = this.#unflushed;
+    if (unflushed === undefined) return;
+    this.device?.onFlushEnd(unflushed.calls.some(({ name }) => name === 'put'));
+    if (this.#unflushed !== unflushed) return;
+    this.keepUnflushed();
+    this.device?.onFlushed();
+    unflushed.done(undefined);
+    for (const call of this.#whenIdle.splice(0)) this.disk.whenIdle(call);
+  }
+
+  #repeat(calls: readonly Call[]): void {
+    const methods = this as unknown as Record<string, (...args: readonly unknown[]) => unknown>;
+    this.transact(() => {
+      for (const { name, args } of calls) methods[name]?.(...args);
+    });
   }
 
   #write(name: string, args: readonly unknown[], inner: (...args: readonly unknown[]) => unknown): unknown {
     if (this.#depth === 0) {
-      if (this.#keeps) this.#log.push({ name, args });
+      this.#log.push({ name, args });
       if (name === 'put') {
         const after = args[0] as Row;
         this.#changes.push({ before: this.get(after.kind, after.key), after });

@@ -1,5 +1,5 @@
 import type { OriginId } from '../../../src/crdt/log-entry.ts';
-import type { Effect, Input } from '../../../src/node/machine-port.ts';
+import type { Effect } from '../../../src/node/machine-port.ts';
 import { ownOrigin } from '../../../src/node/replica.ts';
 import type { Command } from '../../../src/state/command.ts';
 import type { Row } from '../../../src/state/store.ts';
@@ -63,6 +63,8 @@ export class Fleet {
   /** Gateways that have left the fleet, or are about to. */
   readonly #left = new Set<SimGateway>();
   readonly #moves = new Map<SimGateway, number>();
+  readonly #slowDisks = new Map<SimGateway, { readonly flushMs: number; readonly untilMs: number }>();
+  readonly #readyZones = new Map<SimGateway, readonly ZoneValue[]>();
   #healing = false;
 
   constructor(options: FleetOptions) {
@@ -133,9 +135,14 @@ export class Fleet {
     return gateway;
   }
 
-  /** The gateway's process ends with its next batch that may write something. */
+  /** The gateway's process ends during its next flush of registers. */
   doom(gateway: SimGateway, fate: BatchFate): void {
     this.#doomed.set(gateway, fate);
+  }
+
+  /** Flushes of the gateway take `flushMs` on average for a while. */
+  slowDown(gateway: SimGateway, flushMs: number, forMs: number): void {
+    this.#slowDisks.set(gateway, { flushMs, untilMs: this.nowMs + forMs });
   }
 
   restart(gateway: SimGateway): void {
@@ -159,7 +166,7 @@ export class Fleet {
   backUp(): void {
     for (const gateway of this.gateways) {
       const backups = this.#backups.get(gateway) ?? [];
-      backups.push({ atMs: this.nowMs, mark: (gateway.store as Disk).mark });
+      backups.push({ atMs: this.nowMs, mark: gateway.store.mark });
       this.#backups.set(gateway, backups);
     }
   }
@@ -169,7 +176,7 @@ export class Fleet {
     const backups = this.#backups.get(gateway) ?? [];
     if (backups.length === 0) return 'but there is no backup yet';
     const backup = rng.pick(backups.slice(-4));
-    const disk = gateway.store as Disk;
+    const disk = gateway.store;
     this.#backups.set(
       gateway,
       backups.filter(({ mark }) => mark <= backup.mark),
@@ -296,6 +303,7 @@ export class Fleet {
   heal(): void {
     this.#healing = true;
     this.#doomed.clear();
+    this.#slowDisks.clear();
     this.network.heal();
     Object.assign(this.network.faults, perfectLinks);
     for (const gateway of this.gateways) {
@@ -351,20 +359,21 @@ export class Fleet {
   }
 
   #ports(rng: Rng): GatewayPorts {
-    const { commitMs } = this.plan;
     return {
       queue: this.queue,
       network: this.network,
-      releasesFirst: this.mutation.releasesFirst ?? false,
-      commitMs: () => 0.05 + rng.exponential(commitMs),
-      fate: (gateway, batch) => {
-        const fate = this.#doomed.get(gateway);
-        if (fate === undefined || !batch.some(mayWrite)) return 'live';
+      flushMs: (gateway) => {
+        this.#aimAtFlush(gateway);
+        const slow = this.#slowDisks.get(gateway);
+        const isSlow = slow !== undefined && this.nowMs < slow.untilMs;
+        return 0.05 + rng.exponential(isSlow ? slow.flushMs : this.plan.flushMs);
+      },
+      fate: (gateway) => {
+        const fate = this.#doomed.get(gateway) ?? 'live';
         this.#doomed.delete(gateway);
         return fate;
       },
       committed: (gateway) => this.observer.committed(gateway),
-      touched: (gateway, topics) => this.migration.committed(gateway, topics),
       effect: (gateway, effect) => this.#effect(gateway, effect),
       died: (gateway, why) => {
         this.log(`${gateway.name} ends: ${why}`);
@@ -378,6 +387,16 @@ export class Fleet {
     };
   }
 
+  /** A gateway's memory says that it may serve a zone now, and its disk does not have that yet: a client reads right then. */
+  #aimAtFlush(gateway: SimGateway): void {
+    const { replica } = gateway.process.machine;
+    const ready = replica.zones.filter((zone) => replica.zoneReady(zone));
+    const before = this.#readyZones.get(gateway) ?? ready;
+    this.#readyZones.set(gateway, ready);
+    for (const zone of ready)
+      if (!before.includes(zone)) this.queue.after(0, () => this.clients.readZone(gateway, zone.prefix));
+  }
+
   #effect(gateway: SimGateway, effect: Exclude<Effect, { kind: 'send' }>): void {
     if (effect.kind === 'member') {
       const { event, member } = effect.change;
@@ -389,14 +408,8 @@ export class Fleet {
     } else if (effect.kind === 'notice') {
       this.log(`${gateway.name} says: ${effect.text} ${JSON.stringify(effect.facts)}`);
     }
-    this.migration.effect(gateway, effect);
     this.clients.effect(gateway, effect);
   }
-}
-
-function mayWrite(input: Input): boolean {
-  if (input.kind !== 'received') return input.kind === 'command';
-  return input.messages.some(({ body }) => body.kind === 'forward' || body.kind === 'dots');
 }
 
 /** The head of a gateway's own log on a disk. */

@@ -1,15 +1,20 @@
+import { GossipFleet } from '../../../compat/fleet/gossip-fleet.ts';
+import { PeerServices, type PeerServicesOptions } from '../../../compat/fleet/peer-services.ts';
+import { must } from '../../../src/kernel/assert.ts';
 import type { Instant } from '../../../src/kernel/instant.ts';
 import type { GatewayMachine } from '../../../src/node/gateway-machine.ts';
 import type { Effect, Input } from '../../../src/node/machine-port.ts';
-import type { Lane } from '../../../src/wire/lane.ts';
 import type { Message } from '../../../src/node/message.ts';
-import type { Store } from '../../../src/state/store.ts';
+import { DriveLoop, type AdapterEffect } from '../../../src/runtime/drive-loop.ts';
+import type { Timers } from '../../../src/runtime/timers.ts';
 import type { Endpoint } from '../../../src/wire/endpoint.ts';
 import { envelopeOverheadBytes } from '../../../src/wire/envelope.ts';
+import type { Lane } from '../../../src/wire/lane.ts';
 import type { NodeClock } from './clock.ts';
+import type { Disk } from './disk.ts';
 import type { EventQueue } from './event-queue.ts';
-import type { Host, Network } from './network.ts';
 import { bodyBytesMax, messageBytes } from './message-size.ts';
+import type { Host, Network } from './network.ts';
 
 /** The content of a datagram or a frame. */
 interface Parcel {
@@ -17,33 +22,39 @@ interface Parcel {
   readonly messages: readonly Message[];
 }
 
-/** Whether the process survives a batch. */
+/** Whether the process survives a flush and, if not, whether the commit does. */
 export type BatchFate = 'live' | 'dies-before-commit' | 'dies-after-commit';
 
 export interface GatewayPorts {
   readonly queue: EventQueue;
   readonly network: Network;
-  /** The time from an input until its transaction is on disk, in ms. */
-  readonly commitMs: () => number;
-  /** Asked before each batch. */
-  readonly fate: (gateway: SimGateway, batch: readonly Input[]) => BatchFate;
-  /** Called after each committed batch, before its effects are carried out. */
+  /** How long the next flush takes, in ms. */
+  readonly flushMs: (gateway: SimGateway) => number;
+  /** Asked at the end of each flush of registers. */
+  readonly fate: (gateway: SimGateway) => BatchFate;
+  /** Called when a commit is on disk, before its effects are carried out. */
   readonly committed: (gateway: SimGateway) => void;
-  /** Called once the effects of a batch are carried out, with the topics that it touched. */
-  readonly touched?: (gateway: SimGateway, topics: ReadonlySet<string>) => void;
   /** Called with every effect except `send`. */
   readonly effect: (gateway: SimGateway, effect: Exclude<Effect, { kind: 'send' }>) => void;
   readonly sent?: (gateway: SimGateway, to: Endpoint, lane: Lane, messages: readonly Message[]) => void;
   readonly died: (gateway: SimGateway, why: string) => void;
-  /** A planted defect: effects are carried out before the transaction is on disk. */
-  readonly releasesFirst?: boolean;
+}
+
+/** The real parts of one run of a gateway's process. */
+export interface Process {
+  readonly machine: GatewayMachine;
+  readonly loop: DriveLoop;
+  readonly port: GossipFleet;
+  /** What the process answers to calls of other gateways. Its parts add themselves. */
+  readonly services: { -readonly [Name in keyof PeerServicesOptions]: PeerServicesOptions[Name] };
 }
 
 /** How many datagrams the socket of a paused process keeps. Guess, for a buffer of about 200 KiB. */
 const inboxMax = 500;
 
 /**
- * A process with one gateway's machine, on a virtual clock and network. While it is not running, only its disk is left.
+ * A gateway's process on a virtual clock, disk and network: the real drive loop around the real machine. While it is not
+ * running, only its disk is left.
  */
 export class SimGateway implements Host {
   readonly index: number;
@@ -52,28 +63,23 @@ export class SimGateway implements Host {
   readonly region: number;
   readonly clock: NodeClock;
   endpoint: Endpoint;
-  store: Store;
+  store: Disk;
   run = 0;
   /** The process is stopped (SIGSTOP) until this time. */
   pausedUntilMs = 0;
-  /** How many ticks there were, in earlier processes too. */
+  /** How many timers of the loop have fired, in earlier processes too. */
   ticks = 0;
-  #machine: GatewayMachine | undefined;
+  /** Wraps each event of the process: see `VirtualTime.run`. */
+  enter: (work: () => void) => void = (work) => work();
+  #process: Process | undefined;
   readonly #ports: GatewayPorts;
-  #inbox: Input[] = [];
-  #drainAtMs = Infinity;
-  #tickAtMs = Infinity;
+  /** Datagrams that wait for the end of a pause. */
+  #unread = 0;
+  /** Messages that share a datagram, by receiver, until the end of a batch. */
+  readonly #packets = new Map<string, { readonly to: Endpoint; bytes: number; messages: Message[] }>();
 
   constructor(
-    identity: {
-      readonly index: number;
-      readonly name: string;
-      readonly nodeId: string;
-      readonly region: number;
-      readonly clock: NodeClock;
-      readonly endpoint: Endpoint;
-      readonly store: Store;
-    },
+    identity: Pick<SimGateway, 'index' | 'name' | 'nodeId' | 'region' | 'clock' | 'endpoint' | 'store'>,
     ports: GatewayPorts,
   ) {
     this.index = identity.index;
@@ -86,13 +92,18 @@ export class SimGateway implements Host {
     this.#ports = ports;
   }
 
+  /** @throws while the process is not running */
+  get process(): Process {
+    return must(this.#process);
+  }
+
   /** Undefined while the process is not running. */
   get machine(): GatewayMachine | undefined {
-    return this.#machine;
+    return this.#process?.machine;
   }
 
   get isUp(): boolean {
-    return this.#machine !== undefined;
+    return this.#process !== undefined;
   }
 
   get now(): Instant {
@@ -100,21 +111,54 @@ export class SimGateway implements Host {
   }
 
   start(machine: GatewayMachine): void {
-    this.#machine = machine;
     this.run += 1;
-    this.#inbox = [];
-    this.#drainAtMs = this.#tickAtMs = Infinity;
+    const { run, store } = this;
+    const now = (): Instant => this.now;
+    const timers = this.#timers();
+    const services: Process['services'] = {
+      nodeName: this.name,
+      keyring: undefined,
+      onEvent: () => {},
+      renewSession: () => false,
+    };
+    const peers = new PeerServices(services);
+    const loop = new DriveLoop({
+      machine,
+      store,
+      now,
+      timers,
+      onEffect: (effect) => this.run === run && this.#carryOut(effect, peers),
+      onBatch: () => this.run === run && this.#endBatch(),
+      onFatal: rethrow,
+      onDefect: rethrow,
+    });
+    const port = new GossipFleet({
+      machine,
+      loop,
+      services: peers,
+      encrypted: true,
+      coordinates: false,
+      transport: () => ({}),
+      now,
+    });
+    this.#process = { machine, loop, port, services };
+    store.device = {
+      flushLater: (end) => this.#at(this.#ports.queue.nowMs + this.#ports.flushMs(this), run, end),
+      onFlushEnd: (hasRegisters) => this.#meetFate(hasRegisters),
+      onFlushed: () => this.#ports.committed(this),
+    };
     this.#ports.network.attach(this.endpoint, this);
-    this.propose({ kind: 'tick' });
+    loop.start();
   }
 
-  /** Ends the process. What it had in memory is lost. */
+  /** Ends the process. What it had in memory is lost, and so is a commit that is not flushed. */
   crash(why: string): void {
-    if (this.#machine === undefined) return;
-    this.#machine = undefined;
+    if (this.#process === undefined) return;
+    this.store.losePower();
+    this.#process = undefined;
     this.run += 1;
-    this.#inbox = [];
-    this.#drainAtMs = this.#tickAtMs = Infinity;
+    this.#unread = 0;
+    this.#packets.clear();
     this.pausedUntilMs = 0;
     this.#ports.network.detach(this.endpoint);
     this.#ports.network.hangUp(this);
@@ -122,108 +166,99 @@ export class SimGateway implements Host {
   }
 
   receive(from: Endpoint, payload: unknown): void {
-    if (this.#machine === undefined) return;
-    if (this.#ports.queue.nowMs < this.pausedUntilMs && this.#inbox.length >= inboxMax) return;
+    if (this.#process === undefined || this.#unread >= inboxMax) return;
     const { cluster, messages } = payload as Parcel;
-    this.propose({ kind: 'received', pool: 'lan', from, cluster, messages });
+    const { loop } = this.#process;
+    this.#unread += 1;
+    this.whenAwake(() => {
+      this.#unread -= 1;
+      loop.input({ kind: 'received', pool: 'lan', from, cluster, messages });
+    });
   }
 
+  /** Gives the loop an input. The answer goes to `GatewayPorts.effect`, with the input's token. */
   propose(input: Input): void {
-    if (this.#machine === undefined) return;
-    this.#inbox.push(input);
-    if (this.#drainAtMs !== Infinity) return;
-    const { queue, commitMs } = this.#ports;
-    this.#drainAt(Math.max(queue.nowMs, this.pausedUntilMs) + commitMs());
-  }
-
-  #drainAt(atMs: number): void {
-    this.#drainAtMs = atMs;
+    if (this.#process === undefined) return;
+    const { loop } = this.#process;
+    if (!('token' in input)) return loop.input(input);
     const { run } = this;
-    this.#ports.queue.at(atMs, () => {
-      if (this.run === run && this.#drainAtMs === atMs) this.#drain();
+    return loop.ask(input, (answer) => {
+      if (this.run === run) this.#ports.effect(this, { ...answer, token: input.token });
     });
   }
 
-  #drain(): void {
-    const { queue } = this.#ports;
-    if (queue.nowMs < this.pausedUntilMs) return this.#drainAt(this.pausedUntilMs);
-    this.#drainAtMs = Infinity;
-    const machine = this.#machine as GatewayMachine;
-    const batch = this.#inbox;
-    this.#inbox = [];
-    const fate = this.#ports.fate(this, batch);
-    const now = this.now;
-    try {
-      this.store.transact(() => {
-        for (const input of batch) machine.step(input, now);
-        machine.endBatch(now);
-        if (this.#ports.releasesFirst === true) this.#release(machine);
-        if (fate === 'dies-before-commit') throw new DiedInBatch();
-      });
-    } catch (error) {
-      if (!(error instanceof DiedInBatch)) throw error;
-      return this.crash('before its transaction was on disk');
-    }
-    this.#ports.committed(this);
-    if (fate === 'dies-after-commit') return this.crash('after its transaction was on disk');
-    this.#release(machine);
-    if (this.#machine !== machine) return undefined;
-    const touched = machine.takeTouched();
-    this.#ports.touched?.(this, touched);
-    return this.#planTick(machine);
+  /** Runs code of the process now or, during a pause, after it. */
+  whenAwake(work: () => void): void {
+    if (this.#ports.queue.nowMs < this.pausedUntilMs) this.#at(this.pausedUntilMs, this.run, work);
+    else if (this.isUp) this.enter(work);
   }
 
-  #planTick(machine: GatewayMachine): void {
-    const { queue } = this.#ports;
-    const dueMs = this.clock.trueMs(machine.nextTickMs);
-    if (dueMs === Infinity) return;
-    // At most one tick per millisecond, like a timer of the operating system.
-    const atMs = Math.max(dueMs, queue.nowMs + 1);
-    if (this.#tickAtMs <= atMs && this.#tickAtMs > queue.nowMs) return;
-    this.#tickAtMs = atMs;
+  #at(atMs: number, run: number, work: () => void): void {
+    this.#ports.queue.at(atMs, () => this.run === run && this.whenAwake(work));
+  }
+
+  #timers(): Timers {
     const { run } = this;
-    queue.at(atMs, () => {
-      if (this.run !== run || this.#tickAtMs !== atMs) return;
-      this.#tickAtMs = Infinity;
-      this.#inbox.push({ kind: 'tick' });
-      this.ticks += 1;
-      this.#drain();
-    });
+    const { queue } = this.#ports;
+    return {
+      soon: (work) => this.#at(queue.nowMs, run, work),
+      after: (ms, work) => {
+        let isCancelled = false;
+        // As in Node, a timer waits for a millisecond at least.
+        this.#at(this.clock.trueMs(this.now.monoMs + Math.max(ms, 1)), run, () => {
+          if (isCancelled) return;
+          this.ticks += 1;
+          work();
+        });
+        return () => void (isCancelled = true);
+      },
+    };
   }
 
-  #release(machine: GatewayMachine): void {
-    const { cluster } = machine;
-    const packets = new Map<string, { readonly to: Endpoint; bytes: number; messages: Message[] }>();
-    for (const effect of machine.takeEffects()) {
-      if (effect.kind !== 'send') {
-        this.#ports.effect(this, effect);
-        if (this.#machine !== machine) return;
-        continue;
-      }
-      const { to, message } = effect;
-      const bytes = messageBytes(message);
-      if (effect.lane === 'stream' || bytes > bodyBytesMax) {
-        this.#post(to, 'stream', cluster, [message], bytes);
-        continue;
-      }
-      const place = `${to.address}:${to.port}`;
-      const open = packets.get(place);
-      if (open !== undefined && open.bytes + bytes <= bodyBytesMax) {
-        open.bytes += bytes;
-        open.messages.push(message);
-        continue;
-      }
-      if (open !== undefined) this.#post(open.to, 'packet', cluster, open.messages, open.bytes);
-      packets.set(place, { to, bytes, messages: [message] });
+  #meetFate(hasRegisters: boolean): void {
+    const fate = hasRegisters ? this.#ports.fate(this) : 'live';
+    if (fate === 'dies-before-commit') this.crash('before its transaction was on disk');
+    if (fate !== 'dies-after-commit') return;
+    this.store.keepUnflushed();
+    this.crash('after its transaction was on disk');
+  }
+
+  #carryOut(effect: AdapterEffect, peers: PeerServices): void {
+    const { loop, port } = this.process;
+    if (effect.kind === 'send') return this.#send(effect);
+    if (effect.kind === 'member' && effect.change.event !== 'suspect')
+      port.membersChanged(effect.change.member.facts.id);
+    if (effect.kind === 'called') {
+      const { pool, to, id } = effect;
+      void peers.answer(effect).then((result) => loop.input({ kind: 'call-answer', pool, to, id, result }));
     }
-    for (const { to, bytes, messages } of packets.values())
-      this.#post(to, 'packet', cluster, messages, bytes);
+    return this.#ports.effect(this, effect);
   }
 
-  #post(to: Endpoint, lane: Lane, cluster: string, messages: readonly Message[], bytes: number): void {
+  #send({ to, lane, message }: Extract<Effect, { kind: 'send' }>): void {
+    const bytes = messageBytes(message);
+    if (lane === 'stream' || bytes > bodyBytesMax) return this.#post(to, 'stream', [message], bytes);
+    const place = `${to.address}:${to.port}`;
+    const open = this.#packets.get(place);
+    if (open !== undefined && open.bytes + bytes <= bodyBytesMax) {
+      open.bytes += bytes;
+      open.messages.push(message);
+      return;
+    }
+    if (open !== undefined) this.#post(open.to, 'packet', open.messages, open.bytes);
+    this.#packets.set(place, { to, bytes, messages: [message] });
+  }
+
+  #endBatch(): void {
+    for (const { to, bytes, messages } of this.#packets.values()) this.#post(to, 'packet', messages, bytes);
+    this.#packets.clear();
+    this.process.port.committed();
+  }
+
+  #post(to: Endpoint, lane: Lane, messages: readonly Message[], bytes: number): void {
     const { network, sent } = this.#ports;
     sent?.(this, to, lane, messages);
-    const parcel: Parcel = { cluster, messages };
+    const parcel: Parcel = { cluster: this.process.machine.cluster, messages };
     const { run } = this;
     network.send(this, this.endpoint, to, lane, bytes + envelopeOverheadBytes, parcel, () => {
       if (this.run === run) this.propose({ kind: 'lost', pool: 'lan', to, reason: 'connection refused' });
@@ -231,6 +266,7 @@ export class SimGateway implements Host {
   }
 }
 
-class DiedInBatch extends Error {
-  override readonly name = 'DiedInBatch';
+/** A machine or a callback that throws has a defect, which ends the simulation. */
+function rethrow(error: unknown): never {
+  throw error;
 }

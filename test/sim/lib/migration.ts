@@ -2,7 +2,6 @@ import { heldLocks, writesPastGateways } from '../../../migration/authority/step
 import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
 import { zoneOfKey } from '../../../src/state/zones/zones.ts';
 import { isLive } from '../../../src/swim/member.ts';
-import type { Effect } from '../../../src/node/machine-port.ts';
 import { phaseRules, PhaseTable } from '../../../src/state/migration/rules.ts';
 import { authorityOf, phases, type Phase, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import { MigrationClients } from './migration-clients.ts';
@@ -96,22 +95,12 @@ export class Migration {
     if (!this.isOn) return;
     const life = { gateway, run: gateway.run, rng: rng.split('migration') };
     this.#lives.set(gateway, life);
-    const { clients } = this.#fleet;
+    gateway.enter = (work) => this.time.run(life, work);
     const log = (fields: object, text: string): void => {
       this.#fleet.log(`${gateway.name} says: ${text} ${JSON.stringify(fields)}`);
       if (text === 'the authority moves') this.onStage(gateway, fields as StageBegun);
     };
-    this.#processes.set(gateway, new MigrationProcess({ life, time: this.time, clients, log, holdMsMax }));
-  }
-
-  committed(gateway: SimGateway, touched: ReadonlySet<string>): void {
-    this.process(gateway)?.committed(touched);
-  }
-
-  /** Takes an effect of a gateway's machine that is about other gateways. */
-  effect(gateway: SimGateway, effect: Exclude<Effect, { kind: 'send' }>): void {
-    if (effect.kind === 'called') this.process(gateway)?.called(effect);
-    if (effect.kind === 'member') this.process(gateway)?.membersChanged();
+    this.#processes.set(gateway, new MigrationProcess({ life, time: this.time, log, holdMsMax }));
   }
 
   /** The migration of a gateway; undefined while its process does not run. */

@@ -18,8 +18,6 @@ export interface Mutation {
   readonly faults?: readonly FaultKind[];
   /** Parts of the plan with which it does more harm. */
   readonly plan?: Partial<Plan>;
-  /** Effects are carried out before the batch is on disk. */
-  readonly releasesFirst?: boolean;
 }
 
 export const noMutation: Mutation = { name: 'none' };

@@ -2,6 +2,7 @@ import { SourceLocks } from '../../../migration/copy-back/keys/source-locks.ts';
 import type { LogEntry } from '../../../src/crdt/log-entry.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { ReplicaCore } from '../../../src/node/replica-core.ts';
+import { DriveLoop } from '../../../src/runtime/drive-loop.ts';
 import { matchesIndex } from '../../../src/state/kv/kv.ts';
 import { zoneOfKey, Zones } from '../../../src/state/zones/zones.ts';
 import type { WorkloadMix } from './clients.ts';
@@ -37,6 +38,17 @@ const migrating: Partial<Plan> = {
 /** The same, with partitions that last until some gateways seem to have failed, and are left out of steps. */
 const leavingOut: Partial<Plan> = { ...migrating, activeMs: 40_000, faultEveryMs: 3000 };
 
+/** One key that is written and read all the time while its zone changes hands. */
+const changingHands: Partial<Plan> = {
+  thinkMs: 20,
+  clientsPerGateway: 2,
+  keysPerPrefix: 1,
+  zones: 0,
+  faultEveryMs: 500,
+  links: { loss: 0.3 },
+  mix: { ...quiet, put: 1, consistentRead: 2 },
+};
+
 interface CaughtMutation extends Mutation {
   /** A seed with which the checks notice the defect. */
   readonly seed: string;
@@ -49,7 +61,7 @@ interface CaughtMutation extends Mutation {
 export const mutations: readonly CaughtMutation[] = [
   {
     name: 'records of other gateways are merged by their stamp only, without their term',
-    seed: '4',
+    seed: '2',
     machine: ({ replica }) => {
       const merge = replica.merge.bind(replica);
       replica.merge = (entry, now) =>
@@ -67,9 +79,25 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'answers and messages are sent before the transaction is on disk',
-    seed: '8',
+    seed: '1',
     faults: ['crash-before-commit'],
-    releasesFirst: true,
+    machine: (_machine, { store: { disk } }) => {
+      const { transact } = disk;
+      disk.transact = (work) => transact(work, () => {}) && false;
+    },
+  },
+  {
+    name: 'a new owner answers consistent reads while the last writes of the old one are being flushed',
+    seed: '1',
+    faults: ['handoff'],
+    plan: { ...changingHands, gateways: 3, clientsPerGateway: 1 },
+    install: () => {
+      const { flushed } = DriveLoop.prototype;
+      DriveLoop.prototype.flushed = () => Promise.resolve();
+      return () => {
+        DriveLoop.prototype.flushed = flushed;
+      };
+    },
   },
   {
     name: 'some entries count as seen although they were dropped',
@@ -97,7 +125,7 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'a compare-and-set is decided by the asked gateway, and forwarded as a plain write',
-    seed: '3',
+    seed: '1',
     machine: (machine, { nodeId }) => {
       const step = machine.step.bind(machine);
       machine.step = (input, now) => {
@@ -114,7 +142,7 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'tombstones are dropped at once',
-    seed: '5',
+    seed: '1',
     machine: (machine, gateway) => {
       const endBatch = machine.endBatch.bind(machine);
       machine.endBatch = (now) => {
@@ -127,16 +155,7 @@ export const mutations: readonly CaughtMutation[] = [
     name: 'a new owner writes before it has the log of the old one',
     seed: '1',
     faults: ['handoff', 'loss-burst'],
-    // One key that is written and read all the time while its zone changes hands.
-    plan: {
-      thinkMs: 20,
-      clientsPerGateway: 2,
-      keysPerPrefix: 1,
-      zones: 0,
-      faultEveryMs: 500,
-      links: { loss: 0.3 },
-      mix: { ...quiet, put: 1, consistentRead: 2 },
-    },
+    plan: changingHands,
     install: () => {
       const { missing } = ReplicaCore.prototype;
       ReplicaCore.prototype.missing = () => [];

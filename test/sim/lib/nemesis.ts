@@ -67,6 +67,11 @@ export class Nemesis {
         return this.#degrade({ slowness: rng.pick([2, 5, 20]), jitterMs: rng.pick([1, 20, 100]) }, lastMs);
       case 'loss-burst':
         return this.#degrade({ loss: rng.pick([0.1, 0.3, 0.6]) }, lastMs);
+      case 'slow-disk': {
+        const flushMs = rng.pick([30, 100, 400]);
+        fleet.slowDown(victim, flushMs, lastMs);
+        return `${victim.name}, ${flushMs} ms a flush for ${lastMs.toFixed(0)} ms`;
+      }
       case 'crash':
         return this.#crash(victim, lastMs);
       case 'crash-before-commit':

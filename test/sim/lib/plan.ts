@@ -8,6 +8,7 @@ export const faultKinds = [
   'partition-one-way',
   'slow-links',
   'loss-burst',
+  'slow-disk',
   'crash',
   'crash-before-commit',
   'crash-after-commit',
@@ -40,8 +41,8 @@ export interface Plan {
   readonly driftPpm: number;
   /** How long tombstones are kept at least; undefined: none is collected. */
   readonly tombstoneMs: number | undefined;
-  /** Mean time from an input until its transaction is on disk. */
-  readonly commitMs: number;
+  /** Mean time of a flush. */
+  readonly flushMs: number;
   readonly zones: number;
   readonly keysPerPrefix: number;
   readonly clientsPerGateway: number;
@@ -93,7 +94,7 @@ export function planOf(seed: string, rng: Rng, limits: PlanLimits = {}): Plan {
     skewMs: rng.pick([0, 10, 500, 60_000]),
     driftPpm: rng.pick([0, 20, 200]),
     tombstoneMs: rng.pick([undefined, 0, 500, 3000]),
-    commitMs: rng.pick([0.1, 0.5, 3]),
+    flushMs: rng.pick([0.1, 0.5, 3, 15]),
     zones: rng.between(0, 3),
     keysPerPrefix: rng.between(1, 4),
     clientsPerGateway: rng.between(1, 2),

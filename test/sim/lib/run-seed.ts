@@ -89,11 +89,8 @@ export async function runSeed(seed: string, options: RunOptions = {}): Promise<R
 
 async function live(fleet: Fleet, nemesis: Nemesis, script?: Script): Promise<number | undefined> {
   const { plan, queue, migration } = fleet;
-  // A migration is made of promises. Machines alone are not, and need no turns of the event loop.
-  const runUntil = async (untilMs: number): Promise<void> => {
-    if (migration.isOn) await queue.runUntilSettled(untilMs, () => migration.time.settled());
-    else queue.runUntil(untilMs);
-  };
+  const settled = migration.isOn ? () => migration.time.settled() : afterPromises;
+  const runUntil = (untilMs: number): Promise<void> => queue.runUntilSettled(untilMs, settled);
   for (let i = 0; i < plan.gateways; i++) fleet.addGateway();
   every(fleet, inspectEveryMs, () => fleet.observer.inspect());
   every(fleet, housekeepingEveryMs, () => fleet.housekeeping());
@@ -128,6 +125,11 @@ async function live(fleet: Fleet, nemesis: Nemesis, script?: Script): Promise<nu
     await runUntil(queue.nowMs + 1000);
   }
   return undefined;
+}
+
+/** Without a migration nothing waits for a turn of the real event loop, which is slower. */
+function afterPromises(): Promise<void> {
+  return new Promise((resolve) => process.nextTick(resolve));
 }
 
 function every(fleet: Fleet, periodMs: number, work: () => void): void {

@@ -1,9 +1,8 @@
-import { MemoryStore } from '../../support/memory-store.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import type { Row } from '../../../src/state/store.ts';
 import { bootMachine, knownMembers } from './boot.ts';
 import { cities } from './cities.ts';
 import { NodeClock } from './clock.ts';
+import { Disk } from './disk.ts';
 import { EventQueue } from './event-queue.ts';
 import { SimGateway, type GatewayPorts } from './gateway.ts';
 import { noMutation } from './mutation.ts';
@@ -48,19 +47,13 @@ interface Write {
   seenBy: number;
 }
 
-/** A store that reports every key that is put into it. */
-class WatchedStore extends MemoryStore {
-  readonly #seen: (key: string) => void;
-
-  constructor(seen: (key: string) => void) {
-    super();
-    this.#seen = seen;
-  }
-
-  override put(row: Row): void {
-    super.put(row);
-    if (row.kind === Kind.kv) this.#seen(row.key);
-  }
+/** A disk that reports every key that reaches it. */
+function watchedDisk(seen: (key: string) => void): Disk {
+  const disk = new Disk(false);
+  disk.onCommit = (changes) => {
+    for (const { after } of changes) if (after.kind === Kind.kv) seen(after.key);
+  };
+  return disk;
 }
 
 /**
@@ -91,7 +84,7 @@ export function runScale(options: ScaleOptions): ScaleResult {
   const ports: GatewayPorts = {
     queue,
     network,
-    commitMs: () => 0.2,
+    flushMs: () => 0.2,
     fate: () => 'live',
     committed: () => {},
     effect: () => {},
@@ -111,7 +104,7 @@ export function runScale(options: ScaleOptions): ScaleResult {
           monoZeroMs: own.range(0, 1e6),
         }),
         endpoint: { address: `10.${index >> 16}.${(index >> 8) & 255}.${index & 255}`, port: 8301 },
-        store: new WatchedStore((key) => seen(index, key)),
+        store: watchedDisk((key) => seen(index, key)),
       },
       ports,
     );
