@@ -49,7 +49,10 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'locality.region': ["Shown in the node's `Locality`. Gossip and zones go by `grapevine.region`.", ''],
   'locality.zone': ["The availability zone, shown in the node's `Locality`.", ''],
   datacenter: ['The datacenter that this gateway serves.', '`dc1`'],
-  primary_datacenter: ['Shown in `agent/self`; nothing depends on it.', 'the datacenter'],
+  primary_datacenter: [
+    'Shown in `agent/self`. If it names another datacenter, `/v1/acl/bootstrap` is refused.',
+    'the datacenter',
+  ],
   acl_agent_master_token: ['Older spelling of `acl.tokens.agent_recovery`.', ''],
   acl_agent_token: ['Older spelling of `acl.tokens.agent`.', ''],
   acl_default_policy: ['Older spelling of `acl.default_policy`.', ''],

@@ -53,24 +53,36 @@ export function authorizerOf(
     if (found === undefined) rules.set(resource, (found = new RuleTree()));
     return found;
   };
-  const services = new Map<string, NamedRule>();
-  for (const rule of policies.flatMap(({ named }) => named)) {
-    tree(rule.resource).add(rule.name, rule.isPrefix, rule.level);
-    if (rule.resource !== 'service') continue;
-    const id = `${rule.isPrefix ? 'prefix' : 'exact'} ${rule.name}`;
-    const other = services.get(id);
-    const intentions = strongest(rule.intentions, other?.intentions);
-    const level = strongest(rule.level, other?.level) ?? rule.level;
-    services.set(id, { ...rule, level, ...(intentions === undefined ? {} : { intentions }) });
-  }
-  for (const { name, isPrefix, level, intentions } of services.values()) {
-    tree('intentions').add(name, isPrefix, intentions ?? (level === 'deny' ? 'deny' : 'read'));
+  for (const rule of mergedRules(policies.flatMap(({ named }) => named))) {
+    const { resource, name, isPrefix, level, yields, intentions } = rule;
+    tree(resource).add(name, isPrefix, level);
+    const implied = level === 'deny' || yields === true ? 'deny' : 'read';
+    if (resource === 'service') tree('intentions').add(name, isPrefix, intentions ?? implied);
   }
   const plain = new Map<PlainResource, Level>();
   for (const [resource, level] of policies.flatMap((policy) => [...policy.plain])) {
     plain.set(resource, strongest(level, plain.get(resource)) ?? level);
   }
   return new PolicyAuthorizer(rules, plain, defaultPolicy, keyListPolicy);
+}
+
+/** One rule for each name and each prefix of a resource. */
+function mergedRules(all: readonly NamedRule[]): Iterable<NamedRule> {
+  const merged = new Map<string, NamedRule>();
+  for (const rule of all) {
+    const id = `${rule.resource} ${rule.isPrefix} ${rule.name}`;
+    const held = merged.get(id) ?? rule;
+    const winner = prevailing(rule, held);
+    const intentions = strongest(rule.intentions, held.intentions);
+    merged.set(id, intentions === undefined ? winner : { ...winner, intentions });
+  }
+  return merged.values();
+}
+
+function prevailing(a: NamedRule, b: NamedRule): NamedRule {
+  const [stronger, weaker] = strongest(a.level, b.level) === a.level ? [a, b] : [b, a];
+  // Of two rules that yield Consul takes the one that it meets first, so only the weaker one is safe.
+  return stronger.yields === true ? weaker : stronger;
 }
 
 class PolicyAuthorizer implements Authorizer {
@@ -137,7 +149,7 @@ class RuleTree {
 
   add(name: string, isPrefix: boolean, level: Level): void {
     const rules = isPrefix ? this.#prefixes : this.#exact;
-    rules.set(name, strongest(level, rules.get(name)) ?? level);
+    rules.set(name, level);
     if (!isPrefix || this.#lengths.includes(name.length)) return;
     this.#lengths = [...this.#lengths, name.length].toSorted((a, b) => b - a);
   }

@@ -98,7 +98,10 @@ export class FleetAccess implements AccessControl {
     const held = this.#resolved.get(secret);
     if (held === undefined && secret === tokens.get('agent_recovery')) {
       const rights = authorizerOf([recoveryRules(nodeName)], 'deny');
-      return { kind: 'caller', caller: { ...callerWith(rights, 'agent-recovery'), mayRecover: true } };
+      return {
+        kind: 'caller',
+        caller: { ...callerWith(rights, `agent-recovery:${nodeName}`), mayRecover: true },
+      };
     }
     if (!this.#isComplete) return { kind: 'unavailable', message: incompleteText };
     // Nobody can revoke the anonymous token.

@@ -27,32 +27,6 @@ export function recoveryRules(node: string): Rules {
   return rules([exact('agent', node, 'write'), prefix('node', 'read')]);
 }
 
-/** The rules of Consul's templated policies, by the name of the template; undefined: there is no such template. */
-export function templateRules(template: string, name: string): Rules | undefined {
-  switch (template) {
-    case 'builtin/service':
-      return serviceIdentityRules(name);
-    case 'builtin/node':
-      return nodeIdentityRules(name);
-    case 'builtin/dns':
-      return rules([prefix('node', 'read'), prefix('service', 'read'), prefix('query', 'read')]);
-    case 'builtin/workload-identity':
-      return rules([exact('identity', name, 'write')]);
-    case 'builtin/nomad-server':
-      return rules([prefix('agent', 'read'), prefix('node', 'read'), prefix('service', 'write')], {
-        acl: 'write',
-      });
-    case 'builtin/nomad-client':
-      return rules([exact('agent', name, 'read'), exact('node', name, 'write'), prefix('service', 'write')]);
-    case 'builtin/api-gateway':
-      return rules([prefix('node', 'read'), prefix('service', 'read'), exact('service', name, 'write')], {
-        mesh: 'read',
-      });
-    default:
-      return undefined;
-  }
-}
-
 /** `global-management` and `builtin/global-read-only`. */
 export function globalRules(level: 'read' | 'write'): Rules {
   const named = ['agent', 'event', 'identity', 'key', 'node', 'query', 'session'] as const;
@@ -62,14 +36,14 @@ export function globalRules(level: 'read' | 'write'): Rules {
   );
 }
 
-function rules(named: readonly NamedRule[], plain: Partial<Record<PlainResource, Level>> = {}): Rules {
+export function rules(named: readonly NamedRule[], plain: Partial<Record<PlainResource, Level>> = {}): Rules {
   return { named, plain: new Map(Object.entries(plain) as [PlainResource, Level][]) };
 }
 
-function exact(resource: NamedResource, name: string, level: Level): NamedRule {
+export function exact(resource: NamedResource, name: string, level: Level): NamedRule {
   return { resource, name, isPrefix: false, level };
 }
 
-function prefix(resource: NamedResource, level: Level): NamedRule {
+export function prefix(resource: NamedResource, level: Level): NamedRule {
   return { resource, name: '', isPrefix: true, level };
 }

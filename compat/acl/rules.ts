@@ -1,5 +1,6 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
-import { parseHcl } from '../config/hcl.ts';
+import { placeIn, type HclBody, type HclItem, type HclNode } from '../config/hcl.ts';
+import { isBody, parsePolicySyntax } from './policy-syntax.ts';
 
 /** What a rule grants. Each level has all that the ones before it have; `list` exists for keys only. */
 export const levels = ['deny', 'read', 'list', 'write'] as const;
@@ -28,6 +29,8 @@ export interface NamedRule {
   /** Of `…_prefix`: the rule is for all names that begin with `name`. */
   readonly isPrefix: boolean;
   readonly level: Level;
+  /** The level is not written in lower case. As in Consul, every other rule for the same name then takes precedence. */
+  readonly yields?: boolean;
   /** Of a service: rights on its intentions, where the rule says more than what `level` implies. */
   readonly intentions?: Level;
 }
@@ -38,85 +41,195 @@ export interface Rules {
   readonly plain: ReadonlyMap<PlainResource, Level>;
 }
 
-/**
- * Reads the rules of a policy, in HCL or JSON, as Consul does: blocks that it does not know are passed over, and grant
- * nothing. The error is a sentence of Consul's.
- */
+/** What the text of a policy means. */
+export interface PolicyReading {
+  /** Where Consul would refuse the text, this is its strictest reading. */
+  readonly rules: Rules;
+  /** Why Consul refuses to store the text, in Consul's words where clients know them. */
+  readonly refusals: readonly string[];
+  /** What Consul accepts although it is unlikely to mean what its author intended. */
+  readonly remarks: readonly string[];
+}
+
+/** Reads HCL or JSON as Consul does. The error is that of a text of which no rule can be read. */
+export function readPolicy(text: string): Result<PolicyReading, string> {
+  const syntax = parsePolicySyntax(text);
+  if (!syntax.ok) return err(unparsable(syntax.error));
+  const { body, unread } = syntax.value;
+  const reader = new Reader(text, body);
+  if (unread !== '')
+    reader.remarks.push(`the text from ${JSON.stringify(unread.slice(0, 30))} on is ignored`);
+  return ok({ rules: reader.rules(), refusals: reader.refusals, remarks: reader.remarks });
+}
+
+/** The rules of a policy that is being written. The error is why Consul would refuse it. */
 export function parseRules(text: string): Result<Rules, string> {
-  const parsed = parseText(text);
-  if (!parsed.ok) return parsed;
-  const named: NamedRule[] = [];
-  const plain = new Map<PlainResource, Level>();
-  for (const [block, value] of Object.entries(parsed.value)) {
-    const simple = plainResources.find((each) => each === block);
-    if (simple !== undefined) {
-      const given = lastOf(value);
-      const level = levelOf(given, false);
-      if (level === undefined) return err(`Invalid ${simple} policy: ${JSON.stringify(given)}`);
-      plain.set(simple, level);
-      continue;
+  const read = readPolicy(text);
+  if (!read.ok) return read;
+  const [refusal] = read.value.refusals;
+  return refusal === undefined ? ok(read.value.rules) : err(refusal);
+}
+
+/** What an operator should know of a stored policy, in one line. Undefined: it means what it says. */
+export function policyWarning({
+  name,
+  rules,
+}: {
+  readonly name: string;
+  readonly rules: string;
+}): string | undefined {
+  const policy = `policy ${JSON.stringify(name)}`;
+  const read = readPolicy(rules);
+  if (!read.ok)
+    return `${policy} cannot be read, so requests with its tokens fail (${read.error}). Correct its rules`;
+  const { refusals, remarks } = read.value;
+  const problems = [...new Set([...refusals, ...remarks])].join('; ');
+  if (refusals.length > 0)
+    return `${policy} is invalid and takes its strictest reading (${problems}). Correct its rules`;
+  return problems === '' ? undefined : `${policy} may not mean what it says: ${problems}`;
+}
+
+class Reader {
+  readonly refusals: string[];
+  readonly remarks: string[] = [];
+  readonly #body: HclBody;
+  /** Consul refuses the text for an attribute that is set twice. Every repeated value then counts. */
+  readonly #hasRepeats: boolean;
+
+  constructor(text: string, body: HclBody) {
+    this.#body = body;
+    this.refusals = [...repeatedAttributes(text, body)];
+    this.#hasRepeats = this.refusals.length > 0;
+  }
+
+  rules(): Rules {
+    const { items } = this.#body;
+    const named = items.flatMap((item) => this.#namedRules(item));
+    const plain = new Map<PlainResource, Level>();
+    for (const resource of plainResources) {
+      const given = this.#text(items, resource);
+      if (given === '') continue;
+      const level = this.#level(given, false, `Invalid ${resource} policy: ${JSON.stringify(given)}`);
+      if (level === 'deny' || level === given) plain.set(resource, level);
+      else this.remarks.push(`${resource} = "${given}" is ignored, because the level is not in lower case`);
     }
+    return { named, plain };
+  }
+
+  #namedRules(item: HclItem): readonly NamedRule[] {
+    const block = wordOf(item);
     const isPrefix = block.endsWith('_prefix');
-    const kind = isPrefix ? block.slice(0, -'_prefix'.length) : block;
-    const resource = namedResources.find((each) => each === kind);
-    if (resource === undefined) continue;
-    for (const [name, fields] of labelled(value)) {
-      const level = levelOf(fields['policy'], resource === 'key');
-      if (level === undefined) return err(`Invalid ${block} policy: ${describeRule(name, fields)}`);
-      const rule = { resource, name, isPrefix, level };
-      const given = resource === 'service' ? fields['intentions'] : undefined;
-      if (given === undefined || given === '') {
-        named.push(rule);
-        continue;
-      }
-      const intentions = levelOf(given, false);
-      if (intentions === undefined)
-        return err(`Invalid ${block} intentions policy: ${describeRule(name, fields)}`);
-      named.push({ ...rule, intentions });
+    const resource = namedResources.find((each) => block === (isPrefix ? `${each}_prefix` : each));
+    if (resource === undefined) {
+      if (!plainResources.some((each) => each === block)) this.#ignored(item);
+      return [];
     }
-  }
-  return ok({ named, plain });
-}
-
-type Fields = Readonly<Record<string, unknown>>;
-
-function parseText(text: string): Result<Fields, string> {
-  if (!text.trimStart().startsWith('{')) {
-    const parsed = parseHcl(text);
-    return parsed.ok ? parsed : err(`Failed to parse ACL rules: ${parsed.error}`);
-  }
-  try {
-    return ok(JSON.parse(text) as Fields);
-  } catch (error) {
-    return err(`Failed to parse ACL rules: ${(error as Error).message}`);
-  }
-}
-
-/** The blocks below one word, each with its name: a block may stand alone or in lists, at either level. */
-function* labelled(value: unknown): Generator<readonly [name: string, fields: Fields]> {
-  for (const block of listed(value)) {
-    for (const [name, inner] of Object.entries(block)) {
-      for (const fields of listed(inner)) yield [name, fields];
+    const labelled = labelledItems(item);
+    if (labelled === undefined) {
+      this.refusals.push(unparsable(`${block} needs a name and a block`));
+      return [{ resource, name: '', isPrefix: true, level: 'deny' }];
     }
+    return labelled.map((each) => this.#namedRule(resource, isPrefix, each));
+  }
+
+  #namedRule(resource: NamedResource, isPrefix: boolean, item: HclItem): NamedRule {
+    const name = item.keys[0]?.text ?? '';
+    const block = `${resource}${isPrefix ? '_prefix' : ''}`;
+    const fields = fieldsOf(item);
+    const known = resource === 'service' ? ['policy', 'intentions'] : ['policy'];
+    for (const field of fields) if (!known.includes(wordOf(field))) this.#ignored(field);
+    const invalid = (what: string, given: string): string =>
+      `Invalid ${block} ${what}: ${JSON.stringify(given)} for ${JSON.stringify(name)}`;
+
+    const given = this.#text(fields, 'policy');
+    const level = this.#level(given, resource === 'key', invalid('policy', given));
+    if (given !== level && given.toLowerCase() === level) {
+      this.remarks.push(
+        `${block} "${name}" has "${given}", which Consul overrides by any rule for that name in lower case`,
+      );
+    }
+    const rule = { resource, name, isPrefix, level, yields: level !== 'deny' && given !== level };
+
+    const more = resource === 'service' ? this.#text(fields, 'intentions') : '';
+    if (more === '') return rule;
+    const intentions = this.#level(more, false, invalid('intentions policy', more));
+    return intentions === 'deny' || intentions === more ? { ...rule, intentions } : rule;
+  }
+
+  /** The value of a field; '' if it has none. Of several values the last counts, or the strictest in a refused text. */
+  #text(items: readonly HclItem[], field: string): string {
+    const values = items
+      .filter((item) => wordOf(item) === field)
+      .map(({ keys, value }) => {
+        if (keys.length === 1 && typeof value === 'string') return value;
+        this.refusals.push(unparsable(`${field} must be a string`));
+        return 'deny';
+      });
+    if (this.#hasRepeats) return values.filter(Boolean).toSorted((a, b) => rank(a) - rank(b))[0] ?? '';
+    if (new Set(values).size > 1)
+      this.remarks.push(`${field} is set more than once, and only the last value counts`);
+    return values.at(-1) ?? '';
+  }
+
+  /** An invalid level denies. */
+  #level(given: string, mayList: boolean, refusal: string): Level {
+    const level = levels[rank(given)];
+    if (level !== undefined && (mayList || level !== 'list')) return level;
+    this.refusals.push(refusal);
+    return 'deny';
+  }
+
+  #ignored({ keys }: HclItem): void {
+    this.remarks.push(`${JSON.stringify(keys[0]?.text)} is unknown and has no effect`);
   }
 }
 
-function listed(value: unknown): readonly Fields[] {
-  const all: readonly unknown[] = Array.isArray(value) ? value : [value];
-  return all.filter((each): each is Fields => typeof each === 'object' && each !== null);
+/** -1 for what is no level. */
+function rank(given: string): number {
+  return levels.findIndex((each) => each === given.toLowerCase());
 }
 
-/** Of a word that is given several times the last counts. */
-function lastOf(value: unknown): unknown {
-  return Array.isArray(value) ? value.at(-1) : value;
+/** The first key of an item. Go compares it without case, and takes the long s for an s. */
+function wordOf({ keys }: HclItem): string {
+  return (keys[0]?.text ?? '').toLowerCase().replaceAll('\u017F', 's');
 }
 
-function levelOf(given: unknown, mayList: boolean): Level | undefined {
-  if (typeof given !== 'string') return undefined;
-  const level = levels.find((each) => each === given.toLowerCase());
-  return level === 'list' && !mayList ? undefined : level;
+/** The rules of `key "a" {…}` or `key { "a" {…} }`, each with its name as the first key. Undefined for other forms. */
+function labelledItems(item: HclItem): readonly HclItem[] | undefined {
+  const { keys, value } = item;
+  if (keys.length > 1) return [{ ...item, keys: keys.slice(1) }];
+  if (isBody(value)) return value.items;
+  return Array.isArray(value) && value.length === 0 ? [] : undefined;
 }
 
-function describeRule(name: string, fields: Fields): string {
-  return JSON.stringify({ name, ...fields });
+/** The fields of one rule. As in HCL's decoder, a second label is a field, and so is an item that has no block. */
+function fieldsOf(item: HclItem): readonly HclItem[] {
+  const { keys, value } = item;
+  if (keys.length === 2) return [{ ...item, keys: keys.slice(1) }];
+  return isBody(value) ? value.items : [item];
+}
+
+/** Consul's refusal for each `name = …` that repeats one in its block, letter for letter. */
+function* repeatedAttributes(text: string, node: HclNode): Generator<string> {
+  if (typeof node !== 'object') return;
+  if (!isBody(node)) {
+    for (const each of node) yield* repeatedAttributes(text, each);
+    return;
+  }
+  const seen = new Set<string>();
+  for (const { keys, isAssigned, value } of node.items) {
+    yield* repeatedAttributes(text, value);
+    const [key] = keys;
+    if (!isAssigned || key === undefined) continue;
+    const spelling = key.kind === 'string' ? JSON.stringify(key.text) : key.text;
+    if (seen.has(spelling)) {
+      const argument = `The argument ${JSON.stringify(spelling)} at ${placeIn(text, key.at)}`;
+      yield unparsable(`${argument} was already set. Each argument can only be defined once`);
+    }
+    seen.add(spelling);
+  }
+}
+
+function unparsable(why: string): string {
+  return `Failed to parse ACL rules: ${why}`;
 }

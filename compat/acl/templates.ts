@@ -1,31 +1,89 @@
-import { templateRules } from './identities.ts';
+import {
+  exact,
+  isIdentityName,
+  nodeIdentityRules,
+  prefix,
+  rules,
+  serviceIdentityRules,
+} from './identities.ts';
+import type { Rules } from './rules.ts';
 
 /** One of Consul's templated policies. */
 export interface Template {
+  /** The last digit of its `TemplateID`. */
+  readonly number: number;
   readonly description: string;
-  /** Whether it is for one thing, whose name the link gives. */
-  readonly takesName: boolean;
+  /** Which values its variable `name` accepts. Undefined: it has no variable. */
+  readonly isName?: (name: string) => boolean;
+  readonly rules: (name: string) => Rules;
+  /** Consul has removed it. It is not listed, and links to it keep working. */
+  readonly isRetired?: true;
 }
 
-/** By name. */
-export const templates: ReadonlyMap<string, Template> = new Map([
-  ['builtin/service', { takesName: true, description: 'Registers one service, and discovers all others.' }],
-  ['builtin/node', { takesName: true, description: 'Registers one node, and discovers all services.' }],
-  ['builtin/dns', { takesName: false, description: 'Answers questions by DNS.' }],
-  ['builtin/nomad-server', { takesName: false, description: 'For a Nomad server.' }],
-  ['builtin/nomad-client', { takesName: true, description: 'For a Nomad client on one node.' }],
-  ['builtin/api-gateway', { takesName: true, description: 'For one API gateway.' }],
-  ['builtin/workload-identity', { takesName: true, description: 'Writes one workload identity.' }],
-]);
+const readsCatalog = [prefix('node', 'read'), prefix('service', 'read')];
+const nomad = [prefix('agent', 'read'), prefix('node', 'read'), prefix('service', 'write')];
 
-/** The rules of a template for a name, as text. */
-export function templateText(template: string, name: string): string {
-  const { named = [], plain = [] } = templateRules(template, name) ?? {};
-  return [
-    ...[...plain].map(([resource, level]) => `${resource} = "${level}"`),
-    ...named.map(
-      (rule) =>
-        `${rule.resource}${rule.isPrefix ? '_prefix' : ''} "${rule.name}" {\n\tpolicy = "${rule.level}"\n}`,
-    ),
-  ].join('\n');
+/** By name. */
+export const templates: ReadonlyMap<string, Template> = new Map(
+  Object.entries<Template>({
+    'builtin/service': {
+      number: 3,
+      description: 'Registers one service, and discovers all others.',
+      isName: isIdentityName,
+      rules: serviceIdentityRules,
+    },
+    'builtin/node': {
+      number: 4,
+      description: 'Registers one node, and discovers all services.',
+      isName: isIdentityName,
+      rules: nodeIdentityRules,
+    },
+    'builtin/dns': {
+      number: 5,
+      description: 'Responds to DNS queries.',
+      rules: () => rules([...readsCatalog, prefix('query', 'read')]),
+    },
+    'builtin/nomad-server': {
+      number: 6,
+      description: 'For a Nomad server.',
+      rules: () => rules(nomad, { acl: 'write' }),
+    },
+    'builtin/workload-identity': {
+      number: 7,
+      description: 'Writes one workload identity.',
+      isName: isIdentityName,
+      rules: (name) => rules([exact('identity', name, 'write')]),
+      isRetired: true,
+    },
+    'builtin/api-gateway': {
+      number: 8,
+      description: 'For one API gateway.',
+      isName: (name) => name !== '',
+      rules: (name) => rules([...readsCatalog, exact('service', name, 'write')], { mesh: 'read' }),
+    },
+    'builtin/nomad-client': {
+      number: 9,
+      description: 'For a Nomad client.',
+      rules: () => rules([...nomad, prefix('key', 'read')]),
+    },
+  }),
+);
+
+/** Why a template cannot be linked with this value of its variable. */
+export function templateProblem(template: string, name: string): string | undefined {
+  const quoted = JSON.stringify(template);
+  const held = templates.get(template);
+  if (held === undefined) return `no such ACL templated policy with Name ${quoted}`;
+  if (held.isName?.(name) !== false) return undefined;
+  const why =
+    name === ''
+      ? 'name is required'
+      : `${JSON.stringify(name)} is an invalid name. Only lowercase alphanumeric characters, '-' and '_' are allowed`;
+  return `validation error for templated policy ${quoted}: ${why}`;
+}
+
+/** The `TemplateID` of a template; '' for an unknown one. */
+export function templateId(template: string): string {
+  const held = templates.get(template);
+  return held === undefined ? '' : `00000000-0000-0000-0000-00000000000${held.number}`;
 }

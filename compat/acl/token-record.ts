@@ -1,8 +1,9 @@
 import type { Result } from '../../src/kernel/result.ts';
 import { err, ok } from '../../src/kernel/result.ts';
 import { authorizerOf, type Authorizer, type DefaultPolicy } from './authorizer.ts';
-import { globalRules, nodeIdentityRules, serviceIdentityRules, templateRules } from './identities.ts';
-import { parseRules, type Rules } from './rules.ts';
+import { globalRules } from './identities.ts';
+import { readPolicy, type Rules } from './rules.ts';
+import { syntheticPolicies } from './synthetic-policies.ts';
 
 /** What a token or a role grants by name. `datacenters`: empty for all of them. */
 export interface Grants {
@@ -61,9 +62,10 @@ export function rightsOf(
   const here = (datacenters: readonly string[]): boolean =>
     datacenters.length === 0 || datacenters.includes(datacenter);
   if (token.legacyRules !== undefined) {
-    const parsed = parseRules(token.legacyRules);
+    const parsed = readPolicy(token.legacyRules);
     if (!parsed.ok) return err(`the rules of token ${token.accessorId}: ${parsed.error}`);
-    all.push({ ...parsed.value, named: parsed.value.named.map((rule) => ({ ...rule, isPrefix: true })) });
+    const { named, plain } = parsed.value.rules;
+    all.push({ plain, named: named.map((rule) => ({ ...rule, isPrefix: true })) });
   }
   for (const grants of [token, ...roles]) {
     for (const id of grants.policies) {
@@ -75,20 +77,13 @@ export function rightsOf(
       const policy = policies.get(id);
       // Deleted at the source since the token was read.
       if (policy === undefined || !here(policy.datacenters)) continue;
-      const parsed = parseRules(policy.rules);
+      const parsed = readPolicy(policy.rules);
       if (!parsed.ok) return err(`policy ${id}: ${parsed.error}`);
-      all.push(parsed.value);
+      all.push(parsed.value.rules);
     }
-    for (const { name, datacenters } of grants.serviceIdentities) {
-      if (here(datacenters)) all.push(serviceIdentityRules(name));
-    }
-    for (const { name, datacenter: where } of grants.nodeIdentities) {
-      if (where === datacenter) all.push(nodeIdentityRules(name));
-    }
-    for (const { template, name, datacenters } of grants.templatedPolicies) {
-      const rules = here(datacenters) ? templateRules(template, name) : undefined;
-      if (rules !== undefined) all.push(rules);
-    }
+  }
+  for (const { rules, datacenters } of syntheticPolicies([token, ...roles])) {
+    if (here(datacenters)) all.push(rules);
   }
   return ok(authorizerOf(all, defaultPolicy, keyListPolicy));
 }

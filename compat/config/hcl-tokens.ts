@@ -93,7 +93,9 @@ const escapes: Readonly<Record<string, string>> = {
   '\\': '\\',
   '"': '"',
 };
-const codes = /\\(?:x([\da-fA-F]{2})|u([\da-fA-F]{4})|U([\da-fA-F]{8})|([0-7]{3}))/y;
+const codePoint = /\\(?:u[\da-fA-F]{4}|U[\da-fA-F]{8})/y;
+/** As in Go, these escapes are bytes of UTF-8: `\xc3\xa9` is one character. */
+const bytes = /(?:\\(?:x[\da-fA-F]{2}|[0-3][0-7]{2}))+/y;
 
 /** Reads a string in double quotes. As in Consul, text inside `${…}` is kept unchanged, even quotes. */
 function readString(source: string, start: number): { readonly text: string; readonly end: number } {
@@ -122,21 +124,27 @@ function readString(source: string, start: number): { readonly text: string; rea
       at++;
       continue;
     }
-    const simple = escapes[source[at + 1] ?? ''];
-    codes.lastIndex = at;
-    const code = simple === undefined ? codes.exec(source) : null;
-    if (simple === undefined && code === null) fail(at + 1, 'illegal char escape');
-    if (code === null) {
-      text += simple ?? '';
-      at += 2;
-    } else {
-      const hex = code[1] ?? code[2] ?? code[3];
-      const point = hex === undefined ? Number.parseInt(code[4] ?? '0', 8) : Number.parseInt(hex, 16);
-      if (point > 0x10ffff) fail(at, 'illegal char escape');
-      text += String.fromCodePoint(point);
-      at += code[0].length;
-    }
+    const escape = readEscape(source, at);
+    text += escape.text;
+    at += escape.length;
   }
+}
+
+function readEscape(source: string, at: number): { readonly text: string; readonly length: number } {
+  const simple = escapes[source[at + 1] ?? ''];
+  if (simple !== undefined) return { text: simple, length: 2 };
+  const run = match(bytes, source, at);
+  if (run !== undefined) {
+    const values = run
+      .split('\\')
+      .slice(1)
+      .map((each) => Number(each.startsWith('x') ? `0${each}` : `0o${each}`));
+    return { text: Buffer.from(values).toString('utf8'), length: run.length };
+  }
+  const code = match(codePoint, source, at) ?? fail(at + 1, 'illegal char escape');
+  const point = Number.parseInt(code.slice(2), 16);
+  if (point > 0x10ffff) fail(at, 'illegal char escape');
+  return { text: String.fromCodePoint(point), length: code.length };
 }
 
 /**

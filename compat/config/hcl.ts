@@ -23,18 +23,38 @@ export function isHclBlocks(value: readonly unknown[]): boolean {
   return value instanceof HclBlocks;
 }
 
+/** The syntax of a file: every item in order, repeated ones included. */
+export type HclNode = string | number | boolean | readonly HclNode[] | HclBody;
+export interface HclBody {
+  readonly items: readonly HclItem[];
+}
+/** `name = value`, or `name "label" { … }`. */
+export interface HclItem {
+  readonly keys: readonly HclToken[];
+  readonly isAssigned: boolean;
+  readonly value: HclNode;
+}
+
 /** Parses a file. The error starts with line and column: `At 3:7: literal not terminated`. */
 export function parseHcl(source: string): Result<HclObject, string> {
+  const tree = parseHclTree(source);
+  return tree.ok ? ok(objectOf(tree.value)) : tree;
+}
+
+/** As `parseHcl`, without merging items that have the same key. */
+export function parseHclTree(source: string): Result<HclBody, string> {
   try {
-    const parser = new Parser(tokenizeHcl(source));
-    return ok(parser.file());
+    return ok(new Parser(tokenizeHcl(source)).file());
   } catch (error) {
     if (!(error instanceof HclSyntaxError)) throw error;
-    const before = source.slice(0, error.at);
-    const line = before.split('\n').length;
-    const column = error.at - before.lastIndexOf('\n');
-    return err(`At ${line}:${column}: ${error.message}`);
+    return err(`At ${placeIn(source, error.at)}: ${error.message}`);
   }
+}
+
+/** Line and column of an offset, such as `3:7`. */
+export function placeIn(source: string, at: number): string {
+  const before = source.slice(0, at);
+  return `${before.split('\n').length}:${at - before.lastIndexOf('\n')}`;
 }
 
 class Parser {
@@ -45,49 +65,45 @@ class Parser {
     this.#tokens = tokens;
   }
 
-  file(): HclObject {
+  file(): HclBody {
     return this.#body('end');
   }
 
   /** Reads items up to and including the closing token. A comma may follow each item. */
-  #body(until: 'end' | '}'): HclObject {
-    const result: Record<string, HclValue> = {};
+  #body(until: 'end' | '}'): HclBody {
+    const items: HclItem[] = [];
     for (;;) {
       const token = this.#next();
-      if (token.kind === until) return result;
+      if (token.kind === until) return { items };
       if (token.kind === 'end') fail(token, 'object expected closing RBRACE got: EOF');
-      this.#item(token, result);
+      items.push(this.#item(token));
       if (this.#peek().kind === ',') this.#next();
     }
   }
 
-  #item(first: HclToken, into: Record<string, HclValue>): void {
-    const names = [this.#name(first)];
+  #item(first: HclToken): HclItem {
+    const keys = [this.#key(first)];
     for (;;) {
       const token = this.#next();
       if (token.kind === '=') {
-        if (names.length > 1) fail(token, 'nested object expected: LBRACE got: ASSIGN');
-        const value = this.#value(this.#next());
-        put(into, names, value);
-        return;
+        if (keys.length > 1) fail(token, 'nested object expected: LBRACE got: ASSIGN');
+        return { keys, isAssigned: true, value: this.#value(this.#next()) };
       }
-      if (token.kind === '{') {
-        put(into, names, this.#body('}'));
-        return;
-      }
+      if (token.kind === '{') return { keys, isAssigned: false, value: this.#body('}') };
       if (token.kind !== 'name' && token.kind !== 'string') {
-        fail(token, `key '${names.join(' ')}' expected start of object ('{') or assignment ('=')`);
+        const names = keys.map(({ text }) => text).join(' ');
+        fail(token, `key '${names}' expected start of object ('{') or assignment ('=')`);
       }
-      names.push(this.#name(token));
+      keys.push(token);
     }
   }
 
-  #name(token: HclToken): string {
-    if (token.kind === 'name' || token.kind === 'string') return token.text;
+  #key(token: HclToken): HclToken {
+    if (token.kind === 'name' || token.kind === 'string') return token;
     return fail(token, `expected: IDENT | STRING | ASSIGN | LBRACE got: ${describe(token)}`);
   }
 
-  #value(token: HclToken): HclValue {
+  #value(token: HclToken): HclNode {
     switch (token.kind) {
       case 'string':
         return token.text;
@@ -108,8 +124,8 @@ class Parser {
     }
   }
 
-  #list(): readonly HclValue[] {
-    const items: HclValue[] = [];
+  #list(): readonly HclNode[] {
+    const items: HclNode[] = [];
     for (;;) {
       const token = this.#next();
       if (token.kind === ']') return items;
@@ -134,6 +150,22 @@ class Parser {
     if (token.kind !== 'end') this.#position++;
     return token;
   }
+}
+
+function objectOf({ items }: HclBody): HclObject {
+  const result: Record<string, HclValue> = {};
+  for (const { keys, value } of items)
+    put(
+      result,
+      keys.map(({ text }) => text),
+      valueOf(value),
+    );
+  return result;
+}
+
+function valueOf(node: HclNode): HclValue {
+  if (typeof node !== 'object') return node;
+  return 'items' in node ? objectOf(node) : node.map(valueOf);
 }
 
 function put(into: Record<string, HclValue>, names: readonly string[], value: HclValue): void {

@@ -3,6 +3,8 @@ import { canonicalSessionId } from '../../src/state/sessions/id.ts';
 import type { ReadView, Row } from '../../src/state/store.ts';
 import { unseal } from '../../src/state/acl/secrets.ts';
 import { getAcl, type AclEntry, type AclGrants, type AclToken } from '../../src/state/acl/values.ts';
+import { rulesText, type SyntheticPolicy } from '../acl/synthetic-policies.ts';
+import { templateId } from '../acl/templates.ts';
 import { formatGoDuration } from './go-duration.ts';
 import { renderJson, type JsonObject, type JsonValue } from './go-json.ts';
 
@@ -56,6 +58,22 @@ export function policyJson({ row, value }: AclEntry<'policy'>): JsonObject {
   };
 }
 
+/** The policy behind an identity or a template. It is stored nowhere, so its id is made from its rules. */
+export function syntheticPolicyJson({ origin, rules, datacenters }: SyntheticPolicy): JsonObject {
+  const text = rulesText(rules);
+  const id = createHash('sha256').update(text).digest('hex');
+  return {
+    ID: id,
+    Name: `synthetic-policy-${id}`,
+    Description: `synthetic policy generated from ${origin}`,
+    Rules: text,
+    ...some('Datacenters', datacenters),
+    Hash: hashOf([origin, text, datacenters]),
+    CreateIndex: 0,
+    ModifyIndex: 0,
+  };
+}
+
 export function listedPolicyJson(entry: AclEntry<'policy'>): JsonObject {
   const { datacenters } = entry.value;
   const { ID, Name, Description, Hash, CreateIndex, ModifyIndex } = policyJson(entry) as Required<JsonObject>;
@@ -102,7 +120,7 @@ export function bindingRuleJson({ row, value }: AclEntry<'binding-rule'>): JsonO
     Selector: selector,
     BindType: bindType,
     BindName: bindName,
-    ...(bindVarsName === '' ? {} : { BindVars: { Name: bindVarsName } }),
+    ...(bindVarsName === '' ? {} : { BindVars: { name: bindVarsName } }),
     ...indexes(row),
   };
 }
@@ -125,8 +143,9 @@ function grantsJson(view: ReadView, grants: AclGrants, roles: readonly string[] 
     ...some(
       'TemplatedPolicies',
       grants.templatedPolicies.map(({ template, name, datacenters }) => ({
+        ...given('TemplateID', templateId(template)),
         TemplateName: template,
-        ...(name === '' ? {} : { TemplateVariables: { Name: name } }),
+        ...(name === '' ? {} : { TemplateVariables: { name } }),
         ...some('Datacenters', datacenters),
       })),
     ),

@@ -41,7 +41,7 @@ export const knownDifferences = {
   },
   'acl-missing': {
     area: 'Access control',
-    subject: 'A token or policy that does not exist',
+    subject: 'A policy that does not exist',
     consul: 'It is answered 403 `ACL not found`.',
     gateway: 'It is answered 404; the text still has these words.',
     why: 'So do newer versions of Consul.',

@@ -3,7 +3,7 @@ import type { AclBindingRule } from '../../../src/state/acl/values.ts';
 import { compileFilter } from '../../filter/filter.ts';
 import { parseInterpolated } from '../../prepared-query/interpolation.ts';
 import { isIdentityName } from '../identities.ts';
-import { templates } from '../templates.ts';
+import { templateProblem, templates } from '../templates.ts';
 import type { Identity, LoginMethod } from './identity.ts';
 
 const bindTypes = ['service', 'role', 'node', 'policy', 'templated-policy'] as const;
@@ -27,15 +27,11 @@ export function ruleProblem(rule: AclBindingRule, method: LoginMethod): string |
   const selects = compileFilter(selector, method.shape);
   if (!selects.ok) return `invalid Selector: ${selects.error.text}`;
   const anybody = { variables: Object.fromEntries(method.variables.map((name) => [name, 'x'])), fields: {} };
-  for (const [field, text] of [
-    ['BindName', bindName],
-    ['BindVars', bindVarsName],
-  ] as const) {
-    const filled = text === '' ? ok('x') : fill(text, anybody);
-    if (!filled.ok) return `invalid ${field}: ${filled.error}`;
-    if (field === 'BindName' && !isNameOf(bindType as BindType, filled.value)) return 'invalid BindName';
+  if (bindVarsName !== '' && bindType !== 'templated-policy') {
+    return 'BindVars cannot be set when bind type is not templated-policy.';
   }
-  return undefined;
+  const bound = boundBy(rule, anybody);
+  return bound.ok ? undefined : `invalid BindName or BindVars: ${bound.error}`;
 }
 
 /** What all rules together give. The error is that of a name that makes no sense. */
@@ -45,25 +41,32 @@ export function bind(
   identity: Identity,
 ): Result<readonly Bound[], string> {
   const all: Bound[] = [];
-  for (const { selector, bindType, bindName, bindVarsName } of rules) {
-    const selects = compileFilter(selector, method.shape);
+  for (const rule of rules) {
+    const selects = compileFilter(rule.selector, method.shape);
     if (!selects.ok || !selects.value(identity.fields)) continue;
-    const [name, variable] = [
-      fill(bindName, identity),
-      bindVarsName === '' ? ok('') : fill(bindVarsName, identity),
-    ];
-    const type = bindType as BindType;
-    if (!name.ok || !isNameOf(type, name.value)) {
-      const computed = JSON.stringify(name.ok ? name.value : bindName);
-      return err(`computed ${JSON.stringify(type)} bind name for bind target is invalid: ${computed}`);
-    }
-    const needsVariable = type === 'templated-policy' && templates.get(name.value)?.takesName === true;
-    if (!variable.ok || ((needsVariable || variable.value !== '') && !isIdentityName(variable.value))) {
-      return err(`computed variables of ${JSON.stringify(name.value)} are invalid`);
-    }
-    all.push({ type, name: name.value, variable: variable.value });
+    const bound = boundBy(rule, identity);
+    if (!bound.ok) return bound;
+    all.push(bound.value);
   }
   return ok(all);
+}
+
+function boundBy(
+  { bindType, bindName, bindVarsName }: AclBindingRule,
+  identity: Identity,
+): Result<Bound, string> {
+  const type = bindType as BindType;
+  // The name of a template is literal: a claim must not choose between `builtin/dns` and `builtin/nomad-server`.
+  const name = type === 'templated-policy' ? ok(bindName) : fill(bindName, identity);
+  if (!name.ok) return name;
+  const hasSlashOfClaim = name.value.split('/').length > bindName.split('/').length;
+  if (!isNameOf(type, name.value) || hasSlashOfClaim)
+    return err(`invalid bind name: ${JSON.stringify(name.value)}`);
+  if (type !== 'templated-policy') return ok({ type, name: name.value, variable: '' });
+  const variable = bindVarsName === '' ? ok('') : fill(bindVarsName, identity);
+  if (!variable.ok) return variable;
+  const problem = templateProblem(bindName, variable.value);
+  return problem === undefined ? ok({ type, name: bindName, variable: variable.value }) : err(problem);
 }
 
 /** Names are lower case, whatever the identity has. */
@@ -76,5 +79,5 @@ function fill(text: string, { variables }: Identity): Result<string, string> {
 function isNameOf(type: BindType, name: string): boolean {
   if (type === 'service' || type === 'node') return isIdentityName(name);
   if (type === 'templated-policy') return templates.has(name);
-  return name.length <= 256 && /^[\w/-]+$/.test(name);
+  return name.length <= 256 && /^[\w/-]+$/.test(name) && !name.startsWith('builtin/');
 }

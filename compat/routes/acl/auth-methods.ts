@@ -5,7 +5,7 @@ import { isJsonObject, renderJson, type JsonValue } from '../../wire/go-json.ts'
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { atServer } from './at-server.ts';
 import { changing, listing, needsAcl, refusedWrite, removing, showing } from './common.ts';
-import { bodyFields, decodeAclBody, lifeNsMax, lifeNsMin } from './decode.ts';
+import { bodyFields, decodeAclBody, lifeNsMin } from './decode.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import type { Route } from '../route.ts';
@@ -73,9 +73,8 @@ function sorted(value: JsonValue): JsonValue {
 }
 
 function lifeProblem({ maxTokenTtlNs: ns }: AclAuthMethod): string | undefined {
-  const life = `MaxTokenTTL ${formatGoDuration(ns)}`;
-  if (ns !== 0 && ns < lifeNsMin) return `${life} cannot be less than ${formatGoDuration(lifeNsMin)}`;
-  return ns > lifeNsMax ? `${life} cannot be more than ${formatGoDuration(lifeNsMax)}` : undefined;
+  if (ns === 0 || ns >= lifeNsMin) return undefined;
+  return `MaxTokenTTL ${formatGoDuration(ns)} cannot be less than ${formatGoDuration(lifeNsMin)}`;
 }
 
 async function contentProblem(method: AclAuthMethod, acl: AclPort): Promise<string | undefined> {

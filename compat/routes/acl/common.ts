@@ -21,7 +21,7 @@ import { refusalReply } from '../../wire/refusal-reply.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
-import { deferredReply, unansweredHeaders } from '../deferred-reply.ts';
+import { deferredReply, failedRead, unansweredHeaders } from '../deferred-reply.ts';
 import { denied, type Guard } from '../rights.ts';
 import type { Handler } from '../route.ts';
 
@@ -148,21 +148,24 @@ export interface Shown<T extends AclTable> {
   readonly key: string;
   readonly find: (view: ReadView) => AclEntry<T> | undefined;
   readonly render: (view: ReadView, entry: AclEntry<T>) => JsonValue;
-  /** The text of the 404. */
+  /** The text of the refusal if there is no such thing. */
   readonly missing: string;
+  /** Default: 404. */
+  readonly missingStatus?: 403;
 }
 
 /** One thing. What is missing here may have been made elsewhere a moment ago, so this gateway then catches up first. */
 export function showing<T extends AclTable>(
   { query }: ApiRequest,
   { view, acl }: RouteContext,
-  { key, find, render, missing }: Shown<T>,
+  { key, find, render, missing, missingStatus }: Shown<T>,
 ): Read | DeferredReply {
   const pretty = query.has('pretty');
   const answer = (now: ReadView): Answer => {
     const entry = find(now);
     const index = now.tableIndex(Kind.acl);
-    if (entry === undefined) return { status: 404, body: missing, contentType: textType, index };
+    if (entry === undefined)
+      return { status: missingStatus ?? 404, body: missing, contentType: textType, index };
     return { status: 200, body: jsonBody(render(now, entry), pretty), contentType: jsonType, index };
   };
   if (acl !== undefined && !acl.isAlone && find(view) === undefined) {
@@ -171,6 +174,11 @@ export function showing<T extends AclTable>(
       return freshReply(answer(view));
     });
     return { kind: 'deferred', reply: later };
+  }
+  // As in Consul, a blocking query waits for a missing policy, but not for a missing token.
+  if (find(view) === undefined) {
+    if (missingStatus !== undefined) return failedRead(missingStatus, missing);
+    if (!query.has('index')) return deferredReply(failure(404, missing));
   }
   return {
     kind: 'read',

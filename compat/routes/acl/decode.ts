@@ -2,7 +2,8 @@ import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import type { AclGrantsOrder, AclLink } from '../../../src/state/acl/links.ts';
 import { canonicalSessionId } from '../../../src/state/sessions/id.ts';
 import { isIdentityName } from '../../acl/identities.ts';
-import { templates } from '../../acl/templates.ts';
+import { distinctTemplatedPolicies, mergedServiceIdentities } from '../../acl/synthetic-policies.ts';
+import { templateProblem } from '../../acl/templates.ts';
 import { nsPerSecond } from '../../wire/go-duration.ts';
 import { GoFields, isJsonObject, type JsonValue } from '../../wire/go-json.ts';
 import { failure, type Reply } from '../../wire/http.ts';
@@ -10,9 +11,8 @@ import { decodeJsonBody } from '../../wire/json-body.ts';
 
 // Bodies of requests that change access control lists. Refusals have the newest Consul's words.
 
-/** Consul's limits for the life of a token that expires. */
+/** Consul's lower limit for the life of a token that expires. */
 export const lifeNsMin = 60 * nsPerSecond;
-export const lifeNsMax = 24 * 3600 * nsPerSecond;
 
 const links = ['ID', 'Name'];
 const grantFields = ['Policies', 'ServiceIdentities', 'NodeIdentities', 'TemplatedPolicies'];
@@ -75,7 +75,7 @@ export function decodeGrants(
   on: 'token' | 'role',
   isLocal: boolean,
 ): Result<AclGrantsOrder, string> {
-  const serviceIdentities = merged(
+  const serviceIdentities = mergedServiceIdentities(
     itemsOf(fields, 'ServiceIdentities', (item) => ({
       name: item.string('ServiceName'),
       datacenters: item.strings('Datacenters'),
@@ -87,7 +87,7 @@ export function decodeGrants(
       datacenter: item.string('Datacenter'),
     })),
   );
-  const templatedPolicies = itemsOf(fields, 'TemplatedPolicies', (item) => ({
+  const templated = itemsOf(fields, 'TemplatedPolicies', (item) => ({
     template: item.string('TemplateName'),
     name: item.object('ACLTemplatedPolicyVariables', 'TemplateVariables')?.string('Name') ?? '',
     datacenters: item.strings('Datacenters'),
@@ -95,22 +95,10 @@ export function decodeGrants(
   const problem =
     serviceIdentities.map((each) => serviceProblem(each, on, isLocal)).find(Boolean) ??
     nodeIdentities.map((each) => nodeProblem(each, on)).find(Boolean) ??
-    templatedPolicies.map(templateProblem).find(Boolean);
+    templated.map((each) => templatedProblem(each, on)).find(Boolean);
   if (problem !== undefined) return err(problem);
+  const templatedPolicies = distinctTemplatedPolicies(templated);
   return ok({ policies: linksOf(fields, 'Policies'), serviceIdentities, nodeIdentities, templatedPolicies });
-}
-
-/** Each service once, in the order of their names. One that is given without datacenters counts in all. */
-function merged(identities: AclGrantsOrder['serviceIdentities']): AclGrantsOrder['serviceIdentities'] {
-  const byName = new Map<string, readonly string[]>();
-  for (const { name, datacenters } of identities) {
-    const held = byName.get(name);
-    const isEverywhere = datacenters.length === 0 || held?.length === 0;
-    byName.set(name, isEverywhere ? [] : [...new Set([...(held ?? []), ...datacenters])].toSorted());
-  }
-  return [...byName]
-    .map(([name, datacenters]) => ({ name, datacenters }))
-    .toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 function unique(identities: AclGrantsOrder['nodeIdentities']): AclGrantsOrder['nodeIdentities'] {
@@ -126,7 +114,7 @@ function serviceProblem(
   if (name === '') return `Service identity is missing the service name field on this ${on}`;
   const quoted = JSON.stringify(name);
   if (!isIdentityName(name)) {
-    return `Service identity ${quoted} has an invalid name. Only alphanumeric characters, '-' and '_' are allowed`;
+    return `Service identity ${quoted} has an invalid name. Only lowercase alphanumeric characters, '-' and '_' are allowed`;
   }
   return isLocal && datacenters.length > 0
     ? `Service identity ${quoted} cannot specify a list of datacenters on a local token`
@@ -141,20 +129,15 @@ function nodeProblem(
   if (datacenter === '') return `Node identity is missing the datacenter field on this ${on}`;
   return isIdentityName(name)
     ? undefined
-    : "Node identity has an invalid name. Only alphanumeric characters, '-' and '_' are allowed";
+    : "Node identity has an invalid name. Only lowercase alphanumeric characters, '-' and '_' are allowed";
 }
 
-function templateProblem({
-  template,
-  name,
-}: AclGrantsOrder['templatedPolicies'][number]): string | undefined {
-  if (template === '') return 'templated policy is missing the template name field';
-  const held = templates.get(template);
-  if (held === undefined) return `no such ACL templated policy with Name ${JSON.stringify(template)}`;
-  if (!held.takesName) return undefined;
-  return isIdentityName(name)
-    ? undefined
-    : `templated policy ${JSON.stringify(template)} needs TemplateVariables with a valid Name`;
+function templatedProblem(
+  { template, name }: AclGrantsOrder['templatedPolicies'][number],
+  on: string,
+): string | undefined {
+  if (template === '') return `templated policy is missing the template name field on this ${on}`;
+  return templateProblem(template, name);
 }
 
 /** The objects of a list, read as Go reads them. What is wrong in one is wrong with the whole: it could take rights away. */

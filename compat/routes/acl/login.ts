@@ -10,6 +10,7 @@ import type { ReadView } from '../../../src/state/store.ts';
 import { incompleteText } from '../../acl/fleet-access.ts';
 import type { Bound } from '../../acl/login/binding.ts';
 import type { Identity } from '../../acl/login/identity.ts';
+import { distinctTemplatedPolicies, mergedServiceIdentities } from '../../acl/synthetic-policies.ts';
 import { tokenJson } from '../../wire/acl-json.ts';
 import { nsPerMs } from '../../wire/go-duration.ts';
 import { renderJson } from '../../wire/go-json.ts';
@@ -37,7 +38,8 @@ async function loginRoute(request: ApiRequest, context: RouteContext, acl: AclPo
   const problem =
     getAcl(view, 'auth-method', name) === undefined && name !== '' ? await acl.catchUp() : undefined;
   const method = getAcl(view, 'auth-method', name)?.value;
-  if (method === undefined) return missing(problem, failure(403, 'ACL not found'));
+  if (method === undefined)
+    return missing(problem, failure(403, `ACL not found: auth method ${JSON.stringify(name)} not found`));
   const methods = await acl.loginMethods();
   const opened = methods.open(method);
   if (!opened.ok) return failure(500, opened.error);
@@ -127,13 +129,15 @@ function grantsOf(
   const grants = {
     roles: existing('role'),
     policies: existing('policy'),
-    serviceIdentities: of('service').map(({ name }) => ({ name, datacenters: [] })),
+    serviceIdentities: mergedServiceIdentities(of('service').map(({ name }) => ({ name, datacenters: [] }))),
     nodeIdentities: of('node').map(({ name }) => ({ name, datacenter })),
-    templatedPolicies: of('templated-policy').map((each) => ({
-      template: each.name,
-      name: each.variable,
-      datacenters: [],
-    })),
+    templatedPolicies: distinctTemplatedPolicies(
+      of('templated-policy').map(({ name, variable }) => ({
+        template: name,
+        name: variable,
+        datacenters: [],
+      })),
+    ),
   };
   return Object.values(grants).every((each) => each.length === 0) ? undefined : grants;
 }
@@ -142,11 +146,11 @@ function grantsOf(
 async function logoutRoute(request: ApiRequest, context: RouteContext, acl: AclPort): Promise<Reply> {
   const secret = request.token === anonymousSecret ? '' : request.token;
   const { view } = context;
-  const problem =
-    secret !== '' && findAcl(view, 'token', secret) === undefined ? await acl.catchUp() : undefined;
-  const held = secret === '' ? undefined : findAcl(view, 'token', secret)?.value;
-  if (held === undefined) return missing(problem, failure(401, 'Supplied token does not exist'));
-  if (held.authMethod === '') return failure(403, 'Permission denied: the token was not made by a login');
+  if (secret === '') return failure(401, 'Supplied token does not exist');
+  const problem = findAcl(view, 'token', secret) === undefined ? await acl.catchUp() : undefined;
+  const held = findAcl(view, 'token', secret)?.value;
+  if (held === undefined) return missing(problem, failure(403, 'ACL not found'));
+  if (held.authMethod === '') return failure(403, "Permission denied: token wasn't created via login");
   return removing(request, context, acl, { table: 'token', id: held.accessorId });
 }
 

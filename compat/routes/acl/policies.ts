@@ -60,7 +60,9 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
     datacenters: fields.strings('Datacenters'),
   };
   if (fields.problem !== undefined) return failure(400, `Policy decoding failed: ${fields.problem}`);
-  const problem = (id === '' ? undefined : lookupProblem(id)) ?? contentProblem(policy);
+  const problem =
+    (id === '' ? undefined : lookupProblem(id)) ??
+    contentProblem(policy, getAcl(context.view, 'policy', policy.id)?.value.name);
   if (problem !== undefined) return problem;
   const refusal = await refusedWrite(acl, { kind: 'acl-policy-put', policy, isNew: id === '' });
   if (refusal !== undefined) return refusal;
@@ -70,11 +72,15 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
     : json(policyJson(made), query.has('pretty'));
 }
 
-function contentProblem({ id, name, rules }: AclPolicy): Reply | undefined {
+function contentProblem({ id, name, rules }: AclPolicy, heldName: string | undefined): Reply | undefined {
   if (name === '') return failure(500, 'Invalid Policy: no Name is set');
-  if (name.length > 128 || !/^[\w-]+(\/[\w-]+)?$/.test(name)) {
-    const allowed = "Only alphanumeric characters, a single '/', '-' and '_' are allowed";
-    return failure(500, `Invalid Policy: invalid Name. ${allowed}`);
+  const invalid = (why: string): Reply => failure(500, `Invalid Policy: invalid Name. ${why}`);
+  if (name.length > 128) return invalid('Length must be greater than 0 and less than 128');
+  // A policy that an earlier release stored under such a name can still be updated.
+  if (name !== heldName && /^(?:builtin)?\//.test(name))
+    return invalid("Names cannot be prefixed with '/' or 'builtin/'");
+  if (!/^[\w-]+\/?[\w-]*$/.test(name)) {
+    return invalid("Only alphanumeric characters, a single '/', '-' and '_' are allowed");
   }
   // What Consul wrote into these before may be more than is parsed here; they cannot be changed anyway.
   const parsed = builtInPolicies.some((each) => each.id === id) ? undefined : parseRules(rules);

@@ -1,18 +1,19 @@
 import { getAcl } from '../../../src/state/acl/values.ts';
 import { levels, namedResources, plainResources, type Level } from '../../acl/rules.ts';
 import type { Access } from '../../acl/authorizer.ts';
-import { isIdentityName } from '../../acl/identities.ts';
-import { templates, templateText } from '../../acl/templates.ts';
-import { tokenJson } from '../../wire/acl-json.ts';
+import { rulesText } from '../../acl/synthetic-policies.ts';
+import { templateProblem, templates, type Template } from '../../acl/templates.ts';
+import { syntheticPolicyJson, tokenJson } from '../../wire/acl-json.ts';
 import { GoFields, goKind, type JsonObject, type JsonValue } from '../../wire/go-json.ts';
 import { goTimeMs } from '../../wire/go-time.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { decodeJsonBody } from '../../wire/json-body.ts';
 import { atServer } from './at-server.ts';
-import { changing, needsAcl, needsAclOn, needsAclRead, refusedWrite } from './common.ts';
+import { changing, needsAclOn, needsAclRead, refusedWrite } from './common.ts';
 import { decodeAclBody } from './decode.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
+import { isOtherDatacenter } from '../datacenter.ts';
 import type { Route } from '../route.ts';
 import { uuidProblem } from '../../../src/state/sessions/id.ts';
 
@@ -41,6 +42,21 @@ async function bootstrapRoute(request: ApiRequest, context: RouteContext, acl: A
   const made = getAcl(context.view, 'token', accessorId);
   if (made === undefined) return failure(500, 'the token was deleted at the same time');
   return json({ ID: secretId, ...tokenJson(context.view, made, true) }, query.has('pretty'));
+}
+
+/**
+ * Nobody bootstraps a secondary datacenter of Consul, so its operators do not expect this endpoint to be open. Once the
+ * fleet has ACLs of its own, the reset index guards it.
+ */
+function refusalInSecondary(request: ApiRequest, context: RouteContext): Reply | undefined {
+  const { datacenter, primaryDatacenter = datacenter } = context.gateway;
+  if (primaryDatacenter === datacenter || isOtherDatacenter(request, context)) return undefined;
+  if (getAcl(context.view, 'bootstrap', '') !== undefined) return undefined;
+  return failure(
+    500,
+    `ACLs cannot be bootstrapped in ${datacenter}, because primary_datacenter is ${primaryDatacenter}. Gateways do not ` +
+      'replicate ACLs between datacenters: set acl.tokens.initial_management to give this one its own',
+  );
 }
 
 /** GET /v1/acl/replication — Consul's secondary datacenters copy ACLs; here a fleet has one replicated state. */
@@ -80,7 +96,7 @@ function authorizeRoute({ body, caller, query }: ApiRequest): RouteResult {
     const fields = new GoFields(item, 'ACLAuthorizationRequest');
     const [resource, segment, access] = ['Resource', 'Segment', 'Access'].map((name) => fields.string(name));
     if (fields.problem !== undefined) return undecodable(fields.problem);
-    const allowed = isAllowed(caller.rights, resource ?? '', segment ?? '', access ?? '');
+    const allowed = isAllowed(caller.rights, resource ?? '', segment ?? '', (access ?? '').toLowerCase());
     if (typeof allowed === 'string') return failure(400, allowed);
     answers.push({
       Resource: resource ?? '',
@@ -104,6 +120,7 @@ function isAllowed(
   if (named === undefined && plain === undefined && resource !== 'intention') {
     return `Invalid ACL resource requested: ${JSON.stringify(resource)}`;
   }
+  if (resource === 'key' && access === 'write-prefix') return rights.allowsKeyTree(segment);
   const level = levels.find((each): each is Exclude<Level, 'deny'> => each === access && each !== 'deny');
   if (level === undefined || (level === 'list' && resource !== 'key')) {
     return `Invalid access level for ${resource} resource: ${access}`;
@@ -113,61 +130,52 @@ function isAllowed(
   return plain === undefined ? rights.allowsIntentions(segment, simple) : rights.allowsPlain(plain, simple);
 }
 
-function templateJson(name: string): JsonObject {
-  const { description = '', takesName = false } = templates.get(name) ?? {};
+function templateJson(name: string, { description, isName, rules }: Template): JsonObject {
   const schema = { type: 'object', properties: { name: { type: 'string' } }, required: ['name'] };
   return {
     TemplateName: name,
-    Schema: takesName ? JSON.stringify(schema) : '',
-    Template: templateText(name, '{{.Name}}'),
+    Schema: isName === undefined ? '' : JSON.stringify(schema),
+    Template: rulesText(rules('{{.Name}}')),
     Description: description,
   };
 }
 
 function templatesRoute({ query }: ApiRequest): RouteResult {
-  const all = Object.fromEntries([...templates.keys()].map((name) => [name, templateJson(name)]));
+  const listed = [...templates]
+    .filter(([, { isRetired }]) => isRetired !== true)
+    .toSorted(([a], [b]) => (a < b ? -1 : 1));
+  const all = Object.fromEntries(listed.map(([name, template]) => [name, templateJson(name, template)]));
   return json(all, query.has('pretty'));
 }
 
 function templateRoute({ rest: name, query }: ApiRequest): RouteResult {
   if (name === '') return failure(400, 'Missing templated policy Name');
-  return templates.has(name) ? json(templateJson(name), query.has('pretty')) : unknownTemplate(name);
+  const held = templates.get(name);
+  if (held === undefined) return failure(400, `Invalid templated policy Name: ${name}`);
+  return json(templateJson(name, held), query.has('pretty'));
 }
 
 /** POST /v1/acl/templated-policy/preview/:name — the policy that a template makes of a name. */
 function previewRoute({ rest: template, body, query }: ApiRequest): RouteResult {
   const held = templates.get(template);
-  if (held === undefined) return unknownTemplate(template);
+  if (held === undefined) return failure(400, `templated policy ${JSON.stringify(template)} does not exist`);
   const decoded =
     body.length === 0 ? undefined : decodeAclBody(body, 'Failed to decode request body', ['Name']);
   if (decoded?.ok === false) return decoded.error;
   const name = decoded?.value.string('Name') ?? '';
-  if (held.takesName && !isIdentityName(name)) {
-    return failure(400, `templated policy ${JSON.stringify(template)} needs a valid Name`);
-  }
-  const shown = {
-    ID: '',
-    Name: `synthetic-policy-${template}`,
-    Description: `generated from ${template}`,
-    Rules: templateText(template, name),
-    Hash: '',
-    CreateIndex: 0,
-    ModifyIndex: 0,
-  };
-  return json(shown, query.has('pretty'));
+  const problem = templateProblem(template, name);
+  if (problem !== undefined) return failure(400, problem);
+  const policy = { origin: `templated policy: ${template}`, rules: held.rules(name), datacenters: [] };
+  return json(syntheticPolicyJson(policy), query.has('pretty'));
 }
 
-function unknownTemplate(name: string): Reply {
-  return failure(404, `Invalid templated policy Name: ${JSON.stringify(name)}`);
-}
-
-const read = { guard: needsAcl, common: 'read', state: 'same' } as const satisfies Partial<Route>;
+const read = { guard: needsAclRead, common: 'read', state: 'same' } as const satisfies Partial<Route>;
 
 export const aclSystemRoutes: readonly Route[] = [
   atServer({
     path: '/v1/acl/bootstrap',
     methods: { PUT: changing(bootstrapRoute) },
-    guard: needsAclOn,
+    guard: (request, context) => needsAclOn(request, context) ?? refusalInSecondary(request, context),
     ignoresToken: true,
     common: 'dc',
     state: 'same',

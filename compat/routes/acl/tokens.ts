@@ -11,14 +11,21 @@ import {
 } from '../../../src/state/acl/values.ts';
 import { canonicalSessionId, uuidProblem } from '../../../src/state/sessions/id.ts';
 import type { ReadView } from '../../../src/state/store.ts';
-import { listedTokenJson, policyJson, roleJson, tokenJson } from '../../wire/acl-json.ts';
+import { syntheticPolicies } from '../../acl/synthetic-policies.ts';
+import {
+  listedTokenJson,
+  policyJson,
+  roleJson,
+  syntheticPolicyJson,
+  tokenJson,
+} from '../../wire/acl-json.ts';
 import { formatGoDuration, nsPerMs } from '../../wire/go-duration.ts';
 import type { GoFields, JsonObject } from '../../wire/go-json.ts';
 import { goTimeMs, parseGoTime } from '../../wire/go-time.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { atServer } from './at-server.ts';
 import { changing, tokenListing, needsAcl, needsAclOn, refusedWrite, removing, showing } from './common.ts';
-import { bodyFields, decodeAclBody, decodeGrants, lifeNsMax, lifeNsMin, linksOf, sameId } from './decode.ts';
+import { bodyFields, decodeAclBody, decodeGrants, lifeNsMin, linksOf, sameId } from './decode.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import { failedRead } from '../deferred-reply.ts';
@@ -27,16 +34,21 @@ import type { Route } from '../route.ts';
 
 const reservedIds = '00000000-0000-0000-0000-0000000000';
 
+/** Clients log in again when they see its last three words. */
+const missing = 'token does not exist: ACL not found';
+
 const missingId = failure(400, 'Missing token AccessorID');
 
 function listRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const { query, caller } = request;
   const filters = ['policy', 'role', 'authmethod', 'servicename'].filter((name) => query.get(name) !== '');
   if (filters.length > 1) {
-    return failedRead(500, 'can only filter by one of policy, role, servicename, or methodName at a time');
+    return failedRead(500, 'can only filter by one of policy, role, serviceName, or methodName at a time');
   }
   const [by = ''] = filters;
   const wanted = query.get(by);
+  const problem = by === 'policy' || by === 'role' ? uuidProblem(wanted) : undefined;
+  if (problem !== undefined) return failedRead(500, `failed acl token lookup: index error: ${problem}`);
   const mayChange = caller.rights.allowsPlain('acl', 'write');
   const key = `tokens:${mayChange}:${by}:${wanted}`;
   return tokenListing(request, key, (view, entry) => {
@@ -48,7 +60,10 @@ function listRoute(request: ApiRequest, context: RouteContext): RouteResult {
 
 function grants(view: ReadView, token: AclToken, by: string, wanted: string): boolean {
   if (by === 'authmethod') return token.authMethod.toLowerCase() === wanted.toLowerCase();
-  if (by === 'servicename') return token.serviceIdentities.some(({ name }) => name === wanted);
+  if (by === 'servicename') {
+    const templated = token.templatedPolicies.filter(({ template }) => template === 'builtin/service');
+    return [...token.serviceIdentities, ...templated].some(({ name }) => name === wanted.toLowerCase());
+  }
   const ids = by === 'role' ? token.roles : token.policies;
   return ids.some((id) => sameId(id, wanted) && getAcl(view, by as 'role' | 'policy', id) !== undefined);
 }
@@ -59,71 +74,53 @@ function readRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const problem = uuidProblem(id);
   if (problem !== undefined) return failedRead(500, `failed acl token lookup: index error: ${problem}`);
   const mayChange = caller.rights.allowsPlain('acl', 'write');
-  return showToken(request, context, {
-    key: `token:${mayChange}:${canonicalSessionId(id)}`,
-    find: (view) => getAcl(view, 'token', id),
-    showsSecret: mayChange,
-    missing: 'Requested token does not exist: ACL not found',
+  const isExpanded = request.query.has('expanded');
+  return showing(request, context, {
+    key: `token:${isExpanded}:${mayChange}:${canonicalSessionId(id)}`,
+    find: (view) => unexpired(view, getAcl(view, 'token', id), context),
+    render: (view, entry) => ({
+      ...(isExpanded ? expansion(view, entry.value, context) : {}),
+      ...tokenJson(view, entry, mayChange),
+    }),
+    missing,
+    missingStatus: 403,
   });
 }
 
-/** GET /v1/acl/token/self — the caller's own token with its secret, which takes no right. */
+/** GET /v1/acl/token/self — the caller's own token. It needs no permission, so it is never expanded with rules. */
 function selfRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const { token: secret, caller } = request;
-  const missing = 'Supplied token does not exist';
   // Where nobody can tell now, that is the answer; a token that does not exist is said to be missing.
   if (caller.refusal?.status === 500) return refusalOf(caller) ?? failure(500, '');
-  if (secret === '') return failure(404, missing);
-  return showToken(request, context, {
+  if (secret === '') return failedRead(403, missing);
+  return showing(request, context, {
     key: `self:${digestOf(secret)}`,
+    find: (view) => unexpired(view, findAcl(view, 'token', secret), context),
     // The request has the secret, so this needs no server.
-    find: (view) => {
-      const entry = findAcl(view, 'token', secret);
-      return entry && { ...entry, value: { ...entry.value, secretId: secret } };
-    },
-    showsSecret: true,
+    render: (view, entry) => tokenJson(view, { ...entry, value: { ...entry.value, secretId: secret } }, true),
     missing,
+    missingStatus: 403,
   });
 }
 
-function showToken(
-  request: ApiRequest,
-  context: RouteContext,
-  {
-    key,
-    find,
-    showsSecret,
-    missing,
-  }: {
-    readonly key: string;
-    readonly find: (view: ReadView) => AclEntry<'token'> | undefined;
-    readonly showsSecret: boolean;
-    readonly missing: string;
-  },
-): RouteResult {
-  const expanded = request.query.has('expanded');
-  return showing(request, context, {
-    key: `${expanded ? 'expanded:' : ''}${key}`,
-    missing,
-    find: (view) => {
-      const entry = find(view);
-      return entry === undefined || isOver(view, entry.value, context.nowMs()) ? undefined : entry;
-    },
-    render: (view, entry) => ({
-      ...(expanded ? expansion(view, entry.value, context) : {}),
-      ...tokenJson(view, entry, showsSecret),
-    }),
-  });
+function unexpired(
+  view: ReadView,
+  entry: AclEntry<'token'> | undefined,
+  { nowMs }: RouteContext,
+): AclEntry<'token'> | undefined {
+  return entry === undefined || isOver(view, entry.value, nowMs()) ? undefined : entry;
 }
 
 /** All policies and roles behind a token, for `consul acl token read -expanded`. */
 function expansion(view: ReadView, token: AclToken, { acl, gateway }: RouteContext): JsonObject {
   const roles = token.roles.flatMap((id) => getAcl(view, 'role', id) ?? []);
-  const ids = new Set([token, ...roles.map(({ value }) => value)].flatMap(({ policies }) => policies));
+  const all = [token, ...roles.map(({ value }) => value)];
+  const ids = new Set(all.flatMap(({ policies }) => policies));
   const policies = [...ids].flatMap((id) => getAcl(view, 'policy', id) ?? []);
+  const shown = [...policies.map(policyJson), ...syntheticPolicies(all).map(syntheticPolicyJson)];
   return {
-    ExpandedPolicies: policies.map(policyJson),
-    ExpandedRoles: roles.map((role) => roleJson(view, role)),
+    ExpandedPolicies: shown.length === 0 ? null : shown,
+    ExpandedRoles: roles.length === 0 ? null : roles.map((role) => roleJson(view, role)),
     NamespaceDefaultPolicyIDs: null,
     NamespaceDefaultRoleIDs: null,
     AgentACLDefaultPolicy: acl?.defaultPolicy ?? '',
@@ -142,6 +139,7 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
   if (id !== '' && given !== '' && !sameId(id, given)) {
     return failure(400, 'Token Accessor ID in URL and payload do not match');
   }
+  if (fields.string('Rules') !== '') fields.fail('json: unknown field "Rules"');
   const order = orderOf(fields, id, context);
   if (fields.problem !== undefined) return failure(400, `Token decoding failed: ${fields.problem}`);
   return order.ok ? store(request, context, acl, order.value) : failure(500, order.error);
@@ -166,8 +164,7 @@ function orderOf(
   // The gateway that decides gets the secret sealed, and cannot compare it with accessors.
   if (isNew && getAcl(view, 'token', secretId) !== undefined)
     return err('Invalid Token: SecretID is already in use');
-  if (isNew && authMethod !== '') return err('AuthMethod field is disallowed outside of Login');
-  if (fields.string('Rules') !== '') return err('Rules cannot be specified for this token');
+  if (isNew && authMethod !== '') return err('AuthMethod field is disallowed outside of login');
   if (!life.ok) return life;
   if (!grantsOrder.ok) return grantsOrder;
   return ok({
@@ -219,9 +216,6 @@ function lifeOf(fields: GoFields, nowMs: number, isNew: boolean): Result<Life, s
   const was = `in the future (was ${formatGoDuration(lifeNs)})`;
   if (isNew && lifeNs < lifeNsMin) {
     return err(`ExpirationTime cannot be less than ${formatGoDuration(lifeNsMin)} ${was}`);
-  }
-  if (isNew && lifeNs > lifeNsMax) {
-    return err(`ExpirationTime cannot be more than ${formatGoDuration(lifeNsMax)} ${was}`);
   }
   return ok({ expirationTime: time || goTimeMs(expiresMs), expiresMs });
 }

@@ -14,7 +14,7 @@ const grants = {
     .array(
       z.object({
         TemplateName: z.string(),
-        TemplateVariables: z.object({ Name: z.string().nullish() }).nullish(),
+        TemplateVariables: z.object({ name: z.string().nullish() }).nullish(),
         Datacenters: z.array(z.string()).nullish(),
       }),
     )
@@ -131,7 +131,7 @@ function grantsOf(found: z.infer<typeof roleForm>): Grants {
     })),
     templatedPolicies: (found.TemplatedPolicies ?? []).map((each) => ({
       template: each.TemplateName,
-      name: each.TemplateVariables?.Name ?? '',
+      name: each.TemplateVariables?.name ?? '',
       datacenters: each.Datacenters ?? [],
     })),
   };

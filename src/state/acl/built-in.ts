@@ -21,7 +21,7 @@ export const builtInPolicies: readonly AclPolicy[] = [
 /** One rule for each resource, as people read it: what such a policy grants does not depend on the text. */
 function rulesOnEverything(level: 'read' | 'write'): string {
   const plain = ['acl', 'keyring', 'mesh', 'operator', 'peering'].map((name) => `${name} = "${level}"`);
-  const named = ['agent', 'event', 'identity', 'key', 'node', 'query', 'service', 'session'].map((name) => {
+  const named = ['agent', 'event', 'key', 'node', 'query', 'service', 'session'].map((name) => {
     const intentions = name === 'service' ? `\n\tintentions = "${level}"` : '';
     return `${name}_prefix "" {\n\tpolicy = "${level}"${intentions}\n}`;
   });

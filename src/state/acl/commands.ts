@@ -203,8 +203,8 @@ function putToken(scope: WriteScope, { token, isNew }: AclTokenPut): AclOutcome 
 function changeProblem(held: AclToken, given: AclTokenPut['token']): string | undefined {
   const { accessorId } = held;
   if (given.secretId !== '' && digestOfStored(given.secretId) !== digestOfStored(held.secretId))
-    return 'Changing a tokens SecretID is not permitted';
-  if (given.local !== held.local) return `cannot toggle local mode of ${accessorId}`;
+    return "Changing a token's SecretID is not permitted";
+  if (given.local !== held.local) return `Cannot toggle local mode of ${accessorId}`;
   if (given.authMethod !== '' && given.authMethod !== held.authMethod)
     return `Cannot change AuthMethod of ${accessorId}`;
   if (given.expiresMs !== 0 && given.expiresMs !== held.expiresMs)

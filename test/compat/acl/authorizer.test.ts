@@ -1,12 +1,7 @@
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import fc from 'fast-check';
 import { allowsAll, authorizerOf, type Access, type Authorizer } from '../../../compat/acl/authorizer.ts';
-import {
-  globalRules,
-  nodeIdentityRules,
-  serviceIdentityRules,
-  templateRules,
-} from '../../../compat/acl/identities.ts';
+import { globalRules, nodeIdentityRules, serviceIdentityRules } from '../../../compat/acl/identities.ts';
 import { namedResources, parseRules, type NamedResource, type Rules } from '../../../compat/acl/rules.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 
@@ -60,17 +55,9 @@ test('the default policy never opens tokens and policies', () => {
   expect(rights.allowsPlain('acl', 'read')).toBe(false);
 });
 
-test('a policy from a template grants what the template says, and an unknown template nothing', () => {
-  const dns = templateRules('builtin/dns', '');
-  const rights = authorizerOf(dns === undefined ? [] : [dns], 'deny');
-  expect(rights.allows('service', 'web', 'read')).toBe(true);
-  expect(rights.allows('service', 'web', 'write')).toBe(false);
-  expect(templateRules('builtin/other', '')).toBeUndefined();
-});
-
 test('equal rights have equal fingerprints, whatever the order of their rules', () => {
   const a = rulesOf('key "a" { policy = "read" } key "b" { policy = "write" }');
-  const b = rulesOf('{"key": {"b": {"policy": "WRITE"}, "a": {"policy": "read"}}}');
+  const b = rulesOf('{"key": {"b": {"policy": "write"}, "a": {"policy": "read"}}}');
   expect(authorizerOf([a], 'deny').fingerprint).toBe(authorizerOf([b, b], 'deny').fingerprint);
   expect(authorizerOf([a], 'deny').fingerprint).not.toBe(authorizerOf([a], 'allow').fingerprint);
 });

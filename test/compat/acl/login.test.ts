@@ -169,15 +169,13 @@ describe('a login', () => {
       'role staff',
     ]);
     expect(await login(config, jwt({ sub: 'Eve' }), rules)).toEqual([]);
-    expect(await login(config, jwt({ sub: 'B b', groups: 'g' }), rules)).toBe(
-      'computed "service" bind name for bind target is invalid: "svc-b b"',
-    );
+    expect(await login(config, jwt({ sub: 'B b', groups: 'g' }), rules)).toBe('invalid bind name: "svc-b b"');
     const own = { bindType: 'templated-policy', bindName: 'builtin/service', bindVarsName: '${value.name}' };
     expect(await login(config, jwt({ sub: 'Bob' }), [rule(own)])).toEqual([
       'templated-policy builtin/service',
     ]);
     expect(await login(config, jwt({}), [rule(own)])).toBe(
-      'computed variables of "builtin/service" are invalid',
+      'validation error for templated policy "builtin/service": name is required',
     );
   });
 
@@ -188,8 +186,10 @@ describe('a login', () => {
     const problem = (more: Partial<AclBindingRule>): string | undefined =>
       methods.ruleProblem(rule(more), opened.value);
     expect(problem({ bindName: 'a-${value.name}' })).toBeUndefined();
-    expect(problem({ bindName: '${value.nix}' })).toMatch(/^invalid BindName: .*unknown variable/);
-    expect(problem({ bindName: 'a b' })).toBe('invalid BindName');
+    expect(problem({ bindName: '${value.nix}' })).toMatch(
+      /^invalid BindName or BindVars: .*unknown variable/,
+    );
+    expect(problem({ bindName: 'a b' })).toMatch(/invalid bind name: "a b"/);
     expect(problem({ bindType: 'foo' })).toBe('unknown BindType "foo"');
     expect(problem({ selector: 'nix ==' })).toMatch(/^invalid Selector/);
   });

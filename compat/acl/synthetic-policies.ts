@@ -1,0 +1,70 @@
+import { nodeIdentityRules, serviceIdentityRules } from './identities.ts';
+import type { Rules } from './rules.ts';
+import { templates } from './templates.ts';
+import type { Grants } from './token-record.ts';
+
+/** The policy that an identity or a templated policy stands for. */
+export interface SyntheticPolicy {
+  /** What it was made from, such as `templated policy: builtin/dns`. */
+  readonly origin: string;
+  readonly rules: Rules;
+  /** Where it is in force; empty: everywhere. */
+  readonly datacenters: readonly string[];
+}
+
+/** The synthetic policies of a token and its roles, in that order. An unknown template grants nothing. */
+export function syntheticPolicies(all: readonly Grants[]): readonly SyntheticPolicy[] {
+  const services = mergedServiceIdentities(all.flatMap((each) => each.serviceIdentities));
+  const nodes = all.flatMap((each) => each.nodeIdentities);
+  const templated = distinctTemplatedPolicies(all.flatMap((each) => each.templatedPolicies));
+  return [
+    ...services.map(({ name, datacenters }) => ({
+      origin: `service identity: ${name}`,
+      rules: serviceIdentityRules(name),
+      datacenters,
+    })),
+    ...nodes.map(({ name, datacenter }) => ({
+      origin: `node identity: ${name}`,
+      rules: nodeIdentityRules(name),
+      datacenters: [datacenter],
+    })),
+    ...templated.flatMap(({ template, name, datacenters }) => {
+      const rules = templates.get(template)?.rules(name);
+      return rules === undefined ? [] : { origin: `templated policy: ${template}`, rules, datacenters };
+    }),
+  ];
+}
+
+/**
+ * Each service once, ordered by name. As in Consul the lists of datacenters are joined, so an identity for `dc2` narrows one
+ * for all datacenters to `dc2`.
+ */
+export function mergedServiceIdentities(
+  identities: Grants['serviceIdentities'],
+): Grants['serviceIdentities'] {
+  return [...Map.groupBy(identities, ({ name }) => name)]
+    .map(([name, same]) => ({
+      name,
+      datacenters: [...new Set(same.flatMap(({ datacenters }) => datacenters))].toSorted(),
+    }))
+    .toSorted((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** As in Consul the first link to a template with the same variable counts, whatever datacenters the others name. */
+export function distinctTemplatedPolicies(links: Grants['templatedPolicies']): Grants['templatedPolicies'] {
+  const groups = Map.groupBy(links, ({ template, name }) =>
+    templates.get(template)?.isName === undefined ? template : `${template} ${name}`,
+  );
+  return [...groups.values()].flatMap((same) => same.slice(0, 1));
+}
+
+/** Rules as HCL. */
+export function rulesText({ named, plain }: Rules): string {
+  return [
+    ...[...plain].map(([resource, level]) => `${resource} = "${level}"`),
+    ...named.map(
+      ({ resource, isPrefix, name, level }) =>
+        `${resource}${isPrefix ? '_prefix' : ''} ${JSON.stringify(name)} {\n\tpolicy = "${level}"\n}`,
+    ),
+  ].join('\n');
+}
