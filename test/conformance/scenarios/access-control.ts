@@ -162,7 +162,10 @@ export const accessControl: Area = {
       get('/v1/acl/role/<<role>>', { mask, differs: links }),
       del('/v1/acl/token/<<id>>', { expect: { status: 200, body: 'true' } }),
       by('<<secret>>', get('/v1/kv/a', { expect: { status: 403, body: 'ACL not found' } })),
-      get('/v1/acl/token/<<id>>', { expect: { status: 403, body: 'ACL not found' }, differs: newer }),
+      get('/v1/acl/token/<<id>>', {
+        expect: { status: 403, body: 'ACL not found' },
+        differs: { id: 'acl-newer-texts', at: ['body', 'header'] },
+      }),
       put('/v1/acl/role/<<role>>', { Name: 'role2', Description: 'd' }, { mask }),
       get('/v1/acl/role/name/ROLE2', { mask }),
       get('/v1/acl/roles', { mask: ['$[*].Hash'] }),
