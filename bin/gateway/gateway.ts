@@ -44,7 +44,7 @@ import { openPreparedQueries } from './prepared-queries.ts';
 import { openFleet, type Fleet } from './open-fleet.ts';
 import { migrationSettings, openMigration } from './open-migration.ts';
 import { sourceStack } from './source-stack.ts';
-import { SessionRenewals } from './session-renewals.ts';
+import { SessionRenewals } from '../../compat/fleet/session-renewals.ts';
 
 export interface GatewayOptions {
   readonly config: AgentConfig;

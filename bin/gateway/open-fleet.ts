@@ -5,7 +5,7 @@ import { aclJoinProblem } from '../../compat/acl/admission.ts';
 import { serverTag } from '../../compat/acl/servers.ts';
 import { serverTags } from '../../compat/agent/server-tags.ts';
 import { PeerServices } from '../../compat/fleet/peer-services.ts';
-import { GossipFleet } from '../../compat/fleet/gossip-fleet.ts';
+import { GossipFleet, type RunningFleet } from '../../compat/fleet/gossip-fleet.ts';
 import { decideGossip } from '../../compat/config/decide-gossip.ts';
 import type { GatewayFacts } from '../../compat/routes/context.ts';
 import { sessionTtlMs } from '../../compat/routes/session/decode.ts';
@@ -49,10 +49,7 @@ export type Services = Pick<
   'onEvent' | 'renewSession' | 'http' | 'migration' | 'sealingKey'
 >;
 
-export interface Fleet {
-  readonly machine: GatewayMachine;
-  readonly loop: DriveLoop;
-  readonly port: GossipFleet;
+export interface Fleet extends RunningFleet {
   readonly services: PeerServices;
   /** Undefined where a pool is off. */
   readonly transports: Readonly<Record<Pool, GossipTransport | undefined>>;

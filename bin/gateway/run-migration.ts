@@ -15,13 +15,13 @@ import { routeTable } from '../../compat/routes/table.ts';
 import { evidenceFile } from '../../migration/measure/shadow/evidence-store.ts';
 import type { Replica } from '../../src/node/replica.ts';
 import { zoneOfKey } from '../../src/state/zones/zones.ts';
-import type { Fleet } from './open-fleet.ts';
+import type { RunningFleet } from '../../compat/fleet/gossip-fleet.ts';
 
 export interface MigrationParts {
   readonly settings: MigrationSettings;
   readonly gateway: GatewayFacts;
   readonly replica: Replica;
-  readonly fleet: Pick<Fleet, 'machine' | 'loop' | 'port'>;
+  readonly fleet: RunningFleet;
   readonly metrics: Metrics;
   readonly log: Log;
   readonly keepBody: GatewayPort['keepBody'];

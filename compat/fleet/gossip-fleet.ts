@@ -54,6 +54,13 @@ export interface GossipFleetOptions {
   readonly now: () => Instant;
 }
 
+/** A gateway's machine, the loop that drives it, and the fleet as the rest of the process sees it. */
+export interface RunningFleet {
+  readonly machine: GatewayMachine;
+  readonly loop: DriveLoop;
+  readonly port: GossipFleet;
+}
+
 /** Time limit for answers about keyrings. */
 const keyringMsMax = 5000;
 /** Time limit for the delivery of a user event. */

@@ -97,7 +97,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'a renewal does not ask the owners of its locks',
-    file: 'bin/gateway/session-renewals.ts',
+    file: 'compat/fleet/session-renewals.ts',
     change: ['return [...keys.values()];', 'return [];'],
     caughtBy: ['fleet/lock-partition', ''],
   },

@@ -1,4 +1,4 @@
-import { GossipFleet } from '../../../compat/fleet/gossip-fleet.ts';
+import { GossipFleet, type RunningFleet } from '../../../compat/fleet/gossip-fleet.ts';
 import { PeerServices, type PeerServicesOptions } from '../../../compat/fleet/peer-services.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import type { Instant } from '../../../src/kernel/instant.ts';
@@ -41,10 +41,7 @@ export interface GatewayPorts {
 }
 
 /** The real parts of one run of a gateway's process. */
-export interface Process {
-  readonly machine: GatewayMachine;
-  readonly loop: DriveLoop;
-  readonly port: GossipFleet;
+export interface Process extends RunningFleet {
   /** What the process answers to calls of other gateways. Its parts add themselves. */
   readonly services: { -readonly [Name in keyof PeerServicesOptions]: PeerServicesOptions[Name] };
 }

@@ -1,12 +1,12 @@
-import { packRenewal, unpackRenewal } from '../../compat/fleet/peer-services.ts';
-import { notOwnedText } from '../../compat/wire/refusal-reply.ts';
+import { packRenewal, unpackRenewal } from './peer-services.ts';
+import { notOwnedText } from '../wire/refusal-reply.ts';
 import { renewalMsMax } from '../../src/node/lost-sessions.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { SessionTimers } from '../../src/state/sessions/timers.ts';
 import { getSession } from '../../src/state/sessions/sessions.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { zoneOfKey } from '../../src/state/zones/zones.ts';
-import type { Fleet } from './open-fleet.ts';
+import type { RunningFleet } from './gossip-fleet.ts';
 
 /** How long the gateway that created a session has to answer that it renewed it. */
 const waitMsMax = renewalMsMax + 1000;
@@ -17,11 +17,11 @@ const waitMsMax = renewalMsMax + 1000;
  * the lock to somebody else after a while (`LostSessions`).
  */
 export class SessionRenewals {
-  readonly #fleet: Fleet;
+  readonly #fleet: RunningFleet;
   readonly #view: ReadView;
   readonly #timers: SessionTimers;
 
-  constructor(fleet: Fleet, view: ReadView, timers: SessionTimers) {
+  constructor(fleet: RunningFleet, view: ReadView, timers: SessionTimers) {
     this.#fleet = fleet;
     this.#view = view;
     this.#timers = timers;
