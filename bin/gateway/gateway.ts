@@ -14,6 +14,7 @@ import { Snapshots } from '../../compat/snapshot/snapshots.ts';
 import { BodyStore } from '../../compat/http/body-store.ts';
 import { KeyChanges } from '../../compat/watch/key-changes.ts';
 import { LiveQueries } from '../../compat/watch/live-queries.ts';
+import { found } from '../../compat/fleet/founding.ts';
 import { isLive } from '../../compat/fleet/member-status.ts';
 import type { DnsServer } from '../../compat/dns/dns-server.ts';
 import { sessionTtlMs } from '../../compat/routes/session/decode.ts';
@@ -113,12 +114,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     throw error;
   });
   const { loop, machine } = fleet;
-  if (config.bootstrap || config.devMode) {
-    store.transact(() => {
-      machine.found(randomBytes(8).toString('hex'), instant());
-      machine.endBatch(instant());
-    });
-  }
+  if (config.bootstrap || config.devMode) found(fleet, store);
   const turns = new Turns(monoMs, holds);
   const bodies = new BodyStore({ directory: listDirectory(config), turns });
   const live = new LiveQueries({
@@ -368,7 +364,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     sealingKey: acl.sealingKey,
     migration: (body, from) => migration.serve(body, from),
   });
-  const stopJoining = joinFleet({ config, gateway, fleet, store, log, onExhausted: options.onFatal });
+  const stopJoining = joinFleet({ config, fleet, store, log, onExhausted: options.onFatal });
   sessionExpiry.start();
   watches.replace(config.watches);
   const stopHousekeeping = startHousekeeping({

@@ -1,9 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import { BlockList, isIPv6 } from 'node:net';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
-import { aclJoinProblem } from '../../compat/acl/admission.ts';
-import { serverTag } from '../../compat/acl/servers.ts';
-import { serverTags } from '../../compat/agent/server-tags.ts';
+import { joinProblem, selfFacts } from '../../compat/fleet/membership-rules.ts';
 import { PeerServices } from '../../compat/fleet/peer-services.ts';
 import { GossipFleet, type RunningFleet } from '../../compat/fleet/gossip-fleet.ts';
 import { decideGossip } from '../../compat/config/decide-gossip.ts';
@@ -11,6 +8,7 @@ import type { GatewayFacts } from '../../compat/routes/context.ts';
 import { sessionTtlMs } from '../../compat/routes/session/decode.ts';
 import { registersPerEntryMax, type OriginId } from '../../src/crdt/log-entry.ts';
 import { instant } from '../../src/io/host/clock.ts';
+import { addressFilter } from '../../src/io/gossip/address-filter.ts';
 import { openTransport, type GossipTransport, type Received } from '../../src/io/gossip/transport.ts';
 import { keyringFile, loadKeyring } from '../../src/io/gossip/keyring-file.ts';
 import type { Keyring } from '../../src/io/gossip/keyring.ts';
@@ -20,13 +18,11 @@ import { StartupError } from '../../src/kernel/startup-error.ts';
 import { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import type { MemberChange, Pool } from '../../src/node/machine-port.ts';
 import { decodeMessage, encodeMessage, type Message } from '../../src/node/message.ts';
-import { protocolMax, protocolMin } from '../../src/node/protocol.ts';
 import type { Replica } from '../../src/node/replica.ts';
 import type { LoopHolds } from '../../src/runtime/loop-holds.ts';
 import { DriveLoop, type AdapterEffect } from '../../src/runtime/drive-loop.ts';
 import type { Store } from '../../src/state/store.ts';
 import { lanProfile, wanProfile, type SwimProfile } from '../../src/swim/profile.ts';
-import type { MemberFacts } from '../../src/swim/member.ts';
 import { endpointText, type Endpoint } from '../../src/wire/endpoint.ts';
 import { MalformedError } from '../../src/wire/schema.ts';
 
@@ -130,10 +126,12 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     ttlMsOf: sessionTtlMs,
     newOrigin: () => randomBytes(16).toString('hex') as OriginId,
     persist: memberKeeper(store, kept),
-    refuses: ({ datacenter, tags }) =>
-      datacenter === gateway.datacenter
-        ? aclJoinProblem(store, tags, keyring?.verifyOutgoing === true)
-        : `it is of datacenter ${JSON.stringify(datacenter)}, this is ${JSON.stringify(gateway.datacenter)}: datacenters meet with "join -wan"`,
+    refuses: (facts) =>
+      joinProblem(facts, {
+        datacenter: gateway.datacenter,
+        store,
+        isEncrypted: keyring?.verifyOutgoing === true,
+      }),
   });
   const running = machine;
   const encoded = encoder();
@@ -286,43 +284,10 @@ function frameBytesOf({ limits }: AgentConfig): number {
   return Math.min(Math.max(largest, 72 * 1024 * 1024), 250 * 1024 * 1024);
 }
 
-/** Networks that members may have addresses in; none named: all. */
-function addressFilter(cidrs: readonly string[]): (address: string) => boolean {
-  if (cidrs.length === 0) return () => true;
-  const list = new BlockList();
-  for (const cidr of cidrs) {
-    const [network = '', bits = ''] = cidr.split('/');
-    list.addSubnet(network, Number(bits), isIPv6(network) ? 'ipv6' : 'ipv4');
-  }
-  return (address) => list.check(address, isIPv6(address) ? 'ipv6' : 'ipv4');
-}
-
 function profileOf({ gossip, join }: AgentConfig, pool: Pool): SwimProfile {
   return pool === 'lan'
     ? { ...lanProfile, ...gossip.lan, reconnectTimeoutMs: join.reconnectMsMax }
     : { ...wanProfile, ...gossip.wan, reconnectTimeoutMs: join.reconnectWanMsMax };
-}
-
-function selfFacts(
-  config: AgentConfig,
-  gateway: GatewayFacts,
-  advertise: Endpoint | undefined,
-): Omit<MemberFacts, 'origin'> {
-  const bootstrap = config.bootstrap || config.devMode;
-  const wanPort = config.ports.serfWan < 0 ? {} : { serfWanPort: config.ports.serfWan };
-  return {
-    name: gateway.nodeName,
-    id: gateway.nodeId,
-    endpoint: advertise ?? { address: config.advertiseAddr, port: 0 },
-    datacenter: gateway.datacenter,
-    region: config.region,
-    tags: {
-      ...serverTags({ gateway, bootstrap, acls: config.fleetAcl.enabled, ...wanPort }),
-      ...(config.fleetAcl.enabled ? { [serverTag]: config.server ? '1' : '0' } : {}),
-    },
-    protocolMin,
-    protocolMax,
-  };
 }
 
 function logMember(log: Log, pool: Pool, { event, member, previous }: MemberChange): void {

@@ -1,0 +1,41 @@
+import { protocolMax, protocolMin } from '../../src/node/protocol.ts';
+import type { Store } from '../../src/state/store.ts';
+import type { MemberFacts } from '../../src/swim/member.ts';
+import type { Endpoint } from '../../src/wire/endpoint.ts';
+import { aclJoinProblem } from '../acl/admission.ts';
+import { serverTag } from '../acl/servers.ts';
+import { serverTags } from '../agent/server-tags.ts';
+import type { AgentConfig } from '../config/agent-config.ts';
+import type { GatewayFacts } from '../routes/context.ts';
+
+/** What this gateway tells the other members about itself. */
+export function selfFacts(
+  config: AgentConfig,
+  gateway: GatewayFacts,
+  advertise: Endpoint | undefined,
+): Omit<MemberFacts, 'origin'> {
+  const bootstrap = config.bootstrap || config.devMode;
+  const wanPort = config.ports.serfWan < 0 ? {} : { serfWanPort: config.ports.serfWan };
+  return {
+    name: gateway.nodeName,
+    id: gateway.nodeId,
+    endpoint: advertise ?? { address: config.advertiseAddr, port: 0 },
+    datacenter: gateway.datacenter,
+    region: config.region,
+    tags: {
+      ...serverTags({ gateway, bootstrap, acls: config.fleetAcl.enabled, ...wanPort }),
+      ...(config.fleetAcl.enabled ? { [serverTag]: config.server ? '1' : '0' } : {}),
+    },
+    protocolMin,
+    protocolMax,
+  };
+}
+
+/** Why a gateway may not join the pool of this datacenter; undefined when it may. */
+export function joinProblem(
+  { datacenter, tags }: MemberFacts,
+  here: { readonly datacenter: string; readonly store: Store; readonly isEncrypted: boolean },
+): string | undefined {
+  if (datacenter === here.datacenter) return aclJoinProblem(here.store, tags, here.isEncrypted);
+  return `it is of datacenter ${JSON.stringify(datacenter)}, this is ${JSON.stringify(here.datacenter)}: datacenters meet with "join -wan"`;
+}

@@ -1,0 +1,77 @@
+import type { Pool } from '../../src/node/machine-port.ts';
+import { isLive } from '../../src/swim/member.ts';
+import type { Endpoint } from '../../src/wire/endpoint.ts';
+import type { Log } from '../../src/io/host/logging.ts';
+import type { RunningFleet } from './gossip-fleet.ts';
+import { nextPlacement, type ZoneRule } from './zone-placement.ts';
+
+// What a gateway does whenever the members change. Each function returns one that stops it.
+
+const placementIntervalMs = 5000;
+const floodIntervalMs = 10_000;
+
+/** Another member lives, and this gateway belongs to a cluster. */
+export function isConnected({ machine }: RunningFleet, pool: Pool): boolean {
+  const swim = pool === 'lan' ? machine.swim : machine.wan?.swim;
+  if (swim === undefined || (pool === 'lan' && machine.cluster === '')) return false;
+  return swim.members().some((member) => member.facts.id !== machine.nodeId && isLive(member));
+}
+
+/** Joins the members of this datacenter in the WAN pool too, as Consul's servers do. */
+export function floodWan(fleet: RunningFleet): () => void {
+  const { machine, port } = fleet;
+  if (machine.wan === undefined) return () => undefined;
+  const { swim } = machine.wan;
+  return onMembersOrEvery(fleet, floodIntervalMs, () => {
+    const endpoints = machine.swim.members().flatMap((member): readonly Endpoint[] => {
+      const { name, datacenter, endpoint, tags } = member.facts;
+      const wanPort = Number(tags['wan_join_port'] ?? 0);
+      if (!isLive(member) || member.facts.id === machine.nodeId || !(wanPort > 0)) return [];
+      const known = swim.member(`${name}.${datacenter}`);
+      return known !== undefined && isLive(known) ? [] : [{ address: endpoint.address, port: wanPort }];
+    });
+    // One live member reports the others.
+    const [first] = endpoints;
+    if (first !== undefined) void port.join([first], 'wan');
+  });
+}
+
+/** Creates the zones of the rules, where this gateway owns the enclosing zone (`nextPlacement`). */
+export function placeZones(fleet: RunningFleet, rules: readonly ZoneRule[], log: Log): () => void {
+  const { machine, loop } = fleet;
+  if (rules.length === 0) return () => undefined;
+  let busy = false;
+  const look = (): void => {
+    if (busy) return;
+    const placement = nextPlacement({
+      rules,
+      zones: machine.replica.zones,
+      members: machine.swim.members().map((member) => ({
+        id: member.facts.id,
+        name: member.facts.name,
+        region: member.facts.region,
+        live: isLive(member),
+      })),
+      selfId: machine.nodeId,
+    });
+    if (placement === undefined) return;
+    busy = true;
+    loop.propose(placement, (outcome) => {
+      busy = false;
+      if (outcome.kind === 'refused' || outcome.kind === 'not-owned') return;
+      log.info({ prefix: placement.prefix, to: placement.toNodeId }, 'zone placed by rule');
+      look();
+    });
+  };
+  return onMembersOrEvery(fleet, placementIntervalMs, look);
+}
+
+function onMembersOrEvery({ port }: RunningFleet, intervalMs: number, look: () => void): () => void {
+  const timer = setInterval(look, intervalMs).unref();
+  const stop = port.onMembersChanged(look);
+  look();
+  return () => {
+    clearInterval(timer);
+    stop();
+  };
+}
