@@ -2,6 +2,9 @@
 const pure =
   '^(src/(kernel|crdt|state|wire|swim|replication|node)|compat/(wire|filter|prepared-query|routes|watch)|migration/(source/rules|copy/rules|copy-back/rules|measure/(evidence|rules)))/';
 
+/** Belongs to the process, as the event loop does, and not to a gateway. */
+const scheduler = '^src/runtime/scheduler';
+
 module.exports = {
   forbidden: [
     {
@@ -119,7 +122,10 @@ module.exports = {
       comment:
         'The one-time commands talk to a gateway as any client does: they must work against one on another machine.',
       from: { path: '^migration/(copy/once|measure/compare|terminal)/' },
-      to: { path: '^(compat/(routes|http|watch|agent|checks)|src/(io|runtime|node|state)|bin|test)/' },
+      to: {
+        path: '^(compat/(routes|http|watch|agent|checks)|src/(io|runtime|node|state)|bin|test)/',
+        pathNot: scheduler,
+      },
     },
     {
       name: 'migration-on-ports',
@@ -129,6 +135,7 @@ module.exports = {
       from: { path: '^migration/' },
       to: {
         path: '^(compat/(agent|checks|config|dns|fleet|watch)|src/(io|runtime|node|swim|replication)|bin|test)/',
+        pathNot: scheduler,
       },
     },
     {

@@ -19,6 +19,7 @@ import { isLive } from '../../compat/fleet/member-status.ts';
 import type { DnsServer } from '../../compat/dns/dns-server.ts';
 import { sessionTtlMs } from '../../compat/routes/session/decode.ts';
 import { mirrorDigest } from '../../migration/source/rules/digest.ts';
+import { scheduler } from '../../src/runtime/scheduler.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { instant } from '../../src/io/host/clock.ts';
 import { renewMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
@@ -28,7 +29,6 @@ import { fatalDatabaseError } from '../../src/io/store/sqlite/open.ts';
 import { SqliteStore } from '../../src/io/store/sqlite/store.ts';
 import { startHousekeeping } from '../../src/runtime/housekeeping.ts';
 import { LoopHolds } from '../../src/runtime/loop-holds.ts';
-import { Turns } from '../../src/runtime/turns.ts';
 import { SessionExpiry } from '../../src/runtime/session-expiry.ts';
 import { SessionTimers } from '../../src/state/sessions/timers.ts';
 import { gatewayFacts } from './gateway-facts.ts';
@@ -115,13 +115,13 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   });
   const { loop, machine } = fleet;
   if (config.bootstrap || config.devMode) found(fleet, store);
-  const turns = new Turns(monoMs, holds);
-  const bodies = new BodyStore({ directory: listDirectory(config), turns });
+  scheduler.observe = (task, slice) => holds.during(() => task, slice);
+  const bodies = new BodyStore({ directory: listDirectory(config) });
   const live = new LiveQueries({
     view: store,
     memoBytesMax,
     pagesBytesMax,
-    inTurn: (work) => turns.run('waking blocking queries', work),
+    scheduler,
     storeBody: bodies.store,
     onDefect: defect,
   });
@@ -129,7 +129,6 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     index: () => store.tableIndex(Kind.kv),
     collectedBelow: () => replica.collectedBelow,
     hasPeers: () => fleet.port.members('lan').length > 1,
-    inTurn: (work) => turns.run('streaming changes of keys', work),
     after: (ms, work) => {
       const timer = setTimeout(work, ms);
       return () => clearTimeout(timer);
@@ -242,7 +241,6 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     fleet: fleet.port,
     tokens,
     log,
-    inTurn: (work) => turns.run('looking for expired tokens', work),
     propose: agent.propose,
     source: migration.access,
     newId: randomUUID,
@@ -254,7 +252,6 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     gateway,
     loop,
     access: acl.access,
-    inTurn: (work) => turns.run('executing a prepared query', work),
     fleet: fleet.port,
     translateWanAddrs: config.translateWanAddrs,
     elsewhere: () => migration.datacentersElsewhere(),
@@ -290,9 +287,8 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       propose: agent.propose,
       nowMs: Date.now,
       view: store,
-      turns,
     }),
-    inTurn: (work) => turns.run('listing what is held for migrate copy', work),
+    scheduler,
     mirrorDigest,
     agent: agent.port,
     migration: migration.port,
@@ -332,7 +328,6 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     await listen(http, config, log);
     dns = await openDns({
       config,
-      inTurn: (work) => turns.run('reading the catalog for DNS', work),
       view: store,
       loop,
       freshness: (scope) => fleet.port.freshness(scope),

@@ -7,14 +7,13 @@ import type { PreparedQueries } from '../../compat/prepared-query/execution.ts';
 import type { DnsServer, DnsServerOptions } from '../../compat/dns/dns-server.ts';
 import type { Freshness, ReadScope } from '../../compat/fleet/fleet-port.ts';
 import type { Log } from '../../src/io/host/logging.ts';
-import type { InTurn } from '../../compat/watch/in-turns.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
+import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
 
 export interface DnsParts {
   readonly config: AgentConfig;
   readonly view: ReadView;
-  readonly inTurn: InTurn;
   readonly loop: DriveLoop;
   readonly freshness: (scope: ReadScope) => Freshness;
   /** Who holds a datacenter's catalog, where it is not this gateway. */
@@ -36,7 +35,7 @@ export async function openDns(parts: DnsParts): Promise<DnsServer | undefined> {
     datacenter: config.datacenter,
     translateWanAddrs: config.translateWanAddrs,
     view,
-    inTurn: parts.inTurn,
+    scheduler,
     onCommit: (listener) => loop.onCommit(listener),
     freshness: () => freshness({ kind: 'catalog' }),
     caller: () => {

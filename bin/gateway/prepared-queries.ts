@@ -4,8 +4,8 @@ import type { GossipFleet } from '../../compat/fleet/gossip-fleet.ts';
 import { PreparedQueries } from '../../compat/prepared-query/execution.ts';
 import type { GatewayFacts } from '../../compat/routes/context.ts';
 import { callerOf } from '../../compat/routes/rights.ts';
-import type { InTurn } from '../../compat/watch/in-turns.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
+import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { DatacentersElsewhere } from './open-migration.ts';
 import { askDatacenter } from '../../compat/fleet/other-datacenter.ts';
@@ -16,7 +16,6 @@ const answerMsMax = 4000;
 /** The execution of prepared queries, with the fleet's other datacenters. */
 export function openPreparedQueries(parts: {
   readonly view: ReadView;
-  readonly inTurn: InTurn;
   readonly gateway: GatewayFacts;
   readonly loop: DriveLoop;
   readonly fleet: GossipFleet;
@@ -30,7 +29,7 @@ export function openPreparedQueries(parts: {
     view,
     gateway,
     translateWanAddrs,
-    inTurn: parts.inTurn,
+    scheduler,
     callerOf: (token) => {
       const resolution = access.resolve(token);
       return resolution instanceof Promise ? resolution.then(callerOf) : callerOf(resolution);

@@ -1,3 +1,4 @@
+import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { AccessControl } from './access-control.ts';
 import { disabledProblem, plaintextProblem, writeProblem } from './admission.ts';
 import { AgentTokens } from './agent-tokens.ts';
@@ -14,7 +15,6 @@ import type { AclPort } from '../routes/acl/acl-port.ts';
 import type { GatewayFacts } from '../routes/context.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
-import { inTurns, type InTurn } from '../watch/in-turns.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import { unseal } from '../../src/state/acl/secrets.ts';
 import { getAcl, tokensOver } from '../../src/state/acl/values.ts';
@@ -32,8 +32,6 @@ export interface AclParts {
   readonly gateway: GatewayFacts;
   readonly store: Store;
   readonly loop: Pick<DriveLoop, 'onCommit'>;
-  /** Left out: all tokens are read at once. */
-  readonly inTurn?: InTurn;
   readonly fleet: GossipFleet;
   readonly propose: Propose;
   readonly tokens: AgentTokens;
@@ -180,7 +178,9 @@ export function openAcl(parts: AclParts): Acl {
   };
   const expire = async (): Promise<void> => {
     const ownsRoot = fleet.zones().find(({ prefix }) => prefix === '')?.ownerId === gateway.nodeId;
-    const over = ownsRoot ? await inTurns(tokensOver(store, Date.now()), parts.inTurn) : [];
+    const over = ownsRoot
+      ? await scheduler.run('looking for expired tokens', tokensOver(store, Date.now()))
+      : [];
     while (over.length > 0 && !stopped.signal.aborted)
       await propose({ kind: 'acl-expire', ids: over.splice(-expiredAtOnce) });
   };

@@ -1,3 +1,4 @@
+import type { Scheduler } from '../../src/kernel/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { DnsConfig, Listener } from '../config/agent-config.ts';
 import { QueryHandler, type QueryHandlerOptions } from './query-handler.ts';
@@ -12,6 +13,7 @@ export interface DnsServerOptions {
   readonly datacenter: string;
   readonly translateWanAddrs: boolean;
   readonly view: ReadView;
+  readonly scheduler: Scheduler;
   /** As DriveLoop.onCommit. Cached values are dropped when a commit touches their topics. */
   readonly onCommit: (listener: (touched: ReadonlySet<string>) => void) => () => void;
   readonly freshness: () => { readonly knownLeader: boolean; readonly lastContactMs: number };
@@ -21,7 +23,6 @@ export interface DnsServerOptions {
   /** See `QueryHandlerOptions`. */
   readonly caller: QueryHandlerOptions['caller'];
   readonly execute: QueryHandlerOptions['execute'];
-  readonly inTurn?: NonNullable<QueryHandlerOptions['inTurn']>;
   readonly remote?: NonNullable<QueryHandlerOptions['remote']>;
   readonly onAnswered?: NonNullable<QueryHandlerOptions['onAnswered']>;
   /** Called when a question caused a defect. It was answered with SERVFAIL. */

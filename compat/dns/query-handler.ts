@@ -1,3 +1,4 @@
+import type { Scheduler } from '../../src/kernel/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { Caller } from '../acl/access-control.ts';
 import type { DnsConfig } from '../config/agent-config.ts';
@@ -12,15 +13,13 @@ import { executeRemote, resultOf } from './query-results.ts';
 import { resolve, type QueryResult, type Resolution } from './resolver.ts';
 import type { Executed } from '../prepared-query/execution.ts';
 import { TopicMemo } from '../watch/topic-memo.ts';
-import type { InTurn } from '../watch/in-turns.ts';
 
 export interface QueryHandlerOptions {
   readonly config: DnsConfig;
   readonly datacenter: string;
   readonly translateWanAddrs: boolean;
   readonly view: ReadView;
-  /** For long reads of the catalog. Left out: they are made at once. */
-  readonly inTurn?: InTurn;
+  readonly scheduler: Scheduler;
   /** How up to date this replica is. */
   readonly freshness: () => { readonly knownLeader: boolean; readonly lastContactMs: number };
   /** From 0 up to 1, exclusive. */
@@ -75,7 +74,7 @@ export class QueryHandler {
   constructor(options: QueryHandlerOptions) {
     this.#options = options;
     this.#config = options.config;
-    this.#memo = new TopicMemo(options.view, memoRowsMax, options.inTurn);
+    this.#memo = new TopicMemo(options.view, memoRowsMax, options.scheduler);
     this.#remote = new RemoteCatalogs(options.monoMs);
     this.#recursor = new Recursor({
       config: () => this.#config,

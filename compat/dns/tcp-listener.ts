@@ -1,5 +1,6 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import { must } from '../../src/kernel/assert.ts';
+import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { QueryHandler } from './query-handler.ts';
 import type { DnsCounters } from './counters.ts';
 import { MessageReader, withLength } from './tcp-framing.ts';
@@ -105,7 +106,7 @@ export class TcpListener {
         }
         // Many questions in one chunk must not delay other clients, nor fill the memory with answers.
         if (socket.writableLength > unsentBytesMax) await drained(socket);
-        else await nextTurn();
+        else await scheduler.pause();
         if (socket.destroyed) return;
       }
       if (reader.tooLong) {
@@ -146,8 +147,4 @@ function drained(socket: Socket): Promise<void> {
     socket.on('drain', done);
     socket.on('close', done);
   });
-}
-
-function nextTurn(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve));
 }

@@ -3,7 +3,7 @@ import { pipeline } from 'node:stream/promises';
 import { setImmediate as nextRound } from 'node:timers/promises';
 import { createGzip } from 'node:zlib';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
-import type { Turns } from '../../src/runtime/turns.ts';
+import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { StoreBody } from '../watch/live-queries.ts';
 import type { LongAnswer, Piece, StoredBody } from '../wire/http.ts';
 import { NamelessFile } from './nameless-file.ts';
@@ -11,7 +11,6 @@ import { NamelessFile } from './nameless-file.ts';
 export interface BodyStoreOptions {
   /** Where bodies go for which memory has no room. It is created with the first of them. */
   readonly directory: string;
-  readonly turns: Turns;
   /** What all bodies together take of memory. Default: 16 MB. */
   readonly memoryBytesMax?: number;
 }
@@ -100,20 +99,11 @@ export class BodyStore {
 
   async #fill(body: Body, answer: LongAnswer, isStopped: () => boolean): Promise<void> {
     try {
-      const state = { isWhole: false };
-      const slice = (untilMs: number): Promise<void> | undefined => {
-        let written: Promise<void> | undefined;
-        while (!state.isWhole && written === undefined) {
-          const piece = answer.next();
-          state.isWhole = piece === undefined;
-          if (piece !== undefined) written = body.append(piece);
-          if (performance.now() >= untilMs) break;
-        }
-        return written;
-      };
-      while (!state.isWhole) {
+      await scheduler.nextTurn();
+      for (let piece = answer.next(); piece !== undefined; piece = answer.next()) {
+        await body.append(piece);
+        await scheduler.pause();
         if (isStopped()) return;
-        await this.#options.turns.run('making a long list', slice);
       }
       await body.end();
     } finally {

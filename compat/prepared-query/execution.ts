@@ -1,3 +1,4 @@
+import type { Scheduler } from '../../src/kernel/scheduler.ts';
 import type { Steps } from '../../src/kernel/steps.ts';
 import { namesByAddress } from '../../src/state/catalog/reads.ts';
 import { shuffled } from '../../src/kernel/shuffle.ts';
@@ -9,7 +10,6 @@ import { topic, type Dependencies } from '../../src/state/topics.ts';
 import type { PreparedQueryValue, ServiceQuery } from '../../src/state/values.ts';
 import type { Caller } from '../acl/access-control.ts';
 import { TopicMemo } from '../watch/topic-memo.ts';
-import type { InTurn } from '../watch/in-turns.ts';
 import { isJsonObject } from '../wire/go-json.ts';
 import { decodeJsonBody } from '../wire/json-body.ts';
 import { askInOrder, failoverOrder, mayFailOver, type After } from './failover.ts';
@@ -20,8 +20,7 @@ import { withWanAddresses } from './wan-addresses.ts';
 /** What the execution of queries needs of the gateway around it. */
 export interface ExecutionPorts {
   readonly view: ReadView;
-  /** For long reads of the catalog. Left out: they are made at once. */
-  readonly inTurn?: InTurn;
+  readonly scheduler: Scheduler;
   readonly gateway: { readonly nodeName: string; readonly datacenter: string };
   /** The rights of a token, by its secret. */
   readonly callerOf: (token: string) => Caller | Promise<Caller>;
@@ -80,7 +79,7 @@ export class PreparedQueries {
 
   constructor(ports: ExecutionPorts) {
     this.#ports = ports;
-    this.#memo = new TopicMemo(ports.view, memoRowsMax, ports.inTurn);
+    this.#memo = new TopicMemo(ports.view, memoRowsMax, ports.scheduler);
   }
 
   /** Forgets what depends on these topics. Call it after each commit. */

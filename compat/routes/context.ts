@@ -1,10 +1,10 @@
+import type { Scheduler } from '../../src/kernel/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { AgentPort } from '../agent/agent-port.ts';
 import type { EventLog } from '../events/event-log.ts';
 import type { Freshness, ReadScope } from '../fleet/fleet-port.ts';
 import type { PreparedQueries } from '../prepared-query/execution.ts';
 import type { SnapshotPort } from '../snapshot/snapshot-port.ts';
-import type { InTurn } from '../watch/in-turns.ts';
 import type { KeyChanges } from '../watch/key-changes.ts';
 import type { WaitLimits } from '../wire/read-options.ts';
 import type { AclPort } from './acl/acl-port.ts';
@@ -59,8 +59,7 @@ export interface RouteContext {
   readonly newId: () => string;
   /** For answers whose body also tells the freshness. The dispatcher sets the headers. */
   readonly freshness?: (scope: ReadScope) => Freshness;
-  /** For long work that need not show one moment. Undefined: it is done at once. */
-  readonly inTurn?: InTurn;
+  readonly scheduler: Scheduler;
   readonly keyChanges: KeyChanges;
   readonly sessions: SessionRenewals;
   readonly preparedQueries: Pick<PreparedQueries, 'execute'>;

@@ -4,7 +4,8 @@ import { dirname, join } from 'node:path';
 import { damage, openArchiveDatabase } from '../../src/io/store/sqlite/archive-database.ts';
 import { schemaVersion } from '../../src/io/store/sqlite/open.ts';
 import { encode } from '../../src/kernel/codec.ts';
-import type { Turns } from '../../src/runtime/turns.ts';
+import type { Steps } from '../../src/kernel/steps.ts';
+import { scheduler } from '../../src/runtime/scheduler.ts';
 import { ArchiveDiff } from '../../src/state/restore/archive-diff.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { Command, CommandOutcome, Propose } from '../../src/state/command.ts';
@@ -26,7 +27,6 @@ export interface SnapshotsOptions {
   readonly propose: Propose;
   readonly nowMs: () => number;
   readonly view: ReadView;
-  readonly turns: Turns;
 }
 
 /** Saves and restores archives of a running gateway. Only one restore runs at a time. */
@@ -106,17 +106,13 @@ export class Snapshots implements SnapshotPort {
         "this is a snapshot of Consul, whose format is Consul's own: copy a running Consul with grapevine migrate",
       );
     }
-    const { gateway, propose, view, turns } = this.#options;
+    const { gateway, propose, view } = this.#options;
     const opened = openArchiveDatabase(stateFile);
     if (!opened.ok) return refusedRestore(opened.error);
     let diff: ArchiveDiff | undefined;
     try {
       diff = new ArchiveDiff(opened.value, view);
-      const compare = (untilMs: number): boolean => {
-        while (diff?.step() === true) if (performance.now() >= untilMs) return true;
-        return false;
-      };
-      while (await turns.run('comparing an archive', compare));
+      await scheduler.run('comparing an archive', allSteps(diff));
       const command: Command = {
         kind: 'restore',
         archive: opened.value,
@@ -134,6 +130,10 @@ export class Snapshots implements SnapshotPort {
       opened.value.close();
     }
   }
+}
+
+function* allSteps(diff: ArchiveDiff): Steps<void> {
+  while (diff.step()) yield;
 }
 
 function resultOf(outcome: CommandOutcome): RestoreResult {

@@ -1,10 +1,6 @@
 import { topic } from '../../src/state/topics.ts';
 import { RecentKeys } from './recent-keys.ts';
 import { TopicIndex } from './topic-index.ts';
-import { each, inTurns } from './in-turns.ts';
-
-/** Each follower makes a line of its own. */
-const followersAtOnceMax = 16;
 
 export interface KeyChangesOptions {
   /** The highest index of all keys. */
@@ -13,8 +9,6 @@ export interface KeyChangesOptions {
   readonly collectedBelow: () => number;
   /** Whether there are other gateways in this datacenter. */
   readonly hasPeers: () => boolean;
-  /** Runs a piece of work of about a millisecond when it is its turn. */
-  readonly inTurn: <T>(work: () => T) => Promise<T>;
   /** Calls `work` after so many milliseconds. Answers how to call it off. */
   readonly after: (ms: number, work: () => void) => () => void;
   /** From 0 to 1. */
@@ -73,13 +67,7 @@ export class KeyChanges {
     const place = this.#recent.end;
     this.#recent.note(topics, this.#options.index());
     if (this.#followers.size === 0) return;
-    const changed = [...this.#byTopic.affected(topics)];
-    for (const follower of changed) follower.changedFrom(place);
-    void inTurns(
-      each(changed, (follower) => follower.wake()),
-      this.#options.inTurn,
-      followersAtOnceMax,
-    );
+    for (const follower of this.#byTopic.affected(topics)) follower.changedFrom(place);
   }
 
   /** Ends all followers. */
@@ -124,11 +112,6 @@ export class KeyFollower {
     return place === undefined ? undefined : this.#recent.from(place, this.#prefix);
   }
 
-  /** Runs a piece of work of about a millisecond when it is its turn. */
-  inTurn<T>(work: () => T): Promise<T> {
-    return this.#options.inTurn(work);
-  }
-
   /** Resolves with false when something has changed, and with true when nothing has for a while. */
   wait(): Promise<boolean> {
     if (this.isClosed || this.#place !== 'none') return Promise.resolve(false);
@@ -145,9 +128,6 @@ export class KeyFollower {
 
   changedFrom(place: number): void {
     if (this.#place === 'none') this.#place = place;
-  }
-
-  wake(): void {
     this.#wake();
   }
 

@@ -1,11 +1,12 @@
 import { must } from '../../src/kernel/assert.ts';
+import type { Scheduler } from '../../src/kernel/scheduler.ts';
+import { forEach } from '../../src/kernel/steps.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { textType, type Answer, type LongAnswer, type Read, type StoredBody } from '../wire/http.ts';
 import { isKeptWhole } from '../wire/stepped-answer.ts';
 import { FoundTopics } from './found-topics.ts';
 import { KeptPages } from './kept-pages.ts';
 import { TopicIndex } from './topic-index.ts';
-import { each, inTurns, type InTurn } from './in-turns.ts';
 
 /** An answer, and forms of its body that are made once for all clients that get it. */
 export interface SharedAnswer {
@@ -38,8 +39,7 @@ export interface LiveQueriesOptions {
   readonly pagesBytesMax?: number;
   /** Left out: long answers are made at once. */
   readonly storeBody?: StoreBody;
-  /** Left out: all clients that a change wakes are answered at once. */
-  readonly inTurn?: InTurn;
+  readonly scheduler: Scheduler;
   /** Gets what a read or `deliver` threw where no caller could be told. Default: it is thrown. */
   readonly onDefect?: (error: unknown) => void;
 }
@@ -324,7 +324,10 @@ export class LiveQueries {
   /** `stored`: a body that is held until all have it. */
   #wake(woken: readonly Woken[], errors: unknown[], stored?: StoredBody): void {
     const wake = ({ blocked, shared }: Woken): void => handOver(blocked, shared, errors);
-    const rest = woken.length === 0 ? undefined : inTurns(each(woken, wake), this.#options.inTurn);
+    const rest =
+      woken.length === 0
+        ? undefined
+        : this.#options.scheduler.run('waking blocking queries', forEach(woken, wake));
     if (rest === undefined) return;
     stored?.hold();
     void rest.finally(() => stored?.release()).then(() => this.#report(errors));

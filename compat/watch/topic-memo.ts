@@ -1,9 +1,9 @@
+import type { Scheduler } from '../../src/kernel/scheduler.ts';
 import type { Steps } from '../../src/kernel/steps.ts';
 import { catalogKinds } from '../../src/state/catalog/reads.ts';
 import type { ReadView, RowView } from '../../src/state/store.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import { FoundTopics } from './found-topics.ts';
-import { inTurns, type InTurn } from './in-turns.ts';
 
 /** Each item counts as a row. */
 type Rows = readonly unknown[] | ReadonlyMap<unknown, unknown>;
@@ -23,7 +23,7 @@ interface Entry {
  */
 export class TopicMemo {
   readonly #view: ReadView;
-  readonly #inTurn: InTurn | undefined;
+  readonly #scheduler: Scheduler;
   /** Long reads that are under way. */
   readonly #reading = new Map<string, { readonly found: FoundTopics; readonly value: Promise<unknown> }>();
   readonly #rowsMax: number;
@@ -31,10 +31,9 @@ export class TopicMemo {
   readonly #keysByTopic = new Map<string, Set<string>>();
   #rows = 0;
 
-  /** Without `inTurn` all is read at once. */
-  constructor(view: ReadView, rowsMax: number, inTurn?: InTurn) {
+  constructor(view: ReadView, rowsMax: number, scheduler: Scheduler) {
     this.#view = view;
-    this.#inTurn = inTurn;
+    this.#scheduler = scheduler;
     this.#rowsMax = rowsMax;
   }
 
@@ -62,7 +61,7 @@ export class TopicMemo {
     const reading = this.#reading.get(key);
     if (reading !== undefined) return reading.value as Promise<T>;
     const found = new FoundTopics();
-    const value = inTurns(this.#read(key, read, found), this.#inTurn);
+    const value = this.#scheduler.run('reading the catalog', this.#read(key, read, found));
     if (value instanceof Promise) this.#reading.set(key, { found, value });
     return value;
   }

@@ -58,3 +58,8 @@ export function wholeAnswer(answer: Answer | LongAnswer): Answer {
 }
 
 const none = new Uint8Array();
+
+/** The pieces of the body, each made when it is needed. */
+export function* piecesOf(answer: LongAnswer): Generator<Uint8Array, void, void> {
+  for (let next = answer.next(); next !== undefined; next = answer.next()) yield next.text;
+}

@@ -1,8 +1,8 @@
 import { must } from '../../src/kernel/assert.ts';
 import { prefixEnd } from '../../src/kernel/utf8-order.ts';
+import { scheduler } from '../../src/runtime/scheduler.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { KeyScan, ReadView } from '../../src/state/store.ts';
-import { nextTurn } from './slices.ts';
 
 export function isLiveHere(view: ReadView, key: string): boolean {
   return (view.get(Kind.kv, key)?.value ?? null) !== null;
@@ -40,8 +40,7 @@ export async function namesHere(
         scan = open(`${must(page.at(-1)).key}\0`);
       }
       if (directory !== undefined) scan.skipTo(prefixEnd(directory));
-      // The first pages are small.
-      if (pages > 2) await nextTurn();
+      await scheduler.pause();
     }
     return names;
   } finally {

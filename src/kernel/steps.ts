@@ -1,4 +1,4 @@
-/** Work that may pause at each `yield`, and ends with a result. */
+/** Work that may pause at each `yield`, and ends with a result. A step handles one item; the `Scheduler` decides when to pause. */
 export type Steps<T> = Generator<void, T, void>;
 
 /** Does all of the work without a pause. */
@@ -9,12 +9,26 @@ export function atOnce<T>(steps: Steps<T>): T {
   }
 }
 
-/** One step for every `size` items. */
-export function* eachInSlices<T>(items: Iterable<T>, size: number, use: (item: T) => void): Steps<void> {
-  let count = 0;
+export function* forEach<T>(items: Iterable<T>, use: (item: T) => void): Steps<void> {
   for (const item of items) {
-    if (count > 0 && count % size === 0) yield;
-    count += 1;
     use(item);
+    yield;
   }
+}
+
+export function* mapEach<T, U>(items: Iterable<T>, map: (item: T) => U): Steps<U[]> {
+  const mapped: U[] = [];
+  yield* forEach(items, (item) => mapped.push(map(item)));
+  return mapped;
+}
+
+export function* filterEach<T>(items: Iterable<T>, isKept: (item: T) => boolean): Steps<T[]> {
+  const kept: T[] = [];
+  yield* forEach(items, (item) => isKept(item) && kept.push(item));
+  return kept;
+}
+
+/** Deprecated: use `forEach`. */
+export function eachInSlices<T>(items: Iterable<T>, _size: number, use: (item: T) => void): Steps<void> {
+  return forEach(items, use);
 }

@@ -1,9 +1,18 @@
 import type { Kind } from './kinds.ts';
 import type { ReadView, Row, Scan } from './store.ts';
 
+/** The pages of a scan, which is closed when the loop over them ends. */
+export function* scannedPages<T>(scan: Scan<T>): Generator<readonly T[], void, void> {
+  try {
+    for (let page = scan.next(); page !== undefined; page = scan.next()) yield page;
+  } finally {
+    scan.close();
+  }
+}
+
 /** The rows of a scan. A page is read when its first row is needed. */
 export function* rowsOf<T>(scan: Scan<T>): Generator<T, void, void> {
-  for (let page = scan.next(); page !== undefined; page = scan.next()) yield* page;
+  for (const page of scannedPages(scan)) yield* page;
 }
 
 /** SQLite reads the values of all rows that it passes, also where nobody asks for them: so many bytes at once. */

@@ -1,6 +1,5 @@
 import { expect, test } from '@jest/globals';
 import { LoopHolds, type Hold } from '../../src/runtime/loop-holds.ts';
-import { Turns } from '../../src/runtime/turns.ts';
 
 function clocked(): { now: { ms: number }; long: Hold[]; holds: LoopHolds } {
   const now = { ms: 0 };
@@ -73,34 +72,4 @@ test('a piece of work that throws counts, too', () => {
     );
   expect(failing).toThrow('a defect');
   expect(holds.longest).toEqual({ what: 'failing', ms: 7 });
-});
-
-test('works that take long get a round of the event loop each, in turns', async () => {
-  const { now, holds } = clocked();
-  const turns = new Turns(() => now.ms, holds);
-  const order: string[] = [];
-  const rounds: string[] = [];
-  let isDone = false;
-  const count = (): void => {
-    rounds.push(order.join(''));
-    if (!isDone) setImmediate(count);
-  };
-  setImmediate(count);
-  const work = async (name: string): Promise<void> => {
-    for (let slice = 0; slice < 3; slice++) {
-      await turns.run(name, (untilMs) => {
-        expect(untilMs).toBeGreaterThan(now.ms);
-        now.ms = untilMs;
-        order.push(name);
-      });
-    }
-  };
-  await Promise.all([work('a'), work('b')]);
-  isDone = true;
-  expect(order.join('')).toBe('ababab');
-  // Never two slices between two rounds.
-  for (const [at, round] of rounds.entries()) {
-    expect(round.length - (rounds[at - 1]?.length ?? 0)).toBeLessThan(2);
-  }
-  await expect(turns.run('c', () => Promise.reject(new Error('broken')))).rejects.toThrow('broken');
 });

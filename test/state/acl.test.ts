@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { tokenListing } from '../../compat/routes/acl/common.ts';
 import { beginAlone } from '../../compat/routes/begin-alone.ts';
-import { inTurns } from '../../compat/watch/in-turns.ts';
+import { countingScheduler } from '../support/counting-scheduler.ts';
 import { piecesOf } from '../support/pieces.ts';
 import { countRows } from '../support/rows-read.ts';
 import { apiRequest } from '../support/state.ts';
@@ -253,10 +253,7 @@ describe('access control lists', () => {
     }
     const rowsRead = countRows(machine.store);
     const expectFew = (): void => expect(rowsRead()).toBeLessThan(400);
-    const over = await inTurns(tokensOver(machine.store, nowMs), async (work) => {
-      expectFew();
-      work();
-    });
+    const over = await countingScheduler(128, expectFew).run('', tokensOver(machine.store, nowMs));
     expectFew();
     machine.do({ kind: 'acl-expire', ids: over });
     expectFew();

@@ -11,6 +11,7 @@ import { LiveQueries } from '../../compat/watch/live-queries.ts';
 import type { Answer, ApiRequest, Method, Reply, RouteResult } from '../../compat/wire/http.ts';
 import { Query } from '../../compat/wire/query.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
+import { countingScheduler } from './counting-scheduler.ts';
 import { MemoryStore } from './memory-store.ts';
 import { Replica, type Step } from '../../src/node/replica.ts';
 import type { Command } from '../../src/state/command.ts';
@@ -32,7 +33,7 @@ export interface Waiting {
   outcome: Outcome | undefined;
 }
 
-/** As a gateway has it, without waiting for turns or for time. */
+/** As a gateway has it, without waiting for time. */
 export function keyChangesOf(
   replica: Replica,
   store: ReadView,
@@ -42,10 +43,6 @@ export function keyChangesOf(
     index: () => store.tableIndex(Kind.kv),
     collectedBelow: () => replica.collectedBelow,
     hasPeers: () => false,
-    inTurn: async (work) => {
-      await new Promise((resolve) => setImmediate(resolve));
-      return work();
-    },
     after: () => () => undefined,
     random: () => 0,
     ...options,
@@ -70,9 +67,11 @@ export class StateFixture {
       nodeId: 'gateway-id',
     });
     this.store.transact(() => this.replica.found(instantAt(this.nowUs)));
-    this.live = new LiveQueries({ view: this.store, memoBytesMax: 1024 * 1024 });
+    const scheduler = ports.scheduler ?? countingScheduler();
+    this.live = new LiveQueries({ view: this.store, memoBytesMax: 1024 * 1024, scheduler });
     const state: Partial<RouteContext> = {
       view: this.store,
+      scheduler,
       keyChanges: keyChangesOf(this.replica, this.store),
       gateway: {
         nodeName: 'gateway',

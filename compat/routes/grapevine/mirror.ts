@@ -1,4 +1,4 @@
-import type { Steps } from '../../../src/kernel/steps.ts';
+import { forEach, type Steps } from '../../../src/kernel/steps.ts';
 import { compareUtf8, prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import {
@@ -11,7 +11,6 @@ import { rowsInPages } from '../../../src/state/scan-rows.ts';
 import type { ReadView, Row } from '../../../src/state/store.ts';
 import { keySeparator } from '../../../src/state/catalog/key.ts';
 import type { Caller } from '../../acl/access-control.ts';
-import { each, inTurns } from '../../watch/in-turns.ts';
 import { GoFields } from '../../wire/go-json.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { decodeJsonBody } from '../../wire/json-body.ts';
@@ -63,7 +62,10 @@ function stateRoute({ query }: ApiRequest, context: RouteContext): RouteResult {
  * GET /v1/grapevine/mirror/held?source=&kind=&prefix=&after=&limit= — versions and digests of registers, tombstones
  * included.
  */
-function heldRoute({ query, caller }: ApiRequest, { view, mirrorDigest, inTurn }: RouteContext): RouteResult {
+function heldRoute(
+  { query, caller }: ApiRequest,
+  { view, mirrorDigest, scheduler }: RouteContext,
+): RouteResult {
   const problem = sourceProblem(query.get('source'));
   if (problem !== undefined) return problem;
   const kind = query.get('kind');
@@ -80,7 +82,7 @@ function heldRoute({ query, caller }: ApiRequest, { view, mirrorDigest, inTurn }
   };
   const steps =
     kind === 'kv' ? heldKv(view, page, mirrorDigest) : heldCatalog(view, kind, page, mirrorDigest);
-  const held = inTurns(steps, inTurn, digestsPerTurn);
+  const held = scheduler.run('listing what is held for migrate copy', steps);
   return held instanceof Promise ? { kind: 'deferred', reply: held.then(reply) } : reply(held);
 }
 
@@ -124,8 +126,6 @@ interface HeldEntry {
   readonly Digest: string;
 }
 
-const digestsPerTurn = 32;
-
 /** Up to `limit` + 1 entries, so that the caller can tell whether there are more. */
 function* heldKv(
   view: ReadView,
@@ -153,7 +153,7 @@ function* heldCatalog(
 ): Steps<readonly HeldEntry[]> {
   const { from, to } = catalogRange(kind, prefix);
   const first: { readonly key: string; readonly row: Row }[] = [];
-  yield* each(rowsInPages(view, mirrorKinds[kind], from, to), (row) => {
+  yield* forEach(rowsInPages(view, mirrorKinds[kind], from, to), (row) => {
     const key = wireKey(kind, row);
     if (!key.startsWith(prefix) || (after !== '' && compareUtf8(key, after) <= 0)) return;
     // Both orders are nearly the same, so the search from the end is short.
@@ -161,7 +161,7 @@ function* heldCatalog(
     first.splice(limit + 1);
   });
   const entries: HeldEntry[] = [];
-  yield* each(first, ({ row }) => entries.push(entryOf(kind, row, digest)));
+  yield* forEach(first, ({ row }) => entries.push(entryOf(kind, row, digest)));
   return entries;
 }
 

@@ -1,3 +1,4 @@
+import type { Scheduler } from '../../../src/kernel/scheduler.ts';
 import { versionSpacing } from '../../../src/kernel/stamp.ts';
 import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../src/state/kinds.ts';
@@ -32,7 +33,7 @@ const unbuffered = { 'Cache-Control': 'no-store', 'X-Accel-Buffering': 'no' } as
  */
 export function streamTree(request: ApiRequest, context: RouteContext): Download | Reply {
   const { query, rest: prefix } = request;
-  const { keyChanges, view } = context;
+  const { keyChanges } = context;
   if (query.has('consistent')) {
     return failure(
       400,
@@ -50,7 +51,7 @@ export function streamTree(request: ApiRequest, context: RouteContext): Download
     kind: 'download',
     contentType: 'application/x-ndjson',
     headers: unbuffered,
-    open: Promise.resolve(new KeyStream(request, view, keyChanges.follow(prefix, since), since)),
+    open: Promise.resolve(new KeyStream(request, context, keyChanges.follow(prefix, since), since)),
   };
 }
 
@@ -97,6 +98,7 @@ class Line {
 class KeyStream implements AsyncIterableIterator<Uint8Array> {
   readonly #request: ApiRequest;
   readonly #view: ReadView;
+  readonly #scheduler: Scheduler;
   readonly #follower: KeyFollower;
   /** The rules of the migration when it began: a change of them may give the keys to the source. */
   readonly #phases: number;
@@ -111,9 +113,10 @@ class KeyStream implements AsyncIterableIterator<Uint8Array> {
   /** Whether the client is to hear the index, though nothing has changed. */
   #isDue = true;
 
-  constructor(request: ApiRequest, view: ReadView, follower: KeyFollower, since: number) {
+  constructor(request: ApiRequest, { view, scheduler }: RouteContext, follower: KeyFollower, since: number) {
     this.#request = request;
     this.#view = view;
+    this.#scheduler = scheduler;
     this.#follower = follower;
     this.#phases = view.tableIndex(Kind.migration);
     this.#since = since;
@@ -129,6 +132,7 @@ class KeyStream implements AsyncIterableIterator<Uint8Array> {
   async next(): Promise<IteratorResult<Uint8Array>> {
     const follower = this.#follower;
     for (;;) {
+      await this.#scheduler.pause();
       const now = await renewed(this.#request);
       if (this.#view.tableIndex(Kind.migration) !== this.#phases) follower.close();
       if (follower.isClosed) return { done: true, value: undefined };
@@ -138,7 +142,7 @@ class KeyStream implements AsyncIterableIterator<Uint8Array> {
         return { done: false, value: Buffer.from(`{"Error":${renderJsonString(why)}}\n`) };
       }
       const line = new Line();
-      const index = this.#isUpToDate ? this.#fill(line) : await follower.inTurn(() => this.#fill(line));
+      const index = this.#fill(line);
       this.#isUpToDate = index !== undefined;
       if (!line.isEmpty || (this.#isDue && this.#isUpToDate)) {
         this.#isDue = !this.#isUpToDate;

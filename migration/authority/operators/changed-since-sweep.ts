@@ -1,9 +1,11 @@
+import { forEach, type Steps } from '../../../src/kernel/steps.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { EvidenceSnapshot, SweepEvidence } from '../../measure/evidence/snapshot.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { sourceIndexOf } from '../../../src/state/migration/source-index.ts';
 import { sourceKey } from '../../../src/state/migration/rules.ts';
 import type { MigrationKind, PhaseRule } from '../../../src/state/migration/phases.ts';
-import { pagesOf } from '../../../src/state/scan-rows.ts';
+import { rowsInPages } from '../../../src/state/scan-rows.ts';
 import type { ReadView, Row } from '../../../src/state/store.ts';
 import type { Zones } from '../../../src/state/zones/zones.ts';
 import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
@@ -16,12 +18,10 @@ export interface ChangedContext {
   /** The rule that decides a key. */
   readonly ruleOf: (key: string) => PhaseRule | undefined;
   readonly monoMs: () => number;
-  /** Resolves after the event loop has done other work. */
-  readonly turn: () => Promise<void>;
+  /** Deprecated: it is not called. */
+  readonly turn?: () => Promise<void>;
 }
 
-/** Rows that are read at once, and held in memory with their values. */
-const pageRows = 256;
 /** A count is given again for as many times as long as it took: so counting takes at most a fiftieth of a core. */
 const keptFactor = 50;
 const kindsOf: Readonly<Record<MigrationKind, readonly Kind[]>> = {
@@ -79,29 +79,25 @@ export class ChangedSinceSweep {
     const startMs = monoMs();
     if (kept !== undefined && isSame(kept.sweep, sweep) && startMs < kept.untilMs) return kept.count;
     let count = 0;
-    // oxlint-disable-next-line no-await-in-loop -- as above
-    for (const kind of kindsOf[rule.of]) count += await this.#ofKind(kind, rule, sweep);
+    for (const kind of kindsOf[rule.of])
+      count += await scheduler.run('counting changes for a report', this.#ofKind(kind, rule, sweep));
     const endMs = monoMs();
     this.#kept.set(name, { sweep, count, untilMs: endMs + (endMs - startMs) * keptFactor });
     return count;
   }
 
-  async #ofKind(kind: Kind, rule: PhaseRule, sweep: SweepEvidence): Promise<number> {
-    const { view, zones, ruleOf, turn } = this.#context;
+  *#ofKind(kind: Kind, rule: PhaseRule, sweep: SweepEvidence): Steps<number> {
+    const { view, zones, ruleOf } = this.#context;
     const end = kind === Kind.kv ? prefixEnd(rule.prefix) : undefined;
     let count = 0;
-    for (const page of pagesOf(view, kind, rule.prefix, end, pageRows)) {
-      for (const row of page) {
-        if (kind === Kind.kv) {
-          const own = ruleOf(row.key);
-          // A rule with a longer prefix decides the key.
-          if (own?.of !== rule.of || own.prefix !== rule.prefix || isGatewayKey(row.key)) continue;
-        }
-        if (hasChangedSince(zones(), row, sweep)) count += 1;
+    yield* forEach(rowsInPages(view, kind, rule.prefix, end), (row) => {
+      if (kind === Kind.kv) {
+        const own = ruleOf(row.key);
+        // A rule with a longer prefix decides the key.
+        if (own?.of !== rule.of || own.prefix !== rule.prefix || isGatewayKey(row.key)) return;
       }
-      // oxlint-disable-next-line no-await-in-loop -- one page after the other
-      await turn();
-    }
+      if (hasChangedSince(zones(), row, sweep)) count += 1;
+    });
     return count;
   }
 }

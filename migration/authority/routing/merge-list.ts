@@ -10,10 +10,10 @@ import { renderKvEntry } from '../../../compat/wire/kv-json.ts';
 import { ArrayBody, arrayPart } from '../../../compat/wire/list-body.ts';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import { compareUtf8, prefixEnd } from '../../../src/kernel/utf8-order.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { rowsOf } from '../../../src/state/scan-rows.ts';
 import type { KeyRow, ReadView, ScannedRow } from '../../../src/state/store.ts';
-import { entriesAtOnce, nextTurn } from '../../ports/slices.ts';
 import { decodedSlices } from '../../source/read/decode-in-slices.ts';
 import { isGatewayKey } from '../../source/rules/gateway-keys.ts';
 
@@ -96,8 +96,8 @@ function decodeItems(text: string): Result<readonly JsonValue[], string> {
   return parsed.ok && Array.isArray(parsed.value) ? ok(parsed.value) : err('expected an array');
 }
 
-/** A slice ends once its items have so many characters. */
-const sliceLength = 64 * 1024;
+/** The body is sent in slices that cover at most so many keys or characters. */
+const [sliceKeys, sliceLength] = [128, 64 * 1024];
 
 /** The body of `?recurse` or `?keys`. */
 class ListBody {
@@ -132,13 +132,13 @@ class ListBody {
   }
 
   get isSliceFull(): boolean {
-    return this.passed >= entriesAtOnce || this.#items.length >= sliceLength;
+    return this.passed >= sliceKeys || this.#items.length >= sliceLength;
   }
 
   /** The text of the present slice. Others are served after it. */
   async *endSlice(): AsyncGenerator<Uint8Array> {
     for (const { text } of this.#takeSlice()) yield text;
-    await nextTurn();
+    await scheduler.pause();
   }
 
   end(): readonly Uint8Array[] {

@@ -2,12 +2,12 @@ import type { KeptBody } from '../../../compat/http/body-store.ts';
 import { refusalOf, renewed } from '../../../compat/routes/rights.ts';
 import { jsonType, type ApiRequest, type Reply } from '../../../compat/wire/http.ts';
 import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { PhaseTable } from '../../../src/state/migration/rules.ts';
+import { scannedPages } from '../../../src/state/scan-rows.ts';
 import { keyOfTopic } from '../../../src/state/topics.ts';
 import type { PartContext } from '../../ports/parts.ts';
-import { chunksInTurns } from '../../source/http/bodies.ts';
-import { pagesInTurns } from '../../ports/slices.ts';
 import { unreachable } from '../../source/proxy/replies.ts';
 import type { SourceAnswer, SourceProxy } from '../../source/proxy/source-proxy.ts';
 import { upstreamRequest, without, type UpstreamRequest } from '../../source/proxy/upstream-request.ts';
@@ -62,7 +62,7 @@ export class MergedLists {
       sourceRequest(request),
       signal,
       async (stream) => {
-        const kept = await this.#context.gateway.keepBody(chunksInTurns(stream));
+        const kept = await this.#context.gateway.keepBody(scheduler.paced<Buffer>(stream));
         return kept.ok ? kept.value : { body: Buffer.alloc(0), refusal: noRoom(kept.error) };
       },
     );
@@ -115,7 +115,9 @@ export class MergedLists {
     const isHere = this.#keysHere(request);
     const here = new Promise<void>((resolve, reject) => {
       const look = async (): Promise<void> => {
-        for await (const page of pagesInTurns(gateway.view.scanKeys(Kind.kv, prefix, prefixEnd(prefix)))) {
+        for await (const page of scheduler.paced(
+          scannedPages(gateway.view.scanKeys(Kind.kv, prefix, prefixEnd(prefix))),
+        )) {
           if (done.signal.aborted) return;
           if (page.some(({ key, modifyIndex }) => modifyIndex > known.here && isHere(key))) return resolve();
         }

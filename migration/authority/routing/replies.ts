@@ -8,8 +8,9 @@ import {
   type Reply,
   type RouteResult,
 } from '../../../compat/wire/http.ts';
+import { piecesOf } from '../../../compat/wire/list-body.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
-import { piecesInTurns } from '../../ports/slices.ts';
 import { ownReply } from '../../source/proxy/replies.ts';
 
 /** Refuses a request that the source would answer, at a gateway that has no source. `what`: names the request. */
@@ -72,7 +73,7 @@ async function finished(
 ): Promise<Reply & Partial<Answer>> {
   if ('body' in begun) return { ...begun, kind: 'reply' };
   try {
-    const kept = await keepBody(piecesInTurns(begun));
+    const kept = await keepBody(scheduler.paced(piecesOf(begun)));
     return kept.ok ? { ...begun.end(), ...kept.value, kind: 'reply' } : noRoom(kept.error);
   } finally {
     begun.close();

@@ -1,10 +1,10 @@
 import { isJsonObject } from '../../../compat/wire/go-json.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { gatewayNodeMeta } from '../../source/rules/gateway-nodes.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { topic } from '../../../src/state/topics.ts';
 import type { Row } from '../../../src/state/store.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
-import { nextTurn, stepByStep } from '../../ports/slices.ts';
 import { decodeInSlices } from '../../source/read/decode-in-slices.ts';
 import { decodeObjects } from '../../source/read/decode.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
@@ -226,7 +226,10 @@ class CatalogExport implements CatalogExportPart {
     const { gateway } = this.#context;
     const own = gatewayNodes(gateway.view, gateway.gateways());
     const changed = all
-      ? await stepByStep(changedHere(gateway.view, this.#options.isDecidedHere))
+      ? await scheduler.run(
+          'comparing the catalog for reverse replication',
+          changedHere(gateway.view, this.#options.isDecidedHere),
+        )
       : undefined;
     if (gateway.monoMs() - this.#verifiedMs >= verifyMs) {
       this.#entries.verify();
@@ -280,7 +283,7 @@ async function someAtOnce<T>(all: readonly T[], work: (each: T) => Promise<void>
       for (let next = left.shift(); next !== undefined; next = left.shift()) {
         // Work that finds nothing to send does not let the event loop turn.
         // oxlint-disable-next-line no-await-in-loop -- one after the other
-        await work(next).then(nextTurn);
+        await work(next).then(() => scheduler.pause());
       }
     } finally {
       left.length = 0;

@@ -3,8 +3,10 @@ import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { LocalCommand } from '../../../src/state/local-registers.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
-import { entriesAtOnce } from '../../ports/slices.ts';
 import type { ContestReason } from '../rules/verdict.ts';
+
+/** Bounds the size of a commit that forgets keys. */
+const keysPerCommit = 128;
 
 /** A key that somebody wrote at the source, past the gateways. It is not copied back until an operator decides. */
 export interface ContestedKey {
@@ -121,14 +123,14 @@ export class CopyBackStore {
   async forget(prefix: string, isMeant: (key: string) => boolean): Promise<void> {
     let from = `k/${prefix}`;
     for (;;) {
-      const rows = [...this.#gateway.view.range(kind, from, prefixEnd(`k/${prefix}`), entriesAtOnce)];
+      const rows = [...this.#gateway.view.range(kind, from, prefixEnd(`k/${prefix}`), keysPerCommit)];
       const keys = rows
         .filter((row) => row.value !== null && isMeant(row.key.slice(2)))
         .map(({ key }) => key);
       // oxlint-disable-next-line no-await-in-loop -- page by page
       await this.write({ puts: [], deletes: keys.map((key) => ({ kind, key })) });
       const last = rows.at(-1);
-      if (rows.length < entriesAtOnce || last === undefined) break;
+      if (rows.length < keysPerCommit || last === undefined) break;
       from = `${last.key}\0`;
     }
     const deletes = ['b', 't', 's', 'p'].map((sort) => ({ kind, key: `${sort}/${prefix}` }));

@@ -1,10 +1,11 @@
+import { batchesOf } from '../../../src/kernel/batches.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import { isUnnameable } from '../../source/http/connection.ts';
 import type { ConsulReader, KvEntry, ReadMeta } from '../../source/read/consul-reader.ts';
 import { LeafSizer, namesOfReader, planLeaves, type NameSource } from '../../source/read/plan-leaves.ts';
 import type { PlannedLeaf } from '../../source/rules/leaves.ts';
 import { namesHere } from '../../ports/names-here.ts';
-import { inSlices } from '../../ports/slices.ts';
 
 /** A key that the source or this replica has. */
 export interface KeyPair {
@@ -38,7 +39,8 @@ export async function* keyPairs(
   const sides = [namesOfReader(reader), here];
   for await (const leaf of planLeaves(prefix, sides, sizer.namesMax, () => {})) {
     try {
-      yield* inSlices(await pairsOf(reader, view, leaf, sizer), Math.min(pairsAtOnce, sizer.namesMax()));
+      const pairs = await pairsOf(reader, view, leaf, sizer);
+      yield* scheduler.paced(batchesOf(pairs, Math.min(pairsAtOnce, sizer.namesMax())));
     } catch (error) {
       // Nobody can write such keys there, this gateway neither.
       if (!isUnnameable(error)) throw error;

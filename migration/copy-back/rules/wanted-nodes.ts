@@ -1,7 +1,7 @@
 import { gatewayNodeMeta, gatewayNodePrefix } from '../../source/rules/gateway-nodes.ts';
 import { renderCheck, renderNodeService } from '../../../compat/wire/catalog-json.ts';
 import { isJsonObject, type JsonObject, type JsonValue } from '../../../compat/wire/go-json.ts';
-import { eachInSlices, type Steps } from '../../../src/kernel/steps.ts';
+import { forEach, type Steps } from '../../../src/kernel/steps.ts';
 import { keySeparator } from '../../../src/state/catalog/key.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { isGatewayVersion } from '../../../src/state/catalog/own-node-version.ts';
@@ -81,7 +81,7 @@ export function* changedHere(
     const changed = new Set<string>();
     const removed: RemovedEntry[] = [];
     for (const kind of kinds) {
-      yield* eachInSlices(frozen.range(kind, '', undefined), rowsPerStep, (row) => {
+      yield* forEach(frozen.range(kind, '', undefined), (row) => {
         if (isGatewayVersion(row) || !isHere(row)) return;
         const [node = '', id = ''] = row.key.split(keySeparator);
         if (row.value === null) removed.push({ node, kind, id });
@@ -89,7 +89,7 @@ export function* changedHere(
       });
     }
     const nodes: WantedNode[] = [];
-    yield* eachInSlices(changed, nodesPerStep, (node) => {
+    yield* forEach(changed, (node) => {
       const holder = getNode(frozen, node);
       if (holder !== undefined) nodes.push(wantedNode(frozen, nodeValue(holder)));
     });
@@ -98,8 +98,6 @@ export function* changedHere(
     frozen.close();
   }
 }
-
-const [rowsPerStep, nodesPerStep] = [128, 2];
 
 export interface RemovedEntry {
   /** In lower case, as registers have it. */

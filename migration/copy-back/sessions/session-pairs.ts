@@ -1,5 +1,7 @@
 import type { ProxiedRequest, ProxiedReply } from '../../../compat/http/interceptor.ts';
 import type { ApiRequest } from '../../../compat/wire/http.ts';
+import { batchesOf } from '../../../src/kernel/batches.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { getNode } from '../../../src/state/catalog/catalog.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { canonicalSessionId, sessionIdProblem } from '../../../src/state/sessions/id.ts';
@@ -9,10 +11,12 @@ import type { SessionValue } from '../../../src/state/values.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
 import { upstreamRequest } from '../../source/proxy/upstream-request.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
-import { inSlices } from '../../ports/slices.ts';
 import { sessionModeOf, type SessionMode } from '../rules/session-mode.ts';
 import { SourceSessions, type SourceSession } from './source-sessions.ts';
 import { Twins } from './twins.ts';
+
+/** Bounds the size of a commit that stores Consul's sessions. */
+const sessionsPerCommit = 128;
 
 /** Answers requests about sessions while keys move. */
 export interface SessionStrategy {
@@ -215,9 +219,9 @@ class Pairs implements SessionPairs {
       return row === undefined || (row.value === null && row.modifyIndex <= askedAt);
     };
     const unpaired = sessions.filter(({ id, name }) => name !== canaryName && !this.#twins.ids.has(id));
-    for await (const slice of inSlices(unpaired)) {
+    for await (const batch of scheduler.paced(batchesOf(unpaired, sessionsPerCommit))) {
       await Promise.all(
-        slice.filter(isMissing).map((session) => this.#put({ ...valueOf(session, nodeName), paired: true })),
+        batch.filter(isMissing).map((session) => this.#put({ ...valueOf(session, nodeName), paired: true })),
       );
     }
   }

@@ -1,4 +1,4 @@
-import { eachInSlices, type Steps } from '../../../src/kernel/steps.ts';
+import { forEach, type Steps } from '../../../src/kernel/steps.ts';
 import type { ForkEvidence, Tombstone } from './leaf-decision.ts';
 import type { ReadMeta } from '../../source/read/consul-reader.ts';
 import type { Held, Listed } from './held.ts';
@@ -19,14 +19,11 @@ export type CatalogDifference = {
   readonly suspects: readonly string[];
 };
 
-/** How many entries are looked up in one step. */
-const entriesPerStep = 1024;
-
 export function* byKey<T extends { readonly key: string }>(
   entries: readonly T[],
 ): Steps<ReadonlyMap<string, T>> {
   const found = new Map<string, T>();
-  yield* eachInSlices(entries, entriesPerStep, (entry) => found.set(entry.key, entry));
+  yield* forEach(entries, (entry) => found.set(entry.key, entry));
   return found;
 }
 
@@ -44,7 +41,7 @@ export function* compareCatalog(
   const kept: string[] = [];
   const suspects: string[] = [];
   const absent: string[] = [];
-  yield* eachInSlices(items, entriesPerStep, (item) => {
+  yield* forEach(items, (item) => {
     const known = heldByKey.get(item.key);
     if (known === undefined || known.term < term) upserts.push(item.key);
     else if (known.term > term) kept.push(item.key);
@@ -53,7 +50,7 @@ export function* compareCatalog(
     else if (!known.deleted && item.digest === known.digest) unchanged.push(item.key);
     else suspects.push(item.key);
   });
-  yield* eachInSlices(held, entriesPerStep, (entry) => {
+  yield* forEach(held, (entry) => {
     if (entry.term <= term && !entry.deleted && !listed.has(entry.key)) absent.push(entry.key);
   });
   return { upserts, unchanged, kept, absent, suspects };

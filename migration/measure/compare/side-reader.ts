@@ -1,8 +1,9 @@
+import { mapEach } from '../../../src/kernel/steps.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { ConsulReader } from '../../source/read/consul-reader.ts';
 import type { LeafSizer } from '../../source/read/plan-leaves.ts';
 import type { PlannedLeaf } from '../../source/rules/leaves.ts';
 import { catalogSide, kvSide, type SideEntry } from './entries.ts';
-import { mapInSlices } from '../../ports/slices.ts';
 
 /** Entries of one side, by an id that both sides share. */
 export type Entries = ReadonlyMap<string, SideEntry>;
@@ -59,9 +60,8 @@ export class SideReader {
     }
     sizer?.learn(list.entries.length, list.bytes);
     this.#filtered ||= list.meta.filtered;
-    return new Map(
-      await mapInSlices(list.entries, (entry) => [`kv ${entry.key}`, kvSide(entry, reveal)] as const),
-    );
+    const sides = mapEach(list.entries, (entry) => [`kv ${entry.key}`, kvSide(entry, reveal)] as const);
+    return new Map(await scheduler.run('comparing keys', sides));
   }
 
   /** Key by key where the leaf is too large for one answer. */

@@ -1,4 +1,5 @@
 import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { ConnectionError, isUnnameable } from '../../source/http/connection.ts';
 import type { ConsulReader } from '../../source/read/consul-reader.ts';
@@ -12,7 +13,6 @@ import { startRecheck } from '../rules/recheck.ts';
 import { differenceOf, judgeLook, lookAgain, type Difference, type Look } from './look.ts';
 import { SideReader, type Entries } from './side-reader.ts';
 import { Tally } from './tally.ts';
-import { entriesAtOnce, nextTurn } from '../../ports/slices.ts';
 
 export type SweepOptions = {
   readonly source: ConsulReader;
@@ -235,10 +235,8 @@ export class Sweep {
     this.#count('source', source);
     this.#count('target', target);
     let after: Entries | null = null;
-    let judged = 0;
     for (const id of new Set([...source.keys(), ...target.keys()])) {
-      judged += 1;
-      if (judged % entriesAtOnce === 0) await nextTurn();
+      await scheduler.pause();
       const [before, there] = [source.get(id), target.get(id)];
       const { kind, key } = before ?? there ?? { kind: 'kv', key: id };
       if (judgeLook({ before, target: there, after: before }).kind === 'equal') {

@@ -1,4 +1,6 @@
 import { isJsonObject } from '../../../compat/wire/go-json.ts';
+import { filterEach } from '../../../src/kernel/steps.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { ConsulReader } from '../../source/read/consul-reader.ts';
@@ -14,7 +16,6 @@ import type { GatewayReader } from './answers/gateway-reader.ts';
 import { sourceConnection } from './answers/source-reader.ts';
 import { shadowLimits } from './limits.ts';
 import type { BackgroundQueue } from './load/background-queue.ts';
-import { filterNames } from '../../ports/slices.ts';
 
 export interface VerifyOptions {
   readonly gateway: GatewayPort;
@@ -107,7 +108,13 @@ function withoutGatewaysOwn(reader: ConsulReader, own: GatewaysOwn): ConsulReade
     keys: async (prefix, separator) => {
       const answer = await reader.keys(prefix, separator);
       if (answer.kind !== 'keys') return answer;
-      return { ...answer, names: await filterNames(answer.names, (name) => !isGatewayKey(name)) };
+      return {
+        ...answer,
+        names: await scheduler.run(
+          'comparing keys',
+          filterEach(answer.names, (name) => !isGatewayKey(name)),
+        ),
+      };
     },
     list: async (prefix) => {
       const answer = await reader.list(prefix);

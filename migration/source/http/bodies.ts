@@ -1,21 +1,20 @@
 import { IncomingMessage } from 'node:http';
 import type { Readable } from 'node:stream';
-import { concatInSlices, nextTurn } from '../../ports/slices.ts';
+import { forEach } from '../../../src/kernel/steps.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
 
 // Reads the bodies of the source's answers.
 
-/** What is read of one answer in a turn of the event loop, in bytes. Left to itself, Node reads 2 MiB of each. */
-const bytesAtOnce = 256 * 1024;
-
-export async function* chunksInTurns(stream: Readable): AsyncGenerator<Buffer, void, undefined> {
-  let bytes = 0;
-  for await (const chunk of stream as AsyncIterable<Buffer>) {
-    yield chunk;
-    bytes += chunk.length;
-    if (bytes < bytesAtOnce) continue;
-    bytes = 0;
-    await nextTurn();
-  }
+/** As `Buffer.concat`, without stalling the event loop. */
+export async function concatChunks(chunks: readonly Uint8Array[]): Promise<Buffer> {
+  const whole = Buffer.allocUnsafe(chunks.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  const append = (chunk: Uint8Array): void => {
+    whole.set(chunk, at);
+    at += chunk.length;
+  };
+  await scheduler.run('reading a long response', forEach(chunks, append));
+  return whole;
 }
 
 /** The body if all of it has arrived, as most have with their headers. Iterating over a stream takes much longer. */
@@ -37,11 +36,11 @@ export async function beginning(
   if (whole !== undefined) return whole;
   const chunks: Buffer[] = [];
   let bytes = 0;
-  const rest = chunksInTurns(stream);
+  const rest = scheduler.paced<Buffer>(stream);
   while (bytes <= bytesMax) {
     // oxlint-disable-next-line no-await-in-loop -- one chunk comes after the other
     const next = await rest.next();
-    if (next.done === true) return chunks.length === 1 ? (chunks[0] as Buffer) : concatInSlices(chunks);
+    if (next.done === true) return chunks.length === 1 ? (chunks[0] as Buffer) : concatChunks(chunks);
     chunks.push(next.value);
     bytes += next.value.length;
   }
@@ -59,10 +58,10 @@ export async function wholeBody(stream: Readable, bytesMax: number): Promise<Buf
   if (whole !== undefined) return whole;
   const chunks: Buffer[] = [];
   let bytes = 0;
-  for await (const chunk of chunksInTurns(stream)) {
+  for await (const chunk of scheduler.paced<Buffer>(stream)) {
     bytes += chunk.length;
     if (bytes > bytesMax) throw new Error(tooLarge);
     chunks.push(chunk);
   }
-  return chunks.length === 1 ? (chunks[0] as Buffer) : concatInSlices(chunks);
+  return chunks.length === 1 ? (chunks[0] as Buffer) : concatChunks(chunks);
 }

@@ -1,17 +1,18 @@
 import { ok, type Result } from '../../../src/kernel/result.ts';
-import { nextTurn } from '../../ports/slices.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
 
 type Decode<T> = (text: string) => Result<readonly T[], string>;
 
-const bytesAtOnce = 48 * 1024;
+/** `JSON.parse` cannot pause, so it is given texts of about this length. */
+const textBytes = 48 * 1024;
 
-/** Decodes a JSON array, a slice of it in each turn of the event loop. */
+/** Decodes a JSON array, and pauses between its slices. */
 export async function decodeInSlices<T>(
   body: Buffer,
   decode: Decode<T>,
 ): Promise<Result<readonly T[], string>> {
   // Several long answers may arrive at once.
-  if (body.length > bytesAtOnce / 2) await nextTurn();
+  if (body.length > textBytes / 2) await scheduler.pause();
   const items: T[] = [];
   for await (const slice of decodedSlices([body], decode)) {
     if (!slice.ok) return slice;
@@ -31,7 +32,7 @@ export async function* decodedSlices<T>(
       const slice = decode(text);
       yield slice;
       if (!slice.ok) return;
-      await nextTurn();
+      await scheduler.pause();
     }
   }
   yield decode(slicer.rest());
@@ -41,7 +42,7 @@ const [opening, closing] = [Buffer.from('['), Buffer.from(']')];
 const [quote, comma, backslash] = [0x22, 0x2c, 0x5c];
 const [bracketOpen, bracketClose, braceOpen, braceClose] = [0x5b, 0x5d, 0x7b, 0x7d];
 
-/** Cuts a JSON array into arrays of about `bytesAtOnce`. */
+/** Cuts a JSON array into arrays of about `textBytes`. */
 export class ArraySlicer {
   #parts: Uint8Array[] = [];
   #bytes = 0;
@@ -75,7 +76,7 @@ export class ArraySlicer {
       else if (this.#isInString) continue;
       else if (byte === bracketOpen || byte === braceOpen) this.#depth++;
       else if (byte === bracketClose || byte === braceClose) this.#depth--;
-      else if (byte === comma && this.#depth <= 1 && this.#bytes + at >= bytesAtOnce) {
+      else if (byte === comma && this.#depth <= 1 && this.#bytes + at >= textBytes) {
         [this.#bytes, this.#skipped] = [0, 0];
         return at;
       }

@@ -1,9 +1,10 @@
+import type { Steps } from '../../../src/kernel/steps.ts';
 import { commonPrefix, compareUtf8, sortedUnique } from '../../../src/kernel/utf8-order.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { hasTrueName } from '../rules/key-rules.ts';
 import { branchesOf, splitLeaves, type PlannedLeaf } from '../rules/leaves.ts';
 import { ConnectionError } from '../http/connection.ts';
 import type { ConsulReader } from './consul-reader.ts';
-import { namesAtOnce, nextTurn } from '../../ports/slices.ts';
 
 /** The key names of the source, or of a target. Null: they are too many for one answer. */
 export type NameSource = {
@@ -26,10 +27,7 @@ export async function* planLeaves(
   const names = await namesOfAll(sides, (side) => side.names(prefix));
   if (names !== null) {
     onNames(names.length);
-    for (const leaf of splitLeaves(prefix, names, namesMax)) {
-      yield leaf;
-      if (names.length > namesAtOnce) await nextTurn();
-    }
+    yield* scheduler.paced(splitLeaves(prefix, names, namesMax));
     return;
   }
   const children = await namesOfAll(sides, (side) => side.children(prefix));
@@ -67,6 +65,10 @@ async function namesOfAll(
 
 /** The names of all lists in bytewise order, each once. */
 export async function mergeNames(lists: readonly (readonly string[])[]): Promise<readonly string[]> {
+  return scheduler.run('merging lists of keys', mergedNames(lists));
+}
+
+function* mergedNames(lists: readonly (readonly string[])[]): Steps<readonly string[]> {
   const cursors = lists.map((names) => ({ names, at: 0 }));
   const merged: string[] = [];
   for (;;) {
@@ -81,7 +83,8 @@ export async function mergeNames(lists: readonly (readonly string[])[]): Promise
     // Consul's lists are in order, except where it shows U+FFFD for bytes that are not UTF-8.
     if (last !== undefined && compareUtf8(last, least) >= 0) return sortedUnique(lists.flat());
     for (const cursor of cursors) if (cursor.names[cursor.at] === least) cursor.at += 1;
-    if (merged.push(least) % namesAtOnce === 0) await nextTurn();
+    merged.push(least);
+    yield;
   }
 }
 

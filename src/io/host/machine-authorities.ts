@@ -1,9 +1,9 @@
 import { X509Certificate } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { setImmediate as nextRound } from 'node:timers/promises';
 import * as tls from 'node:tls';
 import { atOnce, type Steps } from '../../kernel/steps.ts';
+import { scheduler } from '../../runtime/scheduler.ts';
 
 /** The first that can be read is taken: Debian and Alpine, Fedora, openSUSE, others and BSD. As in Go, so as in Consul. */
 const bundles = [
@@ -32,7 +32,7 @@ export function trustMachineAuthorities(): void {
   if (isWatching) return;
   isWatching = true;
   renewMachineAuthorities();
-  setInterval(() => void renewInRounds(), lookIntervalMs).unref();
+  setInterval(() => void scheduler.run('reading certificate authorities', renewal()), lookIntervalMs).unref();
 }
 
 /** Reads the machine's authorities again if one of their files or directories has changed. */
@@ -40,12 +40,7 @@ export function renewMachineAuthorities(): void {
   atOnce(renewal());
 }
 
-/** A machine has hundreds of such files. Clients are served between two of them. */
-async function renewInRounds(): Promise<void> {
-  const steps = renewal();
-  while (steps.next().done !== true) await nextRound();
-}
-
+/** One step for each file: a machine has hundreds. */
 function* renewal(): Steps<void> {
   if (!isWatching || !('setDefaultCACertificates' in tls)) return;
   if (process.platform === 'darwin' || process.platform === 'win32') {

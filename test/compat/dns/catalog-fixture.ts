@@ -2,6 +2,7 @@ import { unrestricted } from '../../../compat/acl/access-control.ts';
 import type { DnsConfig } from '../../../compat/config/agent-config.ts';
 import { startDnsServer, type DnsServer, type DnsServerOptions } from '../../../compat/dns/dns-server.ts';
 import type { OriginId } from '../../../src/crdt/log-entry.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
 import { Replica } from '../../../src/node/replica.ts';
 import type { Command } from '../../../src/state/command.ts';
@@ -164,6 +165,7 @@ export function serve(
   options: Partial<DnsServerOptions> = {},
 ): Promise<DnsServer> {
   return startDnsServer({
+    scheduler,
     listeners: [{ kind: 'tcp', host: '127.0.0.1', port: 0 }],
     config: { ...defaultDnsConfig, ...config },
     datacenter: 'dc1',

@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Resolver } from 'node:dns/promises';
-import { setImmediate as nextRound } from 'node:timers/promises';
 import type { DnsServer } from '../../../compat/dns/dns-server.ts';
 import { instancesHere } from '../../../compat/prepared-query/instances.ts';
 import { TopicMemo } from '../../../compat/watch/topic-memo.ts';
+import { countingScheduler } from '../../support/counting-scheduler.ts';
 import { countRows } from '../../support/rows-read.ts';
 import { CatalogFixture, serve } from './catalog-fixture.ts';
 
@@ -12,12 +12,7 @@ const resolver = new Resolver({ timeout: 30_000 });
 let server: DnsServer;
 let rowsRead: () => number;
 let turns: number[] = [];
-
-async function inTurn(work: () => void): Promise<void> {
-  turns.push(rowsRead());
-  await nextRound();
-  work();
-}
+const scheduler = countingScheduler(128, () => turns.push(rowsRead()));
 
 beforeAll(async () => {
   for (let nth = 0; nth < 1000; nth++) {
@@ -25,7 +20,7 @@ beforeAll(async () => {
     const Service = { Service: 'web', Address: `10.1.${end}`, Tags: [`t${nth}`] };
     catalog.register({ Node: `n${nth}`, Address: `10.0.${end}`, Service });
   }
-  server = await serve(catalog, {}, { inTurn });
+  server = await serve(catalog, {}, { scheduler });
   resolver.setServers([`127.0.0.1:${server.ports[0]}`]);
   rowsRead = countRows(catalog.view);
 }, 60_000);
@@ -45,7 +40,7 @@ test.each([
 });
 
 test('questions share a long read, unless a commit between them has changed its result', async () => {
-  const memo = new TopicMemo(catalog.view, 10_000, inTurn);
+  const memo = new TopicMemo(catalog.view, 10_000, scheduler);
   catalog.onCommit((touched) => memo.touch(touched));
   const ask = async () => memo.get('web', (view, topics) => instancesHere(view, topics, 'web', 'dc1'));
   const before = [ask(), ask()];

@@ -13,7 +13,7 @@ import type { Route } from '../../../compat/routes/route.ts';
 import type { KeyChangesOptions } from '../../../compat/watch/key-changes.ts';
 import { LiveQueries, type StoreBody } from '../../../compat/watch/live-queries.ts';
 import { DriveLoop } from '../../../src/runtime/drive-loop.ts';
-import { Turns } from '../../../src/runtime/turns.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { Machine } from '../../node/machine.ts';
 import { keyChangesOf, StateFixture } from '../../support/state.ts';
 import { replicaMachine } from '../../support/replica-machine.ts';
@@ -64,9 +64,8 @@ export class HttpFixture {
     this.live = new LiveQueries({
       view: store,
       memoBytesMax: 1024 * 1024,
-      storeBody:
-        options.storeBody ??
-        new BodyStore({ directory: tmpdir(), turns: new Turns(() => performance.now()) }).store,
+      scheduler,
+      storeBody: options.storeBody ?? new BodyStore({ directory: tmpdir() }).store,
       onDefect,
     });
     this.loop = new DriveLoop({

@@ -8,7 +8,6 @@ import { readTree } from '../../../compat/routes/kv/lists.ts';
 import { KeptPages } from '../../../compat/watch/kept-pages.ts';
 import type { StoredBody } from '../../../compat/wire/http.ts';
 import { SqliteStore } from '../../../src/io/store/sqlite/store.ts';
-import { Turns } from '../../../src/runtime/turns.ts';
 import { Machine, put } from '../../node/machine.ts';
 import { get, HttpFixture } from './http-fixture.ts';
 
@@ -84,8 +83,7 @@ describe('a long list', () => {
     'a list kept %s arrives compressed and indented, too',
     async (where) => {
       const memoryBytesMax = where === 'in memory' ? Infinity : 0;
-      const turns = new Turns(() => performance.now());
-      const storeBody = new BodyStore({ directory: tmpdir(), turns, memoryBytesMax }).store;
+      const storeBody = new BodyStore({ directory: tmpdir(), memoryBytesMax }).store;
       const fixture = await gatewayWith(2000, { storeBody });
       const headers = { 'Accept-Encoding': 'gzip' };
       const [plain, gzipped, pretty] = await Promise.all([
@@ -118,8 +116,7 @@ describe('a long list', () => {
 
   test('a client that stops reading in the middle is closed in the end, and its file with it', async () => {
     const timeouts = { headersMs: 10_000, requestMs: 10_000, stalledMs: 300 };
-    const turns = new Turns(() => performance.now());
-    const storeBody = new BodyStore({ directory: tmpdir(), turns, memoryBytesMax: 1e6 }).store;
+    const storeBody = new BodyStore({ directory: tmpdir(), memoryBytesMax: 1e6 }).store;
     const fixture = await gatewayWith(40_000, { server: { timeouts }, storeBody });
     const client = await fixture.raw();
     client.write(get('/v1/kv/t/?recurse'));
@@ -162,8 +159,7 @@ describe('a long list', () => {
   });
 
   test('where there is no room for a long list, its client is told so and others are served', async () => {
-    const turns = new Turns(() => performance.now());
-    const storeBody = new BodyStore({ directory: '/dev/null/none', turns, memoryBytesMax: 0 }).store;
+    const storeBody = new BodyStore({ directory: '/dev/null/none', memoryBytesMax: 0 }).store;
     const fixture = await gatewayWith(2000, { storeBody });
     expect((await fixture.request('/v1/kv/t/?recurse')).status).toBe(500);
     expect(fixture.defects).toHaveLength(1);

@@ -8,6 +8,7 @@ import { catalogRoutes } from '../../../compat/routes/catalog/catalog.ts';
 import { preparedQueryRoutes } from '../../../compat/routes/query/prepared-query.ts';
 import type { RouteContext } from '../../../compat/routes/context.ts';
 import { GoFields } from '../../../compat/wire/go-json.ts';
+import { countingScheduler } from '../../support/counting-scheduler.ts';
 import { apiRequest, StateFixture } from '../../support/state.ts';
 
 function callerMay(rules: string): Caller {
@@ -20,6 +21,7 @@ function callerMay(rules: string): Caller {
 function gatewayWith(ports: Partial<ExecutionPorts> = {}) {
   const state = new StateFixture();
   const queries = new PreparedQueries({
+    scheduler: countingScheduler(),
     view: state.store,
     gateway: { nodeName: 'gateway', datacenter: 'dc1' },
     callerOf: () => unrestricted,

@@ -1,5 +1,4 @@
 import { MemoryStore } from '../../support/memory-store.ts';
-import { Turns } from '../../../src/runtime/turns.ts';
 import { createHash } from 'node:crypto';
 import {
   existsSync,
@@ -60,7 +59,6 @@ function gateway(name: string, datacenter = 'dc1'): Made {
   const directory = join(place, `${name}-work`);
   const snapshots = new Snapshots({
     view: store,
-    turns: new Turns(() => performance.now()),
     backup: (file) => store.backup(file),
     directory,
     gateway: {
@@ -224,7 +222,6 @@ describe('snapshots', () => {
       highestIndex: () => 1,
       nowMs: () => 1,
       view: new MemoryStore(),
-      turns: new Turns(() => 0),
     };
     const facts = {
       nodeName: 'a',

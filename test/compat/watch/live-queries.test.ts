@@ -7,6 +7,7 @@ import type { Read } from '../../../compat/wire/http.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Command } from '../../../src/state/command.ts';
 import { Machine, put } from '../../node/machine.ts';
+import { countingScheduler } from '../../support/counting-scheduler.ts';
 import { apiRequest } from '../../support/state.ts';
 
 /** The read that the KV route returns for a URL. */
@@ -26,7 +27,11 @@ class Watched {
   readonly live: LiveQueries;
 
   constructor(memoBytesMax = 1024 * 1024) {
-    this.live = new LiveQueries({ view: this.machine.store, memoBytesMax });
+    this.live = new LiveQueries({
+      view: this.machine.store,
+      memoBytesMax,
+      scheduler: countingScheduler(20_000),
+    });
   }
 
   step(command: Command): void {
@@ -398,10 +403,7 @@ test('many clients are woken in turns, each once, also where one of them fails',
     view: machine.store,
     memoBytesMax: 1024 * 1024,
     onDefect: (error) => defects.push(error),
-    inTurn: async (work) => {
-      before.push(await Promise.resolve(woken.length));
-      work();
-    },
+    scheduler: countingScheduler(128, () => before.push(woken.length)),
   });
   const read = kvRead('/v1/kv/a');
   const { index } = must(live.answer(read)).answer;
@@ -412,7 +414,7 @@ test('many clients are woken in turns, each once, also where one of them fails',
   );
   live.touch(machine.step(put('a', '1')).touched);
   waiters.at(-1)?.expire();
-  await new Promise((resolve) => setImmediate(resolve));
+  while (woken.length < 500) await new Promise((resolve) => setImmediate(resolve));
   expect(before).toEqual([128, 256, 384]);
   expect(woken).toEqual(waiters.map((_, client) => client));
   expect(defects).toEqual([new Error('broken')]);

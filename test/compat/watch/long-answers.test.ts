@@ -2,10 +2,10 @@ import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { must } from '../../../src/kernel/assert.ts';
 import { beforeAll, LiveQueries, type SharedAnswer } from '../../../compat/watch/live-queries.ts';
-import type { InTurn } from '../../../compat/watch/in-turns.ts';
 import type { LongAnswer, Read, StoredBody } from '../../../compat/wire/http.ts';
 import { readKeys, readTree } from '../../../compat/routes/kv/lists.ts';
 import { unrestricted } from '../../../compat/acl/access-control.ts';
+import { countingScheduler } from '../../support/counting-scheduler.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
 import type { Command } from '../../../src/state/command.ts';
 import { Machine, put } from '../../node/machine.ts';
@@ -57,12 +57,12 @@ class Gateway {
   readonly makings = new Set<Making>();
   readonly live: LiveQueries;
 
-  constructor(memoBytesMax = 1024 * 1024, pagesBytesMax = 1024 * 1024, inTurn?: InTurn) {
+  constructor(memoBytesMax = 1024 * 1024, pagesBytesMax = 1024 * 1024, scheduler = countingScheduler()) {
     this.live = new LiveQueries({
       view: this.machine.store,
       memoBytesMax,
       pagesBytesMax,
-      ...(inTurn !== undefined && { inTurn }),
+      scheduler,
       storeBody: (answer, done) => {
         const making: Making = { answer, done, text: '' };
         this.makings.add(making);
@@ -313,7 +313,7 @@ describe('long answers', () => {
 });
 
 test('many clients get a long answer in turns, and its body is held until the last has it', async () => {
-  const gateway = new Gateway(0, 0, async (work) => (await Promise.resolve(work))());
+  const gateway = new Gateway(0, 0, countingScheduler(128));
   for (let key = 0; key < 20; key++) gateway.do(put(`t/${key}`, 'x'));
   const read = readTree({ caller: unrestricted, prefix: 't/', pretty: false });
   const holders: number[] = [];
@@ -321,6 +321,6 @@ test('many clients get a long answer in turns, and its body is held until the la
     gateway.live.wait(read, beforeAll, ({ stored }) => holders.push((stored as TestBody).holders));
   gateway.finish();
   expect(holders).toHaveLength(128);
-  await new Promise((resolve) => setImmediate(resolve));
+  while (holders.length < 500) await new Promise((resolve) => setImmediate(resolve));
   expect([holders.length, holders.at(-1), gateway.bodies.at(-1)?.holders]).toEqual([500, 1, 0]);
 });

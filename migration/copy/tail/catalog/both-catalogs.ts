@@ -1,13 +1,13 @@
 import { rowDigest } from '../../../../compat/routes/grapevine/mirror-digest.ts';
 import { isJsonObject, type JsonObject } from '../../../../compat/wire/go-json.ts';
 import type { Version } from '../../../../src/crdt/version.ts';
-import { eachInSlices, type Steps } from '../../../../src/kernel/steps.ts';
+import { forEach, type Steps } from '../../../../src/kernel/steps.ts';
+import { scheduler } from '../../../../src/runtime/scheduler.ts';
 import { Kind, ownNodeTerm } from '../../../../src/state/kinds.ts';
 import { mirrorName } from '../../../../src/state/migration/mirror.ts';
 import { sourceTimelineOf } from '../../../../src/state/catalog/own-node-version.ts';
 import { rowsInPages } from '../../../../src/state/scan-rows.ts';
 import type { ReadView, Row } from '../../../../src/state/store.ts';
-import { entriesAtOnce, namesAtOnce, stepByStep } from '../../../ports/slices.ts';
 import type { ReadMeta } from '../../../source/read/consul-reader.ts';
 import type { CatalogKind } from '../../../source/rules/canonical.ts';
 import { mirrorDigest } from '../../../source/rules/digest.ts';
@@ -26,14 +26,16 @@ export function byKind<T>(of: (kind: CatalogKind) => T): ByKind<T> {
   return { node: of('node'), service: of('service'), check: of('check') };
 }
 
-/** As `byKind`, with one step in each turn of the event loop. */
+const task = 'replicating the catalog';
+
+/** As `byKind`, for work in steps. */
 export async function byKindInSteps<T>(
   of: (kind: CatalogKind) => Steps<T>,
   signal?: AbortSignal,
 ): Promise<ByKind<T>> {
-  const node = await stepByStep(of('node'), signal);
-  const service = await stepByStep(of('service'), signal);
-  return { node, service, check: await stepByStep(of('check'), signal) };
+  const node = await scheduler.run(task, of('node'), signal);
+  const service = await scheduler.run(task, of('service'), signal);
+  return { node, service, check: await scheduler.run(task, of('check'), signal) };
 }
 
 export const kindNumbers = { node: Kind.node, service: Kind.service, check: Kind.check } as const;
@@ -65,7 +67,7 @@ export async function readCatalog(
       known.add(entry.node);
       entries.node.push(entry);
     });
-    yield* eachInSlices(services.entries, namesAtOnce, (entry) => {
+    yield* forEach(services.entries, (entry) => {
       if (known.has(entry.node)) entries.service.push(entry);
     });
     yield* entriesOf('check', checks.items, (entry) => {
@@ -73,7 +75,7 @@ export async function readCatalog(
     });
     return entries;
   }
-  const entries = await stepByStep(copied(), signal);
+  const entries = await scheduler.run(task, copied(), signal);
   const metas = { node: nodes.meta, service: services.meta, check: checks.meta };
   return byKind((kind) => ({ entries: entries[kind], meta: metas[kind], index: absenceIndex(metas[kind]) }));
 }
@@ -87,7 +89,7 @@ export function heldCatalog(
 ): Promise<ByKind<readonly Held[]>> {
   return byKindInSteps(function* (kind) {
     const held: Held[] = [];
-    yield* eachInSlices(rowsInPages(view, kindNumbers[kind]), entriesAtOnce, (row) => {
+    yield* forEach(rowsInPages(view, kindNumbers[kind]), (row) => {
       const key = mirrorName(row);
       const node = kind === 'node' ? key : key.slice(0, key.indexOf('/'));
       if (!isCopied(node)) return;

@@ -1,6 +1,5 @@
 import type { JsonObject } from '../../../../compat/wire/go-json.ts';
-import { eachInSlices, type Steps } from '../../../../src/kernel/steps.ts';
-import { catalogEntriesAtOnce } from '../../../ports/slices.ts';
+import { forEach, type Steps } from '../../../../src/kernel/steps.ts';
 import { canonicalCatalogValue, type CatalogKind } from '../../../source/rules/canonical.ts';
 import { digestCatalog } from '../../../source/rules/digest.ts';
 import type { Listed } from '../../rules/held.ts';
@@ -19,7 +18,7 @@ export function entriesOf(
   items: readonly CatalogItem[],
   use: (entry: CatalogEntry) => void,
 ): Steps<void> {
-  return eachInSlices(items, catalogEntriesAtOnce, ({ raw, node, id, createIndex, modifyIndex }) => {
+  return forEach(items, ({ raw, node, id, createIndex, modifyIndex }) => {
     const value = canonicalCatalogValue(kind, raw);
     const key = kind === 'node' ? node : `${node}/${id}`;
     use({ key, node, stamp: modifyIndex, created: createIndex, value, digest: digestCatalog(kind, value) });

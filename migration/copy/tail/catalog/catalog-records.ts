@@ -1,8 +1,7 @@
 import { decodeRecord } from '../../../../compat/routes/grapevine/mirror-decode.ts';
 import { GoFields, type JsonObject } from '../../../../compat/wire/go-json.ts';
-import { eachInSlices, type Steps } from '../../../../src/kernel/steps.ts';
+import { forEach, type Steps } from '../../../../src/kernel/steps.ts';
 import type { MirrorRecord } from '../../../../src/state/migration/mirror.ts';
-import { catalogEntriesAtOnce, entriesAtOnce } from '../../../ports/slices.ts';
 import type { CatalogKind } from '../../../source/rules/canonical.ts';
 import { mirrorDigest } from '../../../source/rules/digest.ts';
 import { byKey, type CatalogDifference } from '../../rules/catalog-decision.ts';
@@ -41,16 +40,14 @@ export function* catalogRecords(
   };
   // Checks go before services, and services before nodes: no reader sees a check without its service.
   for (const kind of catalogKinds.toReversed()) {
-    yield* eachInSlices(plan[kind].deletes, entriesAtOnce, ({ key, stamp }) =>
-      add(kind, key, { Stamp: stamp, Deleted: true }),
-    );
+    yield* forEach(plan[kind].deletes, ({ key, stamp }) => add(kind, key, { Stamp: stamp, Deleted: true }));
   }
   for (const kind of catalogKinds) {
     const { upserts } = plan[kind].difference;
     if (upserts.length === 0) continue;
     const entries = yield* byKey(readings[kind].entries);
     const heldByKey = yield* byKey(held[kind]);
-    yield* eachInSlices(upserts, catalogEntriesAtOnce / 2, (key) => {
+    yield* forEach(upserts, (key) => {
       const entry = entries.get(key);
       if (entry === undefined) return;
       const { stamp, created, value, digest } = entry;

@@ -1,5 +1,5 @@
+import { scheduler } from '../../../../src/runtime/scheduler.ts';
 import type { PhaseRule } from '../../../../src/state/migration/phases.ts';
-import { stepByStep } from '../../../ports/slices.ts';
 import type { ReadOptions } from '../../../source/read/consul-reader.ts';
 import type { CatalogKind } from '../../../source/rules/canonical.ts';
 import { isNodeNameMirrored } from '../../../source/rules/key-rules.ts';
@@ -253,7 +253,8 @@ export class CatalogTail {
     });
     const allowed = this.#weighed(plan, held);
     if (allowed === undefined) return;
-    const records = await stepByStep(
+    const records = await scheduler.run(
+      'replicating the catalog',
       catalogRecords(allowed, readings, held, gatewayNodes, (kind, key, why) =>
         gateway.log.warn({ kind, key, why }, 'left at the source'),
       ),

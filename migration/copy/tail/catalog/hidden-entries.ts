@@ -1,10 +1,9 @@
-import { eachInSlices, type Steps } from '../../../../src/kernel/steps.ts';
+import { forEach, type Steps } from '../../../../src/kernel/steps.ts';
 import { checkValue, serviceValue } from '../../../../src/state/catalog/catalog.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import { mirrorName } from '../../../../src/state/migration/mirror.ts';
 import { rowsInPages } from '../../../../src/state/scan-rows.ts';
 import type { ReadView, Row } from '../../../../src/state/store.ts';
-import { entriesAtOnce } from '../../../ports/slices.ts';
 import type { CatalogKind } from '../../../source/rules/canonical.ts';
 import type { CatalogResource, TailReader } from '../reader/tail-reader.ts';
 import { byKind, byKindInSteps, catalogKinds, kindNumbers, type ByKind } from './both-catalogs.ts';
@@ -44,7 +43,7 @@ function* resourcesOf(
 ): Steps<ReadonlyMap<string, readonly CatalogResource[]>> {
   const found = new Map<string, readonly CatalogResource[]>();
   if (keys.size === 0) return found;
-  yield* eachInSlices(rowsInPages(view, kindNumbers[kind]), entriesAtOnce, (row) => {
+  yield* forEach(rowsInPages(view, kindNumbers[kind]), (row) => {
     if (row.value === null) return;
     const key = mirrorName(row);
     if (!keys.has(key)) return;

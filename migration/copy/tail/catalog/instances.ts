@@ -1,5 +1,5 @@
-import { eachInSlices, type Steps } from '../../../../src/kernel/steps.ts';
-import { entriesAtOnce, namesAtOnce, stepByStep } from '../../../ports/slices.ts';
+import { forEach, type Steps } from '../../../../src/kernel/steps.ts';
+import { scheduler } from '../../../../src/runtime/scheduler.ts';
 import type { ReadMeta } from '../../../source/read/consul-reader.ts';
 import { absenceIndex } from '../../rules/catalog-decision.ts';
 import type { InstanceVersion, TailReader } from '../reader/tail-reader.ts';
@@ -42,7 +42,10 @@ export class Instances {
     const read = async (name: string): Promise<void> => {
       const answer = await this.#reader.service(name, { signal });
       const service = new Map<string, CatalogEntry>();
-      await stepByStep(entriesOf('service', answer.items, (entry) => service.set(entry.key, entry)));
+      await scheduler.run(
+        'replicating the catalog',
+        entriesOf('service', answer.items, (entry) => service.set(entry.key, entry)),
+      );
       services.set(name, service);
       filtered ||= answer.meta.filtered;
       knownLeader &&= answer.meta.knownLeader;
@@ -51,8 +54,9 @@ export class Instances {
       await Promise.all(changed.slice(at, at + servicesAtOnce).map(read));
     if (this.#kept === before) this.#kept = knownLeader && !filtered ? services : new Map();
     const entries: CatalogEntry[] = [];
-    await stepByStep(
-      eachInSlices(wanted, entriesAtOnce, (name) => {
+    await scheduler.run(
+      'replicating the catalog',
+      forEach(wanted, (name) => {
         for (const entry of services.get(name)?.values() ?? []) entries.push(entry);
       }),
     );
@@ -68,7 +72,7 @@ export class Instances {
     const now = kept.size > alwaysReadMax ? await this.#reader.instanceVersions({ signal }) : undefined;
     const index = now === undefined ? null : absenceIndex(now.meta);
     if (now === undefined || index === null || index < (names.index ?? Infinity)) return new Map();
-    return stepByStep(unchangedServices(kept, now.versions));
+    return scheduler.run('replicating the catalog', unchangedServices(kept, now.versions));
   }
 }
 
@@ -78,12 +82,12 @@ function* unchangedServices(
 ): Steps<Map<string, Service>> {
   /** How many instances each service has now. NaN: one of them is new, or has changed. */
   const counts = new Map<string, number>();
-  yield* eachInSlices(versions, namesAtOnce, ({ service, node, id, modifyIndex }) => {
+  yield* forEach(versions, ({ service, node, id, modifyIndex }) => {
     const isSame = kept.get(service)?.get(`${node}/${id}`)?.stamp === modifyIndex;
     counts.set(service, isSame ? (counts.get(service) ?? 0) + 1 : Number.NaN);
   });
   const unchanged = new Map<string, Service>();
-  yield* eachInSlices(kept, namesAtOnce, ([name, service]) => {
+  yield* forEach(kept, ([name, service]) => {
     if (counts.get(name) === service.size) unchanged.set(name, service);
   });
   return unchanged;

@@ -1,16 +1,13 @@
 import { rowDigest } from '../../../../compat/routes/grapevine/mirror-digest.ts';
-import { eachInSlices } from '../../../../src/kernel/steps.ts';
+import { atOnce, forEach, type Steps } from '../../../../src/kernel/steps.ts';
 import { prefixEnd } from '../../../../src/kernel/utf8-order.ts';
+import { scheduler } from '../../../../src/runtime/scheduler.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
-import { pagesOf } from '../../../../src/state/scan-rows.ts';
+import { rowsInPages } from '../../../../src/state/scan-rows.ts';
 import type { ReadView, Row } from '../../../../src/state/store.ts';
 import { mirrorDigest } from '../../../source/rules/digest.ts';
 import type { Held } from '../../rules/held.ts';
 import type { EncodedEntry } from '../../../source/read/decode-kv.ts';
-import { nextTurn, stepByStep } from '../../../ports/slices.ts';
-
-/** Rows that are read at once: their values are in memory while they are digested. */
-const rowsAtOnce = 64;
 
 /**
  * Numbers the requests to the source. What was stored here while a request was under way cannot contradict its answer: the
@@ -63,36 +60,34 @@ export class HeldCache {
   /** Reads in pieces, so that little is left for `current`, which holds the event loop. */
   async load(): Promise<void> {
     if (!this.#loaded) await this.#readAll();
-    for (let left = this.#dirty.size; left > rowsAtOnce; left -= rowsAtOnce) {
-      this.#readDirty(rowsAtOnce);
-      await nextTurn();
-    }
+    await scheduler.run('replicating keys', this.#readDirty());
   }
 
   async #readAll(): Promise<void> {
     const { prefix, tree } = this.#place;
     const to = tree ? prefixEnd(prefix) : `${prefix}\0`;
-    const read = (page: readonly Row[]): void =>
-      page.forEach((row) => this.#held.set(row.key, heldOf(row, 0)));
-    await stepByStep(eachInSlices(pagesOf(this.#view, Kind.kv, prefix, to, rowsAtOnce), 1, read));
+    const rows = rowsInPages(this.#view, Kind.kv, prefix, to);
+    await scheduler.run(
+      'replicating keys',
+      forEach(rows, (row) => this.#held.set(row.key, heldOf(row, 0))),
+    );
     this.#loaded = true;
   }
 
   /** By key. */
   current(): ReadonlyMap<string, Held> {
-    this.#readDirty(Infinity);
+    atOnce(this.#readDirty());
     return this.#held;
   }
 
-  #readDirty(keysMax: number): void {
-    let keys = 0;
+  *#readDirty(): Steps<void> {
     for (const [key, storedAt] of this.#dirty) {
-      if (++keys > keysMax) return;
       this.#dirty.delete(key);
       this.settled.delete(key);
       const row = this.#view.get(Kind.kv, key);
       if (row === undefined) this.#held.delete(key);
       else this.#held.set(key, heldOf(row, storedAt));
+      yield;
     }
   }
 }

@@ -1,8 +1,8 @@
 import { compareUtf8 } from '../../../../src/kernel/utf8-order.ts';
 import { err, ok, type Result } from '../../../../src/kernel/result.ts';
+import { scheduler } from '../../../../src/runtime/scheduler.ts';
 import { decodeEncodedEntries, type EncodedEntry } from '../../../source/read/decode-kv.ts';
 import { decodeInSlices } from '../../../source/read/decode-in-slices.ts';
-import { entriesAtOnce, nextTurn } from '../../../ports/slices.ts';
 
 /** A list of keys with the bytes that it was decoded from. Of the next answer only what differs is decoded. */
 export interface DecodedList {
@@ -62,7 +62,6 @@ async function decodeChanges(body: Buffer, previous: DecodedList): Promise<Resul
   const starts: number[] = [];
   let sameNames = true;
   let old = 0;
-  let changed = 0;
   for (let at = 1; at < body.length;) {
     const run = sameRun(body, at, previous, old);
     if (run > 0) {
@@ -74,8 +73,7 @@ async function decodeChanges(body: Buffer, previous: DecodedList): Promise<Resul
       at = (previous.starts[old] as number) + shift;
       continue;
     }
-    changed += 1;
-    if (changed % entriesAtOnce === 0) await nextTurn();
+    await scheduler.pause();
     const next = body.indexOf(between, at);
     const end = next < 0 ? body.length - 1 : next + 1;
     const decoded = decodeEncodedEntries(`[${body.toString('utf8', at, end)}]`, 'list');

@@ -1,8 +1,8 @@
 import { unrestricted, type Caller } from '../../../../compat/acl/access-control.ts';
+import { scheduler } from '../../../../src/runtime/scheduler.ts';
 import { gatewayKeys } from '../../../source/rules/gateway-keys.ts';
 import type { SourceAsker } from '../../../source/proxy/source-proxy.ts';
 import type { Clock } from '../../../ports/clock.ts';
-import { stepByStep } from '../../../ports/slices.ts';
 import type { Evidence } from '../../evidence/evidence.ts';
 import type { CellKey, MismatchKind } from '../../evidence/snapshot.ts';
 import type { BackgroundQueue } from '../load/background-queue.ts';
@@ -99,9 +99,10 @@ export class BothSides {
     return answer === 'too-large' ? undefined : answer && this.#normalizedHere(question, answer);
   }
 
-  #normalizedHere(question: Question, answer: SideAnswer): Promise<NormalizedAnswer | undefined> {
+  async #normalizedHere(question: Question, answer: SideAnswer): Promise<NormalizedAnswer | undefined> {
     const { gatewayVersions, gatewayNodes } = this.#options;
-    return stepByStep(
+    return scheduler.run(
+      'comparing a shadow read',
       normalizeAnswer(question, answer, {
         gatewayNodes: gatewayNodes(),
         versionHere: (key, index) => gatewayVersions.behindIndex(key, index),
@@ -118,8 +119,11 @@ export class BothSides {
     return answer && this.#normalizedThere(question, answer);
   }
 
-  #normalizedThere(question: Question, answer: SideAnswer): Promise<NormalizedAnswer | undefined> {
-    return stepByStep(normalizeAnswer(question, answer, { gatewayNodes: this.#options.gatewayNodes() }));
+  async #normalizedThere(question: Question, answer: SideAnswer): Promise<NormalizedAnswer | undefined> {
+    return scheduler.run(
+      'comparing a shadow read',
+      normalizeAnswer(question, answer, { gatewayNodes: this.#options.gatewayNodes() }),
+    );
   }
 
   /** Of entries that one side alone shows, those that the other side has and hides from this client are of kind `access`. */
@@ -153,11 +157,11 @@ export class BothSides {
     const atMs = this.#options.monoMs();
     const here = first && (await this.#readGateway(question, at, caller));
     if (first === undefined || here === undefined) return undefined;
-    const verdict = await stepByStep(compareAnswers(first, here, first));
+    const verdict = await compared(first, here, first);
     if (!needsAnotherLook(verdict)) return { source: first, here, verdict, atMs };
     const after = await this.readSource(question, at);
     if (after === undefined) return undefined;
-    const confirmed = await stepByStep(compareAnswers(first, here, after));
+    const confirmed = await compared(first, here, after);
     const found = await this.#withRights(question, confirmed, caller);
     return { source: after, here, verdict: found, atMs };
   }
@@ -167,9 +171,9 @@ export class BothSides {
     const first = await this.readSource(question, at);
     const second = first && (await this.readSource(question, at));
     if (first === undefined || second === undefined) return undefined;
-    if (!needsAnotherLook(await stepByStep(compareAnswers(first, second, first)))) return null;
+    if (!needsAnotherLook(await compared(first, second, first))) return null;
     const third = await this.readSource(question, at);
-    const verdict = third && (await stepByStep(compareAnswers(first, second, third)));
+    const verdict = third && (await compared(first, second, third));
     if (verdict === undefined || verdict.kind === 'undecided') return undefined;
     return verdict.kind === 'differs' ? verdict.difference : null;
   }
@@ -207,4 +211,8 @@ export class BothSides {
 /** Whether a comparison found anything but equal answers. */
 export function needsAnotherLook(verdict: Verdict): boolean {
   return verdict.kind === 'differs' || verdict.kind === 'undecided';
+}
+
+async function compared(...answers: Parameters<typeof compareAnswers>): Promise<Verdict> {
+  return scheduler.run('comparing a shadow read', compareAnswers(...answers));
 }

@@ -3,14 +3,16 @@ import { answerHere } from '../../../../compat/routes/answer-here.ts';
 import { Router } from '../../../../compat/http/router.ts';
 import type { RouteContext } from '../../../../compat/routes/context.ts';
 import type { Route } from '../../../../compat/routes/route.ts';
-import type { ApiRequest, Method, RouteResult } from '../../../../compat/wire/http.ts';
+import type { Answer, ApiRequest, LongAnswer, Method, RouteResult } from '../../../../compat/wire/http.ts';
+import { piecesOf } from '../../../../compat/wire/list-body.ts';
 import { Query } from '../../../../compat/wire/query.ts';
+import { scheduler } from '../../../../src/runtime/scheduler.ts';
+import { concatChunks } from '../../../source/http/bodies.ts';
 import type { Requester, WireAnswer, WireRequest } from '../../../source/http/connection.ts';
 import type { GatewayPort } from '../../../ports/gateway-port.ts';
 import { unpackedBytesMax } from '../limits.ts';
 import type { SideAnswer } from './normalize.ts';
 import { beginAlone } from '../../../../compat/routes/begin-alone.ts';
-import { inPieces } from '../../../ports/slices.ts';
 
 /** How this gateway would answer, asked inside the process: its own routes over its own state. */
 export interface GatewayReader {
@@ -101,4 +103,20 @@ function sideAnswer(
   index: number,
 ): SideAnswer {
   return { status, index, body, contentType };
+}
+
+/** Makes an answer piece by piece. It stops once the body has more than `bytesMax`. */
+async function inPieces(answer: LongAnswer, bytesMax: number): Promise<Answer> {
+  const pieces: Uint8Array[] = [];
+  let bytes = 0;
+  try {
+    for await (const piece of scheduler.paced(piecesOf(answer))) {
+      pieces.push(piece);
+      bytes += piece.length;
+      if (bytes > bytesMax) break;
+    }
+    return { ...answer.end(), body: await concatChunks(pieces) };
+  } finally {
+    answer.close();
+  }
 }

@@ -5,8 +5,7 @@ import {
   type JsonObject,
   type JsonValue,
 } from '../../../../compat/wire/go-json.ts';
-import { eachInSlices, type Steps } from '../../../../src/kernel/steps.ts';
-import { entriesAtOnce, namesAtOnce } from '../../../ports/slices.ts';
+import { forEach, type Steps } from '../../../../src/kernel/steps.ts';
 import { ArraySlicer } from '../../../source/read/decode-in-slices.ts';
 import { isGatewayKey } from '../../../source/rules/gateway-keys.ts';
 import type { Question } from './question.ts';
@@ -87,9 +86,6 @@ export function withEntry(answer: NormalizedAnswer, id: string): NormalizedAnswe
 
 type Content = Pick<NormalizedAnswer, 'entries' | 'isOrdered' | 'leftOut'>;
 
-/** An entry of the catalog is rendered three times. */
-const renderedAtOnce = 8;
-
 function* contentOf(
   question: Question,
   answer: SideAnswer,
@@ -116,12 +112,12 @@ function* contentOf(
   }
 }
 
-/** Decodes an array slice by slice, and uses `size` of its items in a step. False: the body is no array. */
-function* eachItem(body: SideAnswer['body'], size: number, use: (item: JsonValue) => void): Steps<boolean> {
+/** Decodes an array slice by slice, and uses one item in each step. False: the body is no array. */
+function* eachItem(body: SideAnswer['body'], use: (item: JsonValue) => void): Steps<boolean> {
   function* useSlice(text: string): Steps<boolean> {
     const json = parseJson(text);
     if (!json.ok || !Array.isArray(json.value)) return false;
-    yield* eachInSlices(json.value, size, use);
+    yield* forEach(json.value, use);
     return true;
   }
   const slicer = new ArraySlicer();
@@ -147,7 +143,7 @@ function rawEntry(
 function* keyEntries(body: SideAnswer['body'], context: NormalizeContext): Steps<Content | undefined> {
   const entries = new Map<string, NormalizedEntry>();
   const leftOut: string[] = [];
-  const isList = yield* eachItem(body, entriesAtOnce, (item) => {
+  const isList = yield* eachItem(body, (item) => {
     if (!isJsonObject(item)) return;
     const {
       Key: key,
@@ -181,7 +177,7 @@ function* nameEntries(body: SideAnswer['body']): Steps<Content | undefined> {
   const entries = new Map<string, NormalizedEntry>();
   const leftOut: string[] = [];
   const entry = textEntry('');
-  const isList = yield* eachItem(body, namesAtOnce, (item) => {
+  const isList = yield* eachItem(body, (item) => {
     const name = shownText(item);
     if (isGatewayKey(name)) leftOut.push(name);
     else entries.set(name, entry);
@@ -196,7 +192,7 @@ function* catalogEntries(
 ): Steps<Content | undefined> {
   const entries = new Map<string, NormalizedEntry>();
   const leftOut: string[] = [];
-  const isList = yield* eachItem(body, renderedAtOnce, (item) => {
+  const isList = yield* eachItem(body, (item) => {
     const object = isJsonObject(item) ? item : { value: item };
     const { node, service, check } = namesIn(object);
     if (context.gatewayNodes.has(node) || isSourceServer(object)) {
@@ -213,7 +209,7 @@ function* catalogEntries(
 
 function* serviceNames(services: JsonObject): Steps<Content> {
   const entries = new Map<string, NormalizedEntry>();
-  yield* eachInSlices(Object.keys(services), entriesAtOnce, (name) => {
+  yield* forEach(Object.keys(services), (name) => {
     const tags = services[name];
     const sorted = Array.isArray(tags) ? tags.map(String).toSorted() : [];
     if (name !== 'consul') entries.set(name, textEntry(JSON.stringify(sorted)));
@@ -232,7 +228,7 @@ function* nodeEntries(value: JsonValue, context: NormalizeContext): Steps<Conten
   const services = value['Services'];
   const list = Array.isArray(services) ? services : isJsonObject(services) ? Object.values(services) : [];
   const leftOut: string[] = [];
-  yield* eachInSlices(list, renderedAtOnce, (service) => {
+  yield* forEach(list, (service) => {
     if (!isJsonObject(service)) return;
     if (isSourceServer(service)) leftOut.push(comparedText(service));
     else entries.set(`service/${shownText(service['ID'])}`, catalogEntry(service));

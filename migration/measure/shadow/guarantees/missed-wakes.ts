@@ -1,6 +1,5 @@
 import { createHash } from 'node:crypto';
-import { eachInSlices, type Steps } from '../../../../src/kernel/steps.ts';
-import { entriesAtOnce } from '../../../ports/slices.ts';
+import { forEach, type Steps } from '../../../../src/kernel/steps.ts';
 import type { NormalizedAnswer } from '../answers/normalize.ts';
 import { LruMap } from '../load/lru-map.ts';
 
@@ -34,7 +33,7 @@ export class MissedWakes {
 
 function* fingerprintOf({ status, entries }: NormalizedAnswer): Steps<string> {
   const hash = createHash('sha256').update(String(status));
-  yield* eachInSlices(entries, entriesAtOnce, ([id, { content, flags, session, lockIndex }]) => {
+  yield* forEach(entries, ([id, { content, flags, session, lockIndex }]) => {
     hash.update(JSON.stringify([id, content, flags, session, lockIndex]));
   });
   return hash.digest('base64');

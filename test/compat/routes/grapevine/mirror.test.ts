@@ -6,6 +6,7 @@ import { callerWith } from '../../../../compat/acl/access-control.ts';
 import { authorizerOf } from '../../../../compat/acl/authorizer.ts';
 import { parseRules } from '../../../../compat/acl/rules.ts';
 import { ask } from '../../../support/ask.ts';
+import { countingScheduler } from '../../../support/counting-scheduler.ts';
 import { StateFixture } from '../../../support/state.ts';
 
 let fixture: StateFixture;
@@ -257,11 +258,8 @@ test.each(['kv', 'node'])(
   'a long page of what is held of kind %s is made in many turns, in the order of bytes',
   async (kind) => {
     let turns = 0;
-    const inTurn = (work: () => void): Promise<void> => {
-      turns += 1;
-      return Promise.resolve().then(work);
-    };
-    fixture = new StateFixture({ mirrorDigest, inTurn });
+    const scheduler = countingScheduler(32, () => (turns += 1));
+    fixture = new StateFixture({ mirrorDigest, scheduler });
     const names = Array.from({ length: 600 }, (_, at) => `${at % 2 === 0 ? 'n' : 'N'}${at}`);
     const record = (name: string): object =>
       kind === 'kv' ? kv(name) : { ...kv(name), Kind: kind, Value: { Node: name, Address: '127.0.0.1' } };

@@ -75,7 +75,6 @@ describe('the count of entries that changed since a sweep', () => {
       zones: () => new Zones(readGrants(fixture.store)),
       ruleOf: (key) => table.ofKey(key),
       monoMs: () => (nowMs += 1),
-      turn: () => Promise.resolve(),
     });
   };
   const counted = (rules: readonly PhaseRule[], ...sweeps: SweepEvidence[]): Promise<number | null> =>

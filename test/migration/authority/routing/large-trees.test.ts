@@ -6,10 +6,10 @@ import { kvRoutes } from '../../../../compat/routes/kv/kv.ts';
 import { deleteInParts, relay } from '../../../../migration/authority/dual-write/relay.ts';
 import { ListMerge } from '../../../../migration/authority/routing/merge-list.ts';
 import { ownReplyOf } from '../../../../migration/authority/routing/replies.ts';
-import { concatInSlices } from '../../../../migration/ports/slices.ts';
 import { namesHere } from '../../../../migration/ports/names-here.ts';
 import { kvRecord } from '../../../../migration/source/rules/kv-record.ts';
 import { put } from '../../../node/machine.ts';
+import { withShortSlices } from '../../../support/counting-scheduler.ts';
 import { FakePhases, LiveGateway, ruleOf } from '../../../support/live-gateway.ts';
 import { apiRequest, StateFixture } from '../../../support/state.ts';
 
@@ -33,7 +33,7 @@ async function inTurns<T>(
     count = 0;
     next = setImmediate(turn);
   });
-  const result = await work(() => (count += 1)).finally(() => clearImmediate(next));
+  const result = await withShortSlices(() => work(() => (count += 1))).finally(() => clearImmediate(next));
   return { result, mostInATurn: Math.max(count, ...counts) };
 }
 
@@ -57,7 +57,7 @@ test.each(['recurse', 'recurse&pretty', 'keys', 'keys&separator=/'])(
     );
     expect(result.body === expected.body).toBe(true);
     expect(result.indexHere).toBe(here.evaluate(kvRoutes, `/v1/kv/${keys.at(-1)}`).index);
-    expect(mostInATurn).toBeLessThan(800);
+    expect(mostInATurn).toBeLessThan(keys.length / 4);
   },
 );
 
@@ -120,16 +120,5 @@ test('a list that waited at the source is answered here in pieces', async () => 
     (turn) => state.step(put(`t/9/${turn}`, 'later')),
   );
   expect((await text(result.body as AsyncIterable<Uint8Array>)) === body).toBe(true);
-  expect(state.evaluate(kvRoutes, '/v1/kv/t/9/16').status).toBe(200);
-});
-
-test('a long body is put together a megabyte in a turn', async () => {
-  const chunks = Array.from({ length: 64 }, (_, nth) => Buffer.alloc(64 * 1024, nth));
-  let turns = 0;
-  const { result } = await inTurns(
-    () => concatInSlices(chunks),
-    (turn) => (turns = turn),
-  );
-  expect(result.equals(Buffer.concat(chunks))).toBe(true);
-  expect(turns).toBe(4);
+  expect(state.evaluate(kvRoutes, '/v1/kv/t/9/4').status).toBe(200);
 });

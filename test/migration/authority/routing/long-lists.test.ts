@@ -5,7 +5,6 @@ import { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { BodyStore } from '../../../../compat/http/body-store.ts';
-import { Turns } from '../../../../src/runtime/turns.ts';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
 import { FakeSource } from '../fake-source.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
@@ -30,7 +29,7 @@ afterEach(async () => {
 });
 
 function storeWith(memoryBytesMax: number, directory = tmpdir()) {
-  const store = new BodyStore({ directory, memoryBytesMax, turns: new Turns(() => 0) });
+  const store = new BodyStore({ directory, memoryBytesMax });
   migrating.gateway.keepBody = store.keep;
   const untilEmpty = async (): Promise<void> => {
     while (!store.takeMemory(memoryBytesMax)) await sleep(5);

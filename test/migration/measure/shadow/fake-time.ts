@@ -1,4 +1,5 @@
 import type { Clock } from '../../../../migration/ports/clock.ts';
+import { scheduler } from '../../../../src/runtime/scheduler.ts';
 
 interface Sleeper {
   readonly dueMs: number;
@@ -70,7 +71,7 @@ export class FakeTime {
 
 /** Lets the event loop do what does not wait for time. */
 async function breathe(): Promise<void> {
-  for (let turn = 0; turn < 3; turn += 1) {
+  for (let turn = 0; turn < 3 || scheduler.isBusy; turn += 1) {
     // oxlint-disable-next-line no-await-in-loop -- turns of the event loop
     await new Promise<void>((resolve) => setImmediate(resolve));
   }

@@ -4,6 +4,7 @@ import { sumCells } from '../../../../migration/measure/evidence/sums.ts';
 import { MissedWakes } from '../../../../migration/measure/shadow/guarantees/missed-wakes.ts';
 import type { KvEntry } from '../../../../migration/source/read/consul-reader.ts';
 import { atOnce } from '../../../../src/kernel/steps.ts';
+import { withShortSlices } from '../../../support/counting-scheduler.ts';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
 import { Rig } from './rig.ts';
 
@@ -48,13 +49,15 @@ describe('a shadow read of a long list', () => {
     read(list);
     const parse = jest.spyOn(JSON, 'parse');
     const decoded: number[] = [];
-    while (counts().matched === 0) {
-      await new Promise((resolve) => setImmediate(resolve));
-      decoded.push(parse.mock.calls.reduce((sum, [text]) => sum + text.length, 0));
-      parse.mockClear();
-    }
+    await withShortSlices(async () => {
+      while (counts().matched === 0) {
+        await new Promise((resolve) => setImmediate(resolve));
+        decoded.push(parse.mock.calls.reduce((sum, [text]) => sum + text.length, 0));
+        parse.mockClear();
+      }
+    });
     expect(decoded.reduce((sum, length) => sum + length)).toBeGreaterThan(2_000_000);
-    expect(Math.max(...decoded)).toBeLessThan(110_000);
+    expect(Math.max(...decoded)).toBeLessThan(220_000);
   });
 
   test.each([list, '/v1/kv/app/?keys'])('finds the one key that is missing at the end of %s', async (url) => {

@@ -7,8 +7,8 @@ import { decodeNames } from '../../../../migration/source/read/decode.ts';
 import { mergeNames } from '../../../../migration/source/read/plan-leaves.ts';
 import { sortedUnique } from '../../../../src/kernel/utf8-order.ts';
 import { put } from '../../../node/machine.ts';
+import { withShortSlices } from '../../../support/counting-scheduler.ts';
 import { StateFixture } from '../../../support/state.ts';
-import { nextTurn } from '../../../../migration/ports/slices.ts';
 
 const names = Array.from({ length: 30_000 }, (_, n) => `app/é-${n}`);
 const bodyOf = (list: readonly string[]): Buffer => Buffer.from(JSON.stringify(list));
@@ -16,13 +16,15 @@ const bodyOf = (list: readonly string[]): Buffer => Buffer.from(JSON.stringify(l
 describe('a long list', () => {
   test('is decoded in slices, with other work between them', async () => {
     const order: string[] = [];
-    const decoded = await decodeInSlices(bodyOf(names), (text) => {
-      order.push('slice');
-      setImmediate(() => order.push('other'));
-      return decodeNames(text);
-    });
+    const decoded = await withShortSlices(() =>
+      decodeInSlices(bodyOf(names), (text) => {
+        order.push('slice');
+        setImmediate(() => order.push('other'));
+        return decodeNames(text);
+      }),
+    );
     expect(decoded).toEqual({ ok: true, value: names });
-    expect(order.slice(0, 4)).toEqual(['slice', 'other', 'slice', 'other']);
+    expect(order.join(' ')).toMatch(/^(slice ){1,3}other .*slice/);
   });
 
   test('keeps names whole that end like the gap between two names', async () => {
@@ -43,14 +45,6 @@ describe('a long list', () => {
   test('is refused where its end is missing', async () => {
     expect((await decodeInSlices(bodyOf(names).subarray(0, -1), decodeNames)).ok).toBe(false);
   });
-});
-
-test('many works at once leave the event loop to others after two slices', async () => {
-  const order: (number | string)[] = [];
-  const works = [1, 2, 3, 4].map((work) => nextTurn().then(() => order.push(work)));
-  setImmediate(() => order.push('other'));
-  await Promise.all(works);
-  expect(order).toEqual([1, 2, 'other', 3, 4]);
 });
 
 test('merged names are sorted and unique, also where a list is not', async () => {

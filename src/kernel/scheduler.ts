@@ -1,0 +1,144 @@
+import type { Steps } from './steps.ts';
+
+/** How long work may keep the event loop before clients are served again. */
+const sliceMs = 2;
+
+/** A slice also ends after this many steps. That is the only limit where the clock stands still, as in the simulator. */
+const sliceStepsDefault = 4096;
+
+/** Waiting tasks that one round resumes at most, if each needs only a small part of the slice. */
+const tasksPerRoundMax = 16;
+
+/** A budget of time and steps, which starts when it is created. */
+export class Slice {
+  readonly #nowMs: () => number;
+  readonly #endMs: number;
+  #stepsLeft: number;
+
+  constructor(nowMs: () => number, steps = sliceStepsDefault) {
+    this.#nowMs = nowMs;
+    this.#endMs = nowMs() + sliceMs;
+    this.#stepsLeft = steps;
+  }
+
+  get isOver(): boolean {
+    return this.#stepsLeft <= 0 || this.#nowMs() >= this.#endMs;
+  }
+
+  /** Counts a step, and returns whether another one may follow. */
+  countStep(): boolean {
+    this.#stepsLeft -= 1;
+    return !this.isOver;
+  }
+
+  /** Runs steps until they end or the slice does, and at least one. */
+  advance<T>(steps: Steps<T>): IteratorResult<void, T> {
+    for (;;) {
+      const step = steps.next();
+      if (step.done === true || !this.countStep()) return step;
+    }
+  }
+}
+
+export interface EventLoop {
+  /** Monotonic. */
+  readonly nowMs: () => number;
+  /** As `setImmediate`: calls back after this round's I/O, in order, and settles promises between two callbacks. */
+  readonly defer: (callback: () => void) => void;
+}
+
+/**
+ * Shares the event loop between clients and long tasks. All tasks together get one slice in each round of the loop, in turns,
+ * so the delay that they cause does not grow with their number.
+ *
+ *     round 1   I/O: A starts | slice: A
+ *     round 2   I/O: B starts | slice: A
+ *     round 3   I/O           | slice: B ends, A gets the rest
+ *
+ * A task only says where it can pause: with `yield` in `Steps`, or with `await pause()` if it also waits for I/O.
+ */
+export class Scheduler {
+  /** Wraps each slice of `run`, so that a stall of the event loop can be attributed to its task. */
+  observe: <T>(task: string, slice: () => T) => T = (_, slice) => slice();
+  readonly #loop: EventLoop;
+  readonly #sliceSteps: number | undefined;
+  readonly #waiting: (() => void)[] = [];
+  /** The slice of this round. Undefined while no task needs one. */
+  #slice: Slice | undefined;
+
+  /** Tests pass a small `sliceSteps` to make short tasks pause. */
+  constructor(loop: EventLoop, sliceSteps?: number) {
+    this.#loop = loop;
+    this.#sliceSteps = sliceSteps;
+  }
+
+  /** Whether any task waits for its turn. */
+  get isBusy(): boolean {
+    return this.#waiting.length > 0;
+  }
+
+  /**
+   * Runs a task. It starts now, with a slice of its own, so a short task returns its result directly and never waits behind
+   * long ones. A longer task returns a promise. `task` completes the sentence "the gateway was ...". Once `signal` is aborted,
+   * its reason is thrown at the `yield` where the task has paused.
+   */
+  run<T>(task: string, steps: Steps<T>, signal?: AbortSignal): T | Promise<T> {
+    const step = this.#newSlice().advance(steps);
+    return step.done === true ? step.value : this.#finish(task, steps, signal);
+  }
+
+  /** Resolves at once while this round's slice lasts, and otherwise in the caller's next turn. */
+  pause(): Promise<void> {
+    return this.#currentSlice().countStep() ? Promise.resolve() : this.nextTurn();
+  }
+
+  /** Resolves after the I/O of this round, when the tasks that waited before have had their turn. */
+  nextTurn(): Promise<void> {
+    this.#currentSlice();
+    return new Promise((resolve) => this.#waiting.push(resolve));
+  }
+
+  /** The items, with a `pause` between each two. */
+  async *paced<T>(items: Iterable<T> | AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
+    let isFirst = true;
+    for await (const item of items) {
+      if (!isFirst) await this.pause();
+      isFirst = false;
+      yield item;
+    }
+  }
+
+  async #finish<T>(task: string, steps: Steps<T>, signal: AbortSignal | undefined): Promise<T> {
+    for (;;) {
+      await this.nextTurn();
+      const step = this.observe(task, () =>
+        signal?.aborted === true ? steps.throw(signal.reason) : this.#currentSlice().advance(steps),
+      );
+      if (step.done === true) return step.value;
+    }
+  }
+
+  #newSlice(): Slice {
+    return new Slice(this.#loop.nowMs, this.#sliceSteps);
+  }
+
+  /** Opening a slice also schedules the next round, which replaces it. */
+  #currentSlice(): Slice {
+    if (this.#slice !== undefined) return this.#slice;
+    this.#loop.defer(() => this.#beginRound());
+    // Each task is resumed by a callback of its own, so that it has run before the slice is checked for the next one.
+    for (let task = 1; task < tasksPerRoundMax; task++) this.#loop.defer(() => this.#resumeAnother());
+    return (this.#slice = this.#newSlice());
+  }
+
+  #beginRound(): void {
+    this.#slice = undefined;
+    if (this.#waiting.length === 0) return;
+    this.#currentSlice();
+    this.#waiting.shift()?.();
+  }
+
+  #resumeAnother(): void {
+    if (this.#slice?.isOver === false) this.#waiting.shift()?.();
+  }
+}
