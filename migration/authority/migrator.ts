@@ -213,7 +213,12 @@ export function openMigrator(
       };
     },
     datacentersElsewhere: () => (phases.catalog?.phase === 'final' ? undefined : datacenters),
-    tombstonesNeededFrom: () => untoldRemovalsFrom(context, peers, exported),
+    tombstonesNeededFrom: () => {
+      const needed = [untoldRemovalsFrom(context, peers, exported), reverse.tombstonesNeededFrom()].filter(
+        (index) => index !== undefined,
+      );
+      return needed.length === 0 ? undefined : Math.min(...needed);
+    },
     start: () => {
       let rulesIndex = -1;
       const refreshPhases = (): void => {

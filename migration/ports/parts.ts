@@ -3,6 +3,7 @@ import type { AclSettings } from '../../compat/acl/acl-settings.ts';
 import type { ApiRequest } from '../../compat/wire/http.ts';
 import type { MigrationKind, MigrationSource, PhaseRule } from '../../src/state/migration/phases.ts';
 import type { GatewayPort, SourceSettings } from './gateway-port.ts';
+import type { UncopiedKeys } from '../source/rules/uncopied-keys.ts';
 import type { SourceProxy } from '../source/proxy/source-proxy.ts';
 
 // What the parts of a migration share, and ask of each other: interfaces only.
@@ -118,6 +119,8 @@ export interface TailProgress {
   readonly breaker: string | undefined;
   /** The index of the source up to which everything was compared. */
   readonly verifiedThroughIndex: number;
+  /** Left out for the catalog, and by a copier of an earlier release. */
+  readonly uncopied?: UncopiedKeys | undefined;
   /** Why copying does not go on; undefined: it does. */
   readonly problem: string | undefined;
 }

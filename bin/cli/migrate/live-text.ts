@@ -7,6 +7,7 @@ import {
   type Verification,
 } from '../../../migration/authority/operators/verification.ts';
 import type { Gate } from '../../../migration/authority/steps/gates.ts';
+import { uncopiedText, type UncopiedKeys } from '../../../migration/source/rules/uncopied-keys.ts';
 import { duration, shellWord } from '../../../migration/terminal/format.ts';
 import { phases } from '../../../src/state/migration/phases.ts';
 import { columns, count, printable } from '../shared/table.ts';
@@ -30,6 +31,7 @@ export interface RuleStatus {
     readonly etaMs?: number | null;
     readonly throttledBy: readonly string[];
     readonly breaker?: string | null;
+    readonly uncopied?: UncopiedKeys | null;
     readonly problem?: string | null;
   } | null;
   readonly repairs?: { readonly keys: number; readonly oldestMs: number };
@@ -38,6 +40,7 @@ export interface RuleStatus {
     readonly lagMs: number | null;
     readonly quarantined: number;
     readonly lost: boolean;
+    readonly uncopied?: UncopiedKeys | null;
     readonly problem?: string | null;
   } | null;
 }
@@ -80,9 +83,9 @@ export function renderStep(report: StepReport): string {
   const lines = [
     `${report.kind} ${shownPrefix(report.prefix)}: ${report.from} -> ${report.to}${report.dryRun ? ' (dry run)' : ''}`,
     // What blocks the step comes first.
-    ...report.gates.toSorted(byState).map(({ name, state, detail }) => {
+    ...report.gates.toSorted(byState).map(({ name, state, detail, warns }) => {
       const passed = state !== 'green' && report.overridden.includes(name) ? ' (skipped)' : '';
-      return `  ${gateMark(state)} ${name}: ${detail}${passed}`;
+      return `  ${warns ? '!  ' : gateMark(state)} ${name}: ${detail}${passed}`;
     }),
     ...(report.dryRun ? ['would:', ...report.actions.map((each) => `  - ${each}`)] : []),
     ...report.waitingFor.map(({ gateway, why }) => `  waiting for ${gateway}: ${why}`),
@@ -171,6 +174,7 @@ export function migrationTroubles({ rules, gateways }: StatusBody): readonly str
     const problems = told.flatMap(({ tail, reverse }) => [
       ...(isSet(tail?.breaker) ? [`asks whether to delete: ${tail?.breaker ?? ''}`] : []),
       ...(isSet(tail?.problem) ? [`is not copied whole: ${tail?.problem ?? ''}`] : []),
+      ...uncopiedLines(tail, reverse),
       ...(phase === 'cutover' && reverse?.lost === true ? ['has no way back at the moment'] : []),
       ...(isSet(reverse?.problem) ? [`is not copied back whole: ${reverse?.problem ?? ''}`] : []),
     ]);
@@ -181,6 +185,11 @@ export function migrationTroubles({ rules, gateways }: StatusBody): readonly str
       ...[...new Set(problems)].map((problem) => `migration of ${name}: ${printable(problem)}`),
     ];
   });
+}
+
+function uncopiedLines(tail: RuleStatus['tail'], reverse: RuleStatus['reverse']): readonly string[] {
+  const uncopied = tail?.uncopied ?? reverse?.uncopied;
+  return uncopied && uncopied.count > 0 ? [uncopiedText(uncopied)] : [];
 }
 
 /** Whose rights count, and what is open that the source denies. */
@@ -230,7 +239,11 @@ function showsCopyingBack(reverse: NonNullable<RuleStatus['reverse']>, phase: st
 
 function progressOf({ name, tail, repairs, reverse, phase }: RuleStatus & { readonly name: string }): string {
   const parts: string[] = [];
-  if (tail !== null && tail !== undefined && (tail.items > 0 || isSet(tail.problem))) {
+  if (
+    tail !== null &&
+    tail !== undefined &&
+    (tail.items > 0 || (tail.itemsTotal ?? 0) > 0 || isSet(tail.problem))
+  ) {
     const total = tail.itemsTotal === null || tail.itemsTotal === undefined ? '' : ` of ${tail.itemsTotal}`;
     parts.push(`${tail.items}${total} copied, ${Math.round(tail.itemsPerSecond)}/s`);
     parts.push(tail.lagMs === null ? 'lag not known' : `lag ${Math.round(tail.lagMs)} ms`);
@@ -253,6 +266,7 @@ function progressOf({ name, tail, repairs, reverse, phase }: RuleStatus & { read
     if (reverse.lost) parts.push('ROLLBACK DISABLED');
     if (isSet(reverse.problem)) parts.push(`TROUBLE: ${reverse.problem}`);
   }
+  parts.push(...uncopiedLines(tail, reverse).map((line) => `TROUBLE: ${printable(line)}`));
   return parts.length === 0 ? '' : `${name}: ${parts.join(', ')}`;
 }
 
@@ -271,6 +285,9 @@ export function renderPlan(plan: Plan): string {
           'Before the steps:',
           ...(plan.needs ?? []).map(({ phase, what }) => `  ${phase}: ${printable(what)}`),
         ]),
+    ...((plan.leftBehind ?? []).length === 0
+      ? []
+      : ['Left behind:', ...(plan.leftBehind ?? []).map((line) => `  - ${printable(line)}`)]),
     'Biggest prefixes:',
     ...plan.prefixes.map(({ prefix, keys }) => `  ${String(keys).padStart(9)}  ${printable(prefix)}`),
     ...(plan.remarks.length === 0

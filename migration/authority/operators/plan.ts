@@ -10,10 +10,12 @@ import { nameOfQuery } from '../../source/rules/prepared-query.ts';
 import { queryRemark } from '../../source/rules/query-remarks.ts';
 import { LeafSizer, namesOfReader, planLeaves } from '../../source/read/plan-leaves.ts';
 import type { PlannedLeaf } from '../../source/rules/leaves.ts';
+import { copiedValueBytesMax } from '../../source/rules/uncopied-keys.ts';
 import { plural } from '../../terminal/format.ts';
 import type { Phase } from '../../../src/state/migration/phases.ts';
 import { missingRights } from '../../copy-back/rights.ts';
 import { mayReadPolicies, readSourceAcl } from '../source-acl/read-acl.ts';
+import { leftBehindLines } from '../steps/left-behind.ts';
 import type { ConsulReader, KvEntry } from '../../source/read/consul-reader.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { inSlices } from '../../ports/slices.ts';
@@ -36,6 +38,8 @@ export interface Plan {
   readonly preparedQueries: number;
   /** What steps need that is not so yet, in the order of the steps. Gateways of earlier releases do not say it. */
   readonly needs?: readonly { readonly phase: Phase; readonly what: string }[];
+  /** What no step moves, and what to do about it. Gateways of earlier releases do not say it. */
+  readonly leftBehind?: readonly string[];
   /** What is odd about keys: how often, and a few of them. */
   readonly remarks: readonly {
     readonly what: string;
@@ -103,7 +107,8 @@ export async function planMigration(
     sample.bytes += entry.value.length;
     if (entry.session !== '') locks += 1;
     const oddities = new Set<string>(keyOddities(entry.key));
-    for (const remark of screenKv(entry).remarks) if (!oddities.has(remark)) note(remark, entry.key);
+    for (const remark of screenKv(entry, copiedValueBytesMax).remarks)
+      if (!oddities.has(remark)) note(remark, entry.key);
   };
   const countName = (name: string): void => {
     const first = name.slice(0, name.indexOf('/') + 1);
@@ -169,6 +174,7 @@ export async function planMigration(
       prefixes: [...byPrefix.keys()].slice(0, prefixesShown),
       acl: self.aclsEnabled,
     }),
+    leftBehind: await leftBehindLines(context),
     remarks: [...remarks].map(([what, { count, some }]) => ({ what, count, some })),
     refusedEndpoints,
     // Reading takes the time: entries are stored while the next ones are read.

@@ -5,6 +5,7 @@ import type {
   MigrationQuestion,
 } from '../../../compat/routes/grapevine/migration-port.ts';
 import { deniedText } from '../../../compat/routes/rights.ts';
+import type { UncopiedKeys } from '../../source/rules/uncopied-keys.ts';
 import type { Overview } from '../operators/gate-overview.ts';
 import type { Plan, PlanProgress } from '../operators/plan.ts';
 import type { Verification } from '../operators/verification.ts';
@@ -60,12 +61,16 @@ const forms: Partial<Record<MigrationQuestion | MigrationOrder, (body: never, ca
   }),
 };
 
+function withoutNames(text: string): string {
+  return text.replaceAll(/"(?:[^"\\]|\\.)*"/g, hidden);
+}
+
 function planShown(plan: Plan, caller: Caller): Plan {
-  const shown = (line: string): string =>
-    seesAll(caller) ? line : line.replaceAll(/"(?:[^"\\]|\\.)*"/g, hidden);
+  const shown = (line: string): string => (seesAll(caller) ? line : withoutNames(line));
   return {
     ...plan,
     ...(plan.needs && { needs: plan.needs.map((need) => ({ ...need, what: shown(need.what) })) }),
+    ...(plan.leftBehind && !seesCatalog(caller) && { leftBehind: plan.leftBehind.map(withoutNames) }),
     prefixes: plan.prefixes.filter(({ prefix }) => sees(caller, prefix)),
     remarks: plan.remarks.map((remark) => ({
       ...remark,
@@ -75,10 +80,18 @@ function planShown(plan: Plan, caller: Caller): Plan {
   };
 }
 
-/** Of a status: the writes past the gateways, which name their keys. */
+/** Of a rule's replication in either direction. */
+interface Replication {
+  readonly uncopied?: UncopiedKeys | null;
+}
+
+/** The parts of a status that name keys: writes that bypassed the gateways, and keys that cannot be copied. */
 interface GatewayStatus {
   readonly status?: {
-    readonly parts?: { readonly bypass?: { readonly some?: readonly { readonly key: string }[] } };
+    readonly rules?: readonly { readonly tail?: Replication | null; readonly reverse?: Replication | null }[];
+    readonly parts?: {
+      readonly bypass?: { readonly some?: readonly { readonly key: string }[] };
+    };
   } | null;
 }
 interface StatusBody {
@@ -86,19 +99,37 @@ interface StatusBody {
 }
 
 function statusShown(gateway: GatewayStatus, caller: Caller): GatewayStatus {
-  const parts = gateway.status?.parts;
-  const some = parts?.bypass?.some;
-  if (some === undefined) return gateway;
-  const bypass = { ...parts?.bypass, some: some.filter(({ key }) => sees(caller, key)) };
-  return { ...gateway, status: { ...gateway.status, parts: { ...parts, bypass } } };
+  if (!gateway.status) return gateway;
+  const { parts, rules } = gateway.status;
+  const seen = <T extends { readonly key: string }>(some: readonly T[]): readonly T[] =>
+    some.filter(({ key }) => sees(caller, key));
+  const shown = (side: Replication): Replication =>
+    side.uncopied ? { ...side, uncopied: { ...side.uncopied, some: seen(side.uncopied.some) } } : side;
+  const status = {
+    ...gateway.status,
+    ...(parts?.bypass?.some && {
+      parts: { ...parts, bypass: { ...parts.bypass, some: seen(parts.bypass.some) } },
+    }),
+    ...(rules && {
+      rules: rules.map((rule) => ({
+        ...rule,
+        ...(rule.tail && { tail: shown(rule.tail) }),
+        ...(rule.reverse && { reverse: shown(rule.reverse) }),
+      })),
+    }),
+  };
+  return { ...gateway, status };
 }
 
 function gatesShown(gates: readonly Gate[], caller: Caller): readonly Gate[] {
-  return gates.map(({ keys = [], ...gate }) => ({
+  return gates.map(({ keys = [], namesCatalog, ...gate }) => ({
     ...gate,
     detail: keys
       .filter((key) => !sees(caller, key))
-      .reduce((text, key) => text.replaceAll(JSON.stringify(key), hidden), gate.detail),
+      .reduce(
+        (text, key) => text.replaceAll(JSON.stringify(key), hidden),
+        namesCatalog && !seesCatalog(caller) ? withoutNames(gate.detail) : gate.detail,
+      ),
   }));
 }
 

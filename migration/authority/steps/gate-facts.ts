@@ -9,10 +9,12 @@ import type { CatalogExportPart } from '../../copy-back/catalog/catalog-export.t
 import type { KeyCopyBack } from '../../copy-back/keys/key-copy-back.ts';
 import { isAtSource, locksBelow } from '../../copy-back/keys/source-locks.ts';
 import type { Copier, PartContext, TailControl } from '../../ports/parts.ts';
+import { sumUncopied, uncopiedReasons } from '../../source/rules/uncopied-keys.ts';
 import type { ClientRequests } from '../client-requests.ts';
 import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
 import type { Peer, Peers } from '../fleet/peers.ts';
 import type { AccessFact, Gate, GateFacts, ReverseFact } from './gates.ts';
+import { isDnsTokenless, readLeftBehind } from './left-behind.ts';
 
 export interface GateFactParts {
   readonly peers: Peers;
@@ -44,12 +46,21 @@ export interface RuleBefore {
 const maybe = <T extends z.ZodType>(schema: T) =>
   schema.nullish().transform((value): z.infer<T> | undefined => value ?? undefined);
 const text = z.string().max(4096);
+const uncopied = z.object({
+  count: z.number(),
+  some: z
+    .array(z.object({ key: z.string(), why: z.enum(uncopiedReasons) }))
+    .max(100)
+    .readonly(),
+});
 
 /** What one gateway knows of a rule, as gateways tell each other and `status` shows it. */
 const ownGateFactsSchema = z.object({
   repairs: z.object({ keys: z.number(), oldestMs: z.number() }),
   highestIndex: z.number(),
   sourceIndex: z.number(),
+  /** DNS has no token, while Consul denies by default. */
+  dnsTokenless: z.boolean().optional(),
   /** Why copying is paused. */
   paused: maybe(text),
   rehearsal: maybe(z.object({ atMs: z.number(), ok: z.boolean(), term: z.number() })),
@@ -60,6 +71,7 @@ const ownGateFactsSchema = z.object({
       /** Contested keys. */
       quarantined: z.number(),
       lost: z.boolean(),
+      uncopied: maybe(uncopied).optional(),
       problem: maybe(text),
     }),
   ),
@@ -76,6 +88,7 @@ const ownGateFactsSchema = z.object({
       breaker: maybe(text),
       problem: maybe(text),
       verifiedThroughIndex: z.number(),
+      uncopied: maybe(uncopied).optional(),
     }),
   ),
 });
@@ -83,11 +96,12 @@ const ownGateFactsSchema = z.object({
 export type OwnGateFacts = z.infer<typeof ownGateFactsSchema>;
 
 export function ownGateFacts(
-  { gateway, proxy }: PartContext,
+  context: PartContext,
   { requests, tail, exported, reverse, rehearsals }: GateFactParts,
   of: MigrationKind,
   prefix: string,
 ): OwnGateFacts {
+  const { gateway, proxy } = context;
   const catalogBack = exported?.state();
   return {
     repairs: requests.intents.repairsBelow(prefix),
@@ -98,6 +112,7 @@ export function ownGateFacts(
     reverse:
       of === 'kv' ? reverse.state(prefix) : catalogBack && { ...catalogBack, quarantined: 0, lost: false },
     sourceIndex: proxy?.highWater ?? 0,
+    dnsTokenless: isDnsTokenless(context),
     rehearsal: rehearsals.last(),
   };
 }
@@ -129,6 +144,7 @@ export async function gatherGateFacts(
       }),
   );
   const all = [...told.values()];
+  const isLeavingConsul = to === 'final' || (to === 'cutover' && before.phase !== 'final');
   const ofCopier = copier.nodeName === undefined ? undefined : told.get(copier.nodeName);
   const [rehearsal] = all.flatMap((facts) => facts.rehearsal ?? []).toSorted((a, b) => b.atMs - a.atMs);
   return {
@@ -174,6 +190,8 @@ export async function gatherGateFacts(
       source: Math.max(0, ...all.map(({ sourceIndex }) => sourceIndex)),
       lowestHere: Math.min(Infinity, ...all.map(({ highestIndex }) => highestIndex)),
     },
+    leftBehind: isLeavingConsul ? await readLeftBehind(context) : undefined,
+    dnsTokenless: [...told].filter(([, facts]) => facts.dnsTokenless === true).map(([name]) => name),
     evidence: to === 'cutover' ? await parts.evidence(of, prefix) : [],
   };
 }
@@ -193,6 +211,7 @@ export function copyBackOfAll(facts: readonly ReverseFact[]): ReverseFact | unde
     lagMs: Math.max(...facts.map(({ lagMs }) => lagMs)),
     quarantined: facts.reduce((sum, { quarantined }) => sum + quarantined, 0),
     lost: facts.some(({ lost }) => lost),
+    uncopied: sumUncopied(facts.flatMap((each) => each.uncopied ?? [])),
     problem: facts.find(({ problem }) => problem !== undefined)?.problem,
   };
 }

@@ -7,6 +7,16 @@ import {
 } from '../../../src/state/migration/phases.ts';
 import { reportGateNames } from '../../measure/report/gate-names.ts';
 import type { TailProgress } from '../../ports/parts.ts';
+import type { UncopiedKeys } from '../../source/rules/uncopied-keys.ts';
+import {
+  clientAgentsVerdict,
+  datacentersVerdict,
+  dnsTokenVerdict,
+  meshVerdict,
+  serversVerdict,
+  uncopiedKeysVerdict,
+  type LeftBehind,
+} from './left-behind.ts';
 
 export interface Gate {
   readonly name: string;
@@ -15,6 +25,10 @@ export interface Gate {
   readonly detail: string;
   /** Keys that `detail` names: an operator is shown those that the token may read. Left out: none. */
   readonly keys?: readonly string[];
+  /** `detail` names nodes or services, in quotes. They are shown to a token that may read the whole catalog. */
+  readonly namesCatalog?: true;
+  /** The gate is green and blocks nothing, but the operator should read `detail`. */
+  readonly warns?: true;
   /**
    * What the step would open to everybody though the source denies it: `app/*`, or `catalog`. No override passes over that; the
    * order has to name it. Left out: nothing.
@@ -56,6 +70,10 @@ export interface GateFacts {
   readonly reverse: ReverseFact | undefined;
   /** The highest index that the source has shown, and the lowest that a gateway would show. */
   readonly indexes: { readonly source: number; readonly lowestHere: number };
+  /** What stays at Consul. Read only for a step into `cutover` or `final`. */
+  readonly leftBehind?: LeftBehind | undefined;
+  /** Gateways whose DNS has no token, while Consul denies by default. */
+  readonly dnsTokenless?: readonly string[];
   /** The gates of the report; empty: there is none. */
   readonly evidence: readonly Gate[];
 }
@@ -87,6 +105,8 @@ export interface ReverseFact {
   readonly quarantined: number;
   /** Too many keys waited: the way back needs a new copy. */
   readonly lost: boolean;
+  /** Left out for the catalog, and by gateways of earlier releases. */
+  readonly uncopied?: UncopiedKeys | undefined;
   readonly problem: string | undefined;
 }
 
@@ -115,6 +135,10 @@ const into =
     some.includes(to);
 /** Steps into `first` and the later phases, up to the cutover. */
 const upToCutover = (first: Phase) => into(...phases.slice(phases.indexOf(first), phases.indexOf('final')));
+const ofKind =
+  (kind: MigrationKind, has: (step: Step) => boolean) =>
+  (step: Step): boolean =>
+    step.of === kind && has(step);
 const outOfCutover = ({ from, to }: Step): boolean => from === 'cutover' && to === 'local-reads';
 
 /** All gates but the report's, in the order in which they are shown. A new gate is a row here and a field of `GateFacts`. */
@@ -126,6 +150,12 @@ const gateRules: readonly GateRule[] = [
   { name: 'mass-delete-breaker', forward: upToCutover('dual'), judge: breakerGate },
   { name: 'copying-runs', forward: upToCutover('dual'), judge: pausedGate },
   { name: 'repair-queue-empty', forward: upToCutover('shadow'), judge: repairGate },
+  {
+    name: 'all-keys-copied',
+    forward: ofKind('kv', into('local-reads', 'cutover', 'final')),
+    passedBy: 'skip',
+    judge: ({ from, tail, reverse }) => uncopiedKeysVerdict((from === 'cutover' ? reverse : tail)?.uncopied),
+  },
   { name: 'access-control', forward: upToCutover('local-reads'), judge: accessGate },
   { name: 'way-back', forward: never, rollback: outOfCutover, judge: wayBackGate },
   { name: writesPastGateways, forward: into('final'), rollback: outOfCutover, judge: bypassGate },
@@ -133,6 +163,31 @@ const gateRules: readonly GateRule[] = [
   { name: 'indexes-grow', forward: into('cutover'), judge: indexGate },
   { name: 'way-back-rights', forward: into('cutover'), judge: rightsGate },
   { name: 'rollback-rehearsed', forward: into('cutover'), judge: rehearsalGate },
+  {
+    name: 'dns-token',
+    forward: ofKind('catalog', upToCutover('mirror')),
+    judge: ({ dnsTokenless = [] }) => dnsTokenVerdict(dnsTokenless),
+  },
+  {
+    name: 'no-client-agents',
+    forward: ofKind('catalog', into('cutover', 'final')),
+    judge: ({ leftBehind }) => clientAgentsVerdict(leftBehind),
+  },
+  {
+    name: 'no-service-mesh',
+    forward: ofKind('catalog', into('cutover', 'final')),
+    judge: ({ leftBehind }) => meshVerdict(leftBehind),
+  },
+  {
+    name: 'no-other-datacenters',
+    forward: into('cutover', 'final'),
+    judge: ({ leftBehind }) => datacentersVerdict(leftBehind),
+  },
+  {
+    name: 'consul-servers',
+    forward: ofKind('catalog', into('final')),
+    judge: ({ leftBehind }) => serversVerdict(leftBehind),
+  },
 ];
 
 /** Every name that a gate of some step can have. */

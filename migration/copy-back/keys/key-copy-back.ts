@@ -27,6 +27,11 @@ export interface KeyCopyBack extends MigrationPart {
   handOver(prefix: string, mayLoseLocks: boolean): Promise<void>;
   /** The way back was called off: locks that the source took over are released there. */
   keepAuthority(prefix: string): void;
+  /**
+   * The index from which this gateway must keep tombstones; undefined: it need not. Only a tombstone proves that a client
+   * deleted a key, so it stays until the source has the deletion.
+   */
+  tombstonesNeededFrom(): number | undefined;
   /** The first contested keys that come after `after`, in bytewise order. */
   contested(prefix: string, after: string, limit: number): readonly ContestedKey[];
   /** An operator decides that these contested keys are overwritten at the source. */
@@ -193,6 +198,16 @@ export function openKeyCopyBack(context: PartContext): KeyCopyBack {
     sweep: (prefix) => runningAt(prefix).then((one) => one.sweep()),
     handOver: (prefix, mayLoseLocks) => runningAt(prefix).then((one) => one.handOver(mayLoseLocks)),
     keepAuthority: (prefix) => running.get(prefix)?.keepAuthority(),
+    tombstonesNeededFrom: () => {
+      const zones = new Zones(readGrants(gateway.view));
+      const indexes = phases.rules
+        .filter(
+          ({ of, phase, prefix }) =>
+            of === 'kv' && phase === 'cutover' && ownZones(zones, prefix) !== undefined,
+        )
+        .map(({ prefix }) => running.get(prefix)?.replicatedThrough ?? 0);
+      return indexes.length === 0 ? undefined : Math.min(...indexes);
+    },
     contested: (prefix, after, limit) => {
       const found: ContestedKey[] = [];
       for (const each of store.contested(prefix, after)) {

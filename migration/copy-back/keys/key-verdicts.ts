@@ -4,6 +4,7 @@ import type { Row } from '../../../src/state/store.ts';
 import { decodeKv } from '../../../src/state/values.ts';
 import type { Zones } from '../../../src/state/zones/zones.ts';
 import { readKey } from '../../source/read/read-key.ts';
+import { uncopiedKey } from '../../source/rules/uncopied-keys.ts';
 import {
   judge,
   type Content,
@@ -47,10 +48,17 @@ export class KeyVerdicts {
     const { gateway, rule, store, zones, isByLock } = this.#options;
     const row = gateway.view.get(Kind.kv, key);
     // The rule has the highest term of its zones, so a lower one alone does not say that a row is from before the cutover.
-    const untouched =
-      !behind && row !== undefined && row.term < rule.term && sourceIndexOf(zones, row) !== undefined;
+    const isCopy = row !== undefined && row.term < rule.term && sourceIndexOf(zones, row) !== undefined;
+    const unknown = row === undefined;
+    const uncopied = (isCopy || unknown) && uncopiedKey(key, there?.value.length ?? 0) !== undefined;
     const written = isByLock(key, there) ? (there?.modifyIndex ?? 0) : store.written(key);
-    return judge(contentOf(row), there, { baseline, written, untouched });
+    return judge(contentOf(row), there, {
+      baseline,
+      written,
+      untouched: isCopy && !behind,
+      unknown,
+      uncopied,
+    });
   }
 
   /**

@@ -4,6 +4,7 @@ import type { Zones } from '../../../src/state/zones/zones.ts';
 import { readKey } from '../../source/read/read-key.ts';
 import type { IndexCheck } from '../../source/write/consul-txn.ts';
 import { isPathSafe } from '../../source/rules/key-rules.ts';
+import { countUncopied, type UncopiedKeys } from '../../source/rules/uncopied-keys.ts';
 import type { ContestReason, SourceContent } from '../rules/verdict.ts';
 import {
   dropBatch,
@@ -48,6 +49,8 @@ export interface KeyCopyBackState {
   /** Too many keys waited: there is no way back until everything was compared. */
   readonly lost: boolean;
   readonly problem: string | undefined;
+  /** Keys that only the source has, as the last sweep found them. */
+  readonly uncopied: UncopiedKeys;
 }
 
 /**
@@ -74,6 +77,9 @@ export class RuleCopyBack {
   #problem: string | undefined;
   /** Keys that are left out, because the source takes no request that names them. */
   readonly #unnameable = new Set<string>();
+  #uncopied = countUncopied([]);
+  /** The source has everything that was written or deleted here up to this index. */
+  replicatedThrough = 0;
   #running: Promise<void> | undefined;
   #nextBatch = 1;
 
@@ -138,8 +144,14 @@ export class RuleCopyBack {
     return since === Infinity ? 0 : this.#options.gateway.monoMs() - since;
   }
 
-  get state(): Pick<KeyCopyBackState, 'pending' | 'lagMs' | 'lost' | 'problem'> {
-    return { pending: this.#queue.size, lagMs: this.lagMs, lost: this.#lost, problem: this.#problem };
+  get state(): Omit<KeyCopyBackState, 'quarantined'> {
+    return {
+      pending: this.#queue.size,
+      lagMs: this.lagMs,
+      lost: this.#lost,
+      problem: this.#problem,
+      uncopied: this.#uncopied,
+    };
   }
 
   /** For `migrate status`. */
@@ -176,6 +188,7 @@ export class RuleCopyBack {
         this.#wake();
       },
     });
+    this.#uncopied = result.uncopied;
     this.#sweptMs = this.#options.gateway.monoMs();
     // What did not fit into the queue is found by the next sweep.
     this.#swept = !this.#overflowed;
@@ -242,7 +255,10 @@ export class RuleCopyBack {
     // The next round releases them, before their keys are written.
     if (this.#locks.hasToRelease) return;
     if (this.#queue.queued === 0) {
-      if (this.drained) await this.#continuity.caughtUp();
+      if (this.drained) {
+        this.replicatedThrough = this.#options.gateway.view.highestIndex();
+        await this.#continuity.caughtUp();
+      }
       await this.#idle();
       return;
     }
@@ -327,7 +343,7 @@ export class RuleCopyBack {
           await this.#continuity.assertUnbroken();
           changes.push(this.#verdicts.contested(key, verdict.why, there));
         } else if (verdict.kind === 'same') changes.push(keepWritten(key, verdict.index));
-        else {
+        else if (verdict.kind !== 'uncopied') {
           const content = contentOf(gateway.view.get(Kind.kv, key));
           writes.push({ key, content, index: verdict.index });
         }

@@ -1,13 +1,14 @@
-import { Kind } from '../../../src/state/kinds.ts';
+import {
+  countUncopied,
+  uncopiedKey,
+  type UncopiedKey,
+  type UncopiedKeys,
+} from '../../source/rules/uncopied-keys.ts';
 import { keepWritten, type Baseline, type Change } from './copy-back-store.ts';
 import { keyPairs } from './key-pairs.ts';
 import type { KeyVerdicts } from './key-verdicts.ts';
 import { Trouble, type SourceContinuityOptions } from './source-continuity.ts';
 import type { HeldLock } from './source-locks.ts';
-
-/** More removals of keys that were never here, as a number and as a share, need an operator: this replica may not be whole. */
-const neverHereMax = 50;
-const neverHereShare = 0.05;
 
 export interface SweepOptions extends Pick<
   SourceContinuityOptions,
@@ -29,6 +30,7 @@ export interface SweepResult {
   readonly differing: number;
   /** Keys that are contested since this sweep. */
   readonly bypassed: number;
+  readonly uncopied: UncopiedKeys;
 }
 
 /** Compares all keys of a rule on both sides. */
@@ -38,8 +40,7 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
   let compared = 0;
   let differing = 0;
   let bypassed = 0;
-  /** Keys that the source has and this replica never had. */
-  const neverHere: string[] = [];
+  const uncopied: (UncopiedKey | undefined)[] = [];
   for await (const pairs of keyPairs(reader, gateway.view, rule.prefix)) {
     const changes: Change[] = [];
     for (const { key, there, index } of pairs) {
@@ -55,9 +56,12 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
         if (written !== undefined && written !== verdict.index) changes.push(keepWritten(key, verdict.index));
         continue;
       }
+      if (verdict.kind === 'uncopied') {
+        uncopied.push(uncopiedKey(key, there?.value.length ?? 0));
+        continue;
+      }
       differing += 1;
-      if (verdict.kind === 'delete' && gateway.view.get(Kind.kv, key) === undefined) neverHere.push(key);
-      else if (verdict.kind !== 'contested') onDiffering(key);
+      if (verdict.kind !== 'contested') onDiffering(key);
       else {
         // oxlint-disable-next-line no-await-in-loop -- rare
         const change = await verdicts.recheck(key);
@@ -71,12 +75,10 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
     // oxlint-disable-next-line no-await-in-loop -- leaf by leaf
     await store.write(...changes);
   }
-  if (neverHere.length > neverHereMax && neverHere.length > compared * neverHereShare) {
-    throw new Trouble(
-      `${neverHere.length} of ${compared} keys are at the source and were never here, as far as is known: they are ` +
-        'not removed there. Look at them with "migrate verify", then order it with "migrate quarantine -keep-here"',
-    );
-  }
-  for (const key of neverHere) onDiffering(key);
-  return { compared, differing, bypassed };
+  return {
+    compared,
+    differing,
+    bypassed,
+    uncopied: countUncopied(uncopied.filter((each) => each !== undefined)),
+  };
 }

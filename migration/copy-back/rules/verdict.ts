@@ -17,6 +17,10 @@ export interface Known {
   readonly written: number | undefined;
   /** The key was not written here since the authority moved, so the source had it then. */
   readonly untouched: boolean;
+  /** This replica has neither the key nor a tombstone of it, so nothing shows that a client deleted it. */
+  readonly unknown: boolean;
+  /** No client has written the key here, and what the source has cannot be copied. */
+  readonly uncopied: boolean;
 }
 
 /** What somebody did with a contested key at the source, past the gateways. */
@@ -25,13 +29,15 @@ export type ContestReason = 'changed' | 'created' | 'deleted';
 /**
  * - `same`: nothing is to be written. The source has the key at this index, or has none (0);
  * - `write`, `delete`: if the key still has this index there (0: is missing);
- * - `contested`: the key must not be overwritten.
+ * - `contested`: the key must not be overwritten;
+ * - `uncopied`: nor must this one, which never got here.
  */
 export type Verdict =
   | { readonly kind: 'same' | 'write' | 'delete'; readonly index: number }
-  | { readonly kind: 'contested'; readonly why: ContestReason };
+  | { readonly kind: 'contested'; readonly why: ContestReason }
+  | { readonly kind: 'uncopied' };
 
-/** What is to be done with a key at the source, so that it is there as it is here. */
+/** What is to be done with a key at the source. Only what a client wrote or deleted here replaces what the source has. */
 export function judge(here: Content | null, there: SourceContent | null, known: Known): Verdict {
   if (there === null) {
     if (here === null) return { kind: 'same', index: 0 };
@@ -40,7 +46,10 @@ export function judge(here: Content | null, there: SourceContent | null, known: 
   }
   const index = there.modifyIndex;
   if (here !== null && sameContent(here, there)) return { kind: 'same', index };
-  const isExpected = known.written === undefined ? index <= known.baseline : index === known.written;
+  if (known.written === undefined && known.uncopied) return { kind: 'uncopied' };
+  const isByClient = !known.untouched && !known.unknown;
+  const isExpected =
+    known.written === undefined ? isByClient && index <= known.baseline : index === known.written;
   if (!isExpected) {
     const isNew = known.written === undefined ? !known.untouched && here === null : known.written === 0;
     return { kind: 'contested', why: isNew ? 'created' : 'changed' };

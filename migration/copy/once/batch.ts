@@ -4,6 +4,9 @@ import { batchBytesMax, type MirrorRecord } from './target.ts';
 /** What the records of a batch may fill of its body. The rest is for the cursors. */
 const recordBytesMax = batchBytesMax - 512 * 1024;
 
+/** The largest value that fits into a batch in base64. The gateway also applies its `kv_max_value_size`. */
+export const valueBytesMax = 5 * 1024 * 1024;
+
 export type BatchFill = { readonly records: number; readonly bytes: number };
 
 /** The most that a record can take in the body of `apply`, in bytes. */

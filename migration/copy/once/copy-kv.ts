@@ -12,6 +12,7 @@ import { hasTrueName } from '../../source/rules/key-rules.ts';
 import { isDone, splitLeaves, type Leaf, type PlannedLeaf } from '../../source/rules/leaves.ts';
 import type { Held } from '../rules/held.ts';
 import { screenKv } from '../rules/screening.ts';
+import { valueBytesMax } from './batch.ts';
 import type { ConsulReader, KvEntry, ReadMeta } from '../../source/read/consul-reader.ts';
 import { heldUnder, type HeldEntry, type MirrorTarget } from './target.ts';
 import { done, type CopyRun, type LeafEnd } from './copy-run.ts';
@@ -283,7 +284,7 @@ async function settle(
   }
   const { key, entry } = outcome;
   run.bytes += entry.value.length;
-  const screening = screenKv(entry);
+  const screening = screenKv(entry, valueBytesMax);
   if (facts.kept) counts.kept += 1;
   else if (!screening.copy) counts.skipped += 1;
   else if (!facts.changed) counts.unchanged += 1;

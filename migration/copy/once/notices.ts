@@ -33,7 +33,7 @@ export const noticeTexts: Readonly<Record<NoticeCode, string>> = {
   'semaphore-with-holders': 'semaphores with holders: their sessions live only at the source',
   'free-lock': 'lock keys that nobody holds',
   'free-semaphore': 'semaphore keys without holders',
-  'value-too-large': 'values above 512 KiB',
+  'value-too-large': 'values above 5 MiB',
   'not-utf8': 'keys that are not UTF-8: the API does not give their true names',
   'non-printable': 'keys with non-printable characters: no URL can name them, only /v1/txn',
   'leading-slash': 'keys with a leading slash: no URL can name them, only /v1/txn',

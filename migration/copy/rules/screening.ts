@@ -4,9 +4,6 @@ import { keyOddities, type KeyOddity } from '../../source/rules/key-rules.ts';
 export const lockFlag = 0x2ddc_cbc0_58a5_0c18n;
 export const semaphoreFlag = 0xe0f6_9a2b_aa41_4de0n;
 
-/** Consul's default `kv_max_value_size`, and the gateway's limit. */
-export const valueBytesMax = 512 * 1024;
-
 export type KvFacts = {
   readonly key: string;
   readonly value: Uint8Array;
@@ -41,7 +38,7 @@ const mustStay: ReadonlySet<KvRemark> = new Set([
  * Decides whether a key can be copied. A held lock cannot: its session lives in the cluster that made it, and nobody could
  * release the copied lock.
  */
-export function screenKv(entry: KvFacts): Screening {
+export function screenKv(entry: KvFacts, valueBytesMax: number): Screening {
   const remarks: KvRemark[] = [...keyOddities(entry.key)];
   if (entry.session !== '') remarks.push('held-lock');
   else if (entry.flags === lockFlag) remarks.push('free-lock');

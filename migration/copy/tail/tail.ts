@@ -175,7 +175,9 @@ class LiveTail implements Tail {
         const tail = run?.tail(of, prefix);
         if (progress === undefined || tail === undefined) return [];
         const details = tail instanceof CatalogTail ? catalogDetails(tail) : keyDetails(tail);
-        return [{ of, prefix, line: lineOf(prefix, progress), ...progress, ...details }];
+        // The names stand with the rule, where those that a token may not read are hidden.
+        const { uncopied: _, ...counts } = progress;
+        return [{ of, prefix, line: lineOf(prefix, progress), ...counts, ...details }];
       }),
     };
   }
@@ -184,10 +186,13 @@ class LiveTail implements Tail {
     const now = this.#context.gateway.monoMs();
     const { leaves } = tail;
     const compared = leaves.filter((leaf) => leaf.compared);
-    const items = compared.reduce((sum, leaf) => sum + leaf.items, 0);
+    const { uncopied } = tail;
+    const items = compared.reduce((sum, leaf) => sum + Math.max(0, leaf.items - leaf.skipped.length), 0);
     const backfilled = leaves.length > 0 && compared.length === leaves.length;
     const itemsTotal =
-      tail.namesTotal === undefined ? undefined : Math.max(items, backfilled ? items : tail.namesTotal);
+      tail.namesTotal === undefined
+        ? undefined
+        : Math.max(items + uncopied.count, backfilled ? 0 : tail.namesTotal);
     const rate = this.#rate(`kv ${tail.rule.prefix}`, items, itemsTotal ?? items);
     const questions = leaves.flatMap((leaf) => (leaf.question === undefined ? [] : [leaf.question]));
     const problem = trouble ?? tail.trouble ?? tail.uncertainty ?? run.canary.uncertainty;
@@ -209,6 +214,7 @@ class LiveTail implements Tail {
       backfilled,
       items,
       itemsTotal,
+      uncopied,
       problem,
       bytes: compared.reduce((sum, leaf) => sum + leaf.bytes, 0),
       itemsPerSecond: rate.perSecond,
@@ -328,7 +334,7 @@ function keyDetails(tail: KeyTail): object {
     leaves: tail.leaves.length,
     hotLeaves: sum((leaf) => (leaf.hot ? 1 : 0)),
     kept: sum((leaf) => leaf.kept),
-    skipped: sum((leaf) => leaf.skipped),
+    skipped: tail.uncopied.count,
     withheld: sum((leaf) => leaf.unproved + leaf.forbidden),
     heldLocks: sum((leaf) => leaf.locks.length),
   };

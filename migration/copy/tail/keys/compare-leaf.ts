@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { MirrorRecord } from '../../../../src/state/migration/mirror.ts';
 import { digestKv } from '../../../source/rules/digest.ts';
-import { hasTrueName } from '../../../source/rules/key-rules.ts';
+import { uncopiedKey, type UncopiedKey } from '../../../source/rules/uncopied-keys.ts';
 import {
   decideLeaf,
   decideProof,
@@ -10,7 +10,6 @@ import {
   type LeafAnswer,
 } from '../../rules/leaf-decision.ts';
 import type { Held, Listed, SourceTermOf } from '../../rules/held.ts';
-import { valueBytesMax } from '../../rules/screening.ts';
 import type { PointRead, ReadMeta } from '../../../source/read/consul-reader.ts';
 import { decodeEntry, encodeEntry, valueBytes, type EncodedEntry } from '../../../source/read/decode-kv.ts';
 import { kvAbsence, kvRecord } from '../../../source/rules/kv-record.ts';
@@ -36,7 +35,7 @@ export interface LeafDifference {
   /** Digest of the names. */
   readonly names: string;
   readonly kept: number;
-  readonly skipped: number;
+  readonly skipped: readonly UncopiedKey[];
   readonly locks: readonly string[];
   readonly absenceIgnored: AbsenceIgnored | null;
 }
@@ -165,12 +164,13 @@ function summaryOf(input: LeafComparisonInput, changed: readonly ListedEntry[]):
     bytes += valueBytes(text);
     if (session !== '') locks.push(key);
   }
-  let skipped = 0;
+  const skipped: UncopiedKey[] = [];
   const upserts: Upsert[] = [];
   for (const { entry, digest } of changed.map((item) => ({ entry: item.entry, digest: () => item.digest }))) {
     const size = valueBytes(entry.text);
-    if (size > valueBytesMax || !hasTrueName(entry.key)) {
-      skipped += 1;
+    const uncopied = uncopiedKey(entry.key, size);
+    if (uncopied !== undefined) {
+      skipped.push(uncopied);
       continue;
     }
     const known = input.held.get(entry.key);

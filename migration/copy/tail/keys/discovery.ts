@@ -1,4 +1,5 @@
 import { commonPrefix, sortedUnique } from '../../../../src/kernel/utf8-order.ts';
+import { hasTrueName } from '../../../source/rules/key-rules.ts';
 import { splitLeaves, type Leaf } from '../../../source/rules/leaves.ts';
 import type { PhaseRule } from '../../../../src/state/migration/phases.ts';
 import type { TailDeps } from '../deps.ts';
@@ -44,6 +45,8 @@ export class Discovery {
   askedAtMs = -1;
   /** Why the last look failed. Undefined: it did not. */
   problem: string | undefined;
+  /** Names in the last list that are not UTF-8. No leaf can be made for them. */
+  nameless: readonly string[] = [];
   readonly #host: DiscoveryHost;
   /** Keys that this replica has and no leaf covers. */
   readonly #strays = new Set<string>();
@@ -111,6 +114,7 @@ export class Discovery {
     if (answer.kind === 'keys') {
       const names = await filterNames(answer.names, (name) => this.#host.owns(name));
       this.#host.counted(names.length);
+      this.nameless = names.filter((name) => !hasTrueName(name));
       await this.cover(names);
       const isStray = (name: string): boolean => table.find(name) === undefined && this.#host.owns(name);
       // Leaves from a cursor may lack keys that came here since, and that the source has deleted again.
@@ -121,11 +125,14 @@ export class Discovery {
     }
     // There are too many names for one answer. So they are read in pieces, without waiting for a change.
     let total = 0;
+    const nameless: string[] = [];
     for await (const { names } of planner.pieces(rule.prefix)) {
       total += names.length;
+      nameless.push(...names.filter((name) => !hasTrueName(name)));
       await this.cover(names);
     }
     this.#host.counted(total);
+    this.nameless = nameless;
     return { index: 0, costMs: gateway.monoMs() - askedMs };
   }
 

@@ -5,6 +5,7 @@ import type { PhaseRule } from '../../../../src/state/migration/phases.ts';
 import { mirrorState, type MirrorRecord } from '../../../../src/state/migration/mirror.ts';
 import { gatewayKeys, isGatewayKey } from '../../../source/rules/gateway-keys.ts';
 import { splitLeaves, type Leaf } from '../../../source/rules/leaves.ts';
+import { countUncopied, type UncopiedKeys } from '../../../source/rules/uncopied-keys.ts';
 import { Committer, Outdated } from '../committer.ts';
 import type { TailDeps } from '../deps.ts';
 import { describe, orAborted, pauseAfterFailure } from '../errors.ts';
@@ -201,11 +202,11 @@ export class KeyTail implements LeafHost, DiscoveryHost {
     const leaves =
       names === undefined ? await this.#replanned(leaf.prefix) : this.#pieces(leaf.prefix, names);
     const [only] = leaves;
-    if (leaves.length === 1 && only?.prefix === leaf.prefix && only.tree === leaf.tree) {
-      throw new Error(`an answer about ${JSON.stringify(leaf.prefix)} is too large, and cannot be split`);
-    }
+    const isSame = leaves.length === 1 && only?.prefix === leaf.prefix && only.tree === leaf.tree;
+    // One value may exceed what a list may have. A single key may be read up to a higher limit.
+    const parts = isSame ? await this.planner.singles(leaf.prefix) : leaves;
     this.splits += 1;
-    this.insert(leaves, [leaf]);
+    this.insert(parts, [leaf]);
   }
 
   /** Plans a leaf anew whose answer was too large. The keys of a rule below may be the reason. */
@@ -298,6 +299,15 @@ export class KeyTail implements LeafHost, DiscoveryHost {
   /** Why the copy may differ from the source although the source answers. Undefined: it does not. */
   get uncertainty(): string | undefined {
     return uncertaintyOf(this.table.all);
+  }
+
+  get uncopied(): UncopiedKeys {
+    // Discovery rests while one leaf covers everything, so its last list may be old.
+    const nameless = this.table.isWhole ? [] : this.#discovery.nameless;
+    return countUncopied([
+      ...this.table.all.flatMap((leaf) => leaf.skipped),
+      ...nameless.map((key) => ({ key, why: 'not-utf8' }) as const),
+    ]);
   }
 
   /** Called regularly: sets the pace, chooses who waits for changes, and moves `verifiedThroughIndex` on. */

@@ -127,6 +127,7 @@ async function leaveBehind({ deps, coldMs }: LeafHost, leaf: LeafState, signal: 
   const nowMs = gateway.monoMs();
   Object.assign(leaf, {
     isUnnameable: true,
+    skipped: [{ key: leaf.name, why: 'unnameable' }],
     compared: true,
     comparedAtMs: nowMs,
     heardAtMs: nowMs,

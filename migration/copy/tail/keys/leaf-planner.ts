@@ -53,6 +53,13 @@ export class LeafPlanner {
     return planLeaves(prefix, [this.#namesThere(), this.#namesHere(false)], this.namesMax, () => undefined);
   }
 
+  /** A leaf for each key below a prefix. */
+  async singles(prefix: string): Promise<readonly Leaf[]> {
+    const leaves: Leaf[] = [];
+    for await (const { names } of this.pieces(prefix)) leaves.push(...names.map((name) => ({ prefix: name, tree: false })));
+    return leaves;
+  }
+
   /** Leaves below a prefix that cover no keys of other rules. */
   async planAround(prefix: string, hasRuleBelow: (prefix: string) => boolean): Promise<readonly Leaf[]> {
     const around = ({ prefix: below, tree, names }: PlannedLeaf): readonly Leaf[] => {

@@ -1,4 +1,5 @@
 import type { Leaf } from '../../../source/rules/leaves.ts';
+import type { UncopiedKey } from '../../../source/rules/uncopied-keys.ts';
 import type { AbsenceIgnored } from '../../rules/leaf-decision.ts';
 import type { DecodedList } from '../reader/decode-list.ts';
 import type { HeldCache } from './held-cache.ts';
@@ -32,7 +33,7 @@ export class LeafState implements Leaf {
   /** Keys that the clients of the fleet wrote. */
   kept = 0;
   /** Keys that cannot be copied. */
-  skipped = 0;
+  skipped: readonly UncopiedKey[] = [];
   /** The source takes no request that names its keys. */
   isUnnameable = false;
   /** Keys that the last answer lacked without a proof that they are deleted. */

@@ -86,6 +86,9 @@ describeRealConsul('after a cutover', () => {
     proxy = new SourceProxy(gateway, sourceSettings(consul.url));
     await putThere('old', 'before');
     await putThere('gone', 'before');
+    await put('old', 'before');
+    await put('gone', 'before');
+    await remove('gone');
     // As at a cutover: the term key is set after all earlier writes.
     await new TermKeys(proxy, () => '').check({ prefix, term: 1 });
     part = open();
@@ -132,11 +135,34 @@ describeRealConsul('after a cutover', () => {
     expect(await there('old')).toBe('after');
     expect(await there('new')).toBe('later');
     expect(await there('short-lived')).toBeUndefined();
-    // The fleet does not have the key, so it is removed.
     expect(await there('gone')).toBeUndefined();
     const [row] = (await (await fetch(`${consul.url}/v1/kv/${prefix}new`)).json()) as { Flags: number }[];
     expect(row?.Flags).toBe(7);
     expect(part.state(prefix)).toMatchObject({ pending: 0, lagMs: 0, quarantined: 0, lost: false });
+  });
+
+  test('a key that the gateways never had is contested, and is deleted only when an operator says so', async () => {
+    await putThere('missed', 'before');
+    await new TermKeys(proxy, () => '').check({ prefix, term: 2 });
+    phases.set(ruleOf('kv', prefix, 'cutover', { term: 2, byNode: gateway.nodeId }));
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    expect(await there('missed')).toBe('before');
+    expect(part.contested(prefix, '', 10)).toMatchObject([{ key: `${prefix}missed`, why: 'created' }]);
+    await part.keepHere([`${prefix}missed`]);
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    expect(await there('missed')).toBeUndefined();
+  });
+
+  test('the tombstone of a deleted key is needed until the source has the deletion', async () => {
+    const deletedAt = gateway.view.get(Kind.kv, `${prefix}gone`)?.modifyIndex ?? Number.NaN;
+    expect(part.tombstonesNeededFrom()).toBeLessThan(deletedAt);
+    part.start();
+    while ((part.tombstonesNeededFrom() ?? 0) < deletedAt)
+      await new Promise((resolve) => setTimeout(resolve, 5));
+    expect(await there('gone')).toBeUndefined();
+    phases.set(ruleOf('kv', prefix, 'final', { term: 1, byNode: gateway.nodeId }));
+    expect(part.tombstonesNeededFrom()).toBeUndefined();
   });
 
   test('a key that was written past the gateways is contested, and everything else is copied', async () => {

@@ -13,6 +13,8 @@ const known = (more: Partial<Known> = {}): Known => ({
   baseline: 100,
   written: undefined,
   untouched: false,
+  unknown: false,
+  uncopied: false,
   ...more,
 });
 
@@ -47,6 +49,28 @@ describe('a key that is to be copied back', () => {
     expect(judge(here, there, facts)).toEqual({ kind: 'contested', why });
   });
 
+  test.each([
+    ['the gateways never had it', null, known({ unknown: true }), 'contested'],
+    ['the gateways have only an older copy', text('older'), known({ untouched: true }), 'contested'],
+    ['the gateways have only an older deletion', null, known({ untouched: true }), 'contested'],
+    ['it cannot be copied', null, known({ unknown: true, uncopied: true }), 'uncopied'],
+    [
+      'its last value cannot be copied',
+      text('older'),
+      known({ untouched: true, uncopied: true }),
+      'uncopied',
+    ],
+  ])('stays at the source where %s', (_, here, facts, kind) => {
+    expect(judge(here, at('theirs', 99), facts)).toMatchObject({ kind });
+  });
+
+  test('is removed without a tombstone where it was replicated before, so it was here', () => {
+    expect(judge(null, at('ours', 140), known({ unknown: true, written: 140 }))).toEqual({
+      kind: 'delete',
+      index: 140,
+    });
+  });
+
   const content = fc.option(
     fc.constantFrom('a', 'b').map((value) => text(value)),
     { nil: null },
@@ -59,6 +83,8 @@ describe('a key that is to be copied back', () => {
     baseline: fc.integer({ min: 0, max: 200 }),
     written: fc.option(fc.integer({ min: 0, max: 200 }), { nil: undefined }),
     untouched: fc.boolean(),
+    unknown: fc.boolean(),
+    uncopied: fc.boolean(),
   });
 
   test('never replaces a write of somebody else, and is not written where nothing changes', () => {

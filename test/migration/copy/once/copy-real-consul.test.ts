@@ -110,7 +110,7 @@ describeRealConsul('a copy from a real Consul', () => {
   });
 
   test('held locks, sessions, too large values and odd keys are named with what was done', async () => {
-    const big = await startRealConsul({ config: { limits: { kv_max_value_size: 1_000_000 } } });
+    const big = await startRealConsul({ config: { limits: { kv_max_value_size: 6_000_000 } } });
     try {
       const { url } = big;
       const { ID } = JSON.parse(
@@ -118,7 +118,8 @@ describeRealConsul('a copy from a real Consul', () => {
       ) as { ID: string };
       await put(url, 'locks/held', 'holder', `?acquire=${ID}&flags=${lockFlags}`);
       await put(url, 'locks/free', '', `?flags=${lockFlags}`);
-      await put(url, 'big', new Uint8Array(600_000));
+      await put(url, 'big', new Uint8Array(5_300_000));
+      await put(url, 'large', new Uint8Array(600_000));
       await putByTxn(url, {
         'odd//double': 'a',
         '/lead': 'b',
@@ -141,9 +142,10 @@ describeRealConsul('a copy from a real Consul', () => {
       expect(noticed(summary, 'odd-node-name')).toMatchObject({ action: 'skipped', examples: ['we/ird'] });
       expect(target.live('kv', 'locks/held')).toBeUndefined();
       expect(target.live('kv', 'big')).toBeUndefined();
+      expect(valueOf(target.live('kv', 'large'))).toHaveLength(600_000);
       expect(valueOf(target.live('kv', 'odd//double'))).toBe('a');
       expect(valueOf(target.live('kv', '/lead'))).toBe('b');
-      expect(summary.counts.kv).toMatchObject({ copied: 6, skipped: 2 });
+      expect(summary.counts.kv).toMatchObject({ copied: 7, skipped: 2 });
 
       // The deletes are proved although no URL can name the keys.
       await ask(url, '/v1/txn', 'PUT', JSON.stringify([{ KV: { Verb: 'delete', Key: 'odd//double' } }]));

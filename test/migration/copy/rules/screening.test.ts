@@ -1,8 +1,15 @@
 import { describe, expect, test } from '@jest/globals';
-import { lockFlag, screenKv, semaphoreFlag } from '../../../../migration/copy/rules/screening.ts';
+import {
+  lockFlag,
+  screenKv as screenUpTo,
+  semaphoreFlag,
+  type KvFacts,
+  type Screening,
+} from '../../../../migration/copy/rules/screening.ts';
 
 describe('screening', () => {
   const entry = { key: 'k', value: Buffer.from('v'), flags: 0n, session: '' };
+  const screenKv = (facts: KvFacts): Screening => screenUpTo(facts, 524_288);
 
   test('a locked key is not copied, a lock key that nobody holds is', () => {
     expect(screenKv({ ...entry, session: 's', flags: lockFlag })).toEqual({
@@ -20,7 +27,7 @@ describe('screening', () => {
     expect(screenKv({ ...entry, flags: semaphoreFlag })).toMatchObject({ copy: true });
   });
 
-  test('a value above 512 KiB is not copied, one of exactly 512 KiB is', () => {
+  test('a value above the limit is not copied, and one of exactly that size is', () => {
     expect(screenKv({ ...entry, value: new Uint8Array(524_289) })).toMatchObject({ copy: false });
     expect(screenKv({ ...entry, value: new Uint8Array(524_288) })).toMatchObject({ copy: true });
   });

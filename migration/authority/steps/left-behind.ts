@@ -1,0 +1,120 @@
+import type { Result } from '../../../src/kernel/result.ts';
+import type { PartContext } from '../../ports/parts.ts';
+import { readAgents, readDatacenters, readMesh, type Agents } from '../../source/read/inventory.ts';
+import { uncopiedText, type UncopiedKeys } from '../../source/rules/uncopied-keys.ts';
+import type { Verdict } from './gates.ts';
+
+// What a migration leaves at Consul, and what to do about it. The plan and the gates show the same texts.
+// What cannot be read is a warning and blocks no step: `final` must be possible after Consul has died.
+
+export interface LeftBehind {
+  readonly agents: Result<Agents, string>;
+  readonly mesh: Awaited<ReturnType<typeof readMesh>>;
+  /** The other datacenters of Consul's federation. */
+  readonly datacenters: Result<readonly string[], string>;
+}
+
+const namesShown = 5;
+
+/** Undefined: this gateway has no source. */
+export async function readLeftBehind({
+  gateway,
+  proxy,
+  settings,
+}: PartContext): Promise<LeftBehind | undefined> {
+  if (proxy === undefined) return undefined;
+  const asker = { source: proxy, token: settings.source?.token ?? '' };
+  const [agents, mesh, all] = await Promise.all([readAgents(asker), readMesh(asker), readDatacenters(asker)]);
+  const isFederated = all.ok && all.value.length > 1;
+  const others = isFederated ? all.value.filter((name) => name !== gateway.datacenter) : [];
+  return { agents, mesh, datacenters: all.ok ? { ok: true, value: others } : all };
+}
+
+export function isDnsTokenless({ phases, settings }: PartContext): boolean {
+  return phases.source?.acl === 'deny' && settings.acl.dnsToken === '';
+}
+
+/** The lines of the plan: all that a gate will stop at or warn of. */
+export async function leftBehindLines(context: PartContext): Promise<readonly string[]> {
+  const left = await readLeftBehind(context);
+  const dns = dnsTokenVerdict(isDnsTokenless(context) ? [context.gateway.nodeName] : []);
+  return [clientAgentsVerdict(left), meshVerdict(left), datacentersVerdict(left), dns, serversVerdict(left)]
+    .filter(({ state, warns }) => state !== 'green' || warns === true)
+    .map(({ detail }) => detail);
+}
+
+const clean = (detail: string): Verdict => ({ state: 'green', detail });
+const warning = (detail: string): Verdict => ({ state: 'green', detail, warns: true, namesCatalog: true });
+const red = (detail: string): Verdict => ({ state: 'red', detail, namesCatalog: true });
+const notChecked = (what: string, why: string): Verdict => warning(`${what} could not be checked: ${why}`);
+const noSource = notChecked('Consul', 'this gateway has no migration.source');
+
+function listed(names: readonly string[]): string {
+  const more = names.length > namesShown ? ` and ${names.length - namesShown} more` : '';
+  return (
+    names
+      .slice(0, namesShown)
+      .map((name) => JSON.stringify(name))
+      .join(', ') + more
+  );
+}
+
+/** Undefined: the gateway that would know does not tell. */
+export function uncopiedKeysVerdict(uncopied: UncopiedKeys | undefined): Verdict {
+  if (uncopied === undefined) return notChecked('keys', 'no gateway of this release is replicating them');
+  if (uncopied.count === 0) return clean('every key can be copied');
+  const detail =
+    `${uncopiedText(uncopied)}. Clients of the gateways cannot read such a key. Split, rename or delete it at Consul; ` +
+    'if you skip this gate, it stays there';
+  return { state: 'red', detail, keys: uncopied.some.map(({ key }) => key) };
+}
+
+export function clientAgentsVerdict(left: LeftBehind | undefined): Verdict {
+  if (left === undefined) return noSource;
+  if (!left.agents.ok) return notChecked('client agents', left.agents.error);
+  const { clients } = left.agents.value;
+  if (clients.length === 0) return clean('no client agent reports to Consul');
+  return red(
+    `Consul's client agents on ${listed(clients)} still report to Consul. After the catalog's cutover the gateways ` +
+      'receive no updates from them, so a service that fails there stays passing. Replace each with a gateway first',
+  );
+}
+
+export function serversVerdict(left: LeftBehind | undefined): Verdict {
+  const known = left?.agents.ok === true ? ` ${listed(left.agents.value.servers)}` : '';
+  return warning(
+    `Consul's servers${known} stay in the catalog as passing nodes. After you stop them, remove each with ` +
+      'PUT /v1/catalog/deregister',
+  );
+}
+
+export function meshVerdict(left: LeftBehind | undefined): Verdict {
+  if (left === undefined) return noSource;
+  const { found, unread } = left.mesh;
+  if (found.length === 0)
+    return unread.length === 0 ? clean('Consul has none') : notChecked('the service mesh', unread.join('; '));
+  return red(
+    `Consul has ${found.map(({ sort, names }) => `${sort} (${listed(names)})`).join(', ')}. The gateways have no service mesh: ` +
+      'sidecars get no configuration, and intentions are not enforced. Move these services off the mesh first, or keep Consul',
+  );
+}
+
+export function datacentersVerdict(left: LeftBehind | undefined): Verdict {
+  if (left === undefined) return noSource;
+  if (!left.datacenters.ok) return notChecked('other datacenters', left.datacenters.error);
+  const others = left.datacenters.value;
+  if (others.length === 0) return clean('Consul is not federated');
+  return red(
+    `Consul is federated with ${listed(others)}. What their clients write with ?dc= still goes to Consul, and the gateways ` +
+      'never see it. Put gateways in front of those clients, join them with "grapevine join -wan", then skip this gate',
+  );
+}
+
+/** `tokenless`: gateways that have no token for DNS, while Consul denies by default. */
+export function dnsTokenVerdict(tokenless: readonly string[]): Verdict {
+  if (tokenless.length === 0) return clean('DNS has a token, or needs none');
+  return warning(
+    `Consul denies by default, and DNS has no token at ${listed(tokenless)}. Every name that the anonymous token may not ` +
+      'read is NXDOMAIN there. Set acl.tokens.dns, or run "grapevine acl set-agent-token dns TOKEN"',
+  );
+}

@@ -1,0 +1,124 @@
+import { isJsonObject, type JsonObject } from '../../../compat/wire/go-json.ts';
+import { err, ok, type Result } from '../../../src/kernel/result.ts';
+import type { SourceAsker } from '../proxy/source-proxy.ts';
+import { decodeInSlices } from './decode-in-slices.ts';
+import { decodeNames, decodeObjects, stringOf } from './decode.ts';
+
+// What Consul has that no step of a migration moves. Each reader fails with a line that says why it could not look.
+
+/** Node names of the Consul agents that are alive. */
+export interface Agents {
+  readonly servers: readonly string[];
+  readonly clients: readonly string[];
+}
+
+/** Parts of the service mesh of one sort, such as `intentions`. */
+export interface MeshParts {
+  readonly sort: string;
+  readonly names: readonly string[];
+}
+
+/** The gateways' own access to Consul. */
+interface Asker {
+  readonly source: SourceAsker;
+  readonly token: string;
+}
+
+const aliveStatus = 1;
+
+/** Kinds of config entries in Consul 1.21. `service-intentions` are listed as intentions. */
+const configKinds = [
+  'service-defaults',
+  'proxy-defaults',
+  'service-router',
+  'service-splitter',
+  'service-resolver',
+  'ingress-gateway',
+  'terminating-gateway',
+  'mesh',
+  'exported-services',
+  'api-gateway',
+  'http-route',
+  'tcp-route',
+  'inline-certificate',
+  'file-system-certificate',
+  'jwt-provider',
+  'control-plane-request-limit',
+];
+
+/** How Consul says that it is too old for a feature, or has it turned off. */
+const lacksFeature = /invalid config entry kind|must be enabled/i;
+
+export async function readAgents(asker: Asker): Promise<Result<Agents, string>> {
+  const members = await readList(asker, '/v1/agent/members');
+  if (!members.ok) return members;
+  const named = (role: string): readonly string[] =>
+    members.value
+      .filter(
+        ({ Status, Tags = null }) => Status === aliveStatus && isJsonObject(Tags) && Tags['role'] === role,
+      )
+      .map((member) => stringOf(member, 'Name'))
+      .toSorted();
+  // A token that may read no node gets an empty list, although the agent that answered is a member.
+  if (members.value.length === 0) return err('the migration token may not read nodes');
+  return ok({ servers: named('consul'), clients: named('node') });
+}
+
+/** `unread`: why some sorts are missing. */
+export async function readMesh(
+  asker: Asker,
+): Promise<{ readonly found: readonly MeshParts[]; readonly unread: readonly string[] }> {
+  const name = (each: JsonObject): string => stringOf(each, 'Name');
+  const lists: readonly (readonly [string, string, (each: JsonObject) => string | undefined])[] = [
+    [
+      'sidecars and mesh gateways',
+      '/v1/internal/ui/services',
+      (each) => (stringOf(each, 'Kind') === '' ? undefined : name(each)),
+    ],
+    [
+      'intentions',
+      '/v1/connect/intentions',
+      (each) => `${stringOf(each, 'SourceName')} -> ${stringOf(each, 'DestinationName')}`,
+    ],
+    ['peerings', '/v1/peerings', name],
+    ...configKinds.map(
+      (kind) =>
+        ['config entries', `/v1/config/${kind}`, (each: JsonObject) => `${kind}/${name(each)}`] as const,
+    ),
+  ];
+  const answers = await Promise.all(lists.map(([, path]) => readList(asker, path)));
+  const found = new Map<string, string[]>();
+  const unread = new Map<string, string>();
+  for (const [at, [sort, , nameOf]] of lists.entries()) {
+    const answer = answers[at];
+    if (answer?.ok === false) unread.set(sort, `${sort} (${answer.error})`);
+    const names = answer?.ok === true ? answer.value.flatMap((each) => nameOf(each) ?? []) : [];
+    if (names.length > 0) found.set(sort, [...(found.get(sort) ?? []), ...names]);
+  }
+  return { found: [...found].map(([sort, names]) => ({ sort, names })), unread: [...unread.values()] };
+}
+
+/** All datacenters of the federation, Consul's own among them. */
+export async function readDatacenters(asker: Asker): Promise<Result<readonly string[], string>> {
+  const body = await read(asker, '/v1/catalog/datacenters');
+  return body.ok ? decodeNames(body.value.toString()) : body;
+}
+
+async function readList(asker: Asker, path: string): Promise<Result<readonly JsonObject[], string>> {
+  const body = await read(asker, path);
+  return body.ok ? decodeInSlices(body.value, decodeObjects) : body;
+}
+
+/** A feature that this Consul does not have is an empty list. */
+async function read({ source, token }: Asker, path: string): Promise<Result<Buffer, string>> {
+  const answer = await source.ask({ method: 'GET', path, token });
+  if (answer.kind !== 'answer') return err(`Consul does not respond: ${answer.why}`);
+  if (answer.status === 200) return ok(answer.body);
+  const text = answer.body.toString().slice(0, 200).trim();
+  if (answer.status === 404 || lacksFeature.test(text)) return ok(Buffer.from('[]'));
+  return err(
+    answer.status === 403
+      ? 'the migration token may not read them'
+      : `Consul responds ${answer.status} ${text}`,
+  );
+}
