@@ -36,6 +36,7 @@ import { untoldRemovalsFrom } from './fleet/untold-removals.ts';
 import { openFleetReport } from './operators/fleet-report.ts';
 import { openOperatorPort } from './operators/operator-port.ts';
 import { finishPanics } from './operators/panic.ts';
+import { openRehearsalCleanup } from './operators/rehearse.ts';
 import { aclOfPeers, serveAcl, someoneHasSource } from './source-acl/acl-of-peers.ts';
 import { aclOfSource } from './source-acl/acl-origin.ts';
 import { openPeers } from './source-acl/open-peers.ts';
@@ -147,6 +148,7 @@ export function openMigrator(
   };
 
   const rehearsals = new LastRehearsal(gateway);
+  const cleanup = openRehearsalCleanup(context, rehearsals);
   const pause = new CopyingPause(gateway, tail);
   const report = openFleetReport(context, {
     shadow,
@@ -247,9 +249,11 @@ export function openMigrator(
       for (const part of Object.values(named)) part.start();
       report.start();
       rehearsals.start();
+      cleanup.start();
     },
     stop: async () => {
       holds.releaseAll();
+      await cleanup.stop();
       rehearsals.stop();
       pause.stop();
       await report.stop();

@@ -1,6 +1,6 @@
 import type { AclTakeOver } from '../../../src/state/acl/commands.ts';
 import type { AclGrants } from '../../../src/state/acl/values.ts';
-import { authorityOf } from '../../../src/state/migration/phases.ts';
+import { authorityOf, clientRules } from '../../../src/state/migration/phases.ts';
 import { migrationSource, phaseRules } from '../../../src/state/migration/rules.ts';
 import { canonicalSessionId } from '../../../src/state/sessions/id.ts';
 import { GoFields, renderJson } from '../../wire/go-json.ts';
@@ -67,7 +67,7 @@ async function takeOverRoute(request: ApiRequest, context: RouteContext, acl: Ac
 /** Why the source's lists must count on. */
 function notYet({ view }: RouteContext, acl: AclPort): string | undefined {
   if (acl.isOn) return 'this fleet has access control lists of its own already';
-  const undecided = phaseRules(view).find(({ phase }) => authorityOf(phase) === 'source');
+  const undecided = clientRules(phaseRules(view)).find(({ phase }) => authorityOf(phase) === 'source');
   if (undecided !== undefined) {
     const what = undecided.of === 'catalog' ? 'the catalog' : JSON.stringify(undecided.prefix);
     return `ACLs move last: the source still decides ${what}, which is in ${undecided.phase}`;

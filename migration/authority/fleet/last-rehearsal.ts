@@ -1,13 +1,6 @@
 import { z } from 'zod';
-import type { PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
-import { rehearsalPrefix } from '../../source/rules/gateway-keys.ts';
 import { NewestValue } from './newest-value.ts';
-
-/** Whether a rule is that of a rehearsal: it is there during one, and after one that failed half-way. */
-export function isRehearsalRule({ of, prefix }: Pick<PhaseRule, 'of' | 'prefix'>): boolean {
-  return of === 'kv' && prefix === rehearsalPrefix;
-}
 
 const schema = z.object({
   /** Wall clock of its end, milliseconds. */

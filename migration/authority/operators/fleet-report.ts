@@ -1,5 +1,5 @@
 import type { MigrationAnswer } from '../../../compat/routes/grapevine/migration-port.ts';
-import type { MigrationKind, PhaseRule } from '../../../src/state/migration/phases.ts';
+import { isRehearsalRule, type MigrationKind, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { Zones } from '../../../src/state/zones/zones.ts';
 import type { EvidenceSnapshot } from '../../measure/evidence/snapshot.ts';
 import type { Report } from '../../measure/report/model.ts';
@@ -10,7 +10,6 @@ import { defaultThresholds, type Thresholds } from '../../measure/report/thresho
 import type { Shadow } from '../../measure/shadow/shadow.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
 import type { ConsulReader } from '../../source/read/consul-reader.ts';
-import { isRehearsalRule } from '../fleet/last-rehearsal.ts';
 import type { Peers } from '../fleet/peers.ts';
 import type { Gate } from '../steps/gates.ts';
 import { ChangedSinceSweep, ofThisHistory } from './changed-since-sweep.ts';

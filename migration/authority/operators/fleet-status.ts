@@ -1,6 +1,6 @@
+import { isRehearsalRule } from '../../../src/state/migration/phases.ts';
 import { getAcl } from '../../../src/state/acl/values.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
-import { isRehearsalRule } from '../fleet/last-rehearsal.ts';
 import { ownGateFacts, type GateFactParts } from '../steps/gate-facts.ts';
 import type { StepCoordinator } from '../steps/step-coordinator.ts';
 

@@ -5,10 +5,9 @@ import type {
   MigrationPort,
   MigrationQuestion,
 } from '../../../compat/routes/grapevine/migration-port.ts';
-import { authorityOf } from '../../../src/state/migration/phases.ts';
+import { authorityOf, rehearsalPrefix } from '../../../src/state/migration/phases.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import type { ConsulReader } from '../../source/read/consul-reader.ts';
-import { rehearsalPrefix } from '../../source/rules/gateway-keys.ts';
 import { keyTarget } from '../dual-write/write-target.ts';
 import { lacksForKeys, shownTo } from '../source-acl/shown-to.ts';
 import type { CopyingPause } from '../fleet/copying-pause.ts';

@@ -1,7 +1,6 @@
-import { authorityOf, type Phase } from '../../../src/state/migration/phases.ts';
-import type { PartContext } from '../../ports/parts.ts';
+import { rehearsalPrefix, type Phase } from '../../../src/state/migration/phases.ts';
+import type { MigrationPart, PartContext } from '../../ports/parts.ts';
 import type { ConsulReader } from '../../source/read/consul-reader.ts';
-import { rehearsalPrefix } from '../../source/rules/gateway-keys.ts';
 import { encodeKeyPath } from '../../source/rules/key-rules.ts';
 import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
@@ -27,6 +26,7 @@ const keysCount = 40;
 const equalMsMax = 30_000;
 const forgetMsMax = 5000;
 const stepAttemptsMax = 6;
+const cleanupMs = 2000;
 
 /** Walks a prefix of its own to a cutover and back, with the code that walks every other, and compares both ends. */
 export async function rehearse(context: PartContext, parts: RehearsalParts): Promise<RehearsalReport> {
@@ -57,14 +57,12 @@ export async function rehearse(context: PartContext, parts: RehearsalParts): Pro
     context.evidence.mark('rehearsal', ok ? 'a cutover and the way back: went well' : `failed: ${text}`);
     return { ok, text, steps };
   };
-  /** The prefix is in the phase of the rule around it while it has no rule of its own. */
-  const phaseNow = (): Phase => phases.ofKey(rehearsalPrefix)?.phase ?? 'passthrough';
+  /** Undefined unless an earlier rehearsal failed. */
+  const phaseNow = (): Phase | undefined => ruleAt(phases, 'kv', rehearsalPrefix)?.phase;
 
   try {
-    if (authorityOf(phaseNow()) === 'here') {
-      if (phaseNow() === 'final') await step('cutover');
-      await step('local-reads');
-    }
+    if (phaseNow() === 'final') await step('cutover');
+    if (phaseNow() === 'cutover') await step('local-reads');
     if (phaseNow() !== 'passthrough') await step('passthrough');
     await timed('keys at the source', async () => {
       await writeAtSource(context, 'DELETE', rehearsalPrefix);
@@ -177,7 +175,37 @@ async function writeHere({ gateway }: PartContext, key: string, value: string | 
   if (outcome.kind !== 'kv') throw new Error('message' in outcome ? outcome.message : outcome.kind);
 }
 
-/** Removes the rule of the rehearsal. It stays, in passthrough, where the rule around it is in another phase. */
+/** Earlier releases kept the rule after a rehearsal that went well. This removes such a rule. */
+export function openRehearsalCleanup(
+  context: PartContext,
+  rehearsals: LastRehearsal,
+): Pick<MigrationPart, 'start' | 'stop'> {
+  const { gateway, phases } = context;
+  const stopped = new AbortController();
+  const isLeftOver = (): boolean => {
+    const [rule, last] = [ruleAt(phases, 'kv', rehearsalPrefix), rehearsals.last()];
+    const isOver = rule?.phase === 'passthrough' && last?.ok === true && rule.sinceMs <= last.atMs;
+    return isOver && phases.known && gateway.ownerOf(rehearsalPrefix) === gateway.nodeId;
+  };
+  const run = async (): Promise<void> => {
+    while (!stopped.signal.aborted) {
+      // oxlint-disable-next-line no-await-in-loop -- the zone may come to this gateway at any time
+      if (isLeftOver()) await forgetRule(context);
+      // oxlint-disable-next-line no-await-in-loop -- as above
+      await gateway.clock.sleep(cleanupMs, stopped.signal);
+    }
+  };
+  let running: Promise<void> | undefined;
+  return {
+    start: () => void (running = run()),
+    stop: async () => {
+      stopped.abort();
+      await running;
+    },
+  };
+}
+
+/** Removes the rule of the rehearsal. */
 async function forgetRule({ gateway, phases }: PartContext): Promise<void> {
   const expectStep = ruleAt(phases, 'kv', rehearsalPrefix)?.step ?? 0;
   await gateway.propose({ kind: 'migration-forget', of: 'kv', prefix: rehearsalPrefix, expectStep });

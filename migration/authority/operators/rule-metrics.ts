@@ -1,6 +1,5 @@
-import { phases as allPhases, type PhaseRule } from '../../../src/state/migration/phases.ts';
+import { isRehearsalRule, phases as allPhases, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { PartContext } from '../../ports/parts.ts';
-import { isRehearsalRule } from '../fleet/last-rehearsal.ts';
 import { ownGateFacts, type GateFactParts, type OwnGateFacts } from '../steps/gate-facts.ts';
 import type { Overview } from './gate-overview.ts';
 

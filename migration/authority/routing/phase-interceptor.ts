@@ -5,6 +5,7 @@ import type { Route } from '../../../compat/routes/route.ts';
 import { failure, type ApiRequest, type Reply } from '../../../compat/wire/http.ts';
 import {
   authorityOf,
+  clientRules,
   isCompared,
   type MigrationKind,
   type PhaseRule,
@@ -140,7 +141,9 @@ export class PhaseInterceptor implements Interceptor {
 
   /** An archive is whole only where one side decides everything. */
   #snapshot(asked: Asked): Routed {
-    const authorities = new Set(this.#context.phases.rules.map(({ phase }) => authorityOf(phase)));
+    const authorities = new Set(
+      clientRules(this.#context.phases.rules).map(({ phase }) => authorityOf(phase)),
+    );
     if (authorities.size === 1) return authorities.has('here') ? undefined : this.#source.passUnruled(asked);
     return failure(
       409,

@@ -1,7 +1,7 @@
 import { readScopes } from '../../../compat/http/consistency.ts';
 import type { ProxiedRequest, ProxiedReply } from '../../../compat/http/interceptor.ts';
 import type { Reply } from '../../../compat/wire/http.ts';
-import { authorityOf, isCompared, type PhaseRule } from '../../../src/state/migration/phases.ts';
+import { authorityOf, clientRules, isCompared, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { upstreamRequest } from '../../source/proxy/upstream-request.ts';
 import { answerHere, type Asked } from '../../../compat/routes/answer-here.ts';
@@ -33,7 +33,7 @@ export class SourcePass {
   start(): () => void {
     const { phases } = this.#context;
     const look = (): void => {
-      this.#decidesAny = phases.rules.some(({ phase }) => authorityOf(phase) === 'source');
+      this.#decidesAny = clientRules(phases.rules).some(({ phase }) => authorityOf(phase) === 'source');
       for (const wait of [...this.#waits]) wait();
     };
     look();

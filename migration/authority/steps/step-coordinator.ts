@@ -2,6 +2,7 @@ import type { OriginId } from '../../../src/crdt/log-entry.ts';
 import { ruleText } from '../../../src/state/migration/commands.ts';
 import {
   authorityOf,
+  isRehearsalRule,
   type MigrationKind,
   type Phase,
   type PhaseRule,
@@ -9,7 +10,6 @@ import {
 import type { Zones } from '../../../src/state/zones/zones.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { leaseMs } from '../dual-write/leased-writes.ts';
-import { isRehearsalRule } from '../fleet/last-rehearsal.ts';
 import { callLong } from '../fleet/long-call.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import { moveAuthority, type MoveActions, type MoveOutcome, type MoveStage } from './authority-move.ts';
@@ -142,7 +142,8 @@ export class StepCoordinator {
   #before(of: MigrationKind, prefix: string): RuleBefore {
     const { phases: rules } = this.#context;
     const rule = ruleAt(rules, of, prefix);
-    const around = of === 'kv' ? rules.ofKey(prefix) : rules.catalog;
+    const covering = of === 'kv' ? rules.ofKey(prefix) : rules.catalog;
+    const around = isRehearsalRule({ of, prefix }) ? undefined : covering;
     return {
       phase: rule?.phase ?? around?.phase ?? 'passthrough',
       rule: rule?.step === 0 ? undefined : rule,

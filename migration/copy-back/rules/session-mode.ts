@@ -1,4 +1,4 @@
-import { authorityOf, readerOf, type PhaseRule } from '../../../src/state/migration/phases.ts';
+import { authorityOf, clientRules, readerOf, type PhaseRule } from '../../../src/state/migration/phases.ts';
 
 /**
  * Where sessions live while keys move:
@@ -11,7 +11,9 @@ import { authorityOf, readerOf, type PhaseRule } from '../../../src/state/migrat
 export type SessionMode = 'none' | 'source' | 'paired' | 'here';
 
 export function sessionModeOf(rules: readonly PhaseRule[]): SessionMode {
-  const phases = rules.filter((rule) => rule.of === 'kv').map((rule) => rule.phase);
+  const phases = clientRules(rules)
+    .filter((rule) => rule.of === 'kv')
+    .map((rule) => rule.phase);
   if (phases.length === 0) return 'none';
   if (phases.every((phase) => authorityOf(phase) === 'here')) return 'here';
   return phases.some((phase) => readerOf(phase) === 'here') ? 'paired' : 'source';

@@ -3,6 +3,7 @@ import { Kind } from '../kinds.ts';
 import { migrationSource, phaseRules, PhaseTable, ruleKey, sourceKey } from './rules.ts';
 import {
   authorityOf,
+  isRehearsalRule,
   phases,
   type MigrationCommand,
   type MigrationForget,
@@ -40,7 +41,7 @@ export function applyMigrationCommand(
     case 'migration-step':
       return makeStep(scope, context, command);
     case 'migration-forget':
-      return forget(scope, command);
+      return forget(scope, context, command);
     case 'migration-source':
       return setSource(scope, command);
   }
@@ -54,7 +55,7 @@ function makeStep(scope: WriteScope, context: MigrationContext, command: Migrati
   if (prefix.includes(zoneSeparator)) return refused('no rule can have such a prefix', 400);
   const table = new PhaseTable(phaseRules(scope.view));
   const held = table.get(of, prefix);
-  const before = held ?? (of === 'kv' ? table.enclosing(prefix) : undefined);
+  const before = held ?? (of === 'kv' && !isRehearsalRule(command) ? table.enclosing(prefix) : undefined);
   const problem =
     stale(command, held) ??
     orderProblem(command, held, before?.phase) ??
@@ -180,7 +181,7 @@ function planGrants(
 
 function plannedGrant(
   context: MigrationContext,
-  { phase, reason }: MigrationStep,
+  { phase, reason }: Pick<MigrationStep, 'phase' | 'reason'>,
   zone: Zone,
   prefix: string,
   lent: boolean,
@@ -198,7 +199,7 @@ function plannedGrant(
   };
 }
 
-function forget(scope: WriteScope, command: MigrationForget): MigrationOutcome {
+function forget(scope: WriteScope, context: MigrationContext, command: MigrationForget): MigrationOutcome {
   const { of, prefix } = command;
   const table = new PhaseTable(phaseRules(scope.view));
   const held = table.get(of, prefix);
@@ -207,7 +208,7 @@ function forget(scope: WriteScope, command: MigrationForget): MigrationOutcome {
   if (held === undefined) return refused(`${ruleText(of, prefix)} is not there`, 404);
   const around = of === 'kv' ? table.enclosing(prefix) : undefined;
   const isOver = held.phase === 'final' || held.phase === 'passthrough';
-  if (!isOver || around?.phase !== held.phase) {
+  if (!isOver || (around?.phase !== held.phase && !isRehearsalRule(held))) {
     const other =
       around === undefined ? 'it lies in no other rule' : `the rule around it is in ${around.phase}`;
     return refused(
@@ -217,6 +218,20 @@ function forget(scope: WriteScope, command: MigrationForget): MigrationOutcome {
     );
   }
   scope.delete(Kind.migration, ruleKey(of, prefix));
+  // A rehearsal ends with its zone lent. No later step takes it back where the rule around it is past its cutover.
+  const zone = context.zones.get(prefix);
+  if (
+    isRehearsalRule(held) &&
+    around !== undefined &&
+    authorityOf(around.phase) === 'here' &&
+    zone?.value.lent === true
+  ) {
+    grantZone(
+      scope,
+      context,
+      plannedGrant(context, { phase: around.phase, reason: 'the rehearsal is over' }, zone, prefix, false),
+    );
+  }
   return { kind: 'migration' };
 }
 

@@ -92,7 +92,7 @@ export interface MigrationStep {
   readonly fences: readonly { readonly origin: OriginId; readonly seq: number }[];
 }
 
-/** Removes a rule in phase `final` or `passthrough` that lies in another rule of the same phase. */
+/** Removes a rule in phase `final` or `passthrough` that lies in another rule of the same phase, or is a rehearsal's. */
 export interface MigrationForget {
   readonly kind: 'migration-forget';
   readonly of: MigrationKind;
@@ -110,6 +110,22 @@ export type MigrationCommand = MigrationStep | MigrationForget | MigrationSource
 
 /** `rule`: the rule after a step; left out by the other commands. */
 export type MigrationOutcome = { readonly kind: 'migration'; readonly rule?: PhaseRule } | Refusal;
+
+/** A rehearsal migrates keys of its own below this prefix. */
+export const rehearsalPrefix = '_gw/rehearsal/';
+
+/**
+ * Whether a rule is that of a rehearsal. It exists during one, and after one that failed. It starts in `passthrough` whatever
+ * the phase of the rule around it, and says nothing about how far the migration of clients' data is.
+ */
+export function isRehearsalRule({ of, prefix }: Pick<PhaseRule, 'of' | 'prefix'>): boolean {
+  return of === 'kv' && prefix === rehearsalPrefix;
+}
+
+/** The rules that cover clients' data. */
+export function clientRules(rules: readonly PhaseRule[]): readonly PhaseRule[] {
+  return rules.filter((rule) => !isRehearsalRule(rule));
+}
 
 /** Which side decides writes in a phase. */
 export function authorityOf(phase: Phase): 'source' | 'here' {

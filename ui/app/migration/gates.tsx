@@ -10,10 +10,14 @@ const tones: Readonly<Record<Gate['state'], Tone>> = { green: 'good', red: 'bad'
 function GateList({ gates, label }: { readonly gates: readonly Gate[]; readonly label: string }) {
   return (
     <ul class="gates" aria-label={label}>
-      {gates.map(({ name, state, detail }) => (
+      {gates.map(({ name, state, detail, warns }) => (
         <li key={name} data-state={state}>
           <span>
-            <Chip tone={tones[state]}>{words[state]}</Chip>
+            {warns === true ? (
+              <Chip tone="unknown">! warning</Chip>
+            ) : (
+              <Chip tone={tones[state]}>{words[state]}</Chip>
+            )}
           </span>
           <strong>{visible(name)}</strong>
           <span class="hint">{visible(detail)}</span>
@@ -26,10 +30,12 @@ function GateList({ gates, label }: { readonly gates: readonly Gate[]; readonly 
 /** Gates of one step: those that stop it first, the green ones folded. */
 export function Gates({ gates, of }: { readonly gates: readonly Gate[]; readonly of: string }) {
   const stopping = stoppingOf(gates);
-  const green = gates.filter(({ state }) => state === 'green');
+  const warning = gates.filter(({ warns }) => warns === true);
+  const green = gates.filter(({ state, warns }) => state === 'green' && warns !== true);
   return (
     <>
       {stopping.length > 0 && <GateList gates={stopping} label={`Gates that stop ${of}`} />}
+      {warning.length > 0 && <GateList gates={warning} label={`Warnings about ${of}`} />}
       {green.length > 0 && (
         <details>
           <summary>{counted(green.length, 'green gate')}</summary>

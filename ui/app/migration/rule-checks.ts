@@ -6,6 +6,8 @@ export interface Gate {
   readonly name: string;
   readonly state: 'green' | 'red' | 'unknown';
   readonly detail: string;
+  /** It is green, and the operator should read its detail. */
+  readonly warns: boolean;
   /** What the step would open to everybody; the order has to name it. */
   readonly opens: string | null;
   /** `skip`: a request has to name the gate to skip it. `nothing`: it cannot be skipped. */
@@ -65,6 +67,7 @@ export function readGate(each: unknown): Gate {
     // A state that this page does not know is not green.
     state: gate['state'] === 'green' || gate['state'] === 'red' ? gate['state'] : 'unknown',
     detail: text(gate['detail']) ?? '',
+    warns: gate['warns'] === true,
     opens: text(gate['opens']),
     passedBy: text(gate['passedBy']),
   };

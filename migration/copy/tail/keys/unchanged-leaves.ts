@@ -1,6 +1,6 @@
+import { rehearsalPrefix } from '../../../../src/state/migration/phases.ts';
 import { commonPrefix } from '../../../../src/kernel/utf8-order.ts';
 import { mergeNames } from '../../../source/read/plan-leaves.ts';
-import { rehearsalPrefix } from '../../../source/rules/gateway-keys.ts';
 import { hasTrueName } from '../../../source/rules/key-rules.ts';
 import { branchesOf } from '../../../source/rules/leaves.ts';
 import { isUnchangedSince } from '../../rules/leaf-decision.ts';
