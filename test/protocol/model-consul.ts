@@ -39,6 +39,8 @@ export class ModelConsul {
         answer: answerOf(200, this.#index, [{ Node: 'consul-1' }]),
       };
     }
+    if (name === '/v1/catalog/datacenters')
+      return { asked: 'list datacenters', told: 'dc1', answer: answerOf(200, this.#index, ['dc1']) };
     const key = decodeURIComponent(name.slice('/v1/kv/'.length));
     const isList = query.includes('recurse');
     const found = [...this.#entries].filter(([each]) => (isList ? each.startsWith(key) : each === key));

@@ -16,6 +16,7 @@ import {
   serversVerdict,
   uncopiedKeysVerdict,
   type LeftBehind,
+  type OtherDatacenters,
 } from './left-behind.ts';
 
 export interface Gate {
@@ -70,7 +71,9 @@ export interface GateFacts {
   readonly reverse: ReverseFact | undefined;
   /** The highest index that the source has shown, and the lowest that a gateway would show. */
   readonly indexes: { readonly source: number; readonly lowestHere: number };
-  /** What stays at Consul. Read only for a step into `cutover` or `final`. */
+  /** Read only for a step into `cutover` or `final`. */
+  readonly otherDatacenters?: OtherDatacenters | undefined;
+  /** Read only for such a step of the catalog. */
   readonly leftBehind?: LeftBehind | undefined;
   /** Gateways whose DNS has no token, while Consul denies by default. */
   readonly dnsTokenless?: readonly string[];
@@ -181,7 +184,7 @@ const gateRules: readonly GateRule[] = [
   {
     name: 'no-other-datacenters',
     forward: into('cutover', 'final'),
-    judge: ({ leftBehind }) => datacentersVerdict(leftBehind),
+    judge: ({ otherDatacenters }) => datacentersVerdict(otherDatacenters),
   },
   {
     name: 'consul-servers',

@@ -1,4 +1,4 @@
-import type { Result } from '../../../src/kernel/result.ts';
+import { ok, type Result } from '../../../src/kernel/result.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { readAgents, readDatacenters, readMesh, type Agents } from '../../source/read/inventory.ts';
 import { uncopiedText, type UncopiedKeys } from '../../source/rules/uncopied-keys.ts';
@@ -7,27 +7,34 @@ import type { Verdict } from './gates.ts';
 // What a migration leaves at Consul, and what to do about it. The plan and the gates show the same texts.
 // What cannot be read is a warning and blocks no step: `final` must be possible after Consul has died.
 
+/** What stays at Consul of its catalog. */
 export interface LeftBehind {
   readonly agents: Result<Agents, string>;
   readonly mesh: Awaited<ReturnType<typeof readMesh>>;
-  /** The other datacenters of Consul's federation. */
-  readonly datacenters: Result<readonly string[], string>;
 }
+
+export type OtherDatacenters = Result<readonly string[], string>;
 
 const namesShown = 5;
 
 /** Undefined: this gateway has no source. */
-export async function readLeftBehind({
+export async function readLeftBehind({ proxy, settings }: PartContext): Promise<LeftBehind | undefined> {
+  if (proxy === undefined) return undefined;
+  const asker = { source: proxy, token: settings.source?.token ?? '' };
+  const [agents, mesh] = await Promise.all([readAgents(asker), readMesh(asker)]);
+  return { agents, mesh };
+}
+
+/** Undefined: this gateway has no source. */
+export async function readOtherDatacenters({
   gateway,
   proxy,
   settings,
-}: PartContext): Promise<LeftBehind | undefined> {
+}: PartContext): Promise<OtherDatacenters | undefined> {
   if (proxy === undefined) return undefined;
-  const asker = { source: proxy, token: settings.source?.token ?? '' };
-  const [agents, mesh, all] = await Promise.all([readAgents(asker), readMesh(asker), readDatacenters(asker)]);
-  const isFederated = all.ok && all.value.length > 1;
-  const others = isFederated ? all.value.filter((name) => name !== gateway.datacenter) : [];
-  return { agents, mesh, datacenters: all.ok ? { ok: true, value: others } : all };
+  const all = await readDatacenters({ source: proxy, token: settings.source?.token ?? '' });
+  if (!all.ok) return all;
+  return ok(all.value.length > 1 ? all.value.filter((name) => name !== gateway.datacenter) : []);
 }
 
 export function isDnsTokenless({ phases, settings }: PartContext): boolean {
@@ -38,7 +45,13 @@ export function isDnsTokenless({ phases, settings }: PartContext): boolean {
 export async function leftBehindLines(context: PartContext): Promise<readonly string[]> {
   const left = await readLeftBehind(context);
   const dns = dnsTokenVerdict(isDnsTokenless(context) ? [context.gateway.nodeName] : []);
-  return [clientAgentsVerdict(left), meshVerdict(left), datacentersVerdict(left), dns, serversVerdict(left)]
+  return [
+    clientAgentsVerdict(left),
+    meshVerdict(left),
+    datacentersVerdict(await readOtherDatacenters(context)),
+    dns,
+    serversVerdict(left),
+  ]
     .filter(({ state, warns }) => state !== 'green' || warns === true)
     .map(({ detail }) => detail);
 }
@@ -99,10 +112,10 @@ export function meshVerdict(left: LeftBehind | undefined): Verdict {
   );
 }
 
-export function datacentersVerdict(left: LeftBehind | undefined): Verdict {
-  if (left === undefined) return noSource;
-  if (!left.datacenters.ok) return notChecked('other datacenters', left.datacenters.error);
-  const others = left.datacenters.value;
+export function datacentersVerdict(datacenters: OtherDatacenters | undefined): Verdict {
+  if (datacenters === undefined) return noSource;
+  if (!datacenters.ok) return notChecked('other datacenters', datacenters.error);
+  const others = datacenters.value;
   if (others.length === 0) return clean('Consul is not federated');
   return red(
     `Consul is federated with ${listed(others)}. What their clients write with ?dc= still goes to Consul, and the gateways ` +

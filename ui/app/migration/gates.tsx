@@ -13,11 +13,7 @@ function GateList({ gates, label }: { readonly gates: readonly Gate[]; readonly 
       {gates.map(({ name, state, detail, warns }) => (
         <li key={name} data-state={state}>
           <span>
-            {warns === true ? (
-              <Chip tone="unknown">! warning</Chip>
-            ) : (
-              <Chip tone={tones[state]}>{words[state]}</Chip>
-            )}
+            {warns ? <Chip tone="unknown">! warning</Chip> : <Chip tone={tones[state]}>{words[state]}</Chip>}
           </span>
           <strong>{visible(name)}</strong>
           <span class="hint">{visible(detail)}</span>
@@ -30,8 +26,8 @@ function GateList({ gates, label }: { readonly gates: readonly Gate[]; readonly 
 /** Gates of one step: those that stop it first, the green ones folded. */
 export function Gates({ gates, of }: { readonly gates: readonly Gate[]; readonly of: string }) {
   const stopping = stoppingOf(gates);
-  const warning = gates.filter(({ warns }) => warns === true);
-  const green = gates.filter(({ state, warns }) => state === 'green' && warns !== true);
+  const warning = gates.filter(({ warns }) => warns);
+  const green = gates.filter(({ state, warns }) => state === 'green' && !warns);
   return (
     <>
       {stopping.length > 0 && <GateList gates={stopping} label={`Gates that stop ${of}`} />}

@@ -56,7 +56,8 @@ export class LeafPlanner {
   /** A leaf for each key below a prefix. */
   async singles(prefix: string): Promise<readonly Leaf[]> {
     const leaves: Leaf[] = [];
-    for await (const { names } of this.pieces(prefix)) leaves.push(...names.map((name) => ({ prefix: name, tree: false })));
+    for await (const { names } of this.pieces(prefix))
+      leaves.push(...names.map((name) => ({ prefix: name, tree: false })));
     return leaves;
   }
 

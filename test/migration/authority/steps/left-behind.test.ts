@@ -5,19 +5,23 @@ import {
   dnsTokenVerdict,
   meshVerdict,
   readLeftBehind,
+  readOtherDatacenters,
   type LeftBehind,
 } from '../../../../migration/authority/steps/left-behind.ts';
+import type { Verdict } from '../../../../migration/authority/steps/gates.ts';
+import type { PartContext } from '../../../../migration/ports/parts.ts';
 import { SourceProxy } from '../../../../migration/source/proxy/source-proxy.ts';
 import { FakePhases, LiveGateway, partContext, sourceSettings } from '../../../support/live-gateway.ts';
 import { describeRealConsul, startRealConsul } from '../../../support/real-consul.ts';
 
-async function leftAt(url: string): Promise<LeftBehind | undefined> {
+async function readAt<T>(url: string, read: (context: PartContext) => Promise<T>): Promise<T> {
   const [gateway, settings] = [new LiveGateway(), sourceSettings(url)];
   const proxy = new SourceProxy(gateway, settings);
-  return readLeftBehind({ ...partContext(gateway, new FakePhases(), settings), proxy }).finally(() =>
-    proxy.close(),
-  );
+  return read({ ...partContext(gateway, new FakePhases(), settings), proxy }).finally(() => proxy.close());
 }
+
+const datacentersAt = async (url: string): Promise<Verdict> =>
+  datacentersVerdict(await readAt(url, readOtherDatacenters));
 
 describeRealConsul('what stays at Consul', () => {
   test('another datacenter is red, and a Consul that has died only warns', async () => {
@@ -26,24 +30,22 @@ describeRealConsul('what stays at Consul', () => {
       startRealConsul({ config: { datacenter: 'dc2' } }),
     ]);
     try {
-      expect(datacentersVerdict(await leftAt(own.url))).toEqual({
+      expect(await datacentersAt(own.url)).toEqual({
         state: 'green',
         detail: 'Consul is not federated',
       });
       await fetch(`${own.url}/v1/agent/join/127.0.0.1:${other.ports.serfWan}?wan=1`, { method: 'PUT' });
-      let left = await leftAt(own.url);
-      while (datacentersVerdict(left).state === 'green') left = await leftAt(own.url);
-      expect(datacentersVerdict(left)).toMatchObject({
-        state: 'red',
-        detail: expect.stringContaining('"dc2"'),
-      });
+      let verdict = await datacentersAt(own.url);
+      while (verdict.state === 'green') verdict = await datacentersAt(own.url);
+      expect(verdict).toMatchObject({ state: 'red', detail: expect.stringContaining('"dc2"') });
+      const left = await readAt(own.url, readLeftBehind);
       expect(left?.agents).toEqual({ ok: true, value: { servers: [own.nodeName], clients: [] } });
     } finally {
       await Promise.all([own.stop(), other.stop()]);
     }
-    const dead = await leftAt(own.url);
-    for (const verdict of [clientAgentsVerdict, meshVerdict, datacentersVerdict])
-      expect(verdict(dead)).toMatchObject({
+    const dead = await readAt(own.url, readLeftBehind);
+    for (const verdict of [clientAgentsVerdict(dead), meshVerdict(dead), await datacentersAt(own.url)])
+      expect(verdict).toMatchObject({
         state: 'green',
         warns: true,
         detail: expect.stringContaining('could not be checked'),
@@ -56,7 +58,6 @@ test('client agents are red, and the first five are named', () => {
   const left: LeftBehind = {
     agents: { ok: true, value: { servers: [], clients } },
     mesh: { found: [], unread: [] },
-    datacenters: { ok: true, value: [] },
   };
   expect(clientAgentsVerdict(left)).toMatchObject({
     state: 'red',

@@ -128,12 +128,12 @@ describe('the tail of keys', () => {
     await until(() => fixture.tail.heldLocks().size === 0);
   });
 
-  test('does not copy a value above the gateway’s bound, and counts it', async () => {
+  test('copies a value above the default kv_max_value_size', async () => {
     const fixture = await mirrored({ a: '1' });
     source.set('big', 'x'.repeat(600_000));
     source.set('b', '2');
     await until(() => fixture.keys()['b'] === '2');
-    expect(Object.keys(fixture.keys())).toEqual(['a', 'b']);
+    expect(Object.keys(fixture.keys())).toEqual(['a', 'b', 'big']);
   });
 });
 
