@@ -3,6 +3,7 @@ import { closest } from '../../compat/config/closest.ts';
 import { normaliseArgv, type FlagKind } from './shared/argv.ts';
 import { misuseExitCode } from './shared/failure.ts';
 import { FlagsFirstCommand } from './shared/flags-first.ts';
+import { kindOfFlag } from './shared/flags.ts';
 import { reflow } from './shared/help-text.ts';
 import { packageDirectory } from './shared/package-version.ts';
 import { calledAsConsul, programName } from './shared/program-name.ts';
@@ -35,14 +36,17 @@ const commands: Readonly<Record<string, () => Promise<Register>>> = {
   members: async () => (await import('./fleet/members.ts')).registerMembers,
   migrate: async () => (await import('./migrate/migrate.ts')).registerMigrate,
   monitor: async () => (await import('./consul/monitor.ts')).registerMonitor,
-  operator: async () => (await import('./consul/operator.ts')).registerOperator,
+  operator: async () => (await import('./consul/operator/register.ts')).registerOperator,
+  peering: async () => (await import('./consul/refused.ts')).registerPeering,
   reload: async () => (await import('./agent/reload.ts')).registerReload,
   report: async () => (await import('./migrate/report.ts')).registerReport,
+  resource: async () => (await import('./consul/refused.ts')).registerResource,
   rtt: async () => (await import('./consul/rtt.ts')).registerRtt,
   services: async () => (await import('./consul/services.ts')).registerServices,
   snapshot: async () => (await import('./fleet/snapshot.ts')).registerSnapshot,
   status: async () => (await import('./fleet/status.ts')).registerStatus,
   tls: async () => (await import('./consul/tls/register.ts')).registerTls,
+  troubleshoot: async () => (await import('./consul/refused.ts')).registerTroubleshoot,
   validate: async () => (await import('./agent/validate.ts')).registerValidate,
   version: async () => (await import('./version.ts')).registerVersion,
   watch: async () => (await import('./consul/watch/register.ts')).registerWatch,
@@ -68,6 +72,12 @@ export async function main(args: readonly string[]): Promise<number> {
   if (line !== undefined) {
     const { printCandidates } = await import('./completion.ts');
     return printCandidates(line, process.env['COMP_POINT'], Object.keys(commands), buildProgram);
+  }
+  if (/^--?autocomplete-(?:un)?install$/.test(args[0] ?? '')) {
+    console.error(
+      `${args[0]}: this program edits no shell profiles. See \`${programName()} help completion\`.`,
+    );
+    return 1;
   }
   const words = withoutHelpWord(args);
   const program = await buildProgram(words[0]);
@@ -171,9 +181,7 @@ function findCommand(
 function kindOf(name: string, command: Command): FlagKind | undefined {
   if (name === 'h' || name === 'help') return 'switch';
   const option = command.options.find((each) => each.name() === name || each.short === `-${name}`);
-  if (option === undefined) return undefined;
-  if (option.required) return 'value';
-  return option.optional ? 'boolean' : 'switch';
+  return option === undefined ? undefined : kindOfFlag(option);
 }
 
 /** What was not understood, the nearest thing that would be, and where to read on. */

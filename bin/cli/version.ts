@@ -4,7 +4,7 @@ import { packageVersion } from './shared/package-version.ts';
 import { calledAsConsul } from './shared/program-name.ts';
 
 /** The Consul whose agent and API the behaviour is checked against. */
-const consulReference = '1.8.7';
+const consulReference = '1.21.4';
 
 export function registerVersion(program: Command): void {
   program
@@ -31,6 +31,11 @@ function versionText(version: string, format: Format): string {
 /** Scripts read the version of Consul from the first line. It is the one that gateways show as members. */
 async function versionAsConsul(version: string, format: Format): Promise<string> {
   const { consulVersion } = await import('../../compat/agent/own-catalog-entries.ts');
-  if (format === 'json') return JSON.stringify({ Version: consulVersion, Grapevine: version }, null, 3);
+  const RPC = { Default: 2, Min: 2, Max: 3 };
+  if (format === 'json') {
+    // The date is Consul's for a build that has none.
+    const build = { Revision: '', Prerelease: '', BuildDate: '1970-01-01T00:00:01Z' };
+    return JSON.stringify({ Version: consulVersion, ...build, RPC, Grapevine: version }, null, 3);
+  }
   return `Consul v${consulVersion}\nGrapevine v${version} in its place`;
 }

@@ -25,11 +25,13 @@ const notUtf8 = 'illegal UTF-8 encoding (is it saved in a Windows code page? Sav
 
 /**
  * Reads the files and directories of `-config-file` and `-config-dir` in the given order. In a directory, files that
- * end in `.json` or `.hcl` (with `format`, all files) are read by name; subdirectories are not.
+ * end in `.json` or `.hcl` (with `format`, all files) are read by name; subdirectories are not. A file with
+ * another extension is skipped with a warning, or with `isStrict` refused if it is itself one of the paths.
  */
 export async function readSources(
   paths: readonly string[],
   format: ConfigFormat | undefined,
+  isStrict = false,
 ): Promise<FoundSources> {
   const sources: ConfigSource[] = [];
   const warnings: string[] = [];
@@ -42,6 +44,11 @@ export async function readSources(
     }
     for (const file of found.value) {
       const fileFormat = format ?? formatOf(file);
+      if (fileFormat === undefined && isStrict && file === path) {
+        const message = `file ${file} has unknown extension; must be .hcl or .json, or config format must be set`;
+        problems.push({ message, source: file });
+        continue;
+      }
       if (fileFormat === undefined) {
         warnings.push(`skipping file ${file}, extension must be .hcl or .json, or config format must be set`);
         continue;

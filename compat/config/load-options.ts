@@ -8,6 +8,8 @@ export interface LoadOptions {
   readonly paths: readonly string[];
   /** The format of all files. Default: by extension. */
   readonly format?: ConfigFormat | undefined;
+  /** Refuse a path whose extension names no format, instead of skipping it with a warning. */
+  readonly isStrict?: boolean;
   /** The arguments of `-hcl`, which override everything else. */
   readonly hcl: readonly string[];
   /** The other flags under the configuration keys that they set. */

@@ -94,7 +94,19 @@ describe('all commands', () => {
     const without = leaves(await buildProgram())
       .filter(({ options }) => !options.some((option) => ['json', 'format'].includes(option.name())))
       .map((command) => command.name());
-    expect(without.toSorted()).toEqual(['agent', 'config', 'connect', 'exec', 'html', 'intention']);
+    expect(without.toSorted()).toEqual([
+      'agent',
+      'config',
+      'connect',
+      'decode',
+      'exec',
+      'export',
+      'html',
+      'intention',
+      'peering',
+      'resource',
+      'troubleshoot',
+    ]);
   });
 
   test('have helps whose lines end where a sentence or the line is full', async () => {

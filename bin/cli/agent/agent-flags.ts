@@ -58,10 +58,6 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
         intFlag('bootstrap-expect', 'count', 'As -bootstrap when 1; else wait for this many.'),
         'bootstrap_expect',
       ),
-      flag(
-        boolFlag('disable-host-node-id', 'Do not derive the node id from the host. Default: true.'),
-        'disable_host_node_id',
-      ),
     ],
   ],
   [
@@ -83,8 +79,6 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
       flag(intFlag('http-port', 'port', 'HTTP; -1 turns it off. Default: 8500.'), 'ports.http'),
       flag(intFlag('https-port', 'port', 'HTTPS. Default: -1, off.'), 'ports.https'),
       flag(intFlag('dns-port', 'port', 'DNS. Default: 8600.'), 'ports.dns'),
-      flag(intFlag('grpc-port', 'port', 'Accepted as in Consul.'), 'ports.grpc'),
-      flag(intFlag('grpc-tls-port', 'port', 'Accepted as in Consul.'), 'ports.grpc_tls'),
       flag(intFlag('server-port', 'port', 'Requests between gateways. Default: 8300.'), 'ports.server'),
       flag(
         intFlag('serf-lan-port', 'port', 'Gossip inside the datacenter. Default: 8301.'),
@@ -218,6 +212,7 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
         intFlag('log-rotate-max-files', 'count', 'Old log files that are kept. Default: 0, all.'),
         'log_rotate_max_files',
       ),
+      flag(boolFlag('syslog', 'Write the log to syslog, too.'), 'enable_syslog'),
       flag(textFlag('pid-file', 'path', 'Write the process id to this file.'), 'pid_file'),
       flag(boolFlag('auto-reload-config', 'Reload when a configuration file changes.'), 'auto_reload_config'),
       flag(boolFlag('ui', 'Serve the web console.'), 'ui'),
@@ -227,13 +222,18 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
   [
     'Accepted for the sake of Consul command lines, without effect:',
     [
+      flag(
+        boolFlag('disable-host-node-id', 'The node id is never derived from the host.'),
+        'disable_host_node_id',
+      ),
+      flag(intFlag('grpc-port', 'port', 'There is no service mesh.'), 'ports.grpc'),
+      flag(intFlag('grpc-tls-port', 'port', 'There is no service mesh.'), 'ports.grpc_tls'),
       flag(boolFlag('non-voting-server', 'There are no votes.'), 'non_voting_server'),
       flag(boolFlag('read-replica', 'Every gateway answers reads from its own replica.'), 'read_replica'),
       flag(listFlag('primary-gateway', 'address', 'There is no service mesh.'), 'primary_gateways'),
       flag(intFlag('protocol', 'version', 'The wire versions itself.'), 'protocol'),
       flag(intFlag('raft-protocol', 'version', 'There is no Raft.'), 'raft_protocol'),
       flag(textFlag('segment', 'name', 'Consul Enterprise.'), 'segment'),
-      flag(boolFlag('syslog', 'Write the log to syslog, too.'), 'enable_syslog'),
       flag(textFlag('ui-dir', 'path', 'The web console is built in.'), 'ui_dir'),
     ],
   ],

@@ -4,6 +4,7 @@ import { noOptions } from '../../../compat/config/load-options.ts';
 import { addConsulCommand, type Printed } from '../consul/command.ts';
 import { CommandFailure, Misuse } from '../shared/failure.ts';
 import { boolFlag, textFlag } from '../shared/flags.ts';
+import { calledAsConsul } from '../shared/program-name.ts';
 
 interface ValidateFlags {
   readonly configFormat?: ConfigFormat;
@@ -47,7 +48,7 @@ export function configFormatFlag() {
 
 async function validate(paths: readonly string[], flags: ValidateFlags): Promise<Printed> {
   const { loadAgentConfig } = await import('../../../compat/config/load-config.ts');
-  const loaded = await loadAgentConfig({ ...noOptions, paths, format: flags.configFormat });
+  const loaded = await loadAgentConfig({ ...noOptions, paths, format: flags.configFormat, isStrict: true });
   if (!loaded.ok) {
     const { renderProblems } = await import('../../../compat/config/problems.ts');
     for (const warning of loaded.error.warnings) console.error(warning);
@@ -62,11 +63,13 @@ async function validate(paths: readonly string[], flags: ValidateFlags): Promise
     ...loaded.value.warnings,
     ...(missing === undefined ? [] : [`On this machine an agent would not start: ${missing}`]),
   ];
-  const lines = [
+  const notes = [
     ...warnings,
     ...(ignoredKeys.length === 0 ? [] : [`Accepted, without effect in Grapevine: ${ignoredKeys.join(', ')}`]),
-    'Configuration is valid!',
   ];
+  // Consul's program keeps stdout for the verdict.
+  if (calledAsConsul() && flags.quiet !== true) for (const note of notes) console.error(note);
+  const lines = [...(calledAsConsul() ? [] : notes), 'Configuration is valid!'];
   return {
     text: flags.quiet === true ? undefined : lines.join('\n'),
     json: { Valid: true, Warnings: warnings, IgnoredKeys: ignoredKeys },

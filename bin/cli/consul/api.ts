@@ -8,6 +8,7 @@ import { openClient, type GatewayClient } from '../shared/http-client.ts';
 export interface ApiFlags extends ClientFlags {
   readonly datacenter?: string;
   readonly namespace?: string;
+  readonly partition?: string;
   readonly stale?: boolean;
 }
 
@@ -38,7 +39,11 @@ export class Api {
     const client = openClient(flags, env);
     if (!client.ok) throw new CommandFailure(client.error);
     this.client = client.value;
-    this.#flags = flags;
+    const [namespace, partition] = [
+      flags.namespace || env['CONSUL_NAMESPACE'],
+      flags.partition || env['CONSUL_PARTITION'],
+    ];
+    this.#flags = { ...flags, ...(namespace ? { namespace } : {}), ...(partition ? { partition } : {}) };
   }
 
   /** The same gateway, asked with another token. */
@@ -71,16 +76,14 @@ export class Api {
     if (opened.value.statusCode === 200) return opened.value;
     const chunks: Buffer[] = [];
     for await (const chunk of opened.value) chunks.push(chunk as Buffer);
-    throw new CommandFailure(
-      `Unexpected response code: ${opened.value.statusCode} (${Buffer.concat(chunks).toString()})`,
-    );
+    throw unexpected(opened.value.statusCode ?? 0, Buffer.concat(chunks));
   }
 
   /** The body of an answer with status 200; any other status is a failure. */
   async done(method: string, path: string, request: ApiRequest = {}): Promise<Buffer> {
     const { status, body } = await this.ask(method, path, request);
     if (status === 200) return body;
-    throw new CommandFailure(`Unexpected response code: ${status} (${body.toString()})`);
+    throw unexpected(status, body);
   }
 
   /** The JSON of an answer with status 200. Integers above 2^53 are bigints. */
@@ -89,11 +92,12 @@ export class Api {
   }
 
   #target(method: string, path: string, request: Pick<ApiRequest, 'query'>): string {
-    const { datacenter, namespace, stale } = this.#flags;
+    const { datacenter, namespace, partition, stale } = this.#flags;
     const query = new URLSearchParams();
     const parameters = {
       dc: datacenter,
       ns: namespace,
+      partition,
       ...(method === 'GET' && stale === true ? { stale: '' } : {}),
       ...request.query,
     };
@@ -104,6 +108,11 @@ export class Api {
     }
     return query.size === 0 ? path : `${path}?${query.toString()}`;
   }
+}
+
+/** The failure of a request that got this answer. */
+export function unexpected(status: number, body: Buffer): CommandFailure {
+  return new CommandFailure(`Unexpected response code: ${status} (${body.toString().trim()})`);
 }
 
 /** The gateway that flags and environment name. */

@@ -2,7 +2,15 @@ import type { Command } from 'commander';
 import { during } from '../shared/failure.ts';
 import { boolFlag, pairsFlag, textFlag } from '../shared/flags.ts';
 import { columns } from '../shared/table.ts';
-import { addConsulCommand, addGroup, expectOperands, type Printed } from './command.ts';
+import {
+  addConsulCommand,
+  addGroup,
+  expectOperands,
+  warnOfDatacenterFlags,
+  type Printed,
+} from './command.ts';
+import type { ApiFlags } from './api.ts';
+import { readDataSource } from './data-source.ts';
 
 interface NodeRow {
   readonly ID: string;
@@ -31,12 +39,13 @@ interface ServicesFlags {
 
 export function registerCatalog(program: Command): void {
   const catalog = addGroup(program, 'catalog', 'List datacenters, nodes and services');
-  addConsulCommand<object>(catalog, 'datacenters', {
+  addConsulCommand<ApiFlags>(catalog, 'datacenters', {
     summary: 'List the datacenters',
     description: 'Lists the datacenters that the gateway knows, the nearest first.',
-    asks: 'agent',
-    run: async ({ operands, api }) => {
+    asks: 'datacenter',
+    run: async ({ flags, operands, api }) => {
       expectOperands(operands, 0);
+      warnOfDatacenterFlags(flags);
       const all = await during(
         'Error listing datacenters',
         api().json<readonly string[]>('GET', '/v1/catalog/datacenters'),
@@ -50,20 +59,25 @@ export function registerCatalog(program: Command): void {
     asks: 'datacenter',
     flags: [
       boolFlag('detailed', 'Show all addresses and metadata.'),
-      textFlag('filter', 'expression', 'Show only nodes that match this expression.'),
+      textFlag(
+        'filter',
+        'expression',
+        'Show only nodes that match this expression, or the one in @file or - for stdin.',
+      ),
       textFlag('near', 'node', 'Sort by the round trip from this node; _agent is the gateway that is asked.'),
       pairsFlag('node-meta', 'Show only nodes with this metadata.'),
       textFlag('service', 'name', 'Show only nodes that have this service.'),
     ],
     run: async ({ flags, operands, api }) => {
       expectOperands(operands, 0);
-      const path =
-        flags.service === undefined
-          ? '/v1/catalog/nodes'
-          : `/v1/catalog/service/${encodeURIComponent(flags.service)}`;
-      const query = { near: flags.near, filter: flags.filter, 'node-meta': metaParameters(flags.nodeMeta) };
+      const path = flags.service
+        ? `/v1/catalog/service/${encodeURIComponent(flags.service)}`
+        : '/v1/catalog/nodes';
+      const filter =
+        flags.filter && readDataSource(flags.filter, 'Could not process filter argument: ').toString();
+      const query = { near: flags.near, filter, 'node-meta': metaParameters(flags.nodeMeta) };
       const nodes = await during(
-        'Error listing nodes',
+        flags.service ? 'Error listing nodes for service' : 'Error listing nodes',
         api().json<readonly NodeRow[]>('GET', path, { query }),
       );
       if (nodes.length === 0) return nothing('nodes');
@@ -83,11 +97,11 @@ export function registerCatalog(program: Command): void {
       expectOperands(operands, 0);
       const query = { 'node-meta': metaParameters(flags.nodeMeta) };
       const services =
-        flags.node === undefined
+        flags.node === undefined || flags.node === ''
           ? await during('Error listing services', api().json<Tags>('GET', '/v1/catalog/services', { query }))
           : tagsOfNode(
               await during(
-                'Error listing services',
+                'Error listing services for node',
                 api().json<OfNode>('GET', `/v1/catalog/node/${encodeURIComponent(flags.node)}`, { query }),
               ),
             );
@@ -115,9 +129,9 @@ interface OfNode {
 }
 
 function tagsOfNode(node: OfNode | null): Tags {
-  const tags: Record<string, readonly string[]> = {};
+  const tags: Record<string, readonly string[]> = Object.create(null);
   for (const { Service, Tags } of Object.values(node?.Services ?? {})) {
-    tags[Service] = [...new Set([...(tags[Service] ?? []), ...(Tags ?? [])])];
+    tags[Service] = [...(tags[Service] ?? []), ...(Tags ?? [])];
   }
   return tags;
 }

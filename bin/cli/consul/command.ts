@@ -1,5 +1,5 @@
 import { Command, type Option } from 'commander';
-import { CommandFailure, Misuse } from '../shared/failure.ts';
+import { CommandFailure, Misuse, warnNoEffect } from '../shared/failure.ts';
 import { FlagsFirstCommand } from '../shared/flags-first.ts';
 import { boolFlag, formatFlag, textFlag, type Format } from '../shared/flags.ts';
 import { addClientFlags } from '../shared/client-flags.ts';
@@ -96,6 +96,10 @@ async function runCommand<Flags extends object>(
         if (flags.format === 'pretty') console.log(line);
       },
     });
+    // Consul skips these in silence, and with them all flags that follow.
+    if (spec.operands === undefined && operands.length > 0) {
+      warnNoEffect(JSON.stringify(operands.join(' ')), 'this command takes no arguments');
+    }
     if (typeof printed === 'number') return printed;
     const text = flags.format === 'json' ? await asJson(printed.json) : printed.text;
     if (typeof text === 'string') console.log(text);
@@ -119,8 +123,22 @@ function datacenterFlags(): readonly Option[] {
   return [
     textFlag('datacenter', 'name', 'Datacenter to ask. Default: that of the gateway.'),
     textFlag('namespace', 'name', 'Consul Enterprise; a gateway refuses every one but default.'),
+    partitionFlag(),
     boolFlag('stale', 'Accept an answer that may be old.'),
   ].map((flag) => flag.helpGroup('Which gateway:'));
+}
+
+export function partitionFlag(): Option {
+  return textFlag('partition', 'name', 'Consul Enterprise; a gateway refuses every one but default.');
+}
+
+/**
+ * For commands that concern the agent that is asked, and take the flags of a datacenter all the same, as in Consul.
+ */
+export function warnOfDatacenterFlags({ datacenter, stale }: ApiFlags): void {
+  const why = 'the command concerns only the agent at -http-addr';
+  if (datacenter !== undefined) warnNoEffect('-datacenter', why);
+  if (stale === true) warnNoEffect('-stale', why);
 }
 
 /** Refuses operands that a command does not take, as Consul's commands do. */

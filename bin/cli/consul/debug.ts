@@ -9,8 +9,9 @@ import { formatGoDuration, nsPerMs } from '../../../compat/wire/go-duration.ts';
 import { renderJson } from '../../../compat/wire/go-json.ts';
 import { CommandFailure, during, Misuse } from '../shared/failure.ts';
 import { boolFlag, durationFlag, listFlag, textFlag } from '../shared/flags.ts';
-import type { Api } from './api.ts';
+import { jsonOf, type Api } from './api.ts';
 import { addConsulCommand } from './command.ts';
+import { peersTable, type RaftConfiguration } from './operator/raft.ts';
 
 interface DebugFlags {
   readonly archive?: boolean;
@@ -18,16 +19,19 @@ interface DebugFlags {
   readonly duration: number;
   readonly interval: number;
   readonly output?: string;
+  readonly since?: string;
 }
 
 /** What is asked once, by the name of its file. */
 const onceFiles: Readonly<Record<string, string>> = {
-  agent: '/v1/agent/self',
-  cluster: '/v1/agent/members?wan=1',
   host: '/v1/agent/host',
+  agent: '/v1/agent/self',
+  members: '/v1/agent/members?wan=1',
+  cluster: '/v1/agent/members?wan=1',
 };
 
-const targets = ['metrics', 'logs', 'pprof', ...Object.keys(onceFiles)];
+/** `cluster` is the name that `members` had in older versions of Consul. */
+const targets = ['metrics', 'logs', 'pprof', 'host', 'agent', 'members'];
 const durationMsMin = 10_000;
 const intervalMsMin = 5000;
 
@@ -41,17 +45,17 @@ export function registerDebug(program: Command): void {
     flags: [
       boolFlag('archive', 'Make one compressed file. On unless turned off: then a directory.').default(true),
       listFlag('capture', 'what', `Only this: ${targets.join(', ')}.`),
-      durationFlag('duration', 'How long to collect.').default(120_000, '2m'),
+      durationFlag('duration', 'How long to collect.').default(300_000, '5m'),
       durationFlag('interval', 'How often to ask for metrics.').default(30_000, '30s'),
       textFlag('output', 'path', 'Where to put it. Default: consul-debug- and the time, in this directory.'),
+      textFlag('since', 'duration', 'Refused: with it Consul runs hcdiag, which is a program of its own.'),
     ],
     after: 'Ctrl-C ends the collecting early; what there is by then is saved.',
     run: async ({ flags, operands, api: open, say }) => {
       if (operands.length > 0) throw new Misuse('==> debug: Too many arguments provided, expected 0');
       const capture = flags.capture ?? targets;
       check(flags, capture);
-      const startedAt = Math.floor(Date.now() / 1000);
-      const output = flags.output ?? `consul-debug-${startedAt}`;
+      const output = flags.output ?? `consul-debug-${timeName()}`;
       const saved = flags.archive === false ? output : `${output}.tar.gz`;
       if (existsSync(saved))
         throw new CommandFailure(`==> Capture validation failed: ${saved} exists already`);
@@ -91,12 +95,18 @@ export function registerDebug(program: Command): void {
   });
 }
 
-function check({ duration, interval }: DebugFlags, capture: readonly string[]): void {
+/** The present time, for the name of a file. */
+function timeName(): string {
+  return new Date().toISOString().replace(/\.\d+/, '').replaceAll(':', '-');
+}
+
+function check({ duration, interval, since }: DebugFlags, capture: readonly string[]): void {
   const failed = '==> Capture validation failed:';
+  if (since) throw new Misuse(`${failed} -since is not supported: it runs hcdiag, which is not built in`);
   if (duration < durationMsMin) throw new Misuse(`${failed} duration must be longer than 10s`);
   if (interval < intervalMsMin) throw new Misuse(`${failed} interval must be longer than 5s`);
   if (duration < interval) throw new Misuse(`${failed} duration must be longer than interval`);
-  const unknown = capture.find((target) => !targets.includes(target));
+  const unknown = capture.find((target) => !targets.includes(target) && target !== 'cluster');
   if (unknown !== undefined) throw new Misuse(`${failed} target not found: ${unknown}`);
 }
 
@@ -104,28 +114,46 @@ type Files = Map<string, Buffer>;
 
 /** What cannot be had is left out, with a line on stderr: the rest helps all the same. */
 async function collect(api: Api, capture: readonly string[], flags: DebugFlags, files: Files): Promise<void> {
-  const fetchInto = async (file: string, path: string): Promise<void> => {
+  const fetchInto = async (file: string, path: string, signal?: AbortSignal): Promise<Buffer | undefined> => {
     try {
-      files.set(file, await api.done('GET', path));
+      const body = await api.done('GET', path, { signal });
+      files.set(file, body);
+      return body;
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
       console.error(`${file} is left out: ${error.message.split('\n')[0]}`);
+      return undefined;
     }
   };
   for (const target of capture) {
     const path = onceFiles[target];
     if (path !== undefined) await fetchInto(`${target}.json`, path);
   }
+  const cluster = files.get('cluster.json');
+  if (cluster !== undefined) files.set('members.json', cluster);
+  const peers = await fetchInto('listpeers.json', '/v1/operator/raft/configuration');
+  // A table in spite of its name, as in Consul.
+  if (peers !== undefined)
+    files.set('listpeers.json', Buffer.from(peersTable(jsonOf<RaftConfiguration>(peers))));
   const repeated = capture.filter((target) => onceFiles[target] === undefined);
   if (repeated.length === 0) return;
 
   const ended = new AbortController();
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => ended.abort());
   const log = repeated.includes('logs') ? collectLog(api, ended.signal, files) : Promise.resolve();
+  const profile = (file: string, kind: string, ms: number): Promise<unknown> =>
+    fetchInto(file, `/debug/pprof/${kind}?seconds=${Math.floor(ms / 1000)}`, ended.signal);
+  const profiles = repeated.includes('pprof')
+    ? [profile('profile.prof', 'profile', flags.duration), profile('trace.out', 'trace', flags.interval)]
+    : [];
+  const samples: Buffer[] = [];
   const endsAt = performance.now() + flags.duration;
   while (!ended.signal.aborted && performance.now() < endsAt) {
-    const directory = String(Math.floor(Date.now() / 1000));
-    if (repeated.includes('metrics')) await fetchInto(`${directory}/metrics.json`, '/v1/agent/metrics');
+    const directory = timeName();
+    const sample = repeated.includes('metrics')
+      ? await fetchInto(`${directory}/metrics.json`, '/v1/agent/metrics')
+      : undefined;
+    if (sample !== undefined) samples.push(sample, Buffer.from('\n'));
     if (repeated.includes('pprof')) {
       await fetchInto(`${directory}/heap.prof`, '/debug/pprof/heap');
       await fetchInto(`${directory}/goroutine.prof`, '/debug/pprof/goroutine');
@@ -135,6 +163,8 @@ async function collect(api: Api, capture: readonly string[], flags: DebugFlags, 
       () => undefined,
     );
   }
+  if (samples.length > 0) files.set('metrics.json', Buffer.concat(samples));
+  await Promise.all(profiles);
   ended.abort();
   await log;
 }

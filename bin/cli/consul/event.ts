@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { compileGoRegexp } from '../../../compat/filter/go-regexp.ts';
 import { CommandFailure, Misuse, during } from '../shared/failure.ts';
 import { textFlag } from '../shared/flags.ts';
 import { addConsulCommand } from './command.ts';
@@ -44,10 +45,7 @@ export function registerEvent(program: Command): void {
 }
 
 function checkFilter(name: string, filter = ''): void {
-  try {
-    RegExp(filter);
-  } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
-    throw new CommandFailure(`Failed to compile ${name} filter regexp: ${why}`);
-  }
+  const compiled = compileGoRegexp(filter);
+  if (!compiled.ok)
+    throw new CommandFailure(`Failed to compile ${name} filter regexp: ${compiled.error.text}`);
 }

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { CommandFailure, Misuse } from '../shared/failure.ts';
+import { CommandFailure, Misuse, warnNoEffect } from '../shared/failure.ts';
 import { boolFlag, intFlag, textFlag } from '../shared/flags.ts';
 import { defineConsulCommand } from './command.ts';
 
@@ -9,6 +9,7 @@ export interface KeyringRow {
   readonly Datacenter: string;
   readonly Keys: Readonly<Record<string, number>> | null;
   readonly PrimaryKeys?: Readonly<Record<string, number>> | null;
+  readonly Messages?: Readonly<Record<string, string>> | null;
   readonly NumNodes: number;
 }
 
@@ -35,13 +36,13 @@ export function addConsulKeyring(keyring: Command): void {
       boolFlag('list', 'As the command list.'),
       boolFlag('list-primary', 'List the keys that gossip is encrypted with.'),
       boolFlag('local-only', 'With -list: ask within the LAN pool only.'),
-      intFlag('relay-factor', 'members', 'Accepted as in Consul, from 0 to 5.'),
+      intFlag('relay-factor', 'members', 'From 0 to 5. Only Consul relays replies.'),
       textFlag('remove', 'key', 'As the command remove.'),
       textFlag('use', 'key', 'As the command use.'),
     ],
     run: async ({ flags, operands, api, say }) => {
       if (operands.length > 0) throw new Misuse(`Unknown command ${JSON.stringify(operands[0])}.`);
-      const given = actions.filter(({ flag }) => flags[flag] !== undefined);
+      const given = actions.filter(({ flag }) => Boolean(flags[flag]));
       const [action, ...more] = given;
       if (action === undefined) throw new Misuse(`Say what is to be done: ${names}.`);
       if (more.length > 0) throw new Misuse('Only a single action is allowed');
@@ -49,6 +50,10 @@ export function addConsulKeyring(keyring: Command): void {
       if (relays < 0 || relays > relayFactorMax) {
         throw new Misuse(`Error parsing relay factor: Relay factor must be in range: [0, ${relayFactorMax}]`);
       }
+      if (flags.localOnly === true && action.flag !== 'list') {
+        throw new Misuse('Error validating local-only: local-only can only be set for list requests');
+      }
+      if (relays > 0) warnNoEffect('-relay-factor at a gateway', 'it asks every member directly');
       say(`==> ${action.doing}...`);
       const query = {
         ...(relays === 0 ? {} : { 'relay-factor': String(relays) }),
@@ -81,10 +86,11 @@ const names = 'list, install, use or remove';
 
 function pools(rows: readonly KeyringRow[], primary: boolean): string {
   return rows
-    .map(({ WAN, Datacenter, Keys, PrimaryKeys, NumNodes }) => {
+    .map(({ WAN, Datacenter, Keys, PrimaryKeys, Messages, NumNodes }) => {
       const held = Object.entries((primary ? PrimaryKeys : Keys) ?? {});
       const lines = held.map(([key, nodes]) => `  ${key} [${nodes}/${NumNodes}]`);
-      return `\n${[`${WAN ? 'WAN' : `${Datacenter} (LAN)`}:`, ...lines].join('\n')}`;
+      const said = Object.entries(Messages ?? {}).map(([from, text]) => `  ===> ${from}: ${text}`);
+      return `\n${[`${WAN ? 'WAN' : `${Datacenter} (LAN)`}:`, ...said, ...lines].join('\n')}`;
     })
     .join('\n');
 }

@@ -1,10 +1,11 @@
 import { once } from 'node:events';
 import type { Command } from 'commander';
 import { CommandFailure } from '../shared/failure.ts';
-import { boolFlag, textFlag } from '../shared/flags.ts';
+import { boolFlag, textFlag, type Format } from '../shared/flags.ts';
 import { addConsulCommand } from './command.ts';
 
 interface MonitorFlags {
+  readonly format: Format;
   readonly logJson?: boolean;
   readonly logLevel: string;
 }
@@ -24,7 +25,10 @@ export function registerMonitor(program: Command): void {
     run: async ({ flags, api }) => {
       const ended = new AbortController();
       for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => ended.abort());
-      const query = { loglevel: flags.logLevel, ...(flags.logJson === true ? { logjson: 'true' } : {}) };
+      const query = {
+        loglevel: flags.logLevel,
+        ...(flags.logJson === true || flags.format === 'json' ? { logjson: 'true' } : {}),
+      };
       const stream = await api()
         .stream('GET', '/v1/agent/monitor', { query, signal: ended.signal })
         .catch((error: unknown) => {

@@ -77,7 +77,7 @@ async function lanCoordinates(
     api.json<readonly CoordinateRow[]>('GET', '/v1/coordinate/nodes'),
   );
   const find = (name: string): Coordinate => {
-    const row = rows.find(({ Node }) => Node === name);
+    const row = rows.find(({ Node }) => isSame(Node, name));
     if (row === undefined)
       throw new CommandFailure(`Could not find a coordinate for node ${JSON.stringify(name)}`);
     return coordinateOf(row);
@@ -96,7 +96,7 @@ async function wanCoordinates(
   const find = ([node, datacenter]: readonly [string, string] = ['', '']): Coordinate => {
     const row = areas
       .find(({ Datacenter }) => Datacenter === datacenter)
-      ?.Coordinates.find(({ Node }) => Node === node || Node === `${node}.${datacenter}`);
+      ?.Coordinates.find(({ Node }) => isSame(Node, node) || isSame(Node, `${node}.${datacenter}`));
     if (row === undefined) {
       throw new CommandFailure(
         `Could not find a coordinate for node ${JSON.stringify(`${node}.${datacenter}`)}`,
@@ -105,6 +105,10 @@ async function wanCoordinates(
     return coordinateOf(row);
   };
   return [find(names[0]), find(names[1])];
+}
+
+function isSame(a: string, b: string): boolean {
+  return a.toLowerCase() === b.toLowerCase();
 }
 
 function coordinateOf({ Coord }: CoordinateRow): Coordinate {

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { count } from '../shared/table.ts';
-import { addConsulCommand } from '../consul/command.ts';
+import { addConsulCommand, partitionFlag } from '../consul/command.ts';
 import { CommandFailure, during, Misuse } from '../shared/failure.ts';
 import { boolFlag } from '../shared/flags.ts';
 import type { GatewayClient } from '../shared/http-client.ts';
@@ -15,7 +15,7 @@ export function registerJoin(program: Command): void {
     operands: 'ADDRESS...',
     asks: 'agent',
     flagsAnywhere: true,
-    flags: [boolFlag('wan', 'Join the gateways of another datacenter.')],
+    flags: [boolFlag('wan', 'Join the gateways of another datacenter.'), partitionFlag()],
     after: `ADDRESS is host or host:port of the gossip of gateways: port 8301, with -wan 8302.
 
 Examples:
@@ -48,7 +48,7 @@ Exit codes: 0 at least one was joined; 1 none was.`,
 }
 
 export function registerForceLeave(program: Command): void {
-  addConsulCommand<{ readonly prune?: boolean }>(program, 'force-leave', {
+  addConsulCommand<{ readonly prune?: boolean; readonly wan?: boolean }>(program, 'force-leave', {
     summary: 'Take a gateway that is gone out of the cluster',
     description:
       'Says of a failed member that it left: nobody waits for it any more, and its node leaves the catalog. With ' +
@@ -57,7 +57,11 @@ export function registerForceLeave(program: Command): void {
     operands: 'NODE',
     asks: 'agent',
     flagsAnywhere: true,
-    flags: [boolFlag('prune', 'Forget it altogether.')],
+    flags: [
+      boolFlag('prune', 'Forget it altogether.'),
+      boolFlag('wan', 'A member of the WAN pool, named NODE.DATACENTER.'),
+      partitionFlag(),
+    ],
     after: 'Example:\n  $ grapevine force-leave gw-frankfurt',
     run: async ({ flags, operands, api: open }) => {
       const [node, ...more] = operands;
@@ -65,7 +69,10 @@ export function registerForceLeave(program: Command): void {
         throw new Misuse('A single node name must be specified to force leave.');
       }
       const api = open();
-      const query = flags.prune === true ? { prune: '' } : {};
+      const query = {
+        prune: flags.prune === true ? '' : undefined,
+        wan: flags.wan === true ? '1' : undefined,
+      };
       await during(
         'Error force leaving',
         api.done('PUT', `/v1/agent/force-leave/${encodeURIComponent(node)}`, { query }),

@@ -1,8 +1,10 @@
 import type { Command } from 'commander';
 import type { MemberRow } from '../../../compat/fleet/fleet-json.ts';
+import { compileGoRegexp } from '../../../compat/filter/go-regexp.ts';
 import { ok } from '../../../src/kernel/result.ts';
+import { partitionFlag } from '../consul/command.ts';
 import { askJson, jsonFlag, type JsonFlag } from './fleet-client.ts';
-import { boolFlag, textFlag } from '../shared/flags.ts';
+import { boolFlag, formatFlag, textFlag, type Format } from '../shared/flags.ts';
 import { addClientFlags, type ClientFlags } from '../shared/client-flags.ts';
 import { openClient, parseAnswer } from '../shared/http-client.ts';
 import { calledAsConsul } from '../shared/program-name.ts';
@@ -20,6 +22,9 @@ export interface Member {
 
 interface MembersFlags extends ClientFlags, JsonFlag {
   readonly detailed?: boolean;
+  readonly filter?: string;
+  readonly format: Format;
+  readonly partition?: string;
   readonly segment?: string;
   readonly status?: string;
   readonly wan?: boolean;
@@ -36,6 +41,9 @@ export function registerMembers(program: Command): void {
           'this gateway measured it. Exits with 2 when no member matches.',
       )
       .addOption(boolFlag('detailed', 'Show all that members say of themselves.'))
+      .addOption(textFlag('filter', 'expression', 'Show only members that match this expression.'))
+      .addOption(formatFlag())
+      .addOption(partitionFlag())
       .addOption(textFlag('segment', 'name', 'Consul Enterprise; a gateway refuses it.'))
       .addOption(
         textFlag('status', 'regexp', 'Show only members whose status matches: alive, leaving, left, failed.'),
@@ -56,13 +64,9 @@ Examples:
 }
 
 async function members(flags: MembersFlags): Promise<number> {
-  let wanted: RegExp;
-  try {
-    wanted = new RegExp(flags.status ?? '');
-  } catch (error) {
-    console.error(
-      `Failed to compile status regexp: ${error instanceof Error ? error.message : String(error)}`,
-    );
+  const wanted = compileGoRegexp(flags.status ?? '');
+  if (!wanted.ok) {
+    console.error(`Failed to compile status regexp: ${wanted.error.text}`);
     return 1;
   }
   const client = openClient(flags);
@@ -73,6 +77,8 @@ async function members(flags: MembersFlags): Promise<number> {
   const query = new URLSearchParams({
     segment: flags.segment ?? '_all',
     ...(flags.wan === true ? { wan: '1' } : {}),
+    ...(flags.filter ? { filter: flags.filter } : {}),
+    ...(flags.partition ? { partition: flags.partition } : {}),
   });
   const answer = await client.value.expectOk('GET', `/v1/agent/members?${query.toString()}`);
   const all = answer.ok ? parseAnswer<readonly Member[]>(answer.value) : answer;
@@ -80,7 +86,7 @@ async function members(flags: MembersFlags): Promise<number> {
     console.error(`Error retrieving members: ${all.error}`);
     return 1;
   }
-  const shown = all.value.filter((member) => wanted.test(statusName(member.Status)));
+  const shown = all.value.filter((member) => wanted.value.matcher(statusName(member.Status)).find());
   if (shown.length === 0) return 2;
   const more = calledAsConsul()
     ? ok([])
@@ -91,7 +97,7 @@ async function members(flags: MembersFlags): Promise<number> {
       );
   // A Consul has no more to say.
   const known = new Map((more.ok ? more.value : []).map((row) => [row.Name, row]));
-  if (flags.json === true) {
+  if (flags.json === true || flags.format === 'json') {
     const rows = shown.map((member) => known.get(member.Name) ?? member);
     console.log(JSON.stringify(rows, null, 2));
   } else {
@@ -101,8 +107,8 @@ async function members(flags: MembersFlags): Promise<number> {
 }
 
 /**
- * The table that `consul members` prints, by segment and name; with what only a gateway knows, where there is such,
- * to the right of it.
+ * The table that `consul members` prints, by segment and name. Where there is something that only a gateway knows, that
+ * stands to the right, and the partition is left out.
  */
 export function renderMembers(
   list: readonly Member[],
@@ -114,12 +120,16 @@ export function renderMembers(
     .map((member) =>
       detailed
         ? detailedRow(member)
-        : [...standardRow(member), ...(known.size > 0 ? ownColumns(known.get(member.Name)) : [])],
+        : [
+            ...standardRow(member),
+            ...(known.size > 0
+              ? [segmentOf(member), ...ownColumns(known.get(member.Name))]
+              : [partitionOf(member), segmentOf(member)]),
+          ],
     );
-  const head = detailed
-    ? ['Node', 'Address', 'Status', 'Tags']
-    : ['Node', 'Address', 'Status', 'Type', 'Build', 'Protocol', 'DC', 'Segment'];
-  return columns([!detailed && known.size > 0 ? [...head, 'Region', 'RTT', 'State'] : head, ...rows]);
+  const last = known.size > 0 ? ['Segment', 'Region', 'RTT', 'State'] : ['Partition', 'Segment'];
+  const rest = detailed ? ['Tags'] : ['Type', 'Build', 'Protocol', 'DC', ...last];
+  return columns([['Node', 'Address', 'Status', ...rest], ...rows]);
 }
 
 function ownColumns(row: MemberRow | undefined): readonly string[] {
@@ -139,20 +149,23 @@ function standardRow(member: Member): readonly string[] {
     build === '' ? '< 0.3' : (build.split(':')[0] ?? ''),
     tags['vsn'] ?? '',
     tags['dc'] ?? '',
-    segmentOf(member),
   ];
 }
 
 function detailedRow(member: Member): readonly string[] {
-  const tags = Object.entries({ ...member.Tags, segment: segmentOf(member) })
-    .map(([name, value]) => `${name}=${value}`)
-    .toSorted(order);
+  const tags = Object.entries({ ...member.Tags, ap: partitionOf(member), segment: segmentOf(member) })
+    .toSorted(([a], [b]) => order(a, b))
+    .map(([name, value]) => `${name}=${value}`);
   return [member.Name, addressOf(member), statusName(member.Status), tags.join(',')];
 }
 
 function addressOf(member: Member): string {
   const host = member.Addr.includes(':') ? `[${member.Addr}]` : member.Addr;
   return `${host}:${member.Port}`;
+}
+
+function partitionOf(member: Member): string {
+  return member.Tags?.['ap'] || 'default';
 }
 
 function segmentOf(member: Member): string {

@@ -1,13 +1,17 @@
 import { createReadStream, createWriteStream } from 'node:fs';
 import { access, rename, rm } from 'node:fs/promises';
+import { extname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
 import type { SnapshotMeta } from '../../../compat/snapshot/archive-format.ts';
-import type { Api } from '../consul/api.ts';
+import { jsonOf, unexpected, type Api } from '../consul/api.ts';
 import { addConsulCommand, addGroup, expectOperands } from '../consul/command.ts';
-import { CommandFailure, during, Misuse } from '../shared/failure.ts';
+import { addRefused } from '../consul/refused.ts';
+import { CommandFailure, during, Misuse, warnNoEffect } from '../shared/failure.ts';
 import { fileProblem } from '../shared/file-problem.ts';
+import { boolFlag, intFlag, textFlag } from '../shared/flags.ts';
 import { calledAsConsul } from '../shared/program-name.ts';
+import type { InspectFlags } from './snapshot-inspect.ts';
 
 /** `grapevine snapshot save|inspect|restore`, as `consul snapshot` has them. */
 export function registerSnapshot(program: Command): void {
@@ -18,30 +22,57 @@ export function registerSnapshot(program: Command): void {
     'An archive is a consistent copy of a gateway: keys, catalog, sessions. It is made and restored while the ' +
       'gateway runs. Restoring replaces the state of the datacenter; zones, the own node and its agent stay.',
   );
-  addConsulCommand<object>(snapshot, 'save', {
+  addConsulCommand<{ readonly appendFilename?: string }>(snapshot, 'save', {
     summary: 'Save an archive to a file',
     description: 'Saves an archive, checks it, and only then puts it at FILE.',
     operands: 'FILE',
     asks: 'datacenter',
     flagsAnywhere: true,
-    run: async ({ operands, api }) => {
-      const { index } = await during('Error saving snapshot', save(api(), fileOf(operands)));
-      return { text: `Saved and verified snapshot to index ${index}`, json: { Index: index } };
+    flags: [
+      textFlag(
+        'append-filename',
+        'parts',
+        'Add version, dc or version,dc to the name, before its extension.',
+      ),
+    ],
+    run: async ({ flags, operands, api: open }) => {
+      const given = fileOf(operands);
+      const api = open();
+      const file = await during('Error saving snapshot', withParts(api, given, flags.appendFilename ?? ''));
+      const { index } = await during('Error saving snapshot', save(api, file));
+      return { text: `Saved and verified snapshot to index ${index}`, json: { Index: index, File: file } };
     },
   });
-  addConsulCommand<object>(snapshot, 'inspect', {
+  addConsulCommand<InspectFlags>(snapshot, 'inspect', {
     summary: 'Check an archive and say what it is',
-    description: 'Checks the sums of an archive and prints what it says of itself. Asks no gateway.',
+    description:
+      'Checks the sums of an archive of a gateway or of Consul, and prints what it says of itself and what takes the space in ' +
+      'it. Asks no gateway. The archive is unpacked into $TMPDIR.',
     operands: 'FILE',
     asks: 'nobody',
     flagsAnywhere: true,
-    run: async ({ operands }) => {
+    flags: [
+      intFlag('kvdepth', 'levels', 'With -kvdetails: how many levels of a key make its prefix. Default: 2.'),
+      boolFlag('kvdetails', 'Show the space that keys take, by prefix.'),
+      textFlag('kvfilter', 'prefix', 'With -kvdetails: count only keys with this prefix.'),
+    ],
+    run: async ({ flags, operands }) => {
       const file = fileOf(operands);
+      for (const name of ['kvdepth', 'kvfilter'] as const) {
+        if (flags[name] !== undefined && flags.kvdetails !== true)
+          warnNoEffect(`-${name}`, 'it needs -kvdetails');
+      }
+      if ((flags.kvdepth ?? 0) < 0) throw new Misuse('-kvdepth must not be negative');
       await checkExists(file);
-      const meta = await during('Error verifying snapshot', verify(file));
-      return { text: describe(meta), json: meta };
+      return (await import('./snapshot-inspect.ts')).inspect(file, flags);
     },
   });
+  addRefused(
+    snapshot,
+    'decode',
+    "it prints Consul's internal records, which an archive of Grapevine does not hold: use `snapshot inspect -kvdetails` " +
+      'or `kv export`',
+  );
   addConsulCommand<object>(snapshot, 'restore', {
     summary: 'Replace the state of the datacenter by that of an archive',
     description:
@@ -66,6 +97,30 @@ function fileOf(operands: readonly string[]): string {
   if (file === undefined) throw new Misuse('Missing FILE argument');
   expectOperands(operands, 1);
   return file;
+}
+
+/** `backup.snap` becomes `backup-1.21.4-dc1.snap`: the version of the leader, and the datacenter of the agent. */
+async function withParts(api: Api, file: string, list: string): Promise<string> {
+  const parts = list.split(',').filter((part) => part !== '');
+  for (const part of parts.filter((each) => each !== 'version' && each !== 'dc')) {
+    warnNoEffect(`-append-filename=${part}`, 'only version and dc can be added');
+  }
+  const extension = extname(file);
+  const names = [file.slice(0, file.length - extension.length)];
+  if (parts.includes('version')) {
+    // An unhealthy cluster is reported with status 429.
+    const { status, body } = await api.ask('GET', '/v1/operator/autopilot/health');
+    if (status !== 200 && status !== 429) throw unexpected(status, body);
+    const { Servers } = jsonOf<{ readonly Servers: readonly { Leader: boolean; Version: string }[] }>(body);
+    names.push(Servers.find(({ Leader }) => Leader)?.Version ?? '');
+  }
+  if (parts.includes('dc')) {
+    names.push(
+      (await api.json<{ readonly Config: { Datacenter: string } }>('GET', '/v1/agent/self')).Config
+        .Datacenter,
+    );
+  }
+  return names.join('-') + extension;
 }
 
 async function checkExists(file: string): Promise<void> {
@@ -108,27 +163,4 @@ async function verify(file: string): Promise<SnapshotMeta> {
   const read = await readArchive(createReadStream(file), undefined);
   if (!read.ok) throw new CommandFailure(read.error);
   return read.value.meta;
-}
-
-/** As `consul snapshot inspect`, and what Grapevine adds. */
-function describe({ id, size, index, term, version, grapevine }: SnapshotMeta): string {
-  const rows: [string, string][] = [
-    ['ID', id],
-    ['Size', String(size)],
-    ['Index', String(index)],
-    ['Term', String(term)],
-    ['Version', String(version)],
-  ];
-  // Consul's program ends with an empty line.
-  if (calledAsConsul()) return `${rows.map(([name, value]) => `${name.padEnd(12)} ${value}`).join('\n')}\n`;
-  if (grapevine === undefined) {
-    rows.push(['Made by', 'Consul: copy a running Consul with grapevine migrate instead']);
-  } else {
-    rows.push(
-      ['Datacenter', grapevine.datacenter],
-      ['Node', `${grapevine.node} (${grapevine.nodeId})`],
-      ['Made by', `Grapevine ${grapevine.version} (data version ${grapevine.schemaVersion})`],
-    );
-  }
-  return rows.map(([name, value]) => `${name.padEnd(12)} ${value}`).join('\n');
 }

@@ -1,5 +1,8 @@
-/** What a flag takes: a value, `true` or `false` after `=` only, or nothing that could be said after it. */
-export type FlagKind = 'value' | 'boolean' | 'switch';
+/**
+ * What a flag takes: a value; `true` or `false` after `=` only; the same, or as the next word; or nothing that could be said
+ * after it.
+ */
+export type FlagKind = 'value' | 'boolean' | 'boolean-text' | 'switch';
 
 /**
  * Rewrites flags as Go's flag package reads them into what commander reads: `-data-dir /x`, `-data-dir=/x` and
@@ -38,6 +41,11 @@ export function normaliseArgv(
       case 'boolean':
         result.push(`${dashed(name)}=${given ?? 'true'}`);
         break;
+      case 'boolean-text': {
+        const isNext = given === undefined && parseGoBool(args[i + 1] ?? '') !== undefined;
+        result.push(`${dashed(name)}=${isNext ? args[++i] : (given ?? 'true')}`);
+        break;
+      }
       case 'switch':
         if (parseGoBool(given ?? 'true') === true) result.push(dashed(name));
         else if (parseGoBool(given ?? 'true') === undefined) result.push(`${dashed(name)}=${given}`);

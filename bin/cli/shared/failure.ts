@@ -32,3 +32,8 @@ export class Misuse extends CommandFailure {
 export function misuseExitCode(): number {
   return calledAsConsul() ? 1 : 2;
 }
+
+/** Says on stderr that something on the command line has no effect, and why. The command goes on. */
+export function warnNoEffect(what: string, why: string): void {
+  console.error(`Warning: ${what} has no effect: ${why}.`);
+}

@@ -1,6 +1,6 @@
 import { InvalidArgumentError, Option } from 'commander';
 import { nsPerMs, parseGoDuration } from '../../../compat/wire/go-duration.ts';
-import { parseGoBool } from './argv.ts';
+import { parseGoBool, type FlagKind } from './argv.ts';
 
 /** A flag with one value; given twice, the last one counts, as in Consul. */
 export function textFlag(name: string, argument: string, help: string): Option {
@@ -16,7 +16,8 @@ export function listFlag(name: string, argument: string, help: string): Option {
 
 export function intFlag(name: string, argument: string, help: string): Option {
   return textFlag(name, argument, help).argParser((value: string) => {
-    if (/^[+-]?\d{1,15}$/.test(value)) return Number(value);
+    const size = Number(goInteger(value.replace(/^[+-]/, '')));
+    if (Number.isSafeInteger(size)) return value.startsWith('-') ? 0 - size : size;
     throw new InvalidArgumentError('it must be a whole number.');
   });
 }
@@ -24,9 +25,16 @@ export function intFlag(name: string, argument: string, help: string): Option {
 /** A number of up to 64 bits. */
 export function uintFlag(name: string, argument: string, help: string): Option {
   return textFlag(name, argument, help).argParser((value: string) => {
-    if (/^\d{1,20}$/.test(value) && BigInt(value) < 1n << 64n) return BigInt(value);
+    const parsed = goInteger(value);
+    if (parsed !== undefined && parsed < 1n << 64n) return parsed;
     throw new InvalidArgumentError('it must be a whole number from 0 to 18446744073709551615.');
   });
+}
+
+/** Without a sign, as Go's flags read it: `42`, `0x2a`, `0b101010`, `0o52` and `052` are the same. */
+function goInteger(text: string): bigint | undefined {
+  if (/^0[0-7]+$/.test(text)) return BigInt(`0o${text}`);
+  return /^(?:\d+|0x[\da-f]+|0b[01]+|0o[0-7]+)$/i.test(text) ? BigInt(text) : undefined;
 }
 
 /** On when given; `-name=false` turns off what a file turned on. */
@@ -39,6 +47,21 @@ export function boolFlag(name: string, help: string): Option {
   // Commander would take `no-merge` for the opposite of a flag `merge`.
   option.negate = false;
   return option;
+}
+
+const spelledOut = new WeakSet<Option>();
+
+/** As `boolFlag`, for a flag that takes a text in Consul: its value may also be the next word. */
+export function boolTextFlag(name: string, help: string): Option {
+  const option = boolFlag(name, help);
+  spelledOut.add(option);
+  return option;
+}
+
+export function kindOfFlag(option: Option): FlagKind {
+  if (option.required) return 'value';
+  if (!option.optional) return 'switch';
+  return spelledOut.has(option) ? 'boolean-text' : 'boolean';
 }
 
 /** `key=value` pairs, several of them. */

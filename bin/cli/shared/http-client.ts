@@ -22,6 +22,8 @@ export interface Target {
   readonly socketPath: string | undefined;
   readonly host: string | undefined;
   readonly port: number | undefined;
+  /** Before the path of every request, for a proxy that serves the API below a path. Empty, or with a slash in front. */
+  readonly pathPrefix: string;
   readonly headers: Readonly<Record<string, string>>;
 }
 
@@ -80,6 +82,7 @@ export function findTarget(flags: ClientFlags, env: Environment): Result<Target,
       socketPath: rest,
       host: undefined,
       port: undefined,
+      pathPrefix: '',
       headers: headers.value,
     });
   }
@@ -97,12 +100,14 @@ export function findTarget(flags: ClientFlags, env: Environment): Result<Target,
     socketPath: undefined,
     host: url.hostname.replaceAll(/^\[|\]$/g, ''),
     port: url.port === '' ? (secure ? 443 : 80) : Number(url.port),
+    pathPrefix: url.pathname.replace(/\/+$/, ''),
     headers: headers.value,
   });
 }
 
 function readHeaders(flags: ClientFlags, env: Environment): Result<Readonly<Record<string, string>>, string> {
-  const tokenFile = firstSet(flags.tokenFile, env['CONSUL_HTTP_TOKEN_FILE']);
+  // Flags count more than the environment. Within each, a file counts more than a token.
+  const tokenFile = firstSet(flags.tokenFile, flags.token ? undefined : env['CONSUL_HTTP_TOKEN_FILE']);
   let token = firstSet(flags.token, env['CONSUL_HTTP_TOKEN']);
   if (tokenFile !== undefined) {
     const read = readText('token file', tokenFile);
@@ -190,7 +195,7 @@ function clientOf(target: Target, tls: RequestOptions): GatewayClient {
       const request = send(
         {
           method,
-          path,
+          path: target.pathPrefix + path,
           ...(signal === undefined ? {} : { signal }),
           // Of a DELETE Node says no length by itself, and its body would be taken for another request.
           headers: Buffer.isBuffer(body)
@@ -252,7 +257,7 @@ function describeFailure(method: string, target: Target, path: string, error: un
   const dial = `dial ${target.socketPath === undefined ? 'tcp' : 'unix'} ${dialled}`;
   const hint =
     ' (is a gateway running there? Start one, or name another with -http-addr or GRAPEVINE_HTTP_ADDR)';
-  const what = `${verb} "${target.shown}${path}"`;
+  const what = `${verb} "${target.shown}${target.pathPrefix}${path}"`;
   switch (code) {
     case 'ECONNREFUSED':
       return `${what}: ${dial}: connect: connection refused${hint}`;

@@ -8,9 +8,12 @@ export interface Case {
    * help. `stdout`: where the message is Node's or the program's own. `code`: where the text has to differ.
    */
   readonly same?: 'all' | 'stdout' | 'code';
+  /** The text is that of Consul 1.21. With an older one only the exit code is compared. */
+  readonly isNewer?: boolean;
 }
 
 export const run = (...args: readonly string[]): Case => ({ args });
+export const newer = (...args: readonly string[]): Case => ({ args, isNewer: true });
 export const only = (same: 'stdout' | 'code', ...args: readonly string[]): Case => ({ args, same });
 
 /** A token that may do nothing: it does not exist. */

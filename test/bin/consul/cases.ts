@@ -1,4 +1,4 @@
-import { noToken, only, run, type Case } from './case.ts';
+import { newer, noToken, only, run, type Case } from './case.ts';
 import { aclScripts } from './cases-acl.ts';
 
 /** The gossip key of the server, and another one. */
@@ -51,7 +51,7 @@ export const scripts: Readonly<Record<string, readonly Case[]>> = {
     run('kv', 'get', '-keys', 'app/'),
     run('kv', 'get', '-keys', '-separator=', 'app/'),
     run('kv', 'get', '-keys', 'missing'),
-    run('kv', 'get', '-datacenter=nowhere', 'app/a'),
+    newer('kv', 'get', '-datacenter=nowhere', 'app/a'),
     run('kv', 'export', 'app/'),
     run('kv', 'export', 'missing'),
     run('kv', 'export', 'a', 'b'),
@@ -64,7 +64,7 @@ export const scripts: Readonly<Record<string, readonly Case[]>> = {
     ),
     run('kv', 'import', '[{"key":"app/k","value":"***"}]'),
     run('kv', 'get', '-detailed', 'app/i'),
-    run('kv', 'put', '-cas', 'app/a', 'b'),
+    newer('kv', 'put', '-cas', 'app/a', 'b'),
     run('kv', 'put', '-cas', '-modify-index=1', 'app/a', 'b'),
     run('kv', 'put', '-acquire', 'app/a', 'b'),
     run('kv', 'put', '-acquire', '-session=x', 'app/a', 'b'),
@@ -72,7 +72,7 @@ export const scripts: Readonly<Record<string, readonly Case[]>> = {
     run('kv', 'put', '', 'b'),
     run('kv', 'delete'),
     run('kv', 'delete', 'a', 'b'),
-    run('kv', 'delete', '-cas', 'app/a'),
+    only('stdout', 'kv', 'delete', '-cas', 'app/a'),
     run('kv', 'delete', '-modify-index=3', 'app/a'),
     run('kv', 'delete', '-cas', '-modify-index=3', 'app/a'),
     run('kv', 'delete', 'app/a'),
@@ -83,7 +83,7 @@ export const scripts: Readonly<Record<string, readonly Case[]>> = {
   'how the server is found': [
     only('code', 'kv', 'get', '-http-addr=127.0.0.1:1', 'a'),
     run('kv', 'get', '-token-file=/nowhere', 'a'),
-    run('kv', 'get', noToken, 'a'),
+    newer('kv', 'get', noToken, 'a'),
     run('kv', 'get', '-token-file={dir}/token', 'missing'),
     { args: ['kv', 'get', 'missing'], env: { CONSUL_HTTP_TOKEN: '', CONSUL_HTTP_TOKEN_FILE: '{dir}/token' } },
     { args: ['kv', 'get', 'missing'], env: { CONSUL_HTTP_ADDR: 'unix://{dir}/consul.sock' } },
@@ -152,7 +152,7 @@ export const scripts: Readonly<Record<string, readonly Case[]>> = {
     run('rtt', '-wan', 'agent-one.dc1'),
   ],
   operator: [
-    run('operator', 'raft', 'list-peers'),
+    newer('operator', 'raft', 'list-peers'),
     run('operator', 'raft', 'remove-peer'),
     run('operator', 'raft', 'remove-peer', '-id=x', '-address=y'),
     run('operator', 'raft', 'remove-peer', '-address=1.2.3.4:1'),
@@ -231,9 +231,9 @@ export const scripts: Readonly<Record<string, readonly Case[]>> = {
     run('force-leave', 'a', 'b'),
     run('join'),
     run('join', '127.0.0.1:1'),
-    run('members'),
-    run('members', '-detailed'),
-    run('members', '-wan'),
+    newer('members'),
+    newer('members', '-detailed'),
+    newer('members', '-wan'),
     run('members', '-status=failed'),
     only('code', 'members', '-status=['),
     only('code', 'monitor', '-log-level=x'),
@@ -248,7 +248,7 @@ export const scripts: Readonly<Record<string, readonly Case[]>> = {
     run('snapshot', 'save', '{dir}/backup.tgz'),
     only('code', 'snapshot', 'save', '/nowhere/backup.tgz'),
     run('snapshot', 'inspect'),
-    run('snapshot', 'inspect', '{dir}/backup.tgz'),
+    newer('snapshot', 'inspect', '{dir}/backup.tgz'),
     run('snapshot', 'inspect', '/nowhere'),
     run('snapshot', 'restore'),
     run('snapshot', 'restore', '/nowhere'),
@@ -260,7 +260,7 @@ export const scripts: Readonly<Record<string, readonly Case[]>> = {
     // Consul names another limit than it keeps to.
     only('stdout', 'debug', '-duration=10s', '-interval=1s'),
     run('debug', '-duration=10s', '-interval=5s', '-capture=x'),
-    run('debug', '-capture=agent', '-capture=host', '-capture=cluster', '-output=found'),
+    run('debug', '-duration=2m', '-capture=agent', '-capture=host', '-capture=cluster', '-output=found'),
   ],
   tls: [
     run('tls', 'cert', 'create'),

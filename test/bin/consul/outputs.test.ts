@@ -2,20 +2,25 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
-import { describeRealConsul } from '../../support/real-consul.ts';
+import { consulIsAtLeast, describeRealConsul } from '../../support/real-consul.ts';
 import { scripts } from './cases.ts';
 import { comparable, sameServer, type Program } from './support.ts';
 
-describeRealConsul('called as consul, the program prints and exits as Consul', () => {
+const isCurrent = consulIsAtLeast('1.21');
+const skipped = isCurrent ? '' : ' (skipped: the texts that need Consul 1.21)';
+
+describeRealConsul(`called as consul, the program prints and exits as Consul${skipped}`, () => {
   const place = sameServer();
 
   test.each(Object.entries(scripts))('%s', async (_, commands) => {
     const outcomes = async (program: Program): Promise<readonly unknown[]> => {
       const all: unknown[] = [];
       for (const command of commands) {
+        const compared =
+          command.isNewer === true && !isCurrent ? { ...command, same: 'code' as const } : command;
         all.push({
           $: command.args.join(' '),
-          ...(comparable(await place.run(program, command), command) as object),
+          ...(comparable(await place.run(program, command), compared) as object),
         });
       }
       return all;

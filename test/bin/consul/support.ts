@@ -147,7 +147,7 @@ function withoutEmpty(value: unknown): unknown {
 
 function isEmpty(value: unknown): boolean {
   if (typeof value === 'object' && value !== null) return Object.keys(value).length === 0;
-  return value === null || value === '' || value === '0s' || value === false;
+  return value === null || value === '' || value === '0' || value === '0s' || value === false;
 }
 
 function named(text: string): string {

@@ -29,14 +29,19 @@ export function addKvDelete(parent: Command): void {
       const key = withoutSlash(operands[0] ?? '');
       const index = flags.modifyIndex ?? 0n;
       if (key === '' && flags.recurse !== true) throw new Misuse('Error! Missing KEY argument');
-      if (flags.cas === true && index === 0n) throw new Misuse('Must specify -modify-index with -cas!');
+      if (flags.cas === true && index === 0n)
+        throw new Misuse('Cannot delete a key that does not exist. Provide a -modify-index greater than 0.');
       if (flags.cas !== true && index !== 0n) throw new Misuse('Cannot specify -modify-index without -cas!');
+      if (flags.cas === true && flags.recurse === true)
+        throw new Misuse('Cannot specify both -cas and -recurse!');
       const [query, what, done] =
         flags.recurse === true
           ? [{ recurse: '' }, `prefix ${key}`, `Success! Deleted keys with prefix: ${key}`]
           : [flags.cas === true ? { cas: String(index) } : {}, `key ${key}`, `Success! Deleted key: ${key}`];
       const body = await during(
-        `Error! Did not delete ${what}`,
+        flags.cas === true || flags.recurse === true
+          ? `Error! Did not delete ${what}`
+          : `Error deleting ${what}`,
         api().done('DELETE', keyPath(key), { query }),
       );
       if (body.toString().trim() !== 'true')

@@ -1,9 +1,7 @@
 import type { Command } from 'commander';
 import { renderJson } from '../../../../compat/wire/go-json.ts';
-import { CommandFailure, during } from '../../shared/failure.ts';
-import { jsonOf, keyPath } from '../api.ts';
 import { addConsulCommand, expectOperands } from '../command.ts';
-import { withoutSlash, type KvEntry } from './entry.ts';
+import { readKeys, withoutSlash, type KvEntry } from './entry.ts';
 
 export function addKvExport(parent: Command): void {
   addConsulCommand<object>(parent, 'export', {
@@ -15,14 +13,7 @@ export function addKvExport(parent: Command): void {
     run: async ({ operands, api }) => {
       expectOperands(operands, 1);
       const prefix = withoutSlash(operands[0] ?? '');
-      const { status, body } = await during(
-        'Error querying Consul agent',
-        api().ask('GET', keyPath(prefix), { query: { recurse: '' } }),
-      );
-      if (status !== 200 && status !== 404) {
-        throw new CommandFailure(`Error querying Consul agent: Unexpected response code: ${status}`);
-      }
-      const entries = status === 404 ? [] : jsonOf<readonly KvEntry[]>(body);
+      const entries = await readKeys<KvEntry>(api(), prefix, { recurse: '' });
       const exported = entries.map(({ Key, Flags, Value }) => ({
         key: Key,
         flags: Flags,

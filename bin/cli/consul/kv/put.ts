@@ -1,11 +1,10 @@
 import type { Command } from 'commander';
 import { decodeGoBase64 } from '../../../../compat/wire/go-base64.ts';
-import { CommandFailure, Misuse, during } from '../../shared/failure.ts';
+import { CommandFailure, Misuse, during, warnNoEffect } from '../../shared/failure.ts';
 import { boolFlag, textFlag, uintFlag } from '../../shared/flags.ts';
-import { keyPath } from '../api.ts';
 import { addConsulCommand } from '../command.ts';
 import { readDataSource } from '../data-source.ts';
-import { withoutSlash } from './entry.ts';
+import { withoutSlash, writeKey } from './entry.ts';
 
 interface PutFlags {
   readonly acquire?: boolean;
@@ -27,7 +26,7 @@ export function addKvPut(parent: Command): void {
     flags: [
       boolFlag('acquire', 'Lock the key for -session.'),
       boolFlag('base64', 'DATA is in base64.'),
-      boolFlag('cas', 'Write only if the key still has -modify-index.'),
+      boolFlag('cas', 'Write only if the key still has -modify-index; with 0, only if it does not exist.'),
       uintFlag('flags', 'number', 'A number to keep with the value, for whoever reads it.'),
       uintFlag('modify-index', 'index', 'For -cas.'),
       boolFlag('release', 'Release the lock that -session holds.'),
@@ -42,14 +41,13 @@ export function addKvPut(parent: Command): void {
       const key = withoutSlash(operands[0] ?? '');
       const value = valueOf(operands[1] ?? '', flags.base64 === true);
       const way = wayOf(flags);
-      const body = await during(
-        'Error! Failed writing data',
-        api().done('PUT', keyPath(key), {
-          query: { ...way.query, ...(flags.flags === undefined ? {} : { flags: String(flags.flags) }) },
-          body: value,
-        }),
+      warnOfUnused(flags);
+      const query = { ...way.query, ...(flags.flags === undefined ? {} : { flags: String(flags.flags) }) };
+      const isWritten = await during(
+        flags.cas === true ? `Error! Did not write to ${key}` : 'Error! Failed writing data',
+        writeKey(api(), operands[0] ?? '', query, value),
       );
-      if (body.toString().trim() !== 'true') throw new CommandFailure(way.refused(key));
+      if (!isWritten) throw new CommandFailure(way.refused(key));
       return { text: way.done(key), json: true };
     },
   });
@@ -61,8 +59,17 @@ interface Way {
   refused(key: string): string;
 }
 
-function wayOf({ acquire, cas, modifyIndex, release, session }: PutFlags): Way {
-  if (cas === true && (modifyIndex ?? 0n) === 0n) throw new Misuse('Must specify -modify-index with -cas!');
+/** Of -cas, -acquire and -release the first counts, as in Consul. */
+function warnOfUnused({ acquire, cas, modifyIndex, release, session }: PutFlags): void {
+  if (modifyIndex !== undefined && cas !== true) warnNoEffect('-modify-index', 'it needs -cas');
+  if (session !== undefined && acquire !== true && release !== true)
+    warnNoEffect('-session', 'it needs -acquire or -release');
+  if (acquire === true && cas === true) warnNoEffect('-acquire', '-cas is given too');
+  if (release === true && (cas === true || acquire === true))
+    warnNoEffect('-release', `${cas === true ? '-cas' : '-acquire'} is given too`);
+}
+
+function wayOf({ acquire, cas, modifyIndex = 0n, release, session }: PutFlags): Way {
   if ((acquire === true || release === true) && (session ?? '') === '') {
     throw new Misuse('Error! Missing -session (required with -acquire and -release)');
   }
@@ -70,7 +77,8 @@ function wayOf({ acquire, cas, modifyIndex, release, session }: PutFlags): Way {
     return {
       query: { cas: String(modifyIndex) },
       done: (key) => `Success! Data written to: ${key}`,
-      refused: (key) => `Error! Did not write to ${key}: CAS failed`,
+      refused: (key) =>
+        `Error! Did not write to ${key}: ${modifyIndex === 0n ? 'CAS performed with index=0 and key already exists.' : 'CAS failed'}`,
     };
   }
   if (acquire === true) {

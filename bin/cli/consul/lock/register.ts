@@ -1,13 +1,14 @@
 import { setTimeout } from 'node:timers/promises';
 import type { Command } from 'commander';
-import { CommandFailure, Misuse, during } from '../../shared/failure.ts';
-import { boolFlag, durationFlag, intFlag, textFlag } from '../../shared/flags.ts';
+import { CommandFailure, Misuse, during, warnNoEffect } from '../../shared/failure.ts';
+import { boolFlag, durationFlag, intFlag, textFlag, type Format } from '../../shared/flags.ts';
 import { startChild, type Child } from '../child.ts';
 import { addConsulCommand } from '../command.ts';
 import type { Lock } from './holding.ts';
 
 interface LockFlags {
   readonly childExitCode?: boolean;
+  readonly format: Format;
   readonly monitorRetry: number;
   readonly n: number;
   readonly name?: string;
@@ -57,9 +58,10 @@ Exit codes: 0 the command was run; 1 it was not; 2 it failed, with -child-exit-c
       if (flags.monitorRetry < 0) throw new Misuse("Number for 'monitor-retry' must be >= 0");
       const waitMsMax = flags.try ?? flags.timeout;
       if (waitMsMax !== undefined && waitMsMax < 0) throw new Misuse('Timeout must be positive');
+      if (flags.format === 'json') warnNoEffect('-format', 'the output is that of the command');
       const options = {
         prefix: prefix.replaceAll(/^\/|\/$/g, ''),
-        sessionName: flags.name || `Consul lock for '${command.join(' ')}' at '${prefix}'`,
+        sessionName: flags.name || `Consul lock for '${command.join(' ')}' at '${prefix.replace(/^\//, '')}'`,
         monitorRetries: flags.monitorRetry,
       };
       const lock =

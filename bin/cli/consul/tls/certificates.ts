@@ -41,13 +41,21 @@ const curve = { name: 'ECDSA', namedCurve: 'P-256' } as const;
 const signingAlgorithm = { name: 'ECDSA', hash: 'SHA-256' } as const;
 const dayMs = 86_400_000;
 
-/** A CA that signs itself. `permitted`: the only names that it may sign for; undefined: any. */
-export async function createCa(days: number, permitted: readonly string[] | undefined): Promise<Pair> {
+export interface CaOptions {
+  readonly name: string | undefined;
+  readonly uri: string | undefined;
+  readonly days: number;
+  /** The only names that it may sign for; undefined: any. */
+  readonly permitted: readonly string[] | undefined;
+}
+
+/** A CA that signs itself. */
+export async function createCa({ name, uri, days, permitted }: CaOptions): Promise<Pair> {
   const keys = await newKeys();
   const serialNumber = newSerialNumber();
   const certificate = await X509CertificateGenerator.createSelfSigned({
     serialNumber,
-    name: `CN=Grapevine CA ${serialNumber}, O=Grapevine`,
+    name: [{ CN: [name ?? `Grapevine CA ${serialNumber}`] }, { O: ['Grapevine'] }],
     ...validFor(days),
     keys,
     signingAlgorithm,
@@ -59,6 +67,7 @@ export async function createCa(days: number, permitted: readonly string[] | unde
       ),
       await SubjectKeyIdentifierExtension.create(keys.publicKey),
       await AuthorityKeyIdentifierExtension.create(keys.publicKey),
+      ...(uri === undefined ? [] : [new SubjectAlternativeNameExtension([{ type: 'url', value: uri }])]),
       ...(permitted === undefined ? [] : [permitNames(permitted)]),
     ],
   });
@@ -74,7 +83,7 @@ export async function createLeaf(ca: Pair, options: LeafOptions): Promise<Pair> 
   const certificate = await X509CertificateGenerator.create({
     serialNumber: newSerialNumber(),
     subject: `CN=${options.name}`,
-    issuer: issuer.subject,
+    issuer: issuer.subjectName,
     ...validFor(options.days),
     publicKey: keys.publicKey,
     signingKey,

@@ -1,6 +1,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { isIP } from 'node:net';
 import type { Command } from 'commander';
-import { CommandFailure, Misuse } from '../../shared/failure.ts';
+import { CommandFailure, Misuse, warnNoEffect } from '../../shared/failure.ts';
 import { fileProblem } from '../../shared/file-problem.ts';
 import { boolFlag, intFlag, listFlag, textFlag } from '../../shared/flags.ts';
 import { addConsulCommand, addGroup } from '../command.ts';
@@ -8,6 +9,8 @@ import type { LeafOptions, Pair } from './certificates.ts';
 
 interface CaFlags {
   readonly additionalNameConstraint?: readonly string[];
+  readonly clusterId?: string;
+  readonly commonName?: string;
   readonly days: number;
   readonly domain: string;
   readonly nameConstraint?: boolean;
@@ -40,6 +43,8 @@ export function registerTls(program: Command): void {
         'name',
         'With -name-constraint: a further name that it may sign for.',
       ),
+      textFlag('cluster-id', 'id', 'Give it the URI spiffe://ID.DOMAIN.'),
+      textFlag('common-name', 'name', 'Its name. Default: Grapevine CA and its serial number.'),
       intFlag('days', 'days', 'How long it is valid.').default(1825),
       textFlag('domain', 'domain', "The domain of the fleet's DNS.").default('consul'),
       boolFlag('name-constraint', 'Let it sign for names below the domain and for localhost only.'),
@@ -50,7 +55,16 @@ export function registerTls(program: Command): void {
       if (taken !== undefined) throw new CommandFailure(`${taken} already exists.`);
       const permitted = [...(flags.additionalNameConstraint ?? []), flags.domain, 'localhost'];
       const { createCa } = await import('./certificates.ts');
-      save(files, await createCa(flags.days, flags.nameConstraint === true ? permitted : undefined), say);
+      if (flags.additionalNameConstraint !== undefined && flags.nameConstraint !== true) {
+        warnNoEffect('-additional-name-constraint', 'it needs -name-constraint');
+      }
+      const pair = await createCa({
+        name: flags.commonName || undefined,
+        uri: flags.clusterId ? `spiffe://${flags.clusterId}.${flags.domain}`.toLowerCase() : undefined,
+        days: flags.days,
+        permitted: flags.nameConstraint === true ? permitted : undefined,
+      });
+      save(files, pair, say);
       return { json: { Certificate: files[0], Key: files[1] } };
     },
   });
@@ -78,17 +92,18 @@ export function registerTls(program: Command): void {
       const [kind] = kinds;
       if (kind === undefined || kinds.length > 1)
         throw new Misuse('Please provide either -server, -client, or -cli');
-      if (flags.node !== undefined && kind !== 'server') throw new Misuse('-node requires -server');
-      if (kind === 'server') say(warning);
+      if (flags.node && kind !== 'server') throw new Misuse('-node requires -server');
+      const options = leafOptions(kind, flags);
       const caFiles = [
-        flags.ca ?? `${flags.domain}-agent-ca.pem`,
-        flags.key ?? `${flags.domain}-agent-ca-key.pem`,
+        (flags.ca ?? '#DOMAIN#-agent-ca.pem').replace('#DOMAIN#', flags.domain),
+        (flags.key ?? '#DOMAIN#-agent-ca-key.pem').replace('#DOMAIN#', flags.domain),
       ] as const;
       const authority = { certificate: read('CA', caFiles[0]), key: read('CA key', caFiles[1]) };
+      if (kind === 'server') say(warning);
       say(`==> Using ${caFiles[0]} and ${caFiles[1]}`);
       const { createLeaf } = await import('./certificates.ts');
       const files = freeFiles(`${flags.dc}-${kind}-${flags.domain}`);
-      save(files, await createLeaf(authority, leafOptions(kind, flags)), say);
+      save(files, await createLeaf(authority, options), say);
       return { json: { Certificate: files[0], Key: files[1] } };
     },
   });
@@ -101,18 +116,21 @@ const warning = `==> WARNING: Server Certificates grants authority to become a
 
 function leafOptions(kind: 'server' | 'client' | 'cli', flags: CertificateFlags): LeafOptions {
   const name = `${kind}.${flags.dc}.${flags.domain}`;
+  const [names, addresses] = [trimmed(flags.additionalDnsname), trimmed(flags.additionalIpaddress)];
+  const wrong = addresses.find((address) => isIP(address) === 0);
+  if (wrong !== undefined)
+    throw new Misuse(`-additional-ipaddress: ${JSON.stringify(wrong)} is not an IP address`);
   return {
     name,
-    dnsNames: [
-      ...(flags.additionalDnsname ?? []),
-      ...(flags.node === undefined ? [] : [`${flags.node}.${name}`]),
-      name,
-      'localhost',
-    ],
-    addresses: [...(flags.additionalIpaddress ?? []), ...(kind === 'cli' ? [] : ['127.0.0.1'])],
+    dnsNames: [...names, ...(flags.node ? [`${flags.node}.${name}`] : []), name, 'localhost'],
+    addresses: [...addresses, ...(kind === 'cli' ? [] : ['127.0.0.1'])],
     days: flags.days,
     usages: kind === 'cli' ? [] : ['server', 'client'],
   };
+}
+
+function trimmed(values: readonly string[] = []): readonly string[] {
+  return values.map((value) => value.trim()).filter((value) => value !== '');
 }
 
 function read(what: string, path: string): string {

@@ -2,8 +2,8 @@ import { setTimeout } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { renderJson, type JsonValue } from '../../../../compat/wire/go-json.ts';
 import { CommandFailure, Misuse, during } from '../../shared/failure.ts';
-import { boolFlag, listFlag, textFlag } from '../../shared/flags.ts';
-import { jsonOf, type Api } from '../api.ts';
+import { boolFlag, boolTextFlag, listFlag, textFlag } from '../../shared/flags.ts';
+import { jsonOf, unexpected, type Api } from '../api.ts';
 import { startChild, type Child } from '../child.ts';
 import { addConsulCommand } from '../command.ts';
 import { viewOf, watchTypes, type View, type WatchFlags } from './views.ts';
@@ -17,9 +17,10 @@ export function registerWatch(program: Command): void {
     operands: '[COMMAND...]',
     asks: 'datacenter',
     flags: [
+      textFlag('filter', 'expression', 'For -type=services, nodes, service and checks: only what matches.'),
       textFlag('key', 'key', 'For -type=key.'),
       textFlag('name', 'name', 'For -type=event: only events of this name.'),
-      boolFlag('passingonly', 'For -type=service: only healthy instances.'),
+      boolTextFlag('passingonly', 'For -type=service: only healthy instances.'),
       textFlag('prefix', 'prefix', 'For -type=keyprefix.'),
       textFlag('service', 'name', 'For -type=service and -type=checks.'),
       boolFlag('shell', 'Hand the command to a shell. On unless turned off.'),
@@ -37,7 +38,7 @@ Exit codes: 0 printed, or ended by a signal; 1 the command failed, or there was 
       if ((flags.type ?? '') === '') throw new Misuse('Watch type must be specified');
       const view = viewOf(flags);
       const api = open();
-      await during('Error querying Consul agent', api.json('GET', '/v1/agent/self'));
+      await during('Error querying Consul agent', api.json('GET', '/v1/status/leader'));
       const changes = new Changes(api, view);
       if (operands.length === 0) {
         console.log(renderJson((await changes.next()).data, 4));
@@ -122,7 +123,7 @@ class Changes {
       signal: this.#ended.signal,
     });
     if (status !== 200 && status !== 404) {
-      throw new CommandFailure(`Unexpected response code: ${status} (${body.toString()})`);
+      throw unexpected(status, body);
     }
     const index = String(headers['x-consul-index'] ?? '0');
     if (index === this.#index) return undefined;

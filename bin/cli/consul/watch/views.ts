@@ -2,12 +2,14 @@ import { Misuse } from '../../shared/failure.ts';
 import type { JsonObject, JsonValue } from '../../../../compat/wire/go-json.ts';
 
 export interface WatchFlags {
+  readonly filter?: string;
   readonly key?: string;
   readonly name?: string;
   readonly passingonly?: boolean;
   readonly prefix?: string;
   readonly service?: string;
   readonly shell?: boolean;
+  readonly stale?: boolean;
   readonly state?: string;
   readonly tag?: readonly string[];
   readonly type?: string;
@@ -24,7 +26,30 @@ export interface View {
 export function viewOf(flags: WatchFlags): View {
   const make = Object.hasOwn(views, flags.type ?? '') ? views[flags.type ?? ''] : undefined;
   if (make === undefined) throw new Misuse(`Unsupported watch type: ${flags.type}`);
-  return make(flags);
+  const view = make(flags);
+  const unused = Object.entries(typesOfFlag).filter(
+    ([name, types]) => isGiven(flags, name) && !types.includes(flags.type ?? ''),
+  );
+  if (unused.length > 0) throw new Misuse(`Invalid parameters: [${unused.map(([name]) => name).join(' ')}]`);
+  return { ...view, query: { ...view.query, filter: flags.filter || undefined } };
+}
+
+/** The types of watches that take each flag. */
+const typesOfFlag: Readonly<Record<string, readonly string[]>> = {
+  filter: ['services', 'nodes', 'service', 'checks'],
+  key: ['key'],
+  name: ['event'],
+  passingonly: ['service'],
+  prefix: ['keyprefix'],
+  service: ['service', 'checks'],
+  stale: ['key', 'keyprefix', 'services', 'nodes', 'service', 'checks'],
+  state: ['checks'],
+  tag: ['service'],
+};
+
+function isGiven(flags: WatchFlags, name: string): boolean {
+  const value = flags[name as keyof WatchFlags];
+  return name === 'passingonly' ? value !== undefined : Boolean(value);
 }
 
 export const watchTypes = ['key', 'keyprefix', 'services', 'nodes', 'service', 'checks', 'event'];

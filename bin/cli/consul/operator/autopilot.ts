@@ -1,69 +1,34 @@
 import type { Command, Option } from 'commander';
-import { CommandFailure, Misuse, during } from '../shared/failure.ts';
-import { boolFlag, textFlag, uintFlag } from '../shared/flags.ts';
-import { columns } from '../shared/table.ts';
-import { addConsulCommand, addGroup } from './command.ts';
-
-interface RaftServer {
-  readonly ID: string;
-  readonly Node: string;
-  readonly Address: string;
-  readonly Leader: boolean;
-  readonly Voter: boolean;
-  readonly ProtocolVersion: string;
-}
+import { CommandFailure, during } from '../../shared/failure.ts';
+import { boolFlag, textFlag, uintFlag } from '../../shared/flags.ts';
+import { addConsulCommand, addGroup } from '../command.ts';
 
 type Autopilot = Readonly<Record<string, unknown>>;
 
-export function registerOperator(program: Command): void {
-  const operator = addGroup(
-    program,
-    'operator',
-    "Show what Consul's operators look at",
-    'A fleet has no Raft: its gateways show as the peers, the owner of the root zone as their leader.',
-  );
-  const raft = addGroup(operator, 'raft', 'List the servers');
-  addConsulCommand<object>(raft, 'list-peers', {
-    summary: 'List the servers',
-    description: 'Lists the servers, and which of them leads.',
-    asks: 'datacenter',
-    run: async ({ api }) => {
-      const answer = await during(
-        'Error getting peers: Failed to retrieve raft configuration',
-        api().json<{ readonly Servers: readonly RaftServer[] }>('GET', '/v1/operator/raft/configuration'),
-      );
-      const rows = answer.Servers.map(({ Node, ID, Address, Leader, Voter, ProtocolVersion }) => [
-        Node,
-        ID,
-        Address,
-        Leader ? 'leader' : 'follower',
-        String(Voter),
-        ProtocolVersion,
-      ]);
-      const head = ['Node', 'ID', 'Address', 'State', 'Voter', 'RaftProtocol'];
-      return { text: columns([head, ...rows]), json: answer };
-    },
-  });
-  addConsulCommand<{ readonly address?: string; readonly id?: string }>(raft, 'remove-peer', {
-    summary: 'Remove a server that is gone',
-    description: 'Removes a Consul server from its Raft peers. A gateway refuses: use `force-leave` there.',
-    asks: 'datacenter',
-    flags: [textFlag('address', 'host:port', 'Address of the server.'), textFlag('id', 'id', 'Its id.')],
-    run: async ({ flags: { address = '', id = '' }, api }) => {
-      if (address === '' && id === '') {
-        throw new Misuse('Error removing peer: an address or id is required for the peer to remove');
-      }
-      if (address !== '' && id !== '') {
-        throw new Misuse('Error removing peer: cannot give both an address and id');
-      }
-      await during(
-        'Error removing peer',
-        api().done('DELETE', '/v1/operator/raft/peer', { query: address === '' ? { id } : { address } }),
-      );
-      const named = address === '' ? `id ${JSON.stringify(id)}` : `address ${JSON.stringify(address)}`;
-      return { text: `Removed peer with ${named}`, json: true };
-    },
-  });
+interface State {
+  readonly Healthy: boolean;
+  readonly FailureTolerance: number;
+  readonly OptimisticFailureTolerance?: number;
+  readonly Leader: string;
+  readonly Voters: readonly string[] | null;
+  readonly Servers: Readonly<Record<string, Server>> | null;
+}
+
+interface Server {
+  readonly Name: string;
+  readonly Address: string;
+  readonly Version: string;
+  readonly Status: string;
+  readonly NodeType: string;
+  readonly NodeStatus: string;
+  readonly Healthy: boolean;
+  readonly LastContact: string;
+  readonly LastTerm: number;
+  readonly LastIndex: number | bigint;
+  readonly Meta?: Readonly<Record<string, string>> | null;
+}
+
+export function addAutopilot(operator: Command): void {
   const autopilot = addGroup(operator, 'autopilot', 'Show and change how dead servers are removed');
   addConsulCommand<object>(autopilot, 'get-config', {
     summary: 'Show the settings',
@@ -78,6 +43,18 @@ export function registerOperator(program: Command): void {
         text: settings.map(({ field }) => `${field} = ${shown(config[field])}`).join('\n'),
         json: config,
       };
+    },
+  });
+  addConsulCommand<object>(autopilot, 'state', {
+    summary: 'Show the health of the servers',
+    description: 'Shows the health of each server, and how many of them may fail.',
+    asks: 'datacenter',
+    run: async ({ api }) => {
+      const state = await during(
+        'Error querying Autopilot state',
+        api().json<State>('GET', '/v1/operator/autopilot/state'),
+      );
+      return { text: stateText(state), json: state };
     },
   });
   addConsulCommand<Autopilot>(autopilot, 'set-config', {
@@ -144,4 +121,55 @@ const settings: readonly { readonly field: string; flag: () => Option }[] = [
 
 function shown(value: unknown): string {
   return typeof value === 'string' && !/^\d/.test(value) ? JSON.stringify(value) : String(value);
+}
+
+function stateText(state: State): string {
+  return [
+    ...labelled('', 30, {
+      Healthy: state.Healthy,
+      'Failure Tolerance': state.FailureTolerance,
+      'Optimistic Failure Tolerance': state.OptimisticFailureTolerance ?? 0,
+      Leader: state.Leader,
+    }),
+    'Voters:',
+    ...(state.Voters ?? []).map((id) => `   ${id}`),
+    'Servers:',
+    ...byName(state.Servers).flatMap(([id, server]) => [`   ${id}`, ...serverLines(server)]),
+    '',
+  ].join('\n');
+}
+
+function serverLines(server: Server): readonly string[] {
+  const meta = byName(server.Meta).map(
+    ([name, value]) => `         ${JSON.stringify(name)}: ${JSON.stringify(value)}`,
+  );
+  return [
+    ...labelled('      ', 17, {
+      Name: server.Name,
+      Address: server.Address,
+      Version: server.Version,
+      Status: server.Status,
+      'Node Type': server.NodeType,
+      'Node Status': server.NodeStatus,
+      Healthy: server.Healthy,
+      'Last Contact': server.LastContact,
+      'Last Term': server.LastTerm,
+      'Last Index': server.LastIndex,
+    }),
+    ...(meta.length === 0 ? [] : ['      Meta', ...meta]),
+  ];
+}
+
+function labelled(
+  indent: string,
+  width: number,
+  values: Readonly<Record<string, string | number | bigint | boolean>>,
+): readonly string[] {
+  return Object.entries(values).map(([label, value]) => `${indent}${`${label}:`.padEnd(width)}${value}`);
+}
+
+function byName<T>(
+  values: Readonly<Record<string, T>> | null | undefined,
+): readonly (readonly [string, T])[] {
+  return Object.entries(values ?? {}).toSorted(([a], [b]) => (a < b ? -1 : 1));
 }
