@@ -64,7 +64,6 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   acl_token: ['Older spelling of `acl.tokens.default`.', ''],
   acl_ttl: ['Older spelling of `acl.token_ttl`.', ''],
   data_dir: ['Directory of the database. Only one gateway may use it.', 'required, except in dev mode'],
-  disable_host_node_id: ['Without effect: the node id is never made from the host.', '`true`'],
   server: [
     'Needed for `bootstrap`. Every gateway holds all data and shows itself as a server, but only those with this key can ' +
       'read the secrets of tokens (docs/acl.md). Without it a signal to stop ' +
@@ -162,8 +161,6 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'ports.dns': ['DNS, over UDP and TCP.', '`8600`'],
   'ports.http': ['HTTP.', '`8500`'],
   'ports.https': ['HTTPS, which needs a certificate. HTTP/1.1 only.', '`-1`'],
-  'ports.grpc': ['Without effect, since there is no service mesh.', '`-1`; `8502` in dev mode'],
-  'ports.grpc_tls': ['As `ports.grpc`.', '`-1`'],
   'ports.serf_lan': [
     'Gossip inside the datacenter, over UDP and TCP. -1: the gateway is alone in its datacenter.',
     '`8301`',
@@ -179,15 +176,9 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'http_config.block_endpoints': ['Prefixes of paths that are answered with 403.', ''],
   'http_config.allow_write_http_from': ['Networks that may use other methods than GET.', 'all'],
   'http_config.response_headers': ['Headers of every answer.', ''],
-  'http_config.use_cache': ['Without effect: cached results are never out of date.', '`true`'],
   'http_config.max_header_bytes': ['Largest headers of a request, in bytes.', '`1048576`'],
   default_query_time: ['How long a blocking query without `wait` waits.', '`5m`'],
   max_query_time: ['How long a blocking query may wait.', '`10m`'],
-  discovery_max_stale: [
-    'Reads of the catalog in the default mode are answered by the owners if this replica is older than that. 0: never.',
-    '`0s`',
-  ],
-  enable_debug: ['Without effect: there are no `/debug/pprof` endpoints.', '`false`; `true` in dev mode'],
   ui: [
     'Serve the live page of a migration also where no `migration.source` is configured.',
     '`false`; `true` in dev mode',
@@ -257,7 +248,8 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   retry_join: [
     'Gateways to join, tried until one is reached, and again whenever this gateway finds itself alone. Names are resolved ' +
       'each time, to all their addresses. `provider=aws`, `azure`, `gce` and `k8s` with the arguments that Consul takes ask the ' +
-      'cloud, `exec=PROGRAM` asks a program that prints addresses.',
+      'cloud (EC2, or ECS with `service=ecs`; Azure also with credentials in `ARM_*` or `AZURE_*`, certificates as PEM). ' +
+      '`exec=PROGRAM` asks a program that prints addresses. Another provider is skipped with a warning, or refused if no entry is left.',
     '',
   ],
   retry_join_wan: ['As `retry_join`, for other datacenters.', ''],
@@ -300,7 +292,11 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     '`false`',
   ],
   enable_local_script_checks: ['Allow checks that run commands, in the configuration only.', '`false`'],
-  enable_agent_tls_for_checks: ["Checks show this gateway's certificate.", '`false`'],
+  enable_agent_tls_for_checks: [
+    'Checks over TLS (HTTP, TCP, gRPC, H2PING) trust `ca_file` and `ca_path` instead of the authorities of the machine, and ' +
+      'show `cert_file`. The files are those of `tls.internal_rpc`, else of `tls.defaults`; a reload reads them again.',
+    '`false`',
+  ],
   check_update_interval: [
     'How long a new output of a check may wait to be published while its status is the same.',
     '`5m`',
@@ -312,9 +308,6 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     '',
   ],
   session_ttl_min: ['Shortest TTL of a session.', "Consul's 10 s"],
-  disable_remote_exec: ['Without effect: `consul exec` runs nothing here.', '`true`'],
-  disable_anonymous_signature: ['Without effect: a gateway reports to nobody.', ''],
-  disable_update_check: ['Without effect: a gateway does not look for newer versions.', ''],
 
   log_level: ['Least level of what is logged.', '`INFO`; `DEBUG` in dev mode'],
   log_json: ['Log lines are JSON.', '`false`'],
@@ -331,7 +324,10 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   enable_syslog: ['Lines of the log go to syslog, too, from the program name `consul`.', '`false`'],
   syslog_facility: ['The facility under which they go there.', '`LOCAL0`'],
   pid_file: ['File with the process id. It is removed at the end.', ''],
-  auto_reload_config: ['Reload when a configuration file changes. For now, send SIGHUP.', '`false`'],
+  auto_reload_config: [
+    'Reload within two seconds when a configuration file, a certificate or its key changes.',
+    '`false`',
+  ],
   'telemetry.statsd_address': [
     'Metrics are sent there as they happen, over UDP: [metrics.md](metrics.md#collectors).',
     '',

@@ -1,7 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { agentOptions, flagKeys } from '../bin/cli/agent/agent-flags.ts';
 import { fragmentSchema } from '../compat/config/config-schema.ts';
-import { unimplementedKeys } from '../compat/config/unimplemented-keys.ts';
 import { reloadableKeys } from '../compat/config/reload.ts';
 import { keysOf, type ConfigKey } from '../compat/config/schema-keys.ts';
 import { shapeOf } from '../compat/config/schema-kinds.ts';
@@ -26,7 +25,7 @@ const keys = keysOf(fragmentSchema);
 const meant = keys.filter(({ ignored }) => !ignored);
 const problems = [
   ...meant.filter(({ name }) => keyTexts[name] === undefined).map(({ name }) => `${name} has no text`),
-  ...[...Object.keys(keyTexts), ...unimplementedKeys]
+  ...Object.keys(keyTexts)
     .filter((name) => !meant.some((key) => key.name === name))
     .map((name) => `${name} is not a key with an effect`),
 ];
@@ -37,11 +36,7 @@ function isReloaded(name: string): boolean {
 
 function row({ name, kind }: ConfigKey): string {
   const [meaning, byDefault] = keyTexts[name] ?? ['', ''];
-  const marks = [
-    ...(isReloaded(name) ? ['reload'] : []),
-    ...(unimplementedKeys.includes(name) ? ['**later**'] : []),
-  ];
-  return `| \`${name}\` | ${kind.replaceAll('|', '\\|')} | ${byDefault} | ${meaning} | ${marks.join(', ')} |`;
+  return `| \`${name}\` | ${kind.replaceAll('|', '\\|')} | ${byDefault} | ${meaning} | ${isReloaded(name) ? 'reload' : ''} |`;
 }
 
 const flagRows = agentOptions().map((option) => {
@@ -65,7 +60,10 @@ gateway, and names the keys that have no effect.
   \`.json\` and \`.hcl\` files are read, in the order of their names.
 - **JSON and HCL.** Consul's files are HCL 1, which the maintained npm packages for HCL do not read. The parser in
   \`compat/config/hcl.ts\` reads the part of HCL 1 that Consul's files use. There is no interpolation, as in Consul.
-- **Durations** are written as in Go (\`10s\`, \`1h30m\`). Addresses may be go-sockaddr templates (\`{{ GetPrivateIP }}\`).
+- **Durations** are written as in Go (\`10s\`, \`1h30m\`).
+- **Addresses** may be go-sockaddr templates (\`{{ GetPrivateIP }}\`), with all its functions and with Go's \`if\`, \`with\`,
+  \`range\` and variables. They see only interfaces that are up and have a carrier. \`printf\` takes no widths, and Go's functions
+  for HTML, JavaScript and URLs are missing. Except in \`bind_addr\`, a template without a result counts as unset, with a warning.
 - **Dev mode** (\`-dev\`): the gateway listens on 127.0.0.1, keeps everything in memory, founds the datacenter, and logs at
   level DEBUG. The table names other defaults that change.
 
@@ -80,6 +78,9 @@ gateway, and names the keys that have no effect.
 - \`acl.enabled = true\` has to stand at every gateway before the first token is made (docs/acl.md).
 - After SIGINT or SIGTERM the exit code is 0, where it is 1 for a server of Consul 1.8.7. A second signal ends the gateway at
   once, with 1.
+- A service with \`connect.sidecar_service\` is registered without the sidecar, with a warning.
+- \`auto_encrypt\` and \`auto_config\` deliver nothing. A client with one of them is refused if no API would listen, or if ACLs
+  would be off without \`auto_config\`. Otherwise it starts with a warning.
 - TLS older than 1.2 is refused, and HTTPS serves HTTP/1.1 only.
 
 ## Reload
@@ -90,8 +91,7 @@ If anything is wrong, the running configuration stays, and the log says why.
 
 ## Keys
 
-${meant.length} keys have an effect. Those under \`grapevine\` and \`migration\` are not Consul's. **later**: the key is checked and
-shown, and has no effect yet; the log says so.
+${meant.length} keys have an effect. Those under \`grapevine\` and \`migration\` are not Consul's.
 
 | key | kind | default | meaning | |
 | --- | --- | --- | --- | --- |
@@ -124,7 +124,7 @@ zone.
 
 ## Accepted and ignored
 
-These keys are about Raft, the service mesh, ACLs or licences, and have no effect here. The log names them once.
+These keys have no effect here; most are about Raft, the service mesh or licences. \`validate\` and the log name them.
 
 ${keys
   .filter(({ ignored }) => ignored)

@@ -1,7 +1,7 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { flushCompileCache } from 'node:module';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
-import { unimplementedKeys } from '../../compat/config/unimplemented-keys.ts';
+import { fingerprint, watchedPaths, watchFiles } from '../../compat/config/watch-files.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { Logging, type Log } from '../../src/io/host/logging.ts';
 import { collectOrphans } from '../../src/io/host/orphans.ts';
@@ -35,8 +35,9 @@ async function run(config: AgentConfig): Promise<number> {
       'these configuration keys have no meaning here and are ignored',
     );
   }
-  const later = unimplementedKeys.filter((key) => isGiven(config.given, key));
-  if (later.length > 0) log.warn({ keys: later.join(', ') }, 'these configuration keys have no effect yet');
+  // Before the start, so that a change during it is noticed.
+  const filesAtStart = config.autoReloadConfig ? await fingerprint(watchedPaths(config)) : undefined;
+  const watching = new AbortController();
   const manager = await openServiceManager(process.env, (why) =>
     log.warn({ why }, 'NOTIFY_SOCKET cannot be told how the gateway does'),
   );
@@ -57,6 +58,7 @@ async function run(config: AgentConfig): Promise<number> {
     if (stopping !== undefined) return finish(1);
     stopping = why;
     log.info({ why }, 'stopping');
+    watching.abort();
     manager.stopping();
     // While it starts there is nothing to stop yet: that is seen to once it runs.
     if (gateway !== undefined) void gateway.stop(leaves(why)).then(() => finish(0));
@@ -68,11 +70,12 @@ async function run(config: AgentConfig): Promise<number> {
     why === leaveRequested;
   process.on('SIGINT', () => stop('SIGINT'));
   process.on('SIGTERM', () => stop('SIGTERM'));
-  process.on('SIGHUP', () => {
+  const reload = async (): Promise<void> => {
     if (gateway === undefined) return;
     manager.reloading();
-    void gateway.reload().finally(() => manager.ready());
-  });
+    await gateway.reload().finally(() => manager.ready());
+  };
+  process.on('SIGHUP', () => void reload());
   process.on('SIGUSR1', () => process.stderr.write(gateway?.metricsText() ?? ''));
   process.on('uncaughtException', (error) => {
     log.error({ err: error, stack: sourceStack(error) }, 'defect: an error that nobody handled; stopping');
@@ -109,6 +112,8 @@ async function run(config: AgentConfig): Promise<number> {
       );
     }
     manager.ready();
+    if (filesAtStart !== undefined)
+      void watchFiles(watchedPaths(config), filesAtStart, reload, watching.signal);
     // Not at the end alone: by then V8 has forgotten what only a start needs, and a gateway may be killed.
     setTimeout(flushCompileCache, keepCompiledMs).unref();
     saveMemory();
@@ -123,12 +128,6 @@ async function run(config: AgentConfig): Promise<number> {
 const keepCompiledMs = 2000;
 
 const leaveRequested = 'leave requested over HTTP';
-
-function isGiven(given: object, key: string): boolean {
-  let value: unknown = given;
-  for (const name of key.split('.')) value = (value as Readonly<Record<string, unknown>> | undefined)?.[name];
-  return value !== undefined;
-}
 
 function writePidFile(path: string, log: Log): boolean {
   try {

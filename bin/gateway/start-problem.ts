@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { checkWithoutService, readDefinitions } from '../../compat/agent/configured-definitions.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { decideGossip } from '../../compat/config/decide-gossip.ts';
+import { readCheckTls } from '../../compat/config/tls-files.ts';
 import { databaseFile } from '../../src/io/host/data-dir.ts';
 import { keyringFile } from '../../src/io/gossip/keyring-file.ts';
 import { tlsOnReload } from './open-http.ts';
@@ -31,6 +32,8 @@ export function startProblem(config: AgentConfig): string | undefined {
 export async function missingFile(config: AgentConfig): Promise<string | undefined> {
   const tls = await tlsOnReload(config);
   if (!tls.ok) return tls.error;
+  const ofChecks = readCheckTls(config.checks.agentTls);
+  if (!ofChecks.ok) return ofChecks.error;
   try {
     migrationSettings(config);
     return undefined;

@@ -125,7 +125,7 @@ function checksAndServices(config: AgentConfig): JsonObject {
     CheckUpdateInterval: duration(checks.updateIntervalMs),
     Checks: config.checkDefinitions.map(withoutToken),
     DiscardCheckOutput: checks.discardOutput,
-    EnableAgentTLSForChecks: checks.enableAgentTls,
+    EnableAgentTLSForChecks: checks.agentTls !== undefined,
     EnableLocalScriptChecks: checks.enableLocalScriptChecks,
     EnableRemoteScriptChecks: checks.enableScriptChecks,
     Services: config.services.map(withoutToken),

@@ -16,6 +16,7 @@ import { CheckRunner, type CheckRunnerOptions, type CheckUpdate } from '../check
 import type { CheckStatus } from '../checks/thresholds.ts';
 import type { GatewayFacts } from '../routes/context.ts';
 import { notOwnedText } from '../wire/refusal-reply.ts';
+import { readCheckTls } from '../config/tls-files.ts';
 import { catalogAliases } from './alias-source.ts';
 import { catalogDiff, deregisterCommand, registerCommand } from './catalog-diff.ts';
 import { readDefinitions, type DefinitionsConfig } from './configured-definitions.ts';
@@ -110,6 +111,9 @@ export class LocalAgent implements LocalPort {
    * checks. Rejects with a StartupError if a definition is invalid or the node cannot be registered.
    */
   async start(): Promise<void> {
+    const tls = readCheckTls(this.#options.config.checks.agentTls);
+    if (!tls.ok) throw new StartupError(tls.error);
+    this.#runner.agentTls = tls.value;
     const definitions = readDefinitions(this.#options.config);
     if (!definitions.ok) throw new StartupError(definitions.error);
     const orphans = this.#held.load(definitions.value);
@@ -154,6 +158,9 @@ export class LocalAgent implements LocalPort {
     if (!definitions.ok) return { kind: 'refused', status: 500, message: definitions.error };
     const problem = this.#held.missingService(definitions.value);
     if (problem !== undefined) return { kind: 'refused', status: 500, message: problem };
+    const tls = readCheckTls(config.checks.agentTls);
+    if (!tls.ok) return { kind: 'refused', status: 500, message: tls.error };
+    this.#runner.agentTls = tls.value;
     this.#node = ownNode(this.#options.gateway);
     this.#runner.discardOutput = config.checks.discardOutput;
     const { deletes, droppedChecks } = this.#held.applyDefinitions(definitions.value);

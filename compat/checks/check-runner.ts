@@ -2,6 +2,7 @@ import { assert, must } from '../../src/kernel/assert.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { Slots } from '../../src/kernel/slots.ts';
 import { type Nanoseconds, nsPerMs } from '../wire/go-duration.ts';
+import type { TlsFiles } from '../config/tls-files.ts';
 import { type AliasTarget, type AliasView, evaluateAlias } from './alias.ts';
 import { type CheckDefinition, sameDefinition } from './definition.ts';
 import { truncateOutput, outputBytesMaxDefault } from './bounded-output.ts';
@@ -134,6 +135,8 @@ export class CheckRunner {
   #reaping = false;
   /** If true, outputs of new results are dropped. Published outputs stay. */
   discardOutput: boolean;
+  /** `enable_agent_tls_for_checks`: the certificates for the next runs of probes. */
+  agentTls: TlsFiles | undefined;
 
   constructor(options: CheckRunnerOptions) {
     this.#options = options;
@@ -350,7 +353,7 @@ export class CheckRunner {
     this.#draining.set(checkId, drained);
     try {
       await slots.run(async () => {
-        const result = await runSafely(probe, signal);
+        const result = await runSafely(probe, signal, this.agentTls);
         if (!signal.aborted) this.#count(running, result);
         await result.settled;
       }, signal);
@@ -421,9 +424,13 @@ function intervalOf(definition: CheckDefinition): Nanoseconds {
 }
 
 /** Runs a probe. If it throws, which is a bug, the check is critical and shows the error. */
-async function runSafely(probe: Probe, signal: AbortSignal): ReturnType<Probe> {
+async function runSafely(
+  probe: Probe,
+  signal: AbortSignal,
+  agentTls: TlsFiles | undefined,
+): ReturnType<Probe> {
   try {
-    return await probe(signal);
+    return await probe(signal, agentTls);
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
     return { status: 'critical', output: `check failed to run: ${reason}` };

@@ -1,5 +1,7 @@
+import { createSecureContext } from 'node:tls';
 import type { ChannelCredentials, Client, ServiceError } from '@grpc/grpc-js';
 import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
+import type { TlsFiles } from '../config/tls-files.ts';
 import type { CheckDefinition } from './definition.ts';
 import { withHost } from './go-errors.ts';
 import type { Probe, ProbeResult } from './probe.ts';
@@ -18,14 +20,14 @@ export function grpcProbe(definition: CheckDefinition): Probe {
   const slash = definition.grpc.indexOf('/');
   const server = slash < 0 ? definition.grpc : definition.grpc.slice(0, slash);
   const service = slash < 0 ? '' : definition.grpc.slice(slash + 1);
-  return async (signal) => {
+  return async (signal, agentTls) => {
     const [grpc, { default: protobuf }] = await Promise.all([
       import('@grpc/grpc-js'),
       import('protobufjs/minimal.js'),
     ]);
     if (signal.aborted)
       return { status: 'critical', output: goStatus(grpc, grpc.status.CANCELLED, 'canceled') };
-    const client = new grpc.Client(withHost(server), credentialsOf(grpc, definition), {
+    const client = new grpc.Client(withHost(server), credentialsOf(grpc, definition, agentTls), {
       // Every run uses its own connection, without a proxy and without hidden retries.
       'grpc.use_local_subchannel_pool': 1,
       'grpc.enable_http_proxy': 0,
@@ -47,10 +49,16 @@ export function grpcProbe(definition: CheckDefinition): Probe {
   };
 }
 
-function credentialsOf(grpc: Grpc, definition: CheckDefinition): ChannelCredentials {
+function credentialsOf(
+  grpc: Grpc,
+  definition: CheckDefinition,
+  agentTls: TlsFiles | undefined,
+): ChannelCredentials {
   if (!definition.grpcUseTls) return grpc.credentials.createInsecure();
   trustMachineAuthorities();
-  return grpc.credentials.createSsl(null, null, null, { rejectUnauthorized: !definition.tlsSkipVerify });
+  const verify = { rejectUnauthorized: !definition.tlsSkipVerify };
+  if (agentTls === undefined) return grpc.credentials.createSsl(null, null, null, verify);
+  return grpc.credentials.createFromSecureContext(createSecureContext(agentTls), verify);
 }
 
 function ask(

@@ -8,7 +8,7 @@ import { networkTimeoutMs } from './probe-tcp.ts';
 
 /** Passes if the server answers a ping of HTTP/2, over TLS unless the definition says otherwise. */
 export function h2pingProbe(definition: CheckDefinition): Probe {
-  return async (outer) => {
+  return async (outer, agentTls) => {
     const { connect } = await import('node:http2');
     const { h2ping: address, h2pingPlain, tlsServerName, tlsSkipVerify } = definition;
     const target = splitHostPort(address);
@@ -22,6 +22,7 @@ export function h2pingProbe(definition: CheckDefinition): Probe {
         resolve({ status, output });
       };
       const session = connect(`${h2pingPlain ? 'http' : 'https'}://${withHost(address)}`, {
+        ...agentTls,
         ...(tlsServerName || isIP(host) === 0 ? { servername: tlsServerName || host } : {}),
         rejectUnauthorized: !tlsSkipVerify,
       });

@@ -3,6 +3,7 @@ import { connect, isIP } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { createGunzip } from 'node:zlib';
 import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
+import type { TlsFiles } from '../config/tls-files.ts';
 import { startDeadline, type Deadline } from './deadline.ts';
 import type { CheckDefinition } from './definition.ts';
 import { goNetworkError } from './go-errors.ts';
@@ -36,7 +37,7 @@ export function httpProbe(definition: CheckDefinition, outputBytesMax: number): 
     const output = target.problem;
     return () => Promise.resolve({ status: 'critical', output });
   }
-  return async (outer) => {
+  return async (outer, agentTls) => {
     const deadline = startDeadline(outer, networkTimeoutMs(definition));
     try {
       return await follow(
@@ -45,6 +46,7 @@ export function httpProbe(definition: CheckDefinition, outputBytesMax: number): 
         {
           outputBytesMax,
           deadline,
+          agentTls,
         },
       );
     } finally {
@@ -53,14 +55,18 @@ export function httpProbe(definition: CheckDefinition, outputBytesMax: number): 
   };
 }
 
-type Run = { readonly outputBytesMax: number; readonly deadline: Deadline };
+type Run = {
+  readonly outputBytesMax: number;
+  readonly deadline: Deadline;
+  readonly agentTls: TlsFiles | undefined;
+};
 
 async function follow(definition: CheckDefinition, first: Hop, run: Run): Promise<ProbeResult> {
   let hop = first;
   for (let redirects = 0; ; redirects += 1) {
     let response: IncomingMessage;
     try {
-      response = await send(definition, hop, run.deadline.signal);
+      response = await send(definition, hop, run);
     } catch (error) {
       return critical(first.method, shownHref(hop, first, definition), errorText(error, hop, run));
     }
@@ -75,7 +81,11 @@ async function follow(definition: CheckDefinition, first: Hop, run: Run): Promis
   }
 }
 
-function send(definition: CheckDefinition, hop: Hop, signal: AbortSignal): Promise<IncomingMessage> {
+function send(
+  definition: CheckDefinition,
+  hop: Hop,
+  { deadline: { signal }, agentTls }: Run,
+): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
     const isSecure = hop.url.scheme === 'https';
     if (isSecure) trustMachineAuthorities();
@@ -87,7 +97,9 @@ function send(definition: CheckDefinition, hop: Hop, signal: AbortSignal): Promi
       createConnection: () => {
         const place = { ...placeOf(hop.url), lookup: sharedLookup };
         return withLenientAnswers(
-          isSecure ? connectTls({ ...place, ...tlsOptions(definition, place.host) }) : connect(place),
+          isSecure
+            ? connectTls({ ...place, ...agentTls, ...tlsOptions(definition, place.host) })
+            : connect(place),
         );
       },
       signal,

@@ -1,6 +1,7 @@
 import { connect as connectTcp, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
+import type { TlsFiles } from '../config/tls-files.ts';
 import { nsPerMs } from '../wire/go-duration.ts';
 import { startDeadline } from './deadline.ts';
 import type { CheckDefinition } from './definition.ts';
@@ -23,23 +24,18 @@ export function tcpProbe(definition: CheckDefinition): Probe {
     const output = `dial tcp: ${target.problem}`;
     return () => Promise.resolve({ status: 'critical', output });
   }
-  return async (outer) => {
+  return async (outer, agentTls) => {
     const deadline = startDeadline(outer, networkTimeoutMs(definition));
     try {
-      return await connectOnce(definition, target, deadline.signal);
+      return await connectOnce(definition, open(definition, target, agentTls), deadline.signal);
     } finally {
       deadline.dispose();
     }
   };
 }
 
-function connectOnce(
-  definition: CheckDefinition,
-  target: { readonly host: string; readonly port: number },
-  signal: AbortSignal,
-): Promise<ProbeResult> {
+function connectOnce(definition: CheckDefinition, socket: Socket, signal: AbortSignal): Promise<ProbeResult> {
   return new Promise((resolve) => {
-    const socket = open(definition, target);
     const finish = (result: ProbeResult): void => {
       signal.removeEventListener('abort', giveUp);
       socket.destroy();
@@ -59,11 +55,16 @@ function connectOnce(
   });
 }
 
-function open(definition: CheckDefinition, target: { readonly host: string; readonly port: number }): Socket {
+function open(
+  definition: CheckDefinition,
+  target: { readonly host: string; readonly port: number },
+  agentTls: TlsFiles | undefined,
+): Socket {
   if (!definition.tcpUseTls) return connectTcp({ ...target, lookup: sharedLookup });
   trustMachineAuthorities();
   const servername = definition.tlsServerName || (isIP(target.host) === 0 ? target.host : '');
   return connectTls({
+    ...agentTls,
     ...target,
     lookup: sharedLookup,
     servername,

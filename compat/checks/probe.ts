@@ -1,3 +1,4 @@
+import type { TlsFiles } from '../config/tls-files.ts';
 import type { CheckDefinition } from './definition.ts';
 import type { CheckStatus } from './thresholds.ts';
 
@@ -25,9 +26,10 @@ export type ProbeResult = {
 
 /**
  * Runs a check once. Resolves with a result for all expected outcomes, failures and timeouts included. After
- * `signal` aborts it frees its resources, and its result is ignored.
+ * `signal` aborts it frees its resources, and its result is ignored. `agentTls`: what it trusts and shows over TLS, if not
+ * the machine's authorities and nothing.
  */
-export type Probe = (signal: AbortSignal) => Promise<ProbeResult>;
+export type Probe = (signal: AbortSignal, agentTls?: TlsFiles) => Promise<ProbeResult>;
 
 export function isScript(definition: CheckDefinition): boolean {
   return definition.args.length > 0;

@@ -1,10 +1,11 @@
 import { DescribeInstancesCommand, EC2Client, type Instance } from '@aws-sdk/client-ec2';
 import { MetadataService } from '@aws-sdk/ec2-metadata-service';
 import type { CloudArguments } from './arguments.ts';
+import { ecsAddresses } from './aws-ecs.ts';
 
-/** The running instances with this tag. Region and credentials are those of this machine unless given. */
+/** The running instances of EC2, or tasks of ECS, with this tag. Region and credentials are those of this machine unless given. */
 export async function awsAddresses(args: CloudArguments): Promise<readonly string[]> {
-  const { tag_key: key = '', tag_value: value = '', addr_type: kind = 'private_v4', endpoint } = args;
+  const { endpoint } = args;
   const {
     access_key_id: accessKeyId,
     secret_access_key: secretAccessKey,
@@ -17,6 +18,16 @@ export async function awsAddresses(args: CloudArguments): Promise<readonly strin
       ? { credentials: { accessKeyId, secretAccessKey, ...(sessionToken ? { sessionToken } : {}) } }
       : {}),
   });
+  try {
+    return await (args['service'] === 'ecs' ? ecsAddresses(args, client.config) : ec2Addresses(args, client));
+  } finally {
+    client.destroy();
+  }
+}
+
+async function ec2Addresses(args: CloudArguments, client: EC2Client): Promise<readonly string[]> {
+  const { tag_key: key = '', tag_value: value = '' } = args;
+  const kind = args['addr_type'] || 'private_v4';
   const addresses: string[] = [];
   let NextToken: string | undefined;
   do {
@@ -34,12 +45,18 @@ export async function awsAddresses(args: CloudArguments): Promise<readonly strin
     }
     ({ NextToken } = page);
   } while (NextToken);
-  client.destroy();
   return addresses;
 }
 
-function ownRegion(): Promise<string> {
-  return new MetadataService().request('/latest/meta-data/placement/region', {});
+/** A task of ECS may have no access to the metadata of an instance. Its region is part of its ARN. */
+async function ownRegion(): Promise<string> {
+  const ofTask = process.env['ECS_CONTAINER_METADATA_URI_V4'];
+  if (!ofTask) return new MetadataService().request('/latest/meta-data/placement/region', {});
+  const { TaskARN = '' } = (await (await fetch(`${ofTask}/task`)).json()) as { readonly TaskARN?: string };
+  const region = TaskARN.split(':')[3];
+  if (!region)
+    throw new Error(`the ARN of this task names no region: ${JSON.stringify(TaskARN)}; set region=`);
+  return region;
 }
 
 function addressOf(instance: Instance, kind: string): string | undefined {

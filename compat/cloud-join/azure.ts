@@ -1,7 +1,9 @@
 import {
   AzureAuthorityHosts,
+  ClientCertificateCredential,
   ClientSecretCredential,
   ManagedIdentityCredential,
+  UsernamePasswordCredential,
   type TokenCredential,
 } from '@azure/identity';
 import type { CloudArguments } from './arguments.ts';
@@ -48,7 +50,8 @@ export async function azureAddresses(
     resource_group: group = '',
     vm_scale_set: scaleSet = '',
   } = args;
-  const subscription = args['subscription_id'] || process.env['ARM_SUBSCRIPTION_ID'];
+  const subscription =
+    args['subscription_id'] || process.env['ARM_SUBSCRIPTION_ID'] || process.env['AZURE_SUBSCRIPTION_ID'];
   if (!subscription) throw new Error('subscription_id is missing');
   const ofAll = 'providers/Microsoft.Network/networkInterfaces?api-version=2024-05-01';
   const ofScaleSet = `resourceGroups/${group}/providers/Microsoft.Compute/virtualMachineScaleSets/${scaleSet}/networkInterfaces?api-version=2018-10-01`;
@@ -70,22 +73,46 @@ export async function azureAddresses(
   return addresses;
 }
 
-function cloudOf({ environment = 'AzurePublicCloud' }: CloudArguments): Cloud {
+function cloudOf(args: CloudArguments): Cloud {
+  const environment = args['environment'] || process.env['AZURE_ENVIRONMENT'] || 'AzurePublicCloud';
   const cloud = clouds[environment.toLowerCase()];
   if (cloud === undefined) throw new Error(`environment cannot be ${JSON.stringify(environment)}`);
   return cloud;
 }
 
-/** The given secret, or else what this machine is known as. */
+/**
+ * In Consul's order: a secret in the arguments or in `ARM_*`; a secret, a certificate or a password in `AZURE_*`; and else the
+ * managed identity of this machine.
+ */
 function credentialOf(args: CloudArguments, { authority }: Cloud): TokenCredential {
-  const tenant = args['tenant_id'] || process.env['ARM_TENANT_ID'];
-  const client = args['client_id'] || process.env['ARM_CLIENT_ID'];
-  const secret = args['secret_access_key'] || process.env['ARM_CLIENT_SECRET'];
-  if (tenant && client && secret) {
-    return new ClientSecretCredential(tenant, client, secret, {
-      authorityHost: authority,
-      disableInstanceDiscovery: true,
-    });
+  const { env } = process;
+  const options = { authorityHost: authority, disableInstanceDiscovery: true };
+  const tenant = args['tenant_id'] || env['ARM_TENANT_ID'];
+  const client = args['client_id'] || env['ARM_CLIENT_ID'];
+  const secret = args['secret_access_key'] || env['ARM_CLIENT_SECRET'];
+  if (tenant && client && secret) return new ClientSecretCredential(tenant, client, secret, options);
+
+  const ids = (): readonly [tenant: string, client: string] => {
+    const [tenantId, clientId] = [env['AZURE_TENANT_ID'] || tenant, env['AZURE_CLIENT_ID'] || client];
+    if (tenantId && clientId) return [tenantId, clientId];
+    throw new Error('the credentials in the environment need AZURE_TENANT_ID and AZURE_CLIENT_ID');
+  };
+  if (env['AZURE_CLIENT_SECRET'])
+    return new ClientSecretCredential(...ids(), env['AZURE_CLIENT_SECRET'], options);
+  const certificatePath = env['AZURE_CERTIFICATE_PATH'] || env['AZURE_CLIENT_CERTIFICATE_PATH'];
+  if (certificatePath) {
+    if (/\.(?:pfx|p12)$/i.test(certificatePath)) {
+      throw new Error(
+        `${certificatePath} must be PEM, with certificate and key: convert it with openssl pkcs12 -noenc`,
+      );
+    }
+    const certificatePassword = env['AZURE_CERTIFICATE_PASSWORD'] || env['AZURE_CLIENT_CERTIFICATE_PASSWORD'];
+    const certificate = { certificatePath, ...(certificatePassword ? { certificatePassword } : {}) };
+    return new ClientCertificateCredential(...ids(), certificate, options);
   }
-  return new ManagedIdentityCredential(client ? { clientId: client } : {});
+  if (env['AZURE_USERNAME'] && env['AZURE_PASSWORD']) {
+    return new UsernamePasswordCredential(...ids(), env['AZURE_USERNAME'], env['AZURE_PASSWORD'], options);
+  }
+  const clientId = client || env['AZURE_CLIENT_ID'];
+  return new ManagedIdentityCredential(clientId ? { clientId } : {});
 }

@@ -13,6 +13,15 @@ const providers: Readonly<Record<string, () => Promise<Provider>>> = {
   k8s: async () => (await import('./k8s.ts')).k8sAddresses,
 };
 
+/** The arguments that each provider reads. */
+const argumentNames: Readonly<Record<string, string>> = {
+  aws: 'region tag_key tag_value addr_type access_key_id secret_access_key session_token endpoint service ecs_cluster ecs_family',
+  azure:
+    'tenant_id client_id subscription_id secret_access_key tag_name tag_value resource_group vm_scale_set environment',
+  gce: 'project_name tag_value zone_pattern credentials_file',
+  k8s: 'kubeconfig namespace label_selector field_selector host_network',
+};
+
 /** Clouds and programs may take this long to answer. */
 const answerMsMax = 30_000;
 
@@ -24,6 +33,34 @@ export function discoveryProblem(entry: string): string | undefined {
   const provider = args.value['provider'] ?? '';
   if (Object.hasOwn(providers, provider)) return undefined;
   return `there is no provider ${JSON.stringify(provider)}, only ${Object.keys(providers).join(', ')}`;
+}
+
+/** What has no effect in an entry that can be followed. Values are left out, since they may be secrets. */
+export function discoveryWarnings(entry: string): readonly string[] {
+  const args = parseArguments(entry);
+  if (entry.startsWith('exec=') || !args.ok) return [];
+  const { provider = '', ...given } = args.value;
+  const known = argumentNames[provider]?.split(' ') ?? [];
+  const unknown = Object.keys(given).filter((name) => !known.includes(name));
+  return [
+    ...unknown.map((name) => `${name} has no effect: provider=${provider} takes ${known.join(', ')}`),
+    ...(provider === 'aws' ? awsWarnings(given) : []),
+  ];
+}
+
+function awsWarnings(args: CloudArguments): readonly string[] {
+  const service = args['service'] || 'ec2';
+  if (service === 'ecs') {
+    return (args['addr_type'] || 'private_v4') === 'private_v4'
+      ? []
+      : ['addr_type has no effect: tasks of ECS are joined at private_v4'];
+  }
+  return [
+    ...(service === 'ec2' ? [] : ['service is neither ec2 nor ecs: ec2 is taken']),
+    ...['ecs_cluster', 'ecs_family']
+      .filter((name) => args[name])
+      .map((name) => `${name} has no effect without service=ecs`),
+  ];
 }
 
 /** The addresses that a cloud or a program names now. Rejects with the reason. */

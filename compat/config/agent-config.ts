@@ -57,12 +57,22 @@ export interface TlsConfig {
   readonly verifyIncoming: boolean;
 }
 
+export type AgentTlsConfig = Omit<TlsConfig, 'verifyIncoming'>;
+
+/** `limits.request_limits`. Rates are per second, and `Infinity` for no limit. */
+export interface RequestLimitsConfig {
+  readonly mode: 'disabled' | 'permissive' | 'enforcing';
+  readonly readRate: number;
+  readonly writeRate: number;
+}
+
 export interface LimitsConfig {
   /** Connections per client address; 0: no limit. */
   readonly httpConnsPerClientMax: number;
   readonly httpsHandshakeMsMax: number;
   readonly kvValueBytesMax: number;
   readonly txnBytesMax: number;
+  readonly requests: RequestLimitsConfig;
 }
 
 export interface DnsConfig {
@@ -140,7 +150,8 @@ export interface GossipConfig {
 export interface ChecksConfig {
   readonly enableScriptChecks: boolean;
   readonly enableLocalScriptChecks: boolean;
-  readonly enableAgentTls: boolean;
+  /** With `enable_agent_tls_for_checks`: the CAs that checks trust, and the certificate that they show. */
+  readonly agentTls: AgentTlsConfig | undefined;
   /** Longest delay before a change of only the output is published; 0: none. */
   readonly updateIntervalMs: number;
   readonly outputBytesMax: number;

@@ -14,10 +14,26 @@ export function readHostFacts(): HostFacts {
         prefixBits: Number(each.cidr?.split('/')[1] ?? 0),
         mac: each.mac,
         loopback: each.internal,
+        flags: interfaceFlags(name),
       })),
     ),
     defaultInterface: defaultInterface(),
   };
+}
+
+const flagBits = { up: 0x1, broadcast: 0x2, loopback: 0x8, pointtopoint: 0x10, multicast: 0x1000 };
+
+/** Undefined on other systems than Linux. Node lists only interfaces that are running. */
+function interfaceFlags(name: string): readonly string[] | undefined {
+  try {
+    const bits = Number(readFileSync(`/sys/class/net/${name.replace(/:.*/, '')}/flags`, 'utf8'));
+    return [
+      ...Object.entries(flagBits).flatMap(([flag, bit]) => ((bits & bit) === 0 ? [] : [flag])),
+      'running',
+    ];
+  } catch {
+    return undefined;
+  }
 }
 
 /** The interface of the default route, from /proc/net/route. Undefined on other systems than Linux. */

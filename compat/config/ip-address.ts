@@ -9,6 +9,8 @@ export interface InterfaceAddress {
   readonly prefixBits: number;
   readonly mac: string;
   readonly loopback: boolean;
+  /** Of the interface, by Go's names. Known on Linux only. */
+  readonly flags?: readonly string[] | undefined;
 }
 
 /** Facts about this machine that the configuration depends on. */
@@ -55,34 +57,15 @@ export function inNetworks(address: string, networks: readonly string[]): boolea
   return list.check(address, family === 'IPv4' ? 'ipv4' : 'ipv6');
 }
 
-/** Special networks by RFC. 6890 contains all that are not globally routed. */
-export const networksOfRfc: Readonly<Record<string, readonly string[]>> = {
-  '1918': ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16'],
-  '4193': ['fc00::/7'],
-  '6598': ['100.64.0.0/10'],
-  '6890':
-    `0.0.0.0/8 10.0.0.0/8 100.64.0.0/10 127.0.0.0/8 169.254.0.0/16 172.16.0.0/12 192.0.0.0/24 192.0.2.0/24
+/** The networks of RFC 6890, which are not globally routed. */
+const specialNetworks =
+  `0.0.0.0/8 10.0.0.0/8 100.64.0.0/10 127.0.0.0/8 169.254.0.0/16 172.16.0.0/12 192.0.0.0/24 192.0.2.0/24
     192.88.99.0/24 192.168.0.0/16 198.18.0.0/15 198.51.100.0/24 203.0.113.0/24 240.0.0.0/4 255.255.255.255/32
     ::1/128 ::/128 64:ff9b::/96 ::ffff:0:0/96 100::/64 2001::/23 2001:db8::/32 2002::/16 fc00::/7 fe80::/10`.split(
-      /\s+/,
-    ),
-};
-
-const forwardableSpecial = [
-  '10.0.0.0/8',
-  '172.16.0.0/12',
-  '192.168.0.0/16',
-  '100.64.0.0/10',
-  '198.18.0.0/15',
-  'fc00::/7',
-];
-
-/** Whether an address is private: in RFC 6890 but routable inside an organisation. */
-export function isPrivate(address: string): boolean {
-  return inNetworks(address, networksOfRfc['6890'] ?? []) && inNetworks(address, forwardableSpecial);
-}
+    /\s+/,
+  );
 
 /** Whether an address is globally routed. */
 export function isPublic(address: string): boolean {
-  return !inNetworks(address, networksOfRfc['6890'] ?? []);
+  return !inNetworks(address, specialNetworks);
 }

@@ -1,6 +1,7 @@
 import { stat } from 'node:fs/promises';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import type { AgentConfig } from './agent-config.ts';
+import { checkAutoSetup } from './auto-setup.ts';
 import type { Fragment } from './config-schema.ts';
 import { parseSource, readSources, type ConfigSource } from './config-sources.ts';
 import { decodeFragment } from './decode-fragment.ts';
@@ -32,7 +33,7 @@ export async function loadAgentConfig(
   options: LoadOptions,
   host: HostFacts = readHostFacts(),
 ): Promise<Result<AgentConfig, ConfigFailure>> {
-  const found = await readSources(options.paths, options.format);
+  const found = await readSources(options.paths, options.format, options.isStrict);
   const problems: ConfigProblem[] = [...found.problems];
   const ignoredKeys = new Set<string>();
   const sourceOf = new Map<string, string>();
@@ -76,6 +77,7 @@ export async function loadAgentConfig(
   const acl = resolveAcl(settings);
   const fleetAcl = resolveFleetAcl(settings);
   const migration = resolveMigration(settings);
+  checkAutoSetup(settings, { ...network, server: identity.server, fleetAcl });
   await refuseFileAsDataDir(settings, identity.dataDir);
   const warnings = [...found.warnings, ...settings.warnings];
   if (settings.problems.length > 0) return err({ problems: settings.problems, warnings });
@@ -88,12 +90,21 @@ export async function loadAgentConfig(
     acl,
     fleetAcl,
     migration,
-    ignoredKeys: [...ignoredKeys],
+    ignoredKeys: [...ignoredKeys].flatMap((key) => partsWithoutEffect(key, merged)),
     warnings,
     sources: found.sources.map((source) => source.name),
     given: merged,
     loadOptions: options,
   });
+}
+
+/** Checks can use the files of `tls.internal_rpc`, which otherwise has no effect as a whole. */
+function partsWithoutEffect(key: string, given: Fragment): readonly string[] {
+  if (key !== 'tls.internal_rpc' || given.enable_agent_tls_for_checks !== true) return [key];
+  const used = ['ca_file', 'ca_path', 'cert_file', 'key_file', 'tls_min_version'];
+  return Object.keys(given.tls?.internal_rpc ?? {}).flatMap((name) =>
+    used.includes(name) ? [] : [`${key}.${name}`],
+  );
 }
 
 function keysOf(fragment: Fragment, prefix = ''): readonly string[] {

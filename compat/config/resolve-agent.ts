@@ -10,6 +10,7 @@ import { parseGoDuration } from '../wire/go-duration.ts';
 import type { JsonObject } from '../wire/go-json.ts';
 import type { Fragment } from './config-schema.ts';
 import { showValue } from './problems.ts';
+import { resolveAgentTls } from './resolve-serving.ts';
 import { resolveWatches } from './resolve-watches.ts';
 import type { Settings } from './settings.ts';
 
@@ -48,8 +49,7 @@ export function resolveAgent(settings: Settings): Agent {
  * are reported here.
  */
 function resolveDefinitions(settings: Settings): Pick<Agent, 'services' | 'checkDefinitions'> {
-  const services = settings.set.services ?? [];
-  const checks = settings.set.checks ?? [];
+  const { services, checks } = withoutSidecars(settings);
   for (const check of checks)
     checkDurations(settings, `check[${check.id ?? check.name ?? ''}]`, 'checks', check);
   for (const service of services) {
@@ -67,6 +67,35 @@ function resolveDefinitions(settings: Settings): Pick<Agent, 'services' | 'check
   };
 }
 
+/** There is no service mesh: the services are registered without their sidecars, and without the checks of those. */
+function withoutSidecars(settings: Settings): {
+  readonly services: readonly ServiceFragment[];
+  readonly checks: readonly CheckFragment[];
+} {
+  const sidecars = new Set<unknown>();
+  const services = (settings.set.services ?? []).map((service) => {
+    const { sidecar_service: sidecar, ...connect } = service.connect ?? {};
+    if (sidecar === undefined) return service;
+    const id = service.id || (service.name ?? '');
+    sidecars.add(sidecar['id'] ?? `${id}-sidecar-proxy`);
+    settings.warn(
+      `service ${JSON.stringify(id)} is registered without its connect.sidecar_service: there is no service mesh, so ` +
+        'no sidecar is registered and its upstreams are not served',
+    );
+    return { ...service, connect };
+  });
+  for (const { id, name } of services) sidecars.delete(id || name);
+  const checks = (settings.set.checks ?? []).filter(({ id, name, service_id: serviceId }) => {
+    if (!sidecars.has(serviceId)) return true;
+    settings.warn(
+      `check ${showValue(id ?? name)} is not registered: its service ${showValue(serviceId)} is a sidecar`,
+    );
+    return false;
+  });
+  return { services, checks };
+}
+
+type ServiceFragment = NonNullable<Fragment['service']>;
 type CheckFragment = NonNullable<Fragment['check']>;
 
 function checkDurations(settings: Settings, shown: string, key: string, check: CheckFragment): void {
@@ -98,7 +127,7 @@ function resolveChecks(settings: Settings): ChecksConfig {
   return {
     enableScriptChecks,
     enableLocalScriptChecks: enableScriptChecks || (set.enable_local_script_checks ?? false),
-    enableAgentTls: set.enable_agent_tls_for_checks ?? false,
+    agentTls: set.enable_agent_tls_for_checks === true ? resolveAgentTls(settings) : undefined,
     updateIntervalMs: settings.durationMs('check_update_interval', set.check_update_interval, 300_000),
     outputBytesMax,
     discardOutput: set.discard_check_output ?? false,

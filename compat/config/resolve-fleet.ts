@@ -1,8 +1,8 @@
 import { lanProfile, wanProfile, type SwimProfile } from '../../src/swim/profile.ts';
 import type { ZoneRule } from '../fleet/zone-placement.ts';
-import { fillAddressTemplate } from './address-template.ts';
+import { fillAddressTemplate } from './address-template/fill.ts';
 import { isDiscovery } from '../cloud-join/arguments.ts';
-import { discoveryProblem } from '../cloud-join/discover.ts';
+import { discoveryProblem, discoveryWarnings } from '../cloud-join/discover.ts';
 import type { AgentConfig, GossipConfig, GossipTiming, JoinConfig } from './agent-config.ts';
 import type { Fragment } from './config-schema.ts';
 import { showValue } from './problems.ts';
@@ -34,7 +34,7 @@ export function resolveFleet(
   const { leave_drain_time: drain, rpc_hold_timeout: hold } = set.performance ?? {};
   refuseWithoutGossip(settings, ports);
   return {
-    join: resolveJoin(settings),
+    join: resolveJoin(settings, ports.serfWan !== -1),
     gossip: resolveGossip(settings, bindAddr),
     zones: resolveZones(settings),
     leave: {
@@ -50,15 +50,9 @@ export function resolveFleet(
 /** Refuses settings that need gossip if its port is disabled. */
 function refuseWithoutGossip(settings: Settings, ports: AgentConfig['ports']): void {
   const { set } = settings;
-  const pools = [
-    ['ports.serf_lan', ports.serfLan, ['start_join', 'retry_join']],
-    ['ports.serf_wan', ports.serfWan, ['start_join_wan', 'retry_join_wan']],
-  ] as const;
-  for (const [port, value, keys] of pools) {
-    const asking = keys.find((key) => (set[key] ?? []).length > 0);
-    if (value === -1 && asking !== undefined) {
-      settings.reject(asking, `${asking} cannot be followed: ${port} turns this gossip off`);
-    }
+  const lan = (['start_join', 'retry_join'] as const).find((key) => (set[key] ?? []).length > 0);
+  if (ports.serfLan === -1 && lan !== undefined) {
+    settings.reject(lan, `${lan} cannot be followed: ports.serf_lan turns this gossip off`);
   }
   if (ports.serfLan === -1 && (set.bootstrap_expect ?? 0) > 1) {
     settings.reject(
@@ -68,8 +62,14 @@ function refuseWithoutGossip(settings: Settings, ports: AgentConfig['ports']): v
   }
 }
 
-function resolveJoin(settings: Settings): JoinConfig {
+function resolveJoin(settings: Settings, hasWan: boolean): JoinConfig {
   const { set } = settings;
+  const wan = (key: 'start_join_wan' | 'retry_join_wan'): readonly string[] => {
+    if (hasWan) return joinAddresses(settings, key);
+    if ((set[key] ?? []).length > 0)
+      settings.warn(`${key} is not followed: ports.serf_wan turns this gossip off`);
+    return [];
+  };
   const reconnect = (key: 'reconnect_timeout' | 'reconnect_timeout_wan'): number =>
     // As in Consul, 0 means the default.
     atLeastMs(settings, key, settings.durationMs(key, set[key], 0) || 72 * hourMs, reconnectMsMin, '8h');
@@ -77,9 +77,9 @@ function resolveJoin(settings: Settings): JoinConfig {
     atLeastMs(settings, key, settings.durationMs(key, set[key], 30_000), retryMsMin, '100ms');
   return {
     startJoin: joinAddresses(settings, 'start_join'),
-    startJoinWan: joinAddresses(settings, 'start_join_wan'),
+    startJoinWan: wan('start_join_wan'),
     retryJoin: joinAddresses(settings, 'retry_join'),
-    retryJoinWan: joinAddresses(settings, 'retry_join_wan'),
+    retryJoinWan: wan('retry_join_wan'),
     retryIntervalMs: interval('retry_interval'),
     retryIntervalWanMs: interval('retry_interval_wan'),
     // As in Consul, a negative number also means no limit.
@@ -102,15 +102,24 @@ function joinAddresses(
   settings: Settings,
   key: 'start_join' | 'start_join_wan' | 'retry_join' | 'retry_join_wan',
 ): readonly string[] {
-  const addresses = (settings.set[key] ?? []).flatMap((given) => {
+  const entries = settings.set[key] ?? [];
+  const addresses = entries.flatMap((given) => {
     if (isDiscovery(given)) {
       const problem = discoveryProblem(given);
-      if (problem === undefined) return [given];
-      settings.reject(
-        key,
-        `${key}: ${problem}`,
-        'for other clouds exec=PROGRAM, which prints addresses, or a DNS name, all of whose addresses are tried',
-      );
+      if (problem === undefined) {
+        for (const warning of discoveryWarnings(given)) settings.warn(`${key}: ${warning}`);
+        return [given];
+      }
+      // Without another entry the gateway would run alone.
+      if (entries.some((other) => !isDiscovery(other) || discoveryProblem(other) === undefined)) {
+        settings.warn(`${key}: an entry is skipped: ${problem}`);
+      } else {
+        settings.reject(
+          key,
+          `${key}: ${problem}`,
+          'for other clouds exec=PROGRAM, which prints addresses, or a DNS name, all of whose addresses are tried',
+        );
+      }
       return [];
     }
     const filled = fillAddressTemplate(given, settings.host);
@@ -221,7 +230,8 @@ function zoneProblem({ prefix = '', region = '', gateway = '' }: ZoneFragment): 
 
 /** Messages never contain the key, because they may be logged. */
 function resolveEncryptKey(settings: Settings): string | undefined {
-  const key = settings.set.encrypt;
+  // Go's base64 skips line breaks, such as the one at the end of a file.
+  const key = settings.set.encrypt?.replaceAll(/[\r\n]/g, '');
   if (key === undefined || key === '') return undefined;
   const allowed = '16, 24 or 32 bytes in base64, as `grapevine keygen` prints';
   if (!/^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/.test(key)) {

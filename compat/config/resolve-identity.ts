@@ -155,7 +155,7 @@ function resolveRole(settings: Settings): Pick<Identity, 'server' | 'bootstrap' 
   }
   if (expect > 0 && !server)
     settings.reject('bootstrap_expect', "'bootstrap_expect > 0' requires 'server = true'");
-  if (expect > 0 && bootstrap) {
+  if (expect > 1 && bootstrap) {
     settings.reject(
       'bootstrap_expect',
       "'bootstrap_expect > 0' and 'bootstrap = true' are mutually exclusive",

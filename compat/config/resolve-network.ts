@@ -1,6 +1,6 @@
 import { hasHttpsCertificate } from './resolve-serving.ts';
 import type { AgentConfig, Listener, PortsConfig } from './agent-config.ts';
-import { familyOf, inNetworks, isAnyAddress, isPublic, joinHostPort, networksOfRfc } from './ip-address.ts';
+import { familyOf, inNetworks, isAnyAddress, isPublic, joinHostPort } from './ip-address.ts';
 import { showValue } from './problems.ts';
 import type { Settings } from './settings.ts';
 
@@ -27,6 +27,9 @@ export function resolveNetwork(settings: Settings): Network {
   const advertiseAddr = resolveAdvertise(settings, bindAddr);
   const advertiseAddrWan = resolveAdvertiseWan(settings) ?? advertiseAddr;
   const clientAddrs = settings.addresses('client_addr', set.client_addr ?? '127.0.0.1', false);
+  if (clientAddrs.length === 0 && set.client_addr?.trim() === '') {
+    settings.warn('client_addr is empty: DNS, HTTP and HTTPS listen only where `addresses` says');
+  }
   const network: Network = {
     bindAddr,
     advertiseAddr,
@@ -68,7 +71,7 @@ function resolveBind(settings: Settings): string {
     settings.reject('bind_addr', 'bind_addr cannot be empty');
     return fallback;
   }
-  const found = settings.addresses('bind_addr', bind, false);
+  const found = settings.addresses('bind_addr', bind, false, 'needed');
   if (found.length > 1) {
     settings.reject(
       'bind_addr',
@@ -84,11 +87,10 @@ function resolveAdvertise(settings: Settings, bindAddr: string): string {
     set.advertise_addr !== undefined || set.advertise_addr_ipv4 === undefined
       ? (['advertise_addr', set.advertise_addr] as const)
       : (['advertise_addr_ipv4', set.advertise_addr_ipv4] as const);
-  if (value !== undefined && value.trim() !== '') {
-    const address = settings.address(key, value);
-    if (address !== undefined) refuseAny(settings, key, address);
-    return address ?? bindAddr;
-  }
+  const errors = settings.problems.length;
+  const address = settings.address(key, value);
+  if (address !== undefined) refuseAny(settings, key, address);
+  if (address !== undefined || settings.problems.length > errors) return address ?? bindAddr;
   if (!isAnyAddress(bindAddr)) return bindAddr;
   return bindAddr === '0.0.0.0'
     ? onlyAddress(settings, 'private IPv4')
@@ -100,7 +102,7 @@ function onlyAddress(settings: Settings, what: 'private IPv4' | 'public IPv6'): 
   const candidates = settings.host.interfaces.filter(({ address, family, loopback }) => {
     if (loopback || inNetworks(address, ['169.254.0.0/16', 'fe80::/10'])) return false;
     if (what === 'public IPv6') return family === 'IPv6' && isPublic(address);
-    return family === 'IPv4' && inNetworks(address, networksOfRfc['6890'] ?? []);
+    return family === 'IPv4' && !isPublic(address);
   });
   const [first] = candidates;
   if (candidates.length === 1 && first !== undefined) return first.address;
@@ -157,7 +159,8 @@ function listeners(
   port: number,
   clientAddrs: readonly string[],
 ): readonly Listener[] {
-  const hosts = value === undefined ? clientAddrs : settings.addresses(key, value, true);
+  const own = settings.addresses(key, value ?? '', true);
+  const hosts = own.length === 0 ? clientAddrs : own;
   if (port === -1) {
     // As in Consul, a disabled port also disables unix sockets.
     return [];
@@ -175,12 +178,14 @@ function dnsListeners(settings: Settings, port: number, clientAddrs: readonly st
     settings.reject('addresses.dns', 'DNS address cannot be a unix socket');
     return [];
   }
-  const hosts = value === undefined ? clientAddrs : settings.addresses('addresses.dns', value, false);
+  const own = settings.addresses('addresses.dns', value ?? '', false);
+  const hosts = own.length === 0 ? clientAddrs : own;
   return port === -1 ? [] : hosts.map((host) => ({ kind: 'tcp', host, port }));
 }
 
 function resolveUnixSockets(settings: Settings): AgentConfig['unixSockets'] {
-  const { user, group, mode } = settings.set.unix_sockets ?? {};
+  const { user, group, mode: given } = settings.set.unix_sockets ?? {};
+  const mode = given || undefined;
   if (mode !== undefined && !/^0?[0-7]{3,4}$/.test(mode)) {
     settings.reject(
       'unix_sockets.mode',

@@ -1,5 +1,13 @@
-import type { AgentConfig, DnsConfig, HttpConfig, LimitsConfig, TlsConfig } from './agent-config.ts';
-import { fillAddressTemplate } from './address-template.ts';
+import type {
+  AgentConfig,
+  AgentTlsConfig,
+  DnsConfig,
+  HttpConfig,
+  LimitsConfig,
+  RequestLimitsConfig,
+  TlsConfig,
+} from './agent-config.ts';
+import { fillAddressTemplate } from './address-template/fill.ts';
 import { showValue } from './problems.ts';
 import type { Settings } from './settings.ts';
 
@@ -105,6 +113,19 @@ function resolveTls(settings: Settings): TlsConfig {
   return { certFile, keyFile, caFile, caPath, verifyIncoming, minVersion: tlsVersion(settings, minVersion) };
 }
 
+/** As in Consul, checks use the settings for traffic between agents, not those of HTTPS. */
+export function resolveAgentTls(settings: Settings): AgentTlsConfig {
+  const { set } = settings;
+  const given = { ...set, ...set.tls?.defaults, ...set.tls?.internal_rpc };
+  return {
+    certFile: given.cert_file || undefined,
+    keyFile: given.key_file || undefined,
+    caFile: given.ca_file || undefined,
+    caPath: given.ca_path || undefined,
+    minVersion: tlsVersion(settings, given.tls_min_version),
+  };
+}
+
 function isUnset(value: string | undefined): boolean {
   return value === undefined || value === '';
 }
@@ -163,6 +184,31 @@ function resolveLimits(settings: Settings): LimitsConfig {
     ),
     kvValueBytesMax: limits.kv_max_value_size ?? valueBytesDefault,
     txnBytesMax: limits.txn_max_req_len ?? valueBytesDefault,
+    requests: resolveRequestLimits(settings),
+  };
+}
+
+function resolveRequestLimits(settings: Settings): RequestLimitsConfig {
+  const {
+    mode: given,
+    read_rate: read = -1,
+    write_rate: write = -1,
+  } = settings.set.limits?.request_limits ?? {};
+  const modes = ['disabled', 'permissive', 'enforcing'] as const;
+  const mode = modes.find((each) => each === (given || 'disabled'));
+  if (mode === undefined) {
+    const key = 'limits.request_limits.mode';
+    settings.reject(key, `${key}: invalid mode: ${showValue(given)}`, modes.join(', '));
+  }
+  if (mode === 'disabled' && (read >= 0 || write >= 0)) {
+    settings.warn(
+      'limits.request_limits: the rates have no effect unless mode is "permissive" or "enforcing"',
+    );
+  }
+  return {
+    mode: mode ?? 'disabled',
+    readRate: read < 0 ? Infinity : read,
+    writeRate: write < 0 ? Infinity : write,
   };
 }
 

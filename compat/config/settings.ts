@@ -1,5 +1,5 @@
 import { parseGoDuration, nsPerMs } from '../wire/go-duration.ts';
-import { fillAddressTemplate } from './address-template.ts';
+import { fillAddressTemplate } from './address-template/fill.ts';
 import type { Fragment } from './config-schema.ts';
 import { familyOf, isCidr, type HostFacts } from './ip-address.ts';
 import { showValue, type ConfigProblem } from './problems.ts';
@@ -98,25 +98,32 @@ export class Settings {
   }
 
   cidrs(key: string, values: readonly string[] | undefined): readonly string[] {
-    for (const value of values ?? []) {
+    const trimmed = (values ?? []).map((value) => value.trim());
+    for (const value of trimmed) {
       if (!isCidr(value)) this.reject(key, `${key}: invalid cidr: ${value}`, 'networks such as "10.0.0.0/8"');
     }
-    return values ?? [];
+    return trimmed;
   }
 
   /**
    * Fills in a template and splits it at spaces. The parts must be IP addresses or, with `unixToo`, `unix://` paths.
+   * As in Consul, a template that gives no address counts as unset, unless one is `needed`.
    */
-  addresses(key: string, value: string, unixToo: boolean): readonly string[] {
+  addresses(key: string, value: string, unixToo: boolean, isNeeded?: 'needed'): readonly string[] {
     const filled = fillAddressTemplate(value, this.host);
     if (!filled.ok) {
       this.reject(key, `${key}: ${filled.error}`);
       return [];
     }
-    const found = filled.value.split(/\s+/).filter((each) => each !== '');
+    const found = filled.value
+      .split(/\s+/)
+      .filter((each) => each !== '')
+      .map((each) => (each === '[::]' ? '::' : each));
     if (found.length === 0 && value.trim() !== '') {
       const known = this.host.interfaces.map((each) => `${each.interface} ${each.address}`).join(', ');
-      this.reject(key, `${key}: ${value.trim()} gives no address on this machine, which has ${known}`);
+      const message = `${key}: ${value.trim()} gives no address on this machine, which has ${known}`;
+      if (isNeeded === undefined) this.warn(message);
+      else this.reject(key, message);
     }
     return found.filter((each) => {
       if (each.startsWith('unix://')) {

@@ -31,7 +31,6 @@ export function startGateway(options: AgentOptions = {}): Promise<GatewayProcess
           server: ports.server,
           serf_lan: ports.serfLan,
           serf_wan: ports.serfWan,
-          grpc: -1,
         },
       }),
     },

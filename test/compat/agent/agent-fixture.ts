@@ -244,7 +244,7 @@ function definitionsConfig(config: FixtureConfig): DefinitionsConfig {
     checks: {
       enableScriptChecks: config.enableScriptChecks ?? false,
       enableLocalScriptChecks: false,
-      enableAgentTls: false,
+      agentTls: undefined,
       updateIntervalMs: config.updateIntervalMs ?? 300_000,
       outputBytesMax: 4096,
       discardOutput: config.discardOutput ?? false,

@@ -66,6 +66,41 @@ async function awsRegion(): Promise<unknown> {
   return region;
 }
 
+/** Tasks in two clusters, for a task that learns its region from its metadata. */
+async function ecs(): Promise<unknown> {
+  const task = (arn: string): object => ({
+    desiredStatus: arn === '3' ? 'STOPPED' : 'RUNNING',
+    tags: [{ key: 'role', value: arn === '2' ? 'web' : 'consul' }],
+    attachments: [
+      {
+        details: [
+          { name: 'subnetId', value: 's' },
+          { name: 'privateIPv4Address', value: `10.5.0.${arn}` },
+        ],
+      },
+    ],
+  });
+  const endpoint = await serve((path, headers, body) => {
+    if (path === '/v4/task') return { TaskARN: 'arn:aws:ecs:eu-south-1:1:task/a/1' };
+    if (headers.authorization?.includes('/eu-south-1/ecs/aws4_request') !== true) return {};
+    const input = JSON.parse(body) as {
+      cluster?: string;
+      family?: string;
+      nextToken?: string;
+      tasks?: string[];
+    };
+    const action = String(headers['x-amz-target']).replace('AmazonEC2ContainerServiceV20141113.', '');
+    if (action === 'ListClusters')
+      return input.nextToken ? { clusterArns: ['b'] } : { clusterArns: ['a'], nextToken: 'more' };
+    if (action === 'DescribeTasks') return { tasks: body.includes('TAGS') ? input.tasks?.map(task) : [] };
+    if (input.cluster === 'a') return { taskArns: ['1', '2', '3'] };
+    return { taskArns: input.family === 'servers' ? ['4'] : ['4', '5'] };
+  });
+  process.env['ECS_CONTAINER_METADATA_URI_V4'] = `${endpoint}/v4`;
+  const entry = `provider=aws service=ecs tag_key=role tag_value=consul access_key_id=a secret_access_key=b endpoint=${endpoint}`;
+  return [await discover(entry), await discover(`${entry} ecs_cluster=b ecs_family=servers`)];
+}
+
 function gce(): Promise<unknown> {
   const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
   const file = join(dir, 'gce.json');
@@ -124,9 +159,17 @@ async function azure(): Promise<unknown> {
   }, true);
   const args = { tenant_id: 't', client_id: 'c', secret_access_key: 's', subscription_id: 'sub' };
   const cloud = { authority, manager };
+  const byEnvironment = async (given: Readonly<Record<string, string>>): Promise<unknown> => {
+    const env = { AZURE_TENANT_ID: 't', AZURE_CLIENT_ID: 'c', AZURE_SUBSCRIPTION_ID: 'sub', ...given };
+    Object.assign(process.env, env);
+    const found = await azureAddresses({ resource_group: 'g', vm_scale_set: 'set' }, cloud);
+    for (const name of Object.keys(env)) delete process.env[name];
+    return found;
+  };
   return [
     await azureAddresses({ ...args, tag_name: 'role', tag_value: 'consul' }, cloud),
     await azureAddresses({ ...args, resource_group: 'g', vm_scale_set: 'set' }, cloud),
+    await byEnvironment({ AZURE_CLIENT_SECRET: 's' }),
   ];
 }
 
@@ -176,6 +219,7 @@ console.log(
     exec,
     aws: await aws(),
     region: await awsRegion(),
+    ecs: await ecs(),
     gce: await gce(),
     azure: await azure(),
     k8s: await k8s(),

@@ -1,6 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
 import { fragmentSchema } from '../../../compat/config/config-schema.ts';
-import { unimplementedKeys } from '../../../compat/config/unimplemented-keys.ts';
 import { reloadableKeys } from '../../../compat/config/reload.ts';
 import { keysOf } from '../../../compat/config/schema-keys.ts';
 import { keyTexts } from '../../../scripts/configuration-texts.ts';
@@ -14,8 +13,7 @@ describe('the documentation of the configuration keys', () => {
     for (const [meaning] of Object.values(keyTexts)) expect(meaning).toMatch(/\.$|:$|see below\.$/);
   });
 
-  test('the keys that are marked as unimplemented or reloadable exist', () => {
-    expect(meant).toEqual(expect.arrayContaining([...unimplementedKeys]));
+  test('the keys that are marked as reloadable exist', () => {
     for (const key of reloadableKeys) {
       expect(meant.some((name) => name === key || name.startsWith(`${key}.`))).toBe(true);
     }

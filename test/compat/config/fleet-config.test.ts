@@ -126,13 +126,13 @@ describe('joining other gateways', () => {
       },
       host,
     );
-    expect(join.retryJoin).toEqual(['a.example:9301', '10.1.2.3', '172.17.0.1']);
+    expect(join.retryJoin).toEqual(['a.example:9301', '172.17.0.1', '10.1.2.3']);
     expect(warnings).toEqual(['retry_join: " " gives no address']);
   });
 
-  test('unknown clouds are refused in every join key', async () => {
+  test('unknown clouds are refused in every join key that has no other entry', async () => {
     for (const key of ['start_join', 'start_join_wan', 'retry_join', 'retry_join_wan']) {
-      expect(await errorOf({ [key]: ['10.0.0.1', 'provider=zork tag_key=x'] })).toContain(
+      expect(await errorOf({ [key]: ['provider=zork tag_key=x'] })).toContain(
         `${key}: there is no provider "zork", only aws, azure, gce, k8s (in FILE; allowed: for other clouds exec=PROGRAM`,
       );
     }
@@ -170,13 +170,13 @@ describe('joining other gateways', () => {
     ]);
   });
 
-  test("joining is refused if the pool's gossip is turned off", async () => {
+  test('joining a pool whose gossip is turned off is refused, or for the WAN warned of', async () => {
     expect(await errorOf({ ports: { serf_lan: -1 }, retry_join: ['a'] })).toContain(
       'retry_join cannot be followed: ports.serf_lan turns this gossip off (in FILE)',
     );
-    expect(await errorOf({ ports: { serf_wan: 0 }, start_join_wan: ['a'] })).toContain(
-      'start_join_wan cannot be followed: ports.serf_wan turns this gossip off',
-    );
+    expect((await loadJson({ ports: { serf_wan: 0 }, start_join_wan: ['a'] })).warnings).toEqual([
+      'start_join_wan is not followed: ports.serf_wan turns this gossip off',
+    ]);
     expect(await errorOf({ ports: { serf_lan: 0 }, server: true, bootstrap_expect: 3 })).toContain(
       'bootstrap_expect > 1 waits for others',
     );

@@ -202,7 +202,7 @@ describe('the tolerance of Consul', () => {
             args     = ["/bin/check", "-x"]
             interval = "10s"
           }
-          connect { sidecar_service {} }
+          connect { native = true }
         }
       ]
       service {
@@ -236,7 +236,7 @@ describe('the tolerance of Consul', () => {
         tags: ['v1'],
         meta: { team: 'a' },
         check: { args: ['/bin/check', '-x'], interval: '10s' },
-        connect: { sidecar_service: {} },
+        connect: { native: true },
       },
       {
         name: 'db',
