@@ -7,7 +7,6 @@ import { Logging, type Log } from '../../src/io/host/logging.ts';
 import { collectOrphans } from '../../src/io/host/orphans.ts';
 import { openServiceManager } from '../../src/io/host/service-manager.ts';
 import { fatalDatabaseError, UnusableDatabaseError } from '../../src/io/store/sqlite/open.ts';
-import { saveMemory } from '../../src/runtime/memory-saver.ts';
 import { packageVersion } from '../cli/shared/package-version.ts';
 import { startGateway, type Gateway } from './gateway.ts';
 import { sourceStack } from './source-stack.ts';
@@ -116,7 +115,6 @@ async function run(config: AgentConfig): Promise<number> {
       void watchFiles(watchedPaths(config), filesAtStart, reload, watching.signal);
     // Not at the end alone: by then V8 has forgotten what only a start needs, and a gateway may be killed.
     setTimeout(flushCompileCache, keepCompiledMs).unref();
-    saveMemory();
   }
   const code = await finished;
   if (hasPidFile) rmSync(pidFile, { force: true });
