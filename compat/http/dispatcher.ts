@@ -4,20 +4,21 @@ import { answerHere } from '../routes/answer-here.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../routes/datacenter.ts';
 import { callerOf, renewed, withCaller } from '../routes/rights.ts';
 import type { Route } from '../routes/route.ts';
-import { failure, type ApiRequest, type Method, type Reply } from '../wire/http.ts';
+import { failure, type ApiRequest, type Method, type Read, type Reply } from '../wire/http.ts';
 import { Query } from '../wire/query.ts';
 import { enterpriseRefusal, parseReadOptions, type ReadOptions } from '../wire/read-options.ts';
 import { bodyTooLarge } from '../wire/refusal-reply.ts';
 import { browserOriginProblem } from './browser-origin.ts';
 import { unansweredRead } from './consistency.ts';
 import type { DispatcherOptions, ForwardRequest } from './dispatcher-options.ts';
+import { limitWaitOnHalfClose, onHalfClose } from './half-close.ts';
 import { IncomingRequest, tokenOf } from './incoming-request.ts';
 import { frontPage, notFoundPage, redirect } from './pages.ts';
 import { pushHeaders, writeReply, type FlatHeaders } from './reply-writer.ts';
 import { readBody } from './request-body.ts';
 import { cleanPath } from './request-path.ts';
 import { ResultSender, type AfterWait, type Exchange } from './result-sender.ts';
-import { Router } from './router.ts';
+import { Router, type Match } from './router.ts';
 
 /** For routes without a tighter limit. Consul has none; here one request must not take all memory. */
 const bodyBytesMaxDefault = 16 * 1024 * 1024;
@@ -27,9 +28,16 @@ const streamCheckMs = 10_000;
 
 const methods: readonly string[] = ['GET', 'PUT', 'POST', 'DELETE'] satisfies readonly Method[];
 
+/** The endpoint that a URL names. */
+export interface Endpoint extends Match {
+  /** Decoded. */
+  readonly path: string;
+  readonly rawQuery: string;
+}
+
 /**
  * Finds the route of each HTTP request, applies the checks that all routes share, and has the route's result sent.
- * Endpoints are served directly from `node:http`; all other paths come by way of Express.
+ * Requests come from plain connections, from `node:http` and from Express, and all get the same checks, limits and metrics.
  */
 export class Dispatcher {
   readonly #options: DispatcherOptions;
@@ -42,26 +50,28 @@ export class Dispatcher {
     this.#sender = new ResultSender(options);
   }
 
-  /** Whether this gateway answers every request itself, and nobody looks at the answers. */
-  get answersAll(): boolean {
-    const { interceptor } = this.#options;
-    return interceptor === undefined || interceptor.isIdle === true;
+  /** Undefined: the URL names no endpoint, or only after a redirect. */
+  find(url: string): Endpoint | undefined {
+    const { rawPath, rawQuery } = splitUrl(url);
+    const cleaned = cleanPath(rawPath);
+    if (cleaned.kind !== 'path') return undefined;
+    const match = this.#router.match(cleaned.path);
+    return match && { route: match.route, rest: match.rest, path: cleaned.path, rawQuery };
   }
 
-  /** Answers the request if it is for an endpoint. Returns false for requests that Express must handle. */
-  tryEndpoint(req: IncomingMessage, res: ServerResponse): boolean {
-    const { rawPath, rawQuery } = splitUrl(req);
-    const cleaned = cleanPath(rawPath);
-    if (cleaned.kind !== 'path') return false;
-    const match = this.#router.match(cleaned.path);
-    if (match === undefined) return false;
-    this.#serve({ req, res }, match.route, cleaned.path, match.rest, rawQuery);
-    return true;
+  /** Whether the answer may be sent in one piece. */
+  isShort({ route, rawQuery }: Endpoint): boolean {
+    const { short } = route;
+    const { interceptor } = this.#options;
+    // During a migration Consul may answer. Of its answers, only single keys are certain to be short.
+    const mayBeProxied = interceptor !== undefined && interceptor.isIdle !== true;
+    if (short === undefined || (mayBeProxied && route.path !== '/v1/kv/')) return false;
+    return short === true || short(Query.parse(rawQuery) ?? Query.empty);
   }
 
   /** Answers any request, also one for which there is no endpoint. */
   handle(req: IncomingMessage, res: ServerResponse): void {
-    const { rawPath, rawQuery } = splitUrl(req);
+    const { rawPath, rawQuery } = splitUrl(req.url ?? '/');
     // `OPTIONS *` asks about the server as a whole.
     if (rawPath === '*' && req.method === 'OPTIONS') return writeReply(req, res, failure(200, ''), []);
     const cleaned = cleanPath(rawPath);
@@ -76,9 +86,10 @@ export class Dispatcher {
     }
     if (cleaned.kind === 'redirect') return redirect(req, res, cleaned.path, rawQuery);
     const exchange = { req, res };
-    if (match !== undefined) return this.#serve(exchange, match.route, cleaned.path, match.rest, rawQuery);
+    if (match !== undefined) return this.serve(exchange, { ...match, path: cleaned.path, rawQuery });
     const isProxied = this.#options.interceptor?.proxiesUnknownPath?.(cleaned.path) === true;
-    if (isProxied) return this.#serve(exchange, unknownRoute, cleaned.path, '', rawQuery);
+    if (isProxied)
+      return this.serve(exchange, { route: unknownRoute, rest: '', path: cleaned.path, rawQuery });
     this.#options.onRequest?.(undefined, req.method ?? '');
     return this.#page(exchange, cleaned.path === '/' ? frontPage : notFoundPage(req.url ?? '/'));
   }
@@ -90,7 +101,8 @@ export class Dispatcher {
     writeReply(req, res, reply, headers);
   }
 
-  #serve(exchange: Exchange, route: Route, path: string, rest: string, rawQuery: string): void {
+  /** Answers a request for an endpoint. */
+  serve(exchange: Exchange, { route, path, rest, rawQuery }: Endpoint): void {
     const { req } = exchange;
     const { context, blockEndpoints } = this.#options;
     const method = req.method ?? '';
@@ -171,6 +183,7 @@ export class Dispatcher {
     const forward = this.#forwarderOf(route, request);
     if (interceptor !== undefined && forward === undefined) {
       const intercepted = interceptor.intercept(request, route, context);
+      if (intercepted !== undefined) limitWaitOnHalfClose(exchange, request, intercepted);
       if (intercepted?.kind === 'proxied') return this.#sender.sendProxied(exchange, intercepted);
       if (intercepted !== undefined) return this.#sender.send(exchange, intercepted, options);
       this.#sender.observers.begin(exchange.res, interceptor, request, route);
@@ -193,15 +206,30 @@ export class Dispatcher {
       if (asked === request) return this.#sender.send(exchange, there, options);
     }
     const result = answerHere({ request, route, context });
+    if (result.kind === 'read' && options !== undefined && options.index > 0) {
+      return this.#sendBlocking(exchange, route, request, result, options);
+    }
     if (result.kind === 'stream') this.#endWithRights(exchange, route, request);
-    const afterWait =
-      options !== undefined && options.index > 0
-        ? this.#afterWait(exchange, route, request, options)
-        : undefined;
-    return this.#sender.send(exchange, result, options, afterWait);
+    limitWaitOnHalfClose(exchange, request, result);
+    return this.#sender.send(exchange, result, options);
   }
 
-  /** Ends an answer without an end once the request would be refused: its token has lost the right, or is gone. */
+  #sendBlocking(
+    exchange: Exchange,
+    route: Route,
+    request: ApiRequest,
+    read: Read,
+    options: ReadOptions,
+  ): void {
+    const afterWait = this.#afterWait(exchange, route, request, options);
+    onHalfClose(exchange, () => {
+      if (!exchange.res.headersSent)
+        afterWait(() => this.#sender.send(exchange, read, { ...options, index: 0 }));
+    });
+    this.#sender.send(exchange, read, options, afterWait);
+  }
+
+  /** Ends an endless answer once its token has lost the permission or is gone. */
   #endWithRights({ req, res }: Exchange, route: Route, request: ApiRequest): void {
     const look = async (): Promise<void> => {
       const now = await renewed(request);
@@ -225,6 +253,7 @@ export class Dispatcher {
   }
 
   #forward(exchange: Exchange, request: ApiRequest, forward: ForwardRequest): void {
+    limitWaitOnHalfClose(exchange, request);
     forward(request).then(
       (reply) => this.#sender.reply(exchange, reply),
       (error: unknown) => {
@@ -236,7 +265,7 @@ export class Dispatcher {
   }
 }
 
-function splitUrl({ url = '/' }: IncomingMessage): { readonly rawPath: string; readonly rawQuery: string } {
+function splitUrl(url: string): { readonly rawPath: string; readonly rawQuery: string } {
   const cut = url.indexOf('?');
   return cut < 0
     ? { rawPath: url, rawQuery: '' }

@@ -3,25 +3,22 @@ import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { assert } from '../../src/kernel/assert.ts';
 import { AnswerBatch, type Unsent } from './answer-batch.ts';
-import { readDirectly, writeDirectly } from './direct-socket.ts';
-import { Pace } from './pace.ts';
+import { endings } from './half-close.ts';
 import { parsePlainHead, PlainRequest } from './plain-request.ts';
 import { PlainResponse, type AnswerBytes, type AnswerSink } from './plain-response.ts';
 
-export interface PlainOptions {
-  readonly serve: (request: PlainRequest, response: PlainResponse) => void;
-  /** Whether a plain request for this URL may be answered here now. */
-  readonly isOpen: (url: string) => boolean;
-}
+/** Returns the function that serves a plain request for this URL. Undefined: Node's server has to take the request. */
+export type PlainRouter = (url: string) => ServePlain | undefined;
+type ServePlain = (request: PlainRequest, response: PlainResponse) => void;
 
 /** The connections of a server that have sent nothing but plain requests. */
 export class PlainConnections {
-  readonly #options: PlainOptions;
+  readonly #route: PlainRouter;
   readonly #open = new Set<PlainConnection>();
   readonly #batch = new AnswerBatch();
 
-  constructor(options: PlainOptions) {
-    this.#options = options;
+  constructor(route: PlainRouter) {
+    this.#route = route;
   }
 
   /** Takes the first look at each connection from Node's server, which goes on listening. Call it before others listen to it. */
@@ -35,7 +32,7 @@ export class PlainConnections {
         nodes.call(server, socket);
         return;
       }
-      const connection = new PlainConnection(socket, this.#options, this.#batch, (isNodes) => {
+      const connection = new PlainConnection(socket, this.#route, this.#batch, (isNodes) => {
         this.#open.delete(connection);
         if (isNodes) nodes.call(server, socket);
       });
@@ -53,11 +50,6 @@ export class PlainConnections {
 const silentMs = 100;
 
 const headBytesMax = 8 * 1024;
-/** A client that sends so much before it has its answer is not read any further. */
-const aheadBytesMax = 64 * 1024;
-
-/** Thousands of clients may leave at once. */
-const endings = new Pace();
 
 const noBody = Buffer.alloc(0);
 const headEnd = Buffer.from('\r\n\r\n');
@@ -69,28 +61,25 @@ const headEnd = Buffer.from('\r\n\r\n');
  */
 class PlainConnection implements AnswerSink, Unsent {
   readonly #socket: Socket;
-  readonly #options: PlainOptions;
+  readonly #route: PlainRouter;
   readonly #batch: AnswerBatch;
   /** Called once, at the end of the connection or when Node's server takes it. */
   readonly #onEnd: (isNodes: boolean) => void;
   #silence: NodeJS.Timeout | undefined;
   /** An answer that waits for the batch. */
   #unsent: readonly Uint8Array[] | undefined;
-  #unread: Buffer | undefined;
   #response: PlainResponse | undefined;
   /** A request is not answered yet, or its client has not taken the answer. */
   #isBusy = false;
-  #isServing = false;
   #isClosing = false;
-  #isNodes = false;
 
-  constructor(socket: Socket, options: PlainOptions, batch: AnswerBatch, onEnd: (isNodes: boolean) => void) {
+  constructor(socket: Socket, route: PlainRouter, batch: AnswerBatch, onEnd: (isNodes: boolean) => void) {
     this.#socket = socket;
-    this.#options = options;
+    this.#route = route;
     this.#batch = batch;
     this.#onEnd = onEnd;
     this.#silence = setTimeout(() => this.#handOver(), silentMs);
-    if (!readDirectly(socket, this.#onData)) socket.on('data', this.#onData);
+    socket.on('data', this.#onData);
     socket.on('end', this.#onHalfClose);
     socket.on('error', ignore);
     socket.on('close', this.#onClose);
@@ -119,26 +108,37 @@ class PlainConnection implements AnswerSink, Unsent {
   }
 
   flush(): void {
-    if (this.#unsent !== undefined) writeDirectly(this.#socket, this.#unsent);
+    const [socket, chunks] = [this.#socket, this.#unsent];
     this.#unsent = undefined;
+    if (chunks === undefined || !socket.writable) return;
+    socket.cork();
+    for (const chunk of chunks) socket.write(chunk);
+    socket.uncork();
   }
 
-  readonly #onData = (chunk: Buffer): boolean => {
-    if (this.#isNodes) return this.#socket.push(chunk);
+  readonly #onData = (chunk: Buffer): void => {
     clearTimeout(this.#silence);
     this.#silence = undefined;
-    this.#unread = this.#unread === undefined ? chunk : Buffer.concat([this.#unread, chunk]);
-    if (!this.#isBusy) this.#serveNext();
-    else if (this.#unread.length > aheadBytesMax) this.#socket.pause();
-    return true;
+    this.#batch.begin();
+    let unread = chunk;
+    while (!this.#isBusy && !this.#isClosing) {
+      const taken = this.#serveFirst(unread);
+      if (taken === unread.length) return;
+      if (taken === 0) {
+        this.#handOver(unread);
+        return;
+      }
+      unread = unread.subarray(taken);
+    }
+    // The rest waits in the socket, which reports the end of the client's side only after it.
+    this.#socket.pause();
+    this.#socket.unshift(unread);
   };
 
-  /** As Node's server does where a client ends its side. */
+  /** The client will send no more requests, but may still wait for its answer. */
   readonly #onHalfClose = (): void => {
-    endings.run(0, () => {
-      this.flush();
-      this.#socket.end();
-    });
+    clearTimeout(this.#silence);
+    endings.run(0, () => this.close());
   };
 
   readonly #onClose = (): void => {
@@ -147,34 +147,20 @@ class PlainConnection implements AnswerSink, Unsent {
     this.#onEnd(false);
   };
 
-  #serveNext(): void {
-    this.#isServing = true;
-    this.#batch.begin();
-    while (!this.#isBusy && this.#unread !== undefined && !this.#isClosing) {
-      const request = this.#take(this.#unread);
-      if (request === undefined) {
-        this.#handOver();
-        break;
-      }
-      const response = new PlainResponse(this);
-      this.#response = response;
-      this.#isBusy = true;
-      this.#options.serve(request, response);
-    }
-    this.#isServing = false;
-  }
-
-  /** The next request, if it is plain and whole. */
-  #take(unread: Buffer): PlainRequest | undefined {
+  /** Serves the first request if it is plain and whole. Returns its length, or 0. */
+  #serveFirst(unread: Buffer): number {
     const end = unread.indexOf(headEnd);
-    if (end < 0 || end > headBytesMax) return undefined;
+    if (end < 0 || end > headBytesMax) return 0;
     const head = parsePlainHead(unread.toString('latin1', 0, end));
-    if (head === undefined || !this.#options.isOpen(head.url)) return undefined;
+    if (head === undefined) return 0;
     const next = end + headEnd.length + head.bodyBytes;
-    if (unread.length < next) return undefined;
-    this.#unread = unread.length === next ? undefined : unread.subarray(next);
+    const serve = unread.length < next ? undefined : this.#route(head.url);
+    if (serve === undefined) return 0;
     const body = head.bodyBytes === 0 ? noBody : unread.subarray(next - head.bodyBytes, next);
-    return new PlainRequest(head, this.#socket, body);
+    this.#response = new PlainResponse(this);
+    this.#isBusy = true;
+    serve(new PlainRequest(head, this.#socket, body), this.#response);
+    return next;
   }
 
   /** After an answer. */
@@ -192,23 +178,20 @@ class PlainConnection implements AnswerSink, Unsent {
       return;
     }
     this.#isBusy = false;
+    // This takes effect in a later tick, so no request is served from within the commit that was just answered.
     if (socket.isPaused()) socket.resume();
-    // Not from within the commit that was just answered: what it changed is not known everywhere yet.
-    if (this.#unread !== undefined && !this.#isServing) process.nextTick(() => this.#serveNext());
   }
 
-  #handOver(): void {
+  #handOver(unread?: Buffer): void {
     const socket = this.#socket;
     clearTimeout(this.#silence);
     this.flush();
-    this.#isNodes = true;
     socket.off('data', this.#onData);
     socket.off('end', this.#onHalfClose);
     socket.off('error', ignore);
     socket.off('close', this.#onClose);
     socket.pause();
-    if (this.#unread !== undefined) socket.unshift(this.#unread);
-    this.#unread = undefined;
+    if (unread !== undefined) socket.unshift(unread);
     this.#onEnd(true);
     socket.resume();
   }

@@ -29,13 +29,7 @@ export interface PlainHead {
   readonly bodyBytes: number;
 }
 
-/** Endpoints whose answers are short, but for `longAnswer`. */
-const start =
-  /^(GET|PUT) (\/v1\/(?:kv|health|catalog|session|agent\/(?:check|service))\/[\w./~:@!$&'()*+,;=%?-]*) HTTP\/1\.1$/;
-/** Parameters and paths that ask for long answers, or that have escapes and may spell these. */
-const longAnswer =
-  /[?&](?:recurse|keys|\w*%)|^\/v1\/(?:catalog|health|session)\/(?:nodes|services|state|list|\w*%)/;
-
+const start = /^(GET|PUT) (\/[\w./~:@!$&'()*+,;=%?-]*) HTTP\/1\.1$/;
 const line = /^([A-Za-z-]+): ?([\x21-\x7e](?:[\x20-\x7e]*[\x21-\x7e])?)$/;
 
 /** Headers whose meaning this parser knows, each allowed once. */
@@ -64,7 +58,6 @@ export function parsePlainHead(text: string): PlainHead | undefined {
   // A literal is found faster among a route's methods than a part of the text.
   const method = match[1] === 'GET' ? 'GET' : 'PUT';
   const url = match[2] as string;
-  if (longAnswer.test(url)) return undefined;
   const headers = headersOf(text.slice(end + 2));
   if (headers === undefined || (method === 'PUT') !== (headers.bodyBytes !== undefined)) return undefined;
   return { method, url, headers: headers.fields, bodyBytes: headers.bodyBytes ?? 0 };

@@ -18,11 +18,12 @@ export interface AnswerSink {
   destroy(): void;
 }
 
-/** The answer to a `PlainRequest`. It has what short answers need of `ServerResponse`. */
+/** The answer to a `PlainRequest`. It has what answers of a known length need of `ServerResponse`. */
 export class PlainResponse extends EventEmitter {
   readonly #sink: AnswerSink;
   #status = 200;
   #headers = none;
+  #parts: Buffer[] | undefined;
   headersSent = false;
   writableFinished = false;
   destroyed = false;
@@ -39,7 +40,13 @@ export class PlainResponse extends EventEmitter {
     return this;
   }
 
-  end(body: string | Uint8Array): void {
+  /** Collects the parts of a body. A route that is short as a rule may have a long answer, such as a huge service. */
+  write(part: Uint8Array): boolean {
+    (this.#parts ??= []).push(Buffer.from(part));
+    return true;
+  }
+
+  end(body: string | Uint8Array = Buffer.concat(this.#parts ?? [])): void {
     const headers = this.#headers;
     this.#headers = none;
     if (this.writableFinished || !this.#sink.send(bytesOf(this.#status, headers, body))) return;

@@ -1,5 +1,8 @@
 import type { Route } from '../routes/route.ts';
 
+/** Where Grapevine's own endpoints are. Express serves them. */
+export const ownApiPrefix = '/v1/grapevine/';
+
 export interface Match {
   readonly route: Route;
   /** What follows the route's path. */

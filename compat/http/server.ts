@@ -19,8 +19,9 @@ import type { LoopHolds } from '../../src/runtime/loop-holds.ts';
 import { DirectRequest } from './request-body.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import { mendedRequest, serveMended } from './lenient-request.ts';
-import { PlainConnections } from './plain-connection.ts';
+import { PlainConnections, type PlainRouter } from './plain-connection.ts';
 import { logRequest, type RequestLog } from './request-log.ts';
+import { ownApiPrefix } from './router.ts';
 import type { TlsOptions } from './tls.ts';
 import { grantAccess, removeStaleSocket, type UnixSocketAccess } from './unix-socket.ts';
 
@@ -30,7 +31,7 @@ export type ListenAddress =
 
 export interface HttpServerOptions {
   readonly dispatcher: Dispatcher;
-  /** Serves paths that are no endpoints: an Express application, which is loaded with the first such request. */
+  /** Serves all but Consul's endpoints: an Express application, which is loaded with the first such request. */
   readonly pages: () => Promise<RequestListener>;
   /** limits.http_max_conns_per_client; 0 for no limit. */
   readonly connectionsPerClientMax: number;
@@ -74,8 +75,9 @@ export class HttpServer {
   readonly #tlsServers: TlsServer[] = [];
   #connectionsPerClientMax: number;
   readonly #sockets = new Set<Socket>();
+  /** The sockets on which requests are read: for HTTPS these wrap those of `#sockets`. */
+  readonly #served = new Set<Socket>();
   readonly #perClient = new Map<string, number>();
-  readonly #stalled = new WeakMap<Socket, number>();
   /** How much had come of a body when it last was more than before. */
   readonly #received = new WeakMap<Socket, { readonly bytes: number; readonly atMs: number }>();
   readonly #pipelines = new WeakMap<Socket, Pipeline>();
@@ -87,22 +89,10 @@ export class HttpServer {
 
   constructor(options: HttpServerOptions) {
     this.#options = options;
-    this.#plain = new PlainConnections({
-      // Of what a source Consul answers, only single keys are surely short.
-      isOpen: (url) =>
-        (options.dispatcher.answersAll || url.startsWith('/v1/kv/')) && options.requestLog?.wanted() !== true,
-      serve: (request, response) => {
-        // They have all that an answer needs which is not a stream.
-        const req = request as unknown as IncomingMessage;
-        const res = response as unknown as ServerResponse;
-        this.#timed(req, () => {
-          if (!options.dispatcher.tryEndpoint(req, res)) options.dispatcher.handle(req, res);
-        });
-      },
-    });
+    this.#plain = new PlainConnections(this.#routePlain);
     this.#connectionsPerClientMax = options.connectionsPerClientMax;
     this.#timeouts = options.timeouts ?? timeoutsDefault;
-    this.#sweep = setInterval(() => this.#closeStalled(), this.#timeouts.stalledMs);
+    this.#sweep = setInterval(() => this.#watchSenders(), this.#timeouts.stalledMs / 4);
     this.#sweep.unref();
     this.#bodySweep = setInterval(() => this.#closeSilent(), this.#timeouts.requestMs / 4);
     this.#bodySweep.unref();
@@ -116,6 +106,18 @@ export class HttpServer {
     const { dispatcher, requestLog } = this.#options;
     if (requestLog?.wanted() === true) logRequest(requestLog, req, res);
     dispatcher.handle(req, res);
+  };
+
+  readonly #routePlain: PlainRouter = (url) => {
+    const { dispatcher, requestLog } = this.#options;
+    const endpoint = requestLog?.wanted() === true ? undefined : dispatcher.find(url);
+    if (endpoint === undefined || !dispatcher.isShort(endpoint)) return undefined;
+    return (request, response) => {
+      // They have all that an answer of a known length needs.
+      const req = request as unknown as IncomingMessage;
+      const res = response as unknown as ServerResponse;
+      this.#timed(req, () => dispatcher.serve({ req, res }, endpoint));
+    };
   };
 
   get connections(): number {
@@ -134,6 +136,11 @@ export class HttpServer {
   async listen(address: ListenAddress, tls?: TlsOptions): Promise<number> {
     const server = this.#createServer(tls);
     server.on('connection', (socket: Socket) => this.#onConnection(socket, tls !== undefined));
+    server.on('secureConnection', (socket: Socket) => this.#track(socket));
+    // Without a listener Node closes every socket that times out, also one that has nothing left to send.
+    server.on('timeout', () => undefined);
+    // Node's server ends a connection as soon as the client ends its side. This switch is the only way to answer first.
+    Object.assign(server, { httpAllowHalfOpen: true });
     server.on('clientError', (error: ClientError, socket: Socket) => {
       // Where Node has read no request on the connection yet, a packet cannot begin in the body of one. What was mended comes
       // as a stream of another kind: if it cannot be read either, it is refused.
@@ -215,6 +222,7 @@ export class HttpServer {
       return;
     }
     this.#sockets.add(socket);
+    if (!isTls) this.#track(socket);
     this.#perClient.set(client, held + 1);
     socket.on('close', () => {
       this.#sockets.delete(socket);
@@ -222,6 +230,13 @@ export class HttpServer {
       if (left === 0) this.#perClient.delete(client);
       else this.#perClient.set(client, left);
     });
+  }
+
+  #track(socket: Socket): void {
+    socket.allowHalfOpen = true;
+    this.#served.add(socket);
+    socket.on('close', () => this.#served.delete(socket));
+    socket.on('timeout', () => (socket.writableLength > 0 ? socket.destroy() : socket.setTimeout(0)));
   }
 
   /**
@@ -265,21 +280,21 @@ export class HttpServer {
   }
 
   #serve(req: IncomingMessage, res: ServerResponse): void {
-    const { requestLog } = this.#options;
+    const { dispatcher, requestLog } = this.#options;
     req.url = originForm(req.url ?? '/');
     if (requestLog?.wanted() === true) logRequest(requestLog, req, res);
-    if (this.#timed(req, () => this.#options.dispatcher.tryEndpoint(req, res))) return;
-    if (this.#pages !== undefined) {
-      this.#pages(req, res);
-      return;
-    }
-    this.#options.pages().then(
-      (pages) => {
-        this.#pages = pages;
-        pages(req, res);
-      },
-      () => res.destroy(),
-    );
+    const endpoint = req.url.startsWith(ownApiPrefix) ? undefined : dispatcher.find(req.url);
+    if (endpoint === undefined) this.#serveByExpress(req, res);
+    else this.#timed(req, () => dispatcher.serve({ req, res }, endpoint));
+  }
+
+  #serveByExpress(req: IncomingMessage, res: ServerResponse): void {
+    const serve = (pages: RequestListener): void => {
+      this.#pages = pages;
+      this.#timed(req, () => pages(req, res));
+    };
+    if (this.#pages === undefined) this.#options.pages().then(serve, () => res.destroy());
+    else serve(this.#pages);
   }
 
   #timed<T>({ method, url = '' }: IncomingMessage, work: () => T): T {
@@ -310,7 +325,7 @@ export class HttpServer {
   /** Closes connections whose clients have begun a body and send nothing more of it. */
   #closeSilent(): void {
     const nowMs = performance.now();
-    for (const socket of this.#sockets) {
+    for (const socket of this.#served) {
       const before = this.#received.get(socket);
       const isSending = this.#pipelines.get(socket)?.latest.req.complete === false && !socket.isPaused();
       if (!isSending || before?.bytes !== socket.bytesRead) {
@@ -319,25 +334,17 @@ export class HttpServer {
     }
   }
 
-  /** Closes connections that have had the same number of unsent bytes since the last sweep. */
-  #closeStalled(): void {
-    for (const socket of this.#sockets) {
-      const unsent = unsentBytes(socket);
-      if (unsent > 0 && this.#stalled.get(socket) === unsent) socket.destroy();
-      else this.#stalled.set(socket, unsent);
+  /**
+   * Gives a timeout to each connection with unsent bytes. Node restarts it while a write makes progress, so only a client that
+   * reads nothing is disconnected. A timeout on all sockets would cost time with every read and write.
+   */
+  #watchSenders(): void {
+    for (const socket of this.#served) {
+      // A connection that was mended is a stream of another kind, and has its socket in this set too.
+      const isWatched = !(socket instanceof Socket) || (socket.timeout ?? 0) > 0;
+      if (socket.writableLength > 0 && !isWatched) socket.setTimeout(this.#timeouts.stalledMs);
     }
   }
-}
-
-/**
- * Bytes that the client has not taken yet. For a large answer, which is one write, `writableLength` does not fall
- * until all of it is sent. The progress is known only to the handle, where Node's own `Socket.setTimeout` reads it
- * too.
- */
-function unsentBytes(socket: Socket): number {
-  // oxlint-disable-next-line eslint/no-underscore-dangle -- its name in Node
-  const handle = (socket as { readonly _handle?: { readonly writeQueueSize?: number } | null })._handle;
-  return socket.writableLength + (handle?.writeQueueSize ?? 0);
 }
 
 const schemeAndHost = /^https?:\/\/[^/?#]*/i;

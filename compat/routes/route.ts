@@ -1,4 +1,5 @@
 import type { ApiRequest, Method, RouteResult } from '../wire/http.ts';
+import type { Query } from '../wire/query.ts';
 import type { EnterpriseParameters } from '../wire/read-options.ts';
 import type { RouteContext } from './context.ts';
 import type { Guard } from './rights.ts';
@@ -38,6 +39,11 @@ export interface Route {
   readonly bodyBytesMax?: (context: RouteContext) => number;
   /** The key of Consul's configuration that sets this limit, for the message about larger bodies. */
   readonly bodySetting?: 'kv_max_value_size' | 'txn_max_req_len';
+  /**
+   * The answer is small enough to be sent in one piece, for every query or for those that the function accepts. Such requests
+   * may bypass Node's HTTP server, which is faster: see compat/http/plain-connection.ts.
+   */
+  readonly short?: true | ((query: Query) => boolean);
   /** The route reads the body as a stream of any length. */
   readonly streamsBody?: boolean;
   /**

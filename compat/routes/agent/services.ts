@@ -125,11 +125,18 @@ export const agentServiceRoutes: readonly Route[] = [
     common: 'none',
     state: 'same',
   },
-  { path: '/v1/agent/service/', methods: { GET: ofThisAgent(readService) }, common: 'none', state: 'same' },
+  {
+    path: '/v1/agent/service/',
+    methods: { GET: ofThisAgent(readService) },
+    common: 'none',
+    short: true,
+    state: 'same',
+  },
   {
     path: '/v1/agent/service/register',
     methods: { PUT: ofThisAgent(registerService) },
     common: 'none',
+    short: true,
     state: 'differs',
     note:
       'Answers once the service is on disk and in the catalog. Refuses `Connect.SidecarService` and the ids `consul` ' +
@@ -139,12 +146,14 @@ export const agentServiceRoutes: readonly Route[] = [
     path: '/v1/agent/service/deregister/',
     methods: { PUT: ofThisAgent(deregisterService) },
     common: 'none',
+    short: true,
     state: 'same',
   },
   {
     path: '/v1/agent/service/maintenance/',
     methods: { PUT: ofThisAgent(serviceMaintenance) },
     common: 'none',
+    short: true,
     state: 'same',
   },
   {

@@ -263,11 +263,18 @@ export function meshRoute(missing: string, body = '[]'): Route['methods'] {
 const noMesh = 'No service mesh: the answer is always empty.';
 
 export const catalogRoutes: readonly Route[] = [
-  { path: '/v1/catalog/register', methods: { PUT: registerRoute }, common: 'none', state: 'same' },
+  {
+    path: '/v1/catalog/register',
+    methods: { PUT: registerRoute },
+    common: 'none',
+    short: true,
+    state: 'same',
+  },
   {
     path: '/v1/catalog/deregister',
     methods: { PUT: deregisterRoute },
     common: 'none',
+    short: true,
     state: 'same',
   },
   {
@@ -275,6 +282,7 @@ export const catalogRoutes: readonly Route[] = [
     ignoresToken: true,
     methods: { GET: datacentersRoute },
     common: 'read',
+    short: true,
     enterprise: 'ignored',
     state: 'same',
   },
@@ -297,20 +305,23 @@ export const catalogRoutes: readonly Route[] = [
     path: '/v1/catalog/service/',
     methods: { GET: serviceRoute },
     common: 'read',
+    short: true,
     cached: true,
     state: 'same',
   },
-  { path: '/v1/catalog/node/', methods: { GET: nodeRoute }, common: 'read', state: 'same' },
+  { path: '/v1/catalog/node/', methods: { GET: nodeRoute }, common: 'read', short: true, state: 'same' },
   {
     path: '/v1/catalog/node-services/',
     methods: { GET: nodeServicesRoute },
     common: 'read',
+    short: true,
     state: 'same',
   },
   {
     path: '/v1/catalog/connect/',
     methods: { GET: (request, context) => serviceRoute(request, context, 'connect') },
     common: 'read',
+    short: true,
     cached: true,
     state: 'differs',
     note: 'Finds the proxies and native instances that were registered. There is no service mesh behind them.',

@@ -209,13 +209,14 @@ function passingOf(rows: readonly RenderedInstance[]): readonly RenderedInstance
 const noMesh = 'No service mesh: the answer is always empty.';
 
 export const healthRoutes: readonly Route[] = [
-  { path: '/v1/health/node/', methods: { GET: nodeRoute }, common: 'read', state: 'same' },
-  { path: '/v1/health/checks/', methods: { GET: checksRoute }, common: 'read', state: 'same' },
+  { path: '/v1/health/node/', methods: { GET: nodeRoute }, common: 'read', short: true, state: 'same' },
+  { path: '/v1/health/checks/', methods: { GET: checksRoute }, common: 'read', short: true, state: 'same' },
   { path: '/v1/health/state/', methods: { GET: stateRoute }, common: 'read', state: 'same' },
   {
     path: '/v1/health/service/',
     methods: { GET: serviceRoute },
     common: 'read',
+    short: true,
     cached: true,
     state: 'same',
   },
@@ -223,6 +224,7 @@ export const healthRoutes: readonly Route[] = [
     path: '/v1/health/connect/',
     methods: { GET: (request, context) => serviceRoute(request, context, 'connect') },
     common: 'read',
+    short: true,
     cached: true,
     state: 'differs',
     note: 'Finds the proxies and native instances that were registered. There is no service mesh behind them.',

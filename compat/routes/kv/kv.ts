@@ -191,6 +191,7 @@ export const kvRoutes: readonly Route[] = [
     path: '/v1/kv/',
     methods: { GET: getRoute, PUT: putRoute, DELETE: deleteRoute },
     common: 'read',
+    short: (query) => !query.has('recurse') && !query.has('keys') && !query.has('stream'),
     bodyBytesMax: (context) => context.limits.kvValueBytesMax,
     bodySetting,
     state: 'same',

@@ -183,20 +183,22 @@ function idProblem(id: string, before = ''): Reply | DeferredReply | undefined {
 }
 
 export const sessionRoutes: readonly Route[] = [
-  { path: '/v1/session/create', methods: { PUT: createRoute }, common: 'dc', state: 'same' },
+  { path: '/v1/session/create', methods: { PUT: createRoute }, common: 'dc', short: true, state: 'same' },
   {
     path: '/v1/session/destroy/',
     methods: { PUT: destroyRoute },
     common: 'dc',
+    short: true,
     state: 'same',
   },
   {
     path: '/v1/session/renew/',
     methods: { PUT: renewRoute },
     common: 'dc',
+    short: true,
     state: 'same',
   },
-  { path: '/v1/session/info/', methods: { GET: infoRoute }, common: 'read', state: 'same' },
-  { path: '/v1/session/node/', methods: { GET: nodeRoute }, common: 'read', state: 'same' },
+  { path: '/v1/session/info/', methods: { GET: infoRoute }, common: 'read', short: true, state: 'same' },
+  { path: '/v1/session/node/', methods: { GET: nodeRoute }, common: 'read', short: true, state: 'same' },
   { path: '/v1/session/list', methods: { GET: listRoute }, common: 'read', state: 'same' },
 ];

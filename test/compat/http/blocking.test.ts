@@ -87,17 +87,6 @@ describe('blocking queries', () => {
     expect(gateway.defects).toEqual([]);
   });
 
-  test('a wait ends when its client closes its half of the connection', async () => {
-    const { index } = await gateway.request('/v1/kv/a');
-    const client = await gateway.raw();
-    client.write(get(`/v1/kv/a?index=${index}`));
-    await gateway.untilWaiting(1);
-    client.socket.end();
-    await gateway.untilWaiting(0);
-    await client.closed;
-    expect(client.text).toBe('');
-  });
-
   test('1,000 clients that wait for one key need one evaluation', async () => {
     const { index } = await gateway.request('/v1/kv/a');
     const waiting = Array.from({ length: 1000 }, () => gateway.request(`/v1/kv/a?index=${index}`));

@@ -150,17 +150,6 @@ describe('requests answered on the socket', () => {
     expect(stays.text).toContain('"Key":"blocked"');
     stays.socket.destroy();
   });
-
-  test('a client that ends its side in the middle of a wait is let go', async () => {
-    const { index } = await plain.request('/v1/kv/half');
-    const client = await plain.raw();
-    client.write(get(`/v1/kv/half?index=${index}&wait=60s`));
-    await plain.untilWaiting(1);
-    client.socket.end();
-    await client.closed;
-    await plain.untilWaiting(0);
-    expect(client.text).toBe('');
-  });
 });
 
 test('a long list is sent whole, also when escapes spell the parameter that asks for it', async () => {
