@@ -1,6 +1,7 @@
 import type { Server } from 'node:http';
 import type { Socket } from 'node:net';
 import { Duplex, PassThrough } from 'node:stream';
+import { TLSSocket } from 'node:tls';
 import type { ClientError } from './client-error.ts';
 
 /** Errors at what Go's server takes: UTF-8 in the path, lines that end in LF alone, a length that is given twice. */
@@ -47,5 +48,7 @@ export function serveMended(server: Server, socket: Socket, request: Buffer): vo
   input.write(request);
   const connection = Duplex.from({ readable: socket.pipe(input), writable: socket });
   const { remoteAddress, remotePort } = socket;
-  server.emit('connection', Object.assign(connection, { remoteAddress, remotePort }));
+  // An HTTPS server would begin another handshake with a `connection`.
+  const event = socket instanceof TLSSocket ? 'secureConnection' : 'connection';
+  server.emit(event, Object.assign(connection, { remoteAddress, remotePort }));
 }

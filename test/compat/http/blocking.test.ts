@@ -169,7 +169,7 @@ describe('requests of one connection', () => {
     expect(client.text.match(/HTTP\/1\.1 200 OK/g)).toHaveLength(1000);
   });
 
-  test('requests behind a blocking query wait for it, and are dropped when the client disconnects', async () => {
+  test('requests behind a blocking query wait for it, and are dropped when the connection is reset', async () => {
     await gateway.put('/v1/kv/a', '1');
     const { index } = await gateway.request('/v1/kv/a');
     const client = await gateway.raw();
@@ -177,7 +177,7 @@ describe('requests of one connection', () => {
     await gateway.untilWaiting(1);
     await gateway.put('/v1/kv/unrelated', 'x');
     expect(gateway.live.stats.waiting).toBe(1);
-    client.socket.destroy();
+    client.socket.resetAndDestroy();
     await gateway.untilWaiting(0);
     await gateway.put('/v1/kv/a', '2');
     expect((await gateway.request('/v1/kv/never')).status).toBe(404);

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
 import { readTls } from '../../../compat/http/tls.ts';
 import { kvRoutes } from '../../../compat/routes/kv/kv.ts';
@@ -74,12 +74,7 @@ describe.each<readonly [string, () => Socket, (request: string) => string]>([
   ['with TLS', tls, (request) => request],
 ])('a client that ends its side after its request, %s,', (_, open, form) => {
   /** All that the client receives until the gateway closes the connection. */
-  async function ask(request: string): Promise<string> {
-    const client = new RawClient(open());
-    client.socket.end(form(request));
-    await client.closed;
-    return client.text;
-  }
+  const ask = (request: string): Promise<string> => text(open().end(form(request)));
 
   test.each([
     ['a read', get('/v1/kv/fixed?raw'), /^HTTP\/1.1 200 .*value$/s],
@@ -125,6 +120,6 @@ describe.each<readonly [string, () => Socket, (request: string) => string]>([
 
 test('a connection that ends before its first request, or before its TLS handshake, is closed', async () => {
   for (const port of [gateway.port, tlsPort]) {
-    await once(connect({ host: '127.0.0.1', port }).end().resume(), 'close');
+    expect(await text(connect({ host: '127.0.0.1', port }).end())).toBe('');
   }
 });
