@@ -1,5 +1,5 @@
 import type { Clock } from '../ports/clock.ts';
-import type { Environment } from './settings.ts';
+import type { Environment } from './tls-environment.ts';
 
 export type ProgressStep = {
   readonly phase: string;

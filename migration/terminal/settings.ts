@@ -5,8 +5,7 @@ import type { Clock } from '../ports/clock.ts';
 import { normalisePrefixes } from '../source/rules/leaves.ts';
 import { parseAddress, type TlsSettings } from '../source/http/address.ts';
 import { Connection } from '../source/http/connection.ts';
-
-export type Environment = Readonly<Record<string, string | undefined>>;
+import { certificatesOf, gatewayAddressOf, verificationOf, type Environment } from './tls-environment.ts';
 
 /** The flags that `migrate copy` and `migrate compare` share, as typed. */
 export type CommonFlags = {
@@ -49,7 +48,7 @@ export function readSettings(flags: CommonFlags, env: Environment): Result<Setti
   const from = flags.from ?? '';
   if (from === '')
     return err('-from is missing: the address of the source Consul, such as http://127.0.0.1:8500');
-  const to = firstSet(flags.to, env['GRAPEVINE_HTTP_ADDR'], env['CONSUL_HTTP_ADDR']) ?? '127.0.0.1:8500';
+  const to = firstSet(flags.to) ?? gatewayAddressOf(env);
   const [source, target] = [parseAddress(from), parseAddress(to)];
   if (!source.ok) return err(`-from: ${source.error}`);
   if (!target.ok) return err(`-to: ${target.error}`);
@@ -67,7 +66,11 @@ export function readSettings(flags: CommonFlags, env: Environment): Result<Setti
   const concurrency = flags.concurrency ?? 8;
   if (concurrency < 1 || concurrency > 128) return err(`-concurrency=${concurrency}: from 1 to 128`);
   try {
-    const tokenFile = flags.fromTokenFile;
+    const tokenFile =
+      flags.fromTokenFile ??
+      (firstSet(flags.token) === undefined ? firstSet(env['CONSUL_HTTP_TOKEN_FILE']) : undefined);
+    const ofEnvironment = ({ value }: typeof source): TlsSettings =>
+      value.baseUrl.startsWith('https:') ? certificatesOf(env) : {};
     const sourceToken =
       tokenFile === undefined
         ? (firstSet(flags.token, env['CONSUL_HTTP_TOKEN']) ?? '')
@@ -78,13 +81,14 @@ export function readSettings(flags: CommonFlags, env: Environment): Result<Setti
       sourceToken,
       targetToken: firstSet(flags.toToken, env['GRAPEVINE_HTTP_TOKEN']) ?? '',
       sourceTls: {
+        ...ofEnvironment(source),
         ...fileSetting('ca', flags.caFile),
         ...fileSetting('cert', flags.clientCert),
         ...fileSetting('key', flags.clientKey),
         ...(flags.tlsServerName === undefined ? {} : { servername: flags.tlsServerName }),
         ...(flags.tlsSkipVerify === true ? { rejectUnauthorized: false } : {}),
       },
-      targetTls: fileSetting('ca', flags.toCaFile),
+      targetTls: { ...ofEnvironment(target), ...verificationOf(env), ...fileSetting('ca', flags.toCaFile) },
       prefixes: normalisePrefixes(flags.prefix ?? ['']),
       kv: flags.catalogOnly !== true,
       catalog: flags.kvOnly !== true,
