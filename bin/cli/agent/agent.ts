@@ -68,7 +68,14 @@ without starting anything.`,
 async function start(options: Readonly<Record<string, unknown>>, paths: readonly string[]): Promise<number> {
   allowSlowAddresses();
   const { loadAgentConfig } = await import('../../../compat/config/load-config.ts');
-  const loaded = await loadAgentConfig(loadOptions(options, paths));
+  const given = loadOptions(options, paths);
+  let loaded = await loadAgentConfig(given);
+  if (loaded.ok) {
+    const { adoptedDatacenter } = await import('../../gateway/adopt-datacenter.ts');
+    const datacenter = await adoptedDatacenter(loaded.value, (text) => console.error(`==> ${text}`));
+    if (datacenter !== undefined)
+      loaded = await loadAgentConfig({ ...given, flags: { ...given.flags, datacenter } });
+  }
   if (!loaded.ok) {
     const { renderProblems } = await import('../../../compat/config/problems.ts');
     for (const warning of loaded.error.warnings) console.error(`==> ${warning}`);

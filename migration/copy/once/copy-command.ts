@@ -5,6 +5,7 @@ import type { Notice } from './notices.ts';
 import { ConnectionError } from '../../source/http/connection.ts';
 import { HttpConsulReader } from '../../source/read/http-consul-reader.ts';
 import { withoutGatewayKeys } from '../../source/read/without-gateway-keys.ts';
+import { enterpriseProblem } from '../../source/cluster/source-fit.ts';
 import { sourceIdentity } from '../../source/cluster/cluster-id.ts';
 import { HttpTarget } from './http-target.ts';
 import { copyText, needsDecision } from './copy-text.ts';
@@ -35,6 +36,8 @@ export async function copyCommand(flags: CopyFlags, host: Host): Promise<ExitCod
     const source = withoutGatewayKeys(new HttpConsulReader(sides.source));
     const target = new HttpTarget(sides.target);
     const sourceSelf = await source.self();
+    const enterprise = await enterpriseProblem(sides.source);
+    if (enterprise !== undefined) throw new ConnectionError('refused', enterprise);
     const sourceId = flags.sourceId ?? (await sourceIdentity(source, sourceSelf));
     const confirm = host.confirm;
     const summary = await copyFromConsul({
