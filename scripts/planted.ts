@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Command } from 'commander';
 import { plantedFaults, type PlantedFault } from '../test/planted/faults.ts';
+import { consulIsAtLeast } from '../test/support/real-consul.ts';
 
 const { args: wanted } = new Command('npm run planted --')
   .description(
@@ -60,6 +61,10 @@ try {
   symlinkSync(resolve('node_modules'), join(copy, 'node_modules'));
   for (const fault of plantedFaults) {
     if (wanted.length > 0 && !wanted.some((text) => fault.name.includes(text))) continue;
+    if (fault.since !== undefined && !consulIsAtLeast(fault.since)) {
+      console.log(`skipped: ${fault.name} (needs Consul ${fault.since} in CONSUL_BIN)`);
+      continue;
+    }
     const catcher = catcherOf(fault);
     console.log(catcher === undefined ? `NOT CAUGHT: ${fault.name}` : `caught: ${fault.name} (${catcher})`);
     if (catcher === undefined) process.exitCode = 1;

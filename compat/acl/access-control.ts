@@ -19,9 +19,9 @@ export type Resolution =
   | { readonly kind: 'refused'; readonly message: string }
   /**
    * What the token may do cannot be known now: 500 with this message. Not 403: Terraform takes "ACL not found" for the end
-   * of what it manages.
+   * of what it manages. `standsAlone`: the trouble is not about this token, and the message says all.
    */
-  | { readonly kind: 'unavailable'; readonly message: string };
+  | { readonly kind: 'unavailable'; readonly message: string; readonly standsAlone?: true };
 
 /** Tells what the token of a request allows. */
 export interface AccessControl {

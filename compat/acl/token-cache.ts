@@ -16,8 +16,8 @@ export interface TokenStore {
   token(secret: string): Promise<TokenRecord | null>;
   policy(id: string): Promise<PolicyRecord | null>;
   role(id: string): Promise<Grants | null>;
-  /** Whether lists of keys take the right `list` on their prefix there. */
-  keyListPolicy(): Promise<boolean>;
+  /** Whether this token needs the permission `list` on a prefix to list its keys there. */
+  keyListPolicy(secret: string): Promise<boolean>;
 }
 
 type Lifetimes = Pick<AclSettings, 'tokenTtlMs' | 'policyTtlMs' | 'roleTtlMs' | 'downPolicy'>;
@@ -63,7 +63,6 @@ export class TokenCache {
   readonly #asked = new Map<string, Promise<Resolution>>();
   readonly #policies: Lasting<PolicyRecord | null>;
   readonly #roles: Lasting<Grants | null>;
-  readonly #keyListPolicy: Lasting<boolean>;
   /** The store did not answer the last question in time. Nobody waits for it who has rights to go on with. */
   #isSilent = false;
 
@@ -72,7 +71,6 @@ export class TokenCache {
     const { store, policyTtlMs, roleTtlMs, monoMs } = options;
     this.#policies = new Lasting((id) => store.policy(id), policyTtlMs, monoMs);
     this.#roles = new Lasting((id) => store.role(id), roleTtlMs, monoMs);
-    this.#keyListPolicy = new Lasting(() => store.keyListPolicy(), policyTtlMs, monoMs);
   }
 
   resolve(secret: string): Resolution | Promise<Resolution> {
@@ -140,7 +138,7 @@ export class TokenCache {
     const ids = new Set([token, ...roles].flatMap(({ policies }) => policies));
     const policies = await Promise.all([...ids].map((id) => this.#policies.get(id)));
     const known = policies.flatMap(({ value }) => (value === null ? [] : [[value.id, value] as const]));
-    const keyListPolicy = this.#options.keyListPolicy || (await this.#keyListPolicy.get('')).value;
+    const keyListPolicy = this.#options.keyListPolicy || (await this.#options.store.keyListPolicy(secret));
     const untilMs = Math.min(...[...readRoles, ...policies].map((each) => each.untilMs));
     const rights = rightsOf(token, roles, new Map(known), { ...this.#options, keyListPolicy });
     if (!rights.ok) return { resolution: { kind: 'unavailable', message: rights.error }, untilMs };

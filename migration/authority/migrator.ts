@@ -41,6 +41,9 @@ import { aclOfPeers, serveAcl, someoneHasSource } from './source-acl/acl-of-peer
 import { aclOfSource } from './source-acl/acl-origin.ts';
 import { openPeers } from './source-acl/open-peers.ts';
 import { SourceAccess } from './source-acl/source-access.ts';
+import { openFleetVerdicts } from './source-acl/fleet-verdicts.ts';
+import { checkTakeOver } from './source-acl/take-over-check.ts';
+import { VerdictCheck } from './source-acl/verdict-check.ts';
 import { WriteHolds } from './routing/write-holds.ts';
 import type { AccessFact } from './steps/gates.ts';
 import { StepCoordinator, type StepCoordinatorParts } from './steps/step-coordinator.ts';
@@ -162,6 +165,17 @@ export function openMigrator(
     reader,
     version: host.version,
   });
+  const ownAcl = proxy && aclOfSource(proxy, token, settings.source?.addresses);
+  if (ownAcl !== undefined) serveAcl(gateway, ownAcl);
+  const origin = ownAcl ?? aclOfPeers(gateway, peers);
+  const access = new SourceAccess({
+    gateway,
+    phases,
+    acl: settings.acl,
+    origin,
+    hasSource: () => hasSource || someoneHasSource(peers),
+  });
+  const askVerdicts = openFleetVerdicts(context, new VerdictCheck(access, origin, gateway.monoMs));
   const coordinatorParts: StepCoordinatorParts = {
     peers,
     requests,
@@ -173,6 +187,7 @@ export function openMigrator(
     evidence: (of, prefix) => report.gates(of, prefix),
     askSource: () => sourceProblem(proxy, token),
     askAccess: () => accessFact(proxy, token),
+    askVerdicts,
     askRights: async (of, prefix) => proxy && missingRights(proxy, token, of, prefix),
     sessionsReady: async (waitMs) => sessions?.ready(waitMs),
   };
@@ -186,17 +201,9 @@ export function openMigrator(
     pause,
     report,
     named: { ...named, reporting: report },
+    checkTakeOver: () => checkTakeOver(context, origin, askVerdicts),
     acceptSource: () => tail?.acceptOtherCluster() ?? false,
     sweep: (of, prefix, onDone) => shadow.verify(of, prefix, onDone),
-  });
-  const ownAcl = proxy && aclOfSource(proxy, token);
-  if (ownAcl !== undefined) serveAcl(gateway, ownAcl);
-  const access = new SourceAccess({
-    gateway,
-    phases,
-    acl: settings.acl,
-    origin: ownAcl ?? aclOfPeers(gateway, peers),
-    hasSource: () => hasSource || someoneHasSource(peers),
   });
   const stops: (() => void)[] = [];
 

@@ -6,6 +6,8 @@ export interface PlantedFault {
   readonly change: readonly [string, string];
   /** What must notice it: tests of a file below test/ with this in their titles, or `npm run sim -- --moves`. */
   readonly caughtBy: readonly [file: string, title: string] | 'simulator';
+  /** The oldest Consul that the test runs with. */
+  readonly since?: string;
 }
 
 const move = 'migration/authority/steps/authority-move.ts';
@@ -14,9 +16,39 @@ const agreement = 'migration/copy/tail/source-agreement.ts';
 const scenarios = 'sim/scenarios';
 const bypassTest = 'migration/measure/bypass/bypass';
 const tailTest = 'migration/copy/tail/keys/key-tail';
+const askConsul = 'migration/authority/source-acl/ask-consul';
 
 /** `npm run planted` puts each of them back. */
 export const plantedFaults: readonly PlantedFault[] = [
+  // The tests of these four assert nothing but that the gate acl-verdicts is green: asking Consul is what notices them.
+  {
+    name: 'acl-verdicts: the default policy is taken from the asked agent',
+    file: 'migration/authority/source-acl/read-acl.ts',
+    change: [
+      'if (shown !== undefined) return shown;',
+      "if ((await readAgentSettings(source, ownToken)).defaultPolicy === 'allow') return 'allow';",
+    ],
+    caughtBy: [askConsul, 'is green for ordinary policies through a client'],
+  },
+  {
+    name: "acl-verdicts: policies are scoped by the gateways' datacenter",
+    file: 'migration/authority/source-acl/source-access.ts',
+    change: ['storedDatacenter(phases.source) ?? ', ''],
+    caughtBy: [askConsul, 'scoped to a datacenter'],
+  },
+  {
+    name: 'acl-verdicts: a rule in another spelling is dropped',
+    file: 'compat/acl/rules.ts',
+    change: ["(keys[0]?.text ?? '').toLowerCase()", "(keys[0]?.text ?? '')"],
+    caughtBy: [askConsul, 'unusual spelling'],
+  },
+  {
+    name: 'acl-verdicts: the variable of a template is lost',
+    file: 'migration/authority/source-acl/source-tokens.ts',
+    change: ["each.TemplateVariables?.name ?? ''", "''"],
+    caughtBy: [askConsul, 'a template with a variable'],
+    since: '1.17',
+  },
   {
     name: 'grapevine snapshot restores the source',
     file: 'bin/cli/fleet/snapshot.ts',

@@ -119,6 +119,7 @@ function registerAcl(migrate: Command): void {
           'token of -token needs acl:write at the source. There is no way back.',
       )
       .addOption(boolFlag('dry-run', 'Say what would be taken over and what could not be, write nothing.'))
+      .addOption(listFlag('skip', 'gate', 'Go on although the gate acl-verdicts is not green.'))
       .addOption(boolFlag('json', 'Print the numbers, and what could not be taken over, as JSON.')),
   )
     .addHelpText(
@@ -140,7 +141,7 @@ function addCommonFlags(command: Command): Command {
     textFlag('from', 'address', 'The source Consul: host:port, https://host:port or unix:///path. Required.'),
     textFlag('token', 'token', 'Token for the source. Default: $CONSUL_HTTP_TOKEN.'),
     textFlag('from-token-file', 'file', 'File that holds the token for the source.'),
-    textFlag('ca-file', 'file', 'CA that signed the certificate of the source.'),
+    textFlag('ca-file', 'file', 'CA that signed the certificate of the source. Default: $CONSUL_CACERT.'),
     textFlag('client-cert', 'file', 'Certificate to show to the source.'),
     textFlag('client-key', 'file', 'Key of that certificate.'),
     textFlag('tls-server-name', 'name', "Name that the source's certificate must carry."),
@@ -156,7 +157,7 @@ function addCommonFlags(command: Command): Command {
       'The gateway. Default: $GRAPEVINE_HTTP_ADDR, $CONSUL_HTTP_ADDR or 127.0.0.1:8500.',
     ),
     textFlag('to-token', 'token', 'Token for the gateway. Default: $GRAPEVINE_HTTP_TOKEN.'),
-    textFlag('to-ca-file', 'file', 'CA that signed the certificate of the gateway.'),
+    textFlag('to-ca-file', 'file', 'CA that signed the certificate of the gateway. Default: $CONSUL_CACERT.'),
   ];
   const selection = [
     listFlag('prefix', 'prefix', 'Keys under this prefix only; the catalog is not affected.'),

@@ -1,7 +1,14 @@
 import type { Caller } from '../../acl/access-control.ts';
 
 /** What operators can read about a migration over HTTP. */
-export type MigrationQuestion = 'status' | 'gates' | 'plan' | 'quarantine' | 'report' | 'samples';
+export type MigrationQuestion =
+  | 'status'
+  | 'gates'
+  | 'plan'
+  | 'quarantine'
+  | 'report'
+  | 'samples'
+  | 'acl-check';
 
 /** What operators can change in a migration over HTTP. */
 export type MigrationOrder =

@@ -8,7 +8,7 @@ import {
 } from '../../wire/http.ts';
 import type { RouteContext } from '../context.ts';
 import type { MigrationAnswer, MigrationOrder, MigrationQuestion } from './migration-port.ts';
-import { needsOperator } from '../rights.ts';
+import { needsAclWrite, needsOperator } from '../rights.ts';
 import type { Handler, Route } from '../route.ts';
 
 const orderBytesMax = 64 * 1024 * 1024;
@@ -70,6 +70,7 @@ export const migrationRoutes: readonly Route[] = [
   { path: `${base}/plan`, methods: { GET: question('plan') }, ...own, note },
   { path: `${base}/report`, methods: { GET: question('report') }, ...own, note },
   { path: `${base}/samples`, methods: { GET: question('samples') }, ...own, note },
+  { path: `${base}/acl-check`, methods: { GET: question('acl-check') }, ...own, guard: needsAclWrite, note },
   { path: `${base}/quarantine`, methods: { GET: question('quarantine') }, ...own, note },
   { path: `${base}/quarantine/drop`, methods: { PUT: order('quarantine-drop') }, ...own, note },
   { path: `${base}/accept-source`, methods: { PUT: order('accept-source') }, ...own, note },

@@ -50,6 +50,8 @@ export interface Overview {
 
 /** How long an answer is given again, since many pages may ask. Milliseconds. Guess. */
 const keptMs = 3000;
+/** Comparing with Consul's verdicts takes several requests for each token. */
+const verdictsKeptMs = 5 * 60_000;
 
 /** The gates of the next steps of all rules, for pages that follow a migration. */
 export class GateOverview {
@@ -101,6 +103,7 @@ export class GateOverview {
         this.#parts,
         { of, prefix, to, without: [] },
         before,
+        verdictsKeptMs,
       );
       ways.push({ to, gates: gatesOf(facts) });
     }

@@ -10,6 +10,7 @@ import type { PartContext } from '../../ports/parts.ts';
 import type { ConsulReader } from '../../source/read/consul-reader.ts';
 import { keyTarget } from '../dual-write/write-target.ts';
 import { lacksForKeys, shownTo } from '../source-acl/shown-to.ts';
+import type { TakeOverCheck } from '../source-acl/take-over-check.ts';
 import type { CopyingPause } from '../fleet/copying-pause.ts';
 import { callLong, serveLong } from '../fleet/long-call.ts';
 import type { PanickedRules } from '../fleet/panicked-rules.ts';
@@ -46,6 +47,7 @@ export interface OperatorPortParts extends FleetStatusParts {
   readonly pause: CopyingPause;
   /** Takes another cluster that answers at the source's address as the source. False: none does. */
   readonly acceptSource: () => boolean;
+  readonly checkTakeOver: () => Promise<TakeOverCheck>;
   readonly report: FleetReport;
   readonly sweep: SweepRule;
 }
@@ -203,6 +205,13 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
         done(reverse.contested(prefix, after, contestedShown)),
       );
     },
+    'acl-check': (query, handedOn) =>
+      doAt(
+        reader === undefined ? copier.nodeName : gateway.nodeName,
+        'acl-check',
+        { body: query, handedOn },
+        async () => done(await parts.checkTakeOver()),
+      ),
     report: (query) => report.answer('report', query),
     samples: (query) => report.answer('samples', query),
   };

@@ -1,7 +1,7 @@
 import { isJsonObject, type JsonObject } from '../../../compat/wire/go-json.ts';
 import { keyOddities } from '../../source/rules/key-rules.ts';
 import { screenKv } from '../../copy/rules/screening.ts';
-import { bodyText, ConsulRequests } from '../../source/read/consul-requests.ts';
+import { bodyText, ConsulRequests, metaOf } from '../../source/read/consul-requests.ts';
 import { decodeObjects, stringOf } from '../../source/read/decode.ts';
 import { defaultBounds } from '../../source/read/http-consul-reader.ts';
 import { queriesPath } from '../../source/read/read-queries.ts';
@@ -15,6 +15,7 @@ import { plural } from '../../terminal/format.ts';
 import type { Phase } from '../../../src/state/migration/phases.ts';
 import { missingRights } from '../../copy-back/rights.ts';
 import { mayReadPolicies, readSourceAcl } from '../source-acl/read-acl.ts';
+import { judgeDatacenter, judgeEdition, readSourceFit } from '../steps/source-gates.ts';
 import { leftBehindLines } from '../steps/left-behind.ts';
 import type { ConsulReader, KvEntry } from '../../source/read/consul-reader.ts';
 import type { PartContext } from '../../ports/parts.ts';
@@ -144,9 +145,11 @@ export async function planMigration(
     undefined,
   );
   sample.tookMs = Math.round(gateway.monoMs() - startMs);
-  const nodes = await tried('catalog', async () => (await reader.nodes()).names, []);
+  const listed = await tried('catalog', () => reader.nodes(), undefined);
+  const nodes = listed?.names ?? [];
+  if (listed?.meta.filtered === true) blind.push('the token sees only some of the nodes');
   const sessions = await tried('sessions', () => reader.sessions(), []);
-  const services = await tried('services', () => countServices(context), 0);
+  const services = await tried('services', () => countServices(context, blind), 0);
   const queries = await tried('prepared queries', () => readQueries(context, blind), []);
   for (const query of queries) {
     const remark = queryRemark(query);
@@ -185,14 +188,18 @@ export async function planMigration(
 
 /** What is to be done before a step, beside what its gates tell when it is there. */
 async function needsOf(
-  { proxy, settings, phases }: PartContext,
+  context: PartContext,
   {
     locks,
     prefixes,
     acl,
   }: { readonly locks: number; readonly prefixes: readonly string[]; readonly acl: boolean },
 ): Promise<NonNullable<Plan['needs']>> {
+  const { proxy, settings, phases } = context;
   const needs: { readonly phase: Phase; readonly what: string }[] = [];
+  const fit = await readSourceFit(context);
+  for (const { state, detail } of [judgeDatacenter(fit), judgeEdition(fit)])
+    if (state === 'red') needs.push({ phase: 'mirror', what: detail });
   if (locks > 0) {
     const what = `${plural(locks, 'lock')} held by a session (held-lock): below the prefix that moves none may be`;
     needs.push({ phase: 'local-reads', what }, { phase: 'cutover', what });
@@ -217,7 +224,7 @@ async function needsOf(
   return needs;
 }
 
-async function countServices({ proxy, settings }: PartContext): Promise<number> {
+async function countServices({ proxy, settings }: PartContext, blind: string[]): Promise<number> {
   if (proxy === undefined) return 0;
   const answer = await proxy.ask({
     method: 'GET',
@@ -226,6 +233,7 @@ async function countServices({ proxy, settings }: PartContext): Promise<number> 
   });
   if (answer.kind !== 'answer') throw new Error(answer.why);
   if (answer.status !== 200) throw new Error(`${answer.status} ${answer.body.toString().slice(0, 200)}`);
+  if (metaOf(answer).filtered) blind.push('the token sees only some of the services');
   const body: unknown = JSON.parse(answer.body.toString());
   return typeof body === 'object' && body !== null && isJsonObject(body as never)
     ? Object.keys(body).length

@@ -3,6 +3,7 @@ import { sourceAcls } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { Peers } from '../fleet/peers.ts';
 import type { AclOrigin } from './acl-origin.ts';
+import { tokenVerdictsForm } from './consul-verdicts.ts';
 
 // A gateway without a source asks one that has it, with the secret that the client sent: nothing else tells who that is.
 
@@ -10,9 +11,10 @@ const topic = 'source-acl';
 const answerMsMax = 5000;
 
 const questionForm = z.object({
-  what: z.enum(['acl', 'token', 'policy', 'role', 'key-list-policy']),
+  what: z.enum(['acl', 'token', 'policy', 'role', 'key-list-policy', 'verdicts']),
   /** The secret of a token, or the id of a policy or role; else ''. */
   id: z.string().max(4096),
+  acl: z.enum(sourceAcls).optional(),
 });
 type Question = z.infer<typeof questionForm>;
 
@@ -42,7 +44,7 @@ const policyForm = z.object({ id: z.string(), rules: z.string(), datacenters }).
 export function serveAcl(gateway: Pick<GatewayPort, 'serve'>, origin: AclOrigin): void {
   const { tokens } = origin;
   gateway.serve(topic, async (body) => {
-    const { what, id } = questionForm.parse(body);
+    const { what, id, acl = 'deny' } = questionForm.parse(body);
     switch (what) {
       case 'acl':
         return origin.acl();
@@ -53,7 +55,9 @@ export function serveAcl(gateway: Pick<GatewayPort, 'serve'>, origin: AclOrigin)
       case 'role':
         return tokens.role(id);
       case 'key-list-policy':
-        return tokens.keyListPolicy();
+        return tokens.keyListPolicy(id);
+      case 'verdicts':
+        return origin.verdicts(id, acl);
     }
   });
 }
@@ -75,11 +79,12 @@ export function aclOfPeers(gateway: Pick<GatewayPort, 'call'>, peers: Pick<Peers
   };
   return {
     acl: async () => z.enum(sourceAcls).parse(await ask({ what: 'acl', id: '' })),
+    verdicts: async (id, acl) => tokenVerdictsForm.parse(await ask({ what: 'verdicts', id, acl })),
     tokens: {
       token: async (id) => tokenForm.parse(await ask({ what: 'token', id })),
       policy: async (id) => policyForm.parse(await ask({ what: 'policy', id })),
       role: async (id) => roleForm.parse(await ask({ what: 'role', id })),
-      keyListPolicy: async () => z.boolean().parse(await ask({ what: 'key-list-policy', id: '' })),
+      keyListPolicy: async (id) => z.boolean().parse(await ask({ what: 'key-list-policy', id })),
     },
   };
 }

@@ -1,27 +1,49 @@
 import type { SourceAcl } from '../../../src/state/migration/phases.ts';
 import type { SourceAsker } from '../../source/proxy/source-proxy.ts';
+import { readAgentSettings } from './agent-settings.ts';
+import { anonymousSecret, isServed, keyVerdicts, unnamed } from './ask-servers.ts';
+import { namedIn } from './named-in-grants.ts';
+import { MissingRight, SourceTokens } from './source-tokens.ts';
 
-/** Whether the source has ACLs, and what they do where no rule decides. Rejects when it does not answer. */
+/**
+ * Whether Consul's servers enforce ACLs, and what they do where no rule applies. It is learned from what they do, since the
+ * asked agent may be configured otherwise. Rejects when Consul does not respond.
+ */
 export async function readSourceAcl(source: SourceAsker, ownToken: string): Promise<SourceAcl> {
-  const answer = await source.ask({ method: 'GET', path: '/v1/acl/token/self', token: 'anonymous' });
+  const answer = await source.ask({ method: 'GET', path: '/v1/acl/token/self', token: anonymousSecret });
   if (answer.kind !== 'answer') throw new Error(answer.why);
-  if (answer.status === 401) return 'off';
-  if (answer.status >= 500)
-    throw new Error(`the source does not tell its ACLs: ${answer.body.toString().slice(0, 200)}`);
-  // Since Consul 1.9 every answer says so.
-  const told = answer.header('x-consul-default-acl-policy') ?? (await configured(source, ownToken));
-  // Where it cannot be found out nothing is opened.
-  return told === 'allow' ? 'allow' : 'deny';
+  const text = answer.body.toString();
+  if (answer.status === 401 || text.includes('ACL support disabled')) {
+    // An agent without ACLs forwards tokens all the same, and servers with ACLs refuse one that does not exist.
+    return (await isServed(source, unnamed, `/v1/kv/${unnamed}`)) ? 'off' : 'deny';
+  }
+  if (answer.status >= 500) throw new Error(`the source does not tell its ACLs: ${text.slice(0, 200)}`);
+  const shown =
+    (await defaultShownBy(source, ownToken, anonymousSecret)) ??
+    (ownToken === '' ? undefined : await defaultShownBy(source, ownToken, ownToken));
+  if (shown !== undefined) return shown;
+  const agent = await readAgentSettings(source, ownToken);
+  return agent.isServer && agent.defaultPolicy === 'allow' ? 'allow' : 'deny';
 }
 
-async function configured(source: SourceAsker, token: string): Promise<string | undefined> {
-  const answer = await source.ask({ method: 'GET', path: '/v1/agent/self', token });
-  if (answer.kind !== 'answer') throw new Error(answer.why);
-  if (answer.status !== 200) return undefined;
-  const { DebugConfig } = JSON.parse(answer.body.toString()) as {
-    DebugConfig?: { ACLDefaultPolicy?: string };
-  };
-  return DebugConfig?.ACLDefaultPolicy;
+/** The default policy, by requests that no rule of this token applies to. Undefined: its rules may apply to all of them. */
+async function defaultShownBy(
+  source: SourceAsker,
+  ownToken: string,
+  secret: string,
+): Promise<'allow' | 'deny' | undefined> {
+  const grants = await new SourceTokens(source, ownToken).written(secret).catch((error: unknown) => {
+    if (error instanceof MissingRight) return null;
+    throw error;
+  });
+  // The rules of a template are not written out, and may be about anything.
+  if (grants === null || JSON.stringify(grants.identities).includes('"TemplateName"')) return undefined;
+  const keysTell = !namedIn(grants).key.has('');
+  const operatorTells = !grants.rules.some((rules) => /operator/i.test(rules));
+  if (keysTell && (await keyVerdicts(source, secret, [{ name: unnamed, access: 'write' }]))[0] !== true)
+    return 'deny';
+  if (operatorTells && !(await isServed(source, secret, '/v1/operator/raft/configuration'))) return 'deny';
+  return keysTell || operatorTells ? 'allow' : undefined;
 }
 
 /** Whether a token may read the source's policies, without which nobody can tell what clients' tokens allow. */

@@ -6,10 +6,11 @@ import {
 } from '../../../compat/acl/access-control.ts';
 import type { AclSettings } from '../../../compat/acl/acl-settings.ts';
 import { authorizerOf, type DefaultPolicy } from '../../../compat/acl/authorizer.ts';
-import { TokenCache } from '../../../compat/acl/token-cache.ts';
+import { TokenCache, type TokenStore } from '../../../compat/acl/token-cache.ts';
 import type { SourceAcl } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { Phases } from '../../ports/parts.ts';
+import { storedDatacenter } from '../../source/cluster/source-fit.ts';
 import type { AclOrigin } from './acl-origin.ts';
 
 export interface SourceAccessOptions {
@@ -31,17 +32,33 @@ const recovery: Resolution = {
   },
 };
 
+/** How long the first requests wait for Consul to confirm a stored setting that lets them in. */
+const confirmMsMax = 2000;
+/** How often Consul is asked while it contradicts the stored setting, or does not respond. */
+const askEveryMs = 15_000;
+/** As many as `TokenCache` holds. */
+const seenMax = 50_000;
+
 /**
  * What the source's ACLs allow a token. While a migration has rules, a gateway enforces them for everything that it answers
- * itself, so no step gives a client rights that the source denies. Whether the source has ACLs is in the register of the
- * source, for the whole fleet.
+ * itself, so no step gives a client rights that the source denies.
+ *
+ * Whether the source has ACLs, and their default policy, is in the register of the source, for the whole fleet. Earlier releases
+ * wrote there what the asked agent said of itself. So a gateway has Consul confirm a stored `off` or `allow`, and goes by the
+ * stricter of the two. While Consul does not respond the stored value stands: it may be gone for good.
  */
 export class SourceAccess implements AccessControl {
   readonly #options: SourceAccessOptions;
-  /** What this gateway learned from the source; it counts until the register says it. */
+  /** What this gateway learned from the source itself. */
   #found: SourceAcl | undefined;
   #asked: Promise<void> | undefined;
-  #cache: { readonly acl: SourceAcl; readonly tokens: TokenCache } | undefined;
+  #askedAtMs = -Infinity;
+  /** The wait of the first requests; null: it is over. */
+  #confirming: Promise<void> | null | undefined;
+  #cache:
+    | { readonly acl: SourceAcl; readonly id: string | undefined; readonly tokens: TokenCache }
+    | undefined;
+  readonly #seen = new Map<string, string>();
 
   constructor(options: SourceAccessOptions) {
     this.#options = options;
@@ -55,27 +72,75 @@ export class SourceAccess implements AccessControl {
     return this.#options.acl.defaultToken;
   }
 
+  /** The accessor ids of the tokens that clients have used at this gateway, by their secrets. */
+  get seenTokens(): ReadonlyMap<string, string> {
+    return this.#seen;
+  }
+
+  /** To be called for a token that Consul does not know any more. */
+  forget(secret: string): void {
+    this.#seen.delete(secret);
+  }
+
   resolve(secret: string): Resolution | Promise<Resolution> {
-    const { phases, origin, acl: settings } = this.#options;
+    return this.#resolve(secret, this.#cached);
+  }
+
+  /** Resolves as `resolve` does, by tokens and policies as they are now. */
+  uncached(): AccessControl['resolve'] {
+    let tokens: TokenCache | undefined;
+    return (secret) => this.#resolve(secret, (acl) => (tokens ??= this.#newCache(acl)));
+  }
+
+  #resolve(secret: string, tokensOf: (acl: DefaultPolicy) => TokenCache): Resolution | Promise<Resolution> {
+    const { phases, acl: settings } = this.#options;
     // A fleet without rules has nothing that the source could protect. One that just joined may not have heard of them.
     if (phases.known && phases.rules.length === 0) return noAccessControl.resolve(secret);
+    const confirming = this.#confirmStored();
+    if (confirming !== undefined) return confirming.then(() => this.#resolve(secret, tokensOf));
     const acl = this.#acl;
     if (acl === 'off') return noAccessControl.resolve(secret);
     if (secret !== '' && secret === settings.recoveryToken) return recovery;
-    if (acl !== undefined) return this.#tokensOf(acl).resolve(secret);
+    if (acl !== undefined) return tokensOf(acl).resolve(secret);
     if (this.#endedUnenforced) return noAccessControl.resolve(secret);
-    this.#asked ??= origin
-      .acl()
-      .then((found) => void (this.#found = found))
-      .finally(() => (this.#asked = undefined));
-    return this.#asked.then(
-      () => this.resolve(secret),
-      (error: Error): Resolution => ({ kind: 'unavailable', message: error.message }),
+    return this.#ask().then(
+      () => this.#resolve(secret, tokensOf),
+      (error: Error): Resolution => ({ kind: 'unavailable', message: error.message, standsAlone: true }),
     );
   }
 
+  /** Returns what a request has to wait for, if anything. */
+  #confirmStored(): Promise<void> | undefined {
+    const { phases, gateway, hasSource } = this.#options;
+    const stored = phases.source?.acl;
+    if (stored === undefined || stored === 'deny' || stored === this.#found) return undefined;
+    if (gateway.monoMs() - this.#askedAtMs >= askEveryMs && hasSource() !== false) {
+      const done = new AbortController();
+      const asked = this.#ask().catch(() => {});
+      if (this.#confirming === undefined) {
+        this.#confirming = Promise.race([asked, gateway.clock.sleep(confirmMsMax, done.signal)]).then(() => {
+          this.#confirming = null;
+          done.abort();
+        });
+      }
+    }
+    return this.#confirming ?? undefined;
+  }
+
+  #ask(): Promise<void> {
+    this.#askedAtMs = this.#options.gateway.monoMs();
+    this.#asked ??= this.#options.origin
+      .acl()
+      .then((found) => void (this.#found = found))
+      .finally(() => (this.#asked = undefined));
+    return this.#asked;
+  }
+
   get #acl(): SourceAcl | undefined {
-    return this.#options.phases.source?.acl ?? this.#found;
+    const stored = this.#options.phases.source?.acl;
+    const found = this.#found;
+    if (stored === undefined || found === undefined) return stored ?? found;
+    return stored === 'deny' || found === 'off' ? stored : found;
   }
 
   /** Whether an older version, which enforced no ACLs, ended the migration: the source may be gone, so nothing is enforced. */
@@ -85,19 +150,42 @@ export class SourceAccess implements AccessControl {
     return hasSource() === false || (rules.length > 0 && rules.every(({ phase }) => phase === 'final'));
   }
 
-  #tokensOf(acl: Exclude<SourceAcl, 'off'>): TokenCache {
-    if (this.#cache?.acl === acl) return this.#cache.tokens;
-    const { gateway, origin, acl: lasting } = this.#options;
-    const tokens = new TokenCache({
+  readonly #cached = (acl: DefaultPolicy): TokenCache => {
+    const id = this.#options.phases.source?.id;
+    if (this.#cache?.acl !== acl || this.#cache.id !== id)
+      this.#cache = { acl, id, tokens: this.#newCache(acl) };
+    return this.#cache.tokens;
+  };
+
+  #newCache(acl: DefaultPolicy): TokenCache {
+    const { gateway, phases, acl: lasting } = this.#options;
+    return new TokenCache({
       ...lasting,
-      store: origin.tokens,
-      datacenter: gateway.datacenter,
+      store: this.#notingStore(),
+      // Policies are scoped by Consul's name for the datacenter. A fleet of an earlier release may have another.
+      datacenter: storedDatacenter(phases.source) ?? gateway.datacenter,
       defaultPolicy: acl,
       monoMs: gateway.monoMs,
       nowMs: () => gateway.clock.now(),
       sleep: (ms, signal) => gateway.clock.sleep(ms, signal),
     });
-    this.#cache = { acl, tokens };
-    return tokens;
+  }
+
+  /** Notes tokens when they are looked up, which costs the requests in between nothing. */
+  #notingStore(): TokenStore {
+    const { tokens } = this.#options.origin;
+    return {
+      policy: (id) => tokens.policy(id),
+      role: (id) => tokens.role(id),
+      keyListPolicy: (secret) => tokens.keyListPolicy(secret),
+      token: async (secret) => {
+        const token = await tokens.token(secret);
+        this.#seen.delete(secret);
+        if (token !== null) this.#seen.set(secret, token.accessorId);
+        const [oldest] = this.#seen.size > seenMax ? this.#seen.keys() : [];
+        if (oldest !== undefined) this.#seen.delete(oldest);
+        return token;
+      },
+    };
   }
 }

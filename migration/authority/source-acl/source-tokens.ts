@@ -2,6 +2,9 @@ import { z } from 'zod';
 import type { TokenStore } from '../../../compat/acl/token-cache.ts';
 import type { Grants, PolicyRecord, TokenRecord } from '../../../compat/acl/token-record.ts';
 import type { SourceAsker } from '../../source/proxy/source-proxy.ts';
+import { anonymousSecret } from './ask-servers.ts';
+import { KeyListPolicy } from './key-list-policy.ts';
+import { namedIn, type WrittenGrants } from './named-in-grants.ts';
 
 const links = z.array(z.object({ ID: z.string() })).nullish();
 const grants = {
@@ -28,8 +31,10 @@ const tokenForm = z.object({
   ExpirationTime: z.string().nullish(),
   Rules: z.string().nullish(),
 });
-const selfForm = z.object({
-  DebugConfig: z.object({ ACLEnableKeyListPolicy: z.boolean().nullish() }).nullish(),
+const identitiesForm = z.object({
+  ServiceIdentities: z.unknown().optional(),
+  NodeIdentities: z.unknown().optional(),
+  TemplatedPolicies: z.unknown().optional(),
 });
 const policyForm = z.object({
   ID: z.string(),
@@ -49,15 +54,19 @@ export class MissingRight extends Error {
 export class SourceTokens implements TokenStore {
   readonly #source: SourceAsker;
   readonly #ownToken: string;
+  readonly #keyListPolicy: KeyListPolicy;
 
   constructor(source: SourceAsker, ownToken: string) {
     this.#source = source;
     this.#ownToken = ownToken;
+    this.#keyListPolicy = new KeyListPolicy(source, ownToken, async (secret) => {
+      const written = await this.written(secret);
+      return written === null ? new Set() : namedIn(written).key;
+    });
   }
 
   async token(secret: string): Promise<TokenRecord | null> {
-    // The anonymous token has a secret as well: this word.
-    const found = await this.#read('/v1/acl/token/self', secret === '' ? 'anonymous' : secret);
+    const found = await this.#read('/v1/acl/token/self', secret === '' ? anonymousSecret : secret);
     if (found === null) return null;
     const token = tokenForm.parse(found);
     return {
@@ -81,13 +90,33 @@ export class SourceTokens implements TokenStore {
     return found === null ? null : grantsOf(roleForm.parse(found));
   }
 
-  async keyListPolicy(): Promise<boolean> {
-    const answer = await this.#source.ask({ method: 'GET', path: '/v1/agent/self', token: this.#ownToken });
-    if (answer.kind !== 'answer') throw new Error(answer.why);
-    // Without agent:read it cannot be known; the gateway's own configuration can say it then.
-    if (answer.status !== 200) return false;
-    const self = selfForm.parse(JSON.parse(answer.body.toString('utf8')));
-    return self.DebugConfig?.ACLEnableKeyListPolicy === true;
+  keyListPolicy(secret: string): Promise<boolean> {
+    return this.#keyListPolicy.appliesTo(secret === '' ? anonymousSecret : secret);
+  }
+
+  /**
+   * What a token is granted, as Consul has written it. Null: there is no such token. A request without one ('') has the
+   * default token of the asked agent there, and the anonymous token here, so it gets the grants of both.
+   */
+  async written(secret: string): Promise<WrittenGrants | null> {
+    const secrets = secret === '' ? ['', anonymousSecret] : [secret];
+    const read = await Promise.all(secrets.map((each) => this.#read('/v1/acl/token/self', each)));
+    const found = read.filter((each) => each !== null);
+    const tokens = found.map((each) => tokenForm.parse(each));
+    if (tokens[0] === undefined) return null;
+    const roleIds = tokens.flatMap(({ Roles }) => idsOf(Roles));
+    const roles = await Promise.all(roleIds.map((id) => this.#readOwn(`/v1/acl/role/${id}`)));
+    const holders = [...found, ...roles.filter((each) => each !== null)];
+    const policyIds = new Set(holders.flatMap((each) => idsOf(roleForm.parse(each).Policies)));
+    const policies = await Promise.all([...policyIds].map((id) => this.policy(id)));
+    return {
+      accessorId: tokens[0].AccessorID,
+      rules: [
+        ...tokens.flatMap(({ Rules }) => Rules ?? []),
+        ...policies.flatMap((each) => each?.rules ?? []),
+      ],
+      identities: holders.map((each) => identitiesForm.parse(each)),
+    };
   }
 
   async #readOwn(path: string): Promise<unknown> {
@@ -109,10 +138,15 @@ export class SourceTokens implements TokenStore {
     const text = answer.body.toString('utf8');
     if (answer.status === 200) return JSON.parse(text);
     if (answer.status === 404 || text.includes('ACL not found')) return null;
+    if (answer.status === 401) throw new Error(agentWithoutAcls);
     if (answer.status === 403) throw new Refused(text);
     throw new Error(`the source answers ${path} with ${answer.status}: ${text.slice(0, 200)}`);
   }
 }
+
+const agentWithoutAcls =
+  "the Consul agent in migration.source has ACLs disabled while the fleet enforces those of Consul's servers, so it cannot " +
+  'look up tokens: name a server, or an agent with acl.enabled';
 
 class Refused extends Error {
   override readonly name = 'Refused';

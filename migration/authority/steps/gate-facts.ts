@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import {
   authorityOf,
+  phases,
   type MigrationKind,
   type Phase,
   type PhaseRule,
@@ -10,6 +11,8 @@ import type { KeyCopyBack } from '../../copy-back/keys/key-copy-back.ts';
 import { isAtSource, locksBelow } from '../../copy-back/keys/source-locks.ts';
 import type { Copier, PartContext, TailControl } from '../../ports/parts.ts';
 import { sumUncopied, uncopiedReasons } from '../../source/rules/uncopied-keys.ts';
+import type { AskVerdicts } from '../source-acl/fleet-verdicts.ts';
+import { readSourceFit, readUnreadable } from './source-gates.ts';
 import type { ClientRequests } from '../client-requests.ts';
 import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
 import type { Peer, Peers } from '../fleet/peers.ts';
@@ -31,6 +34,7 @@ export interface GateFactParts {
   readonly askSource: () => Promise<string | undefined>;
   /** Asks the source about its ACLs; undefined: it does not answer. */
   readonly askAccess: () => Promise<AccessFact | undefined>;
+  readonly askVerdicts: AskVerdicts;
   /** Asks the source which rights copying back lacks; undefined: it does not tell. */
   readonly askRights: (of: MigrationKind, prefix: string) => Promise<readonly string[] | undefined>;
 }
@@ -126,9 +130,15 @@ export async function gatherGateFacts(
   parts: GateFactParts,
   { of, prefix, to, without }: { of: MigrationKind; prefix: string; to: Phase; without: readonly string[] },
   before: RuleBefore,
+  /** How old a comparison with Consul's verdicts may be. A step makes a new one. */
+  verdictsAgeMsMax = 0,
 ): Promise<GateFacts> {
   const { gateway, settings, copier } = context;
   const step = before.rule?.step ?? 0;
+  const isForward = phases.indexOf(to) > phases.indexOf(before.phase);
+  const startsServing = isForward && (to === 'local-reads' || to === 'cutover');
+  // It may take seconds, so it comes before the facts that change by the moment.
+  const verdicts = startsServing ? await parts.askVerdicts(verdictsAgeMsMax, without) : undefined;
   await parts.peers.ask();
   const peers = parts.peers.list();
   const told = new Map<string, OwnGateFacts>();
@@ -168,6 +178,9 @@ export async function gatherGateFacts(
     }),
     sourceProblem: await parts.askSource(),
     access: await parts.askAccess(),
+    fit: isForward ? await readSourceFit(context) : undefined,
+    verdicts,
+    unreadable: startsServing && of === 'catalog' ? await readUnreadable(context) : undefined,
     missingRights: to === 'cutover' ? await parts.askRights(of, prefix) : [],
     tail: ofCopier?.tail && {
       ...ofCopier.tail,

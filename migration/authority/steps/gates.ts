@@ -5,6 +5,9 @@ import {
   type Phase,
   type SourceAcl,
 } from '../../../src/state/migration/phases.ts';
+import type { VerdictsFact } from '../source-acl/fleet-verdicts.ts';
+import { judgeVerdicts } from '../source-acl/verdicts-gate.ts';
+import { judgeCatalogPermissions, judgeDatacenter, judgeEdition, type SourceFit } from './source-gates.ts';
 import { reportGateNames } from '../../measure/report/gate-names.ts';
 import type { TailProgress } from '../../ports/parts.ts';
 import type { UncopiedKeys } from '../../source/rules/uncopied-keys.ts';
@@ -37,6 +40,8 @@ export interface Gate {
   readonly opens?: string;
   /** What passes the gate while it is not green: only `-skip NAME`, or nothing. Left out: `-skip NAME` or `-override`. */
   readonly passedBy?: 'skip' | 'nothing';
+  /** Of `acl-verdicts`: the accessor ids of the tokens that were not checked. */
+  readonly unchecked?: readonly string[];
 }
 
 /** What a gate finds. */
@@ -55,6 +60,12 @@ export interface GateFacts {
   readonly sourceProblem: string | undefined;
   /** The source's ACLs; undefined: nobody could find out about them. */
   readonly access: AccessFact | undefined;
+  /** Whether the gateways can stand in for this Consul. Read only for a forward step. */
+  readonly fit?: SourceFit | undefined;
+  /** The gateways' verdicts beside Consul's. Read only for a forward step into `local-reads` or `cutover`. */
+  readonly verdicts?: VerdictsFact | undefined;
+  /** Rules that the migration token lacks to see the whole catalog. Read for the same steps, of the catalog. */
+  readonly unreadable?: readonly string[] | undefined;
   /** Rights that copying back after a cutover needs and the gateways' token lacks; undefined: the source does not tell. */
   readonly missingRights: readonly string[] | undefined;
   /** How far the copier is; undefined: it copies nothing of this, or there is no copier. */
@@ -148,6 +159,18 @@ const outOfCutover = ({ from, to }: Step): boolean => from === 'cutover' && to =
 const gateRules: readonly GateRule[] = [
   { name: 'gateways-act-on-this-step', forward: always, rollback: always, judge: gatewaysGate },
   { name: 'source-reachable', forward: upToCutover('mirror'), rollback: outOfCutover, judge: sourceGate },
+  {
+    name: 'source-datacenter',
+    forward: always,
+    passedBy: 'nothing',
+    judge: ({ fit }) => judgeDatacenter(fit),
+  },
+  {
+    name: 'source-edition',
+    forward: upToCutover('mirror'),
+    passedBy: 'nothing',
+    judge: ({ fit }) => judgeEdition(fit),
+  },
   { name: 'mirror-complete', forward: upToCutover('dual'), judge: mirrorGate },
   { name: 'mirror-lag', forward: upToCutover('dual'), judge: lagGate },
   { name: 'mass-delete-breaker', forward: upToCutover('dual'), judge: breakerGate },
@@ -160,6 +183,17 @@ const gateRules: readonly GateRule[] = [
     judge: ({ from, tail, reverse }) => uncopiedKeysVerdict((from === 'cutover' ? reverse : tail)?.uncopied),
   },
   { name: 'access-control', forward: upToCutover('local-reads'), judge: accessGate },
+  {
+    name: 'acl-verdicts',
+    forward: upToCutover('local-reads'),
+    passedBy: 'skip',
+    judge: ({ verdicts }) => judgeVerdicts(verdicts),
+  },
+  {
+    name: 'catalog-readable',
+    forward: (step) => step.of === 'catalog' && upToCutover('local-reads')(step),
+    judge: ({ unreadable }) => judgeCatalogPermissions(unreadable),
+  },
   { name: 'way-back', forward: never, rollback: outOfCutover, judge: wayBackGate },
   { name: writesPastGateways, forward: into('final'), rollback: outOfCutover, judge: bypassGate },
   { name: heldLocks, forward: upToCutover('local-reads'), rollback: outOfCutover, judge: lockGate },

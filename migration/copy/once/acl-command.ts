@@ -3,9 +3,14 @@ import type { Requester } from '../../source/http/connection.ts';
 import { count } from '../../terminal/format.ts';
 import type { ExitCode, Host } from '../../terminal/host.ts';
 import { openSides, readSettings, type CommonFlags } from '../../terminal/settings.ts';
+import { passAclGates, skippableGate } from './acl-gates.ts';
 import { answerBytesMax, answerTo, readLists, tables, type Lists, type Reading } from './acl-lists.ts';
 
-export type AclFlags = CommonFlags & { readonly dryRun?: boolean; readonly json?: boolean };
+export type AclFlags = CommonFlags & {
+  readonly dryRun?: boolean;
+  readonly json?: boolean;
+  readonly skip?: readonly string[];
+};
 
 const takeOverPath = '/v1/grapevine/acl/take-over';
 /** Entries that go to the gateway at once. */
@@ -20,6 +25,14 @@ export async function aclCommand(flags: AclFlags, host: Host): Promise<ExitCode>
     host.complain(settings.error);
     return 2;
   }
+  const { skip = [] } = flags;
+  const mistyped = skip.find((name) => name !== skippableGate);
+  if (mistyped !== undefined) {
+    host.complain(
+      `cannot skip ${JSON.stringify(mistyped)}: the only gate that this command can skip is ${skippableGate}`,
+    );
+    return 2;
+  }
   const { sourceToken, targetToken } = settings.value;
   // The gateways take the source's tokens, as long as its lists count.
   const tokens = { ...settings.value, targetToken: targetToken || sourceToken };
@@ -32,6 +45,8 @@ export async function aclCommand(flags: AclFlags, host: Host): Promise<ExitCode>
     };
     const target = { datacenter: said.Datacenter ?? '', keyListPolicy: said.KeyListPolicy === true };
     let reading = await readLists(sides.source, target);
+    const { lines, unchecked } = await passAclGates(sides, target, skip);
+    for (const line of lines) host.progress.line(line);
     if (flags.dryRun !== true) {
       for (const each of reading.left) host.progress.line(`Will not take over ${each}`);
       host.progress.line(noWayBack(reading.lists));
@@ -47,7 +62,10 @@ export async function aclCommand(flags: AclFlags, host: Host): Promise<ExitCode>
       await send(sides.target, { Last: true });
     }
     host.progress.end();
-    host.print((flags.json === true ? reportJson : reportText)(reading, flags.dryRun === true));
+    const isDryRun = flags.dryRun === true;
+    host.print(
+      flags.json === true ? reportJson(reading, isDryRun, unchecked) : reportText(reading, isDryRun),
+    );
     return reading.left.length > 0 ? 1 : 0;
   } catch (error) {
     host.progress.end();
@@ -63,9 +81,9 @@ const unknownEnd =
   'All was sent, but the gateway did not say whether it counts. Run the command again: it takes the lists over, or says that ' +
   'this fleet has some of its own already, and then it was done.';
 
-function reportJson({ lists, left }: Reading, isDryRun: boolean): string {
+function reportJson({ lists, left }: Reading, isDryRun: boolean, unchecked: readonly string[]): string {
   const counts = Object.fromEntries(tables.map((name) => [name, lists[name].length]));
-  return renderJson({ DryRun: isDryRun, ...counts, NotTakenOver: left }, 2);
+  return renderJson({ DryRun: isDryRun, ...counts, NotTakenOver: left, NotCompared: unchecked }, 2);
 }
 
 function reportText({ lists, left }: Reading, isDryRun: boolean): string {

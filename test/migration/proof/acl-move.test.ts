@@ -99,6 +99,7 @@ describeRealConsul('the last step of a move, which takes over the access control
       command.isOver = true;
       await clients;
       expect([...meanwhile]).toEqual(['200 403']);
+      expect(done.stderr).toMatch(/acl-verdicts: the gateways and Consul agree on 20\d tokens/);
       expect([done.code, done.stdout]).toEqual([
         0,
         expect.stringMatching(/Took over 20\d policies, .* 20\d tokens/),

@@ -27,6 +27,10 @@ import { Instances } from './instances.ts';
 import { PreparedQueryCopy } from './prepared-query-copy.ts';
 import { catalogRecords, type CatalogPlan, type CatalogRecords } from './catalog-records.ts';
 
+const filteredText =
+  'Consul hides some nodes, services or checks from the migration token, so the gateways lack them: give it read on all ' +
+  'nodes and services';
+
 /**
  * Copies the catalog, and then each change. It waits by four blocking queries, whatever the number of services: for the nodes,
  * for all checks, for the names of services, and for prepared queries. The status of checks, which changes most, comes whole with one of them.
@@ -48,6 +52,8 @@ export class CatalogTail {
   pendingSinceMs: number | undefined;
   /** Entries that two readings lacked, without a proof that they are gone. */
   withheld = 0;
+  /** Consul said that it left entries out of the last reading. They may never have been copied. */
+  #isFiltered = false;
   readonly #deps: TailDeps;
   readonly #commits: Committer;
   readonly #instances: Instances;
@@ -89,7 +95,7 @@ export class CatalogTail {
 
   /** Why the copy may differ from the source although the source answers. Undefined: it does not. */
   get uncertainty(): string | undefined {
-    if (this.withheld === 0) return this.#queries.uncertainty;
+    if (this.withheld === 0) return this.#isFiltered ? filteredText : this.#queries.uncertainty;
     return (
       `${plural(this.withheld, 'entry', 'entries')} of the catalog are not in the answers of the source any more, and not ` +
       "known to be gone: the gateways' token may not read them there (it needs read on all nodes and services)"
@@ -204,6 +210,7 @@ export class CatalogTail {
     const held = await heldCatalog(gateway.view, term, isCopied, signal);
     const startMs = gateway.monoMs();
     const first = await readCatalog(reader, this.#instances, isCopied, signal);
+    this.#isFiltered = catalogKinds.some((kind) => first[kind].meta.filtered);
     for (const kind of catalogKinds) this.#indexes[kind] = first[kind].meta.index ?? 0;
     const differences = await byKindInSteps((kind) =>
       compareCatalog(timeline, term, held[kind], first[kind].entries),

@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { defaultAclSettings } from '../../../../compat/acl/acl-settings.ts';
+import { callerOf } from '../../../../compat/routes/rights.ts';
 import { aclOfPeers, someoneHasSource } from '../../../../migration/authority/source-acl/acl-of-peers.ts';
 import { aclOfSource } from '../../../../migration/authority/source-acl/acl-origin.ts';
 import { SourceAccess } from '../../../../migration/authority/source-acl/source-access.ts';
@@ -7,7 +8,7 @@ import type { Peer } from '../../../../migration/authority/fleet/peers.ts';
 import type { Phases } from '../../../../migration/ports/parts.ts';
 import type { SourceProxy } from '../../../../migration/source/proxy/source-proxy.ts';
 import type { MigrationSource, Phase, PhaseRule } from '../../../../src/state/migration/phases.ts';
-import { ruleOf } from '../../../support/live-gateway.ts';
+import { FakePhases, LiveGateway, ruleOf } from '../../../support/live-gateway.ts';
 
 /** A source that denies: it knows no token, and answers with ACLs on. */
 const denying = {
@@ -59,6 +60,23 @@ const inPhase = (phase: Phase): readonly PhaseRule[] => [ruleOf('kv', '', phase)
 test('a gateway that has just joined opens nothing while it has not heard of the rules', async () => {
   expect(await resolved(denying, { known: false })).toBe('refused');
   expect(await resolved(silent, { known: false })).toBe('unavailable');
+});
+
+test('a wrong address of the source is reported as that', async () => {
+  const access = new SourceAccess({
+    gateway: new LiveGateway(),
+    phases: new FakePhases(...inPhase('passthrough')),
+    origin: aclOfSource(silent, '', ['http://consul:8300']),
+    hasSource: () => true,
+    acl: defaultAclSettings,
+  });
+  expect(callerOf(await access.resolve('')).refusal?.message).toMatch(
+    /^No cluster leader: no Consul responds at migration.source http:\/\/consul:8300 \(no route\): check the address/,
+  );
+});
+
+test('a fleet whose Consul had no ACLs stays open when that Consul is gone', async () => {
+  expect(await resolved(silent, { rules: inPhase('cutover'), acl: { acl: 'off' } })).toBe('open');
 });
 
 test('a fleet without a migration is open', async () => {

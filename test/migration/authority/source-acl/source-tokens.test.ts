@@ -48,10 +48,11 @@ describeRealConsul('tokens of a real Consul with ACLs', () => {
       },
     });
     asker = {
-      ask: async ({ method, path, token }) => {
+      ask: async ({ method, path, token, body: sent }) => {
         const response = await fetch(`${consul.url}${path}`, {
           method,
           headers: { 'X-Consul-Token': token },
+          ...(typeof sent === 'string' && { body: sent }),
         });
         const body = Buffer.from(await response.arrayBuffer());
         return {

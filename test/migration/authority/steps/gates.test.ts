@@ -1,6 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { gatesOf, notGreen, type GateFacts } from '../../../../migration/authority/steps/gates.ts';
 import type { TailProgress } from '../../../../migration/ports/parts.ts';
+import type { Phase } from '../../../../src/state/migration/phases.ts';
 
 const tail: TailProgress = {
   backfilled: true,
@@ -27,6 +28,8 @@ const allGreen: GateFacts = {
     { name: 'g2', alive: true, without: false, step: 5, older: 0, problem: undefined, enforcesAcl: true },
   ],
   access: { acl: 'deny', policiesReadable: true },
+  fit: { ownDatacenter: 'dc1', datacenter: 'dc1', enterprise: undefined },
+  verdicts: { kind: 'no-acls' },
   missingRights: [],
   sourceProblem: undefined,
   tail,
@@ -102,6 +105,31 @@ describe('the gates of a cutover', () => {
     const gateways = [allGreen.gateways[0]!, { ...allGreen.gateways[1]!, alive: false, without: true }];
     const [gate] = gatesOf({ ...allGreen, gateways });
     expect(gate).toMatchObject({ state: 'green', detail: '1, without g2' });
+  });
+});
+
+describe('the gates about Consul itself', () => {
+  const wrong = {
+    fit: { ownDatacenter: 'dc1', datacenter: 'prod', enterprise: 'a namespace' },
+    verdicts: { kind: 'unknown', why: 'no route' },
+  } as const;
+  const strict = (from: Phase, to: Phase): readonly string[] =>
+    gatesOf({ ...allGreen, ...wrong, from, to })
+      .filter(({ state, passedBy }) => state !== 'green' && passedBy !== undefined)
+      .map(({ name, passedBy }) => `${name} ${passedBy}`);
+  const fixed = ['source-datacenter nothing', 'source-edition nothing'];
+
+  test.each<[Phase, Phase, readonly string[]]>([
+    ['passthrough', 'mirror', fixed],
+    ['dual', 'shadow', fixed],
+    ['shadow', 'local-reads', [...fixed, 'acl-verdicts skip']],
+    ['local-reads', 'cutover', [...fixed, 'acl-verdicts skip']],
+    ['cutover', 'final', ['source-datacenter nothing']],
+    ['cutover', 'local-reads', []],
+    ['local-reads', 'shadow', []],
+    ['local-reads', 'passthrough', []],
+  ])('from %s to %s are %j', (from, to, expected) => {
+    expect(strict(from, to)).toEqual(expected);
   });
 });
 
