@@ -1,5 +1,6 @@
 import { must } from '../kernel/assert.ts';
 import type { Instant } from '../kernel/instant.ts';
+import { Slice } from '../kernel/scheduler.ts';
 import type { LargeCommands } from '../node/large-commands.ts';
 import type { Effect, Input } from '../node/machine-port.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
@@ -72,9 +73,6 @@ const batchMsMax = 3;
 
 /** The inputs that a round must bring for a batch to wait for another, and the rounds of a batch at most. */
 const [gatheredMin, roundsMax] = [4, 4];
-
-/** A slice of a large command begins no further step after so long. */
-const sliceMsMax = 2;
 
 /** Longest delay of a timer. A later time is reached in several steps. */
 const tickMsMax = 60_000;
@@ -352,12 +350,15 @@ export class DriveLoop {
     const steps = must(machine.large).decideNext(now());
     let keys: ManyKeys | undefined;
     let isCommitted = false;
-    const workFor = (ms: number): boolean => {
-      const endMs = now().monoMs + ms;
-      let step = steps.next();
-      for (; step.done !== true; step = steps.next()) if (now().monoMs >= endMs) return false;
+    const advance = (): boolean => {
+      const step = new Slice(() => now().monoMs).advance(steps);
+      if (step.done !== true) return false;
       keys = step.value;
       machine.endBatch(now());
+      return true;
+    };
+    const finish = (): true => {
+      while (!advance());
       return true;
     };
     const slice = store.beginSliced?.(() => {
@@ -367,7 +368,7 @@ export class DriveLoop {
     return () => {
       if (isCommitted) this.#notify(must(keys).nextPart(), true);
       else {
-        isCommitted = slice?.(() => workFor(sliceMsMax)) ?? store.transact(() => workFor(Infinity));
+        isCommitted = slice?.(advance) ?? store.transact(finish);
         if (isCommitted && keys?.isEmpty === false) this.#notify(machine.takeTouched(), false);
       }
       return isCommitted && keys?.isEmpty !== false;

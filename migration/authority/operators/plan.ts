@@ -1,4 +1,6 @@
 import { isJsonObject, type JsonObject } from '../../../compat/wire/go-json.ts';
+import { forEach } from '../../../src/kernel/steps.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { keyOddities } from '../../source/rules/key-rules.ts';
 import { screenKv } from '../../copy/rules/screening.ts';
 import { bodyText, ConsulRequests, metaOf } from '../../source/read/consul-requests.ts';
@@ -19,7 +21,6 @@ import { judgeDatacenter, judgeEdition, readSourceFit } from '../steps/source-ga
 import { leftBehindLines } from '../steps/left-behind.ts';
 import type { ConsulReader, KvEntry } from '../../source/read/consul-reader.ts';
 import type { PartContext } from '../../ports/parts.ts';
-import { inSlices } from '../../ports/slices.ts';
 
 /** What there is to move at the source, as far as the gateway's token may see it. */
 export interface Plan {
@@ -122,7 +123,7 @@ export async function planMigration(
       sizer.learn(answer.entries.length, answer.bytes);
       if (answer.meta.filtered)
         blind.push(`the token sees only some of the keys below ${JSON.stringify(prefix)}`);
-      for await (const entries of inSlices(answer.entries)) entries.forEach(look);
+      await scheduler.run('planning a migration', forEach(answer.entries, look));
       return;
     }
     for (const name of names) {
@@ -139,7 +140,7 @@ export async function planMigration(
         keys += region.names.length;
         await tried(`keys below ${JSON.stringify(region.prefix)}`, () => readRegion(region), undefined);
         onProgress({ done: keys, total: Math.max(keys, total) });
-        for await (const names of inSlices(region.names)) names.forEach(countName);
+        await scheduler.run('planning a migration', forEach(region.names, countName));
       }
     },
     undefined,

@@ -1,4 +1,6 @@
 import { createHash } from 'node:crypto';
+import { forEach, mapEach } from '../../../../src/kernel/steps.ts';
+import { scheduler } from '../../../../src/runtime/scheduler.ts';
 import type { MirrorRecord } from '../../../../src/state/migration/mirror.ts';
 import { digestKv } from '../../../source/rules/digest.ts';
 import { uncopiedKey, type UncopiedKey } from '../../../source/rules/uncopied-keys.ts';
@@ -13,7 +15,6 @@ import type { Held, Listed, SourceTermOf } from '../../rules/held.ts';
 import type { PointRead, ReadMeta } from '../../../source/read/consul-reader.ts';
 import { decodeEntry, encodeEntry, valueBytes, type EncodedEntry } from '../../../source/read/decode-kv.ts';
 import { kvAbsence, kvRecord } from '../../../source/rules/kv-record.ts';
-import { entriesAtOnce, mapInSlices, nextTurn } from '../../../ports/slices.ts';
 
 /** What one answer about a leaf means. Nothing is written yet. */
 export type LeafComparison =
@@ -76,7 +77,10 @@ export async function compareLeaf(input: LeafComparisonInput): Promise<LeafCompa
   const { timeline, held, meta, settled } = input;
   const { items, open } = undecided(input);
   // Digests take most of the time of a decision.
-  await mapInSlices(open, ({ key }) => items.get(key)?.digest);
+  await scheduler.run(
+    'replicating keys',
+    forEach(open, ({ key }) => items.get(key)?.digest),
+  );
   const answer: LeafAnswer = {
     ...meta,
     timeline,
@@ -99,7 +103,7 @@ export async function compareLeaf(input: LeafComparisonInput): Promise<LeafCompa
     if (isSame) settled.set(key, item.entry);
   }
 
-  if (items.size > entriesAtOnce) await nextTurn();
+  await scheduler.pause();
   const deletes = [...decision.tombstones];
   const changed = decision.upserts.map((key) => items.get(key) as ListedEntry);
   let unproved = 0;
@@ -219,6 +223,9 @@ export async function recordsOf(
   upserts: readonly Upsert[],
   deletes: readonly { readonly key: string; readonly stamp: number }[],
 ): Promise<readonly MirrorRecord[]> {
-  const written = await mapInSlices(upserts, ({ entry }) => kvRecord(decodeEntry(entry)));
+  const written = await scheduler.run(
+    'replicating keys',
+    mapEach(upserts, ({ entry }) => kvRecord(decodeEntry(entry))),
+  );
   return [...written, ...deletes.map(({ key, stamp }) => kvAbsence(key, stamp))];
 }

@@ -1,4 +1,6 @@
+import { filterEach } from '../../../../src/kernel/steps.ts';
 import { commonPrefix, sortedUnique } from '../../../../src/kernel/utf8-order.ts';
+import { scheduler } from '../../../../src/runtime/scheduler.ts';
 import { hasTrueName } from '../../../source/rules/key-rules.ts';
 import { splitLeaves, type Leaf } from '../../../source/rules/leaves.ts';
 import type { PhaseRule } from '../../../../src/state/migration/phases.ts';
@@ -8,7 +10,6 @@ import type { LeafPlanner } from './leaf-planner.ts';
 import type { LeafTable } from './leaf-table.ts';
 import { describe, orAborted, pauseAfterFailure } from '../errors.ts';
 import { namesHere } from '../../../ports/names-here.ts';
-import { filterNames } from '../../../ports/slices.ts';
 
 /** The tail of the rule that is searched. */
 export interface DiscoveryHost {
@@ -112,7 +113,10 @@ export class Discovery {
     const answer = await reader.keys(rule.prefix, undefined, { waiting, signal });
     const arrivedMs = gateway.monoMs();
     if (answer.kind === 'keys') {
-      const names = await filterNames(answer.names, (name) => this.#host.owns(name));
+      const names = await scheduler.run(
+        'looking for new keys',
+        filterEach(answer.names, (name) => this.#host.owns(name)),
+      );
       this.#host.counted(names.length);
       this.nameless = names.filter((name) => !hasTrueName(name));
       await this.cover(names);
@@ -140,7 +144,10 @@ export class Discovery {
   async cover(names: readonly string[]): Promise<void> {
     const isUncovered = (name: string): boolean => this.#host.table.find(name) === undefined;
     // Leaves may be made while the names are searched.
-    const found = [...(await filterNames(names, isUncovered)), ...this.#strays].filter(isUncovered);
+    const found = [
+      ...(await scheduler.run('looking for new keys', filterEach(names, isUncovered))),
+      ...this.#strays,
+    ].filter(isUncovered);
     this.#strays.clear();
     if (found.length === 0) return;
     const uncovered = sortedUnique(found);

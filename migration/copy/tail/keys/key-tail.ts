@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { sortedUnique } from '../../../../src/kernel/utf8-order.ts';
+import { scheduler } from '../../../../src/runtime/scheduler.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import type { PhaseRule } from '../../../../src/state/migration/phases.ts';
 import { mirrorState, type MirrorRecord } from '../../../../src/state/migration/mirror.ts';
@@ -20,7 +21,6 @@ import { LeafPlanner } from './leaf-planner.ts';
 import type { LeafState } from './leaf-state.ts';
 import { LeafTable } from './leaf-table.ts';
 import { uncertaintyOf } from './uncertainty.ts';
-import { inSlices } from '../../../ports/slices.ts';
 
 /** A leaf that changed this recently is compared more often. Guess. */
 const busyMs = 5000;
@@ -121,7 +121,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
 
   async stop(): Promise<void> {
     this.#stop.abort();
-    for await (const leaves of inSlices(this.table.all, 32)) for (const leaf of leaves) leaf.interrupt();
+    for await (const leaf of scheduler.paced(this.table.all)) leaf.interrupt();
     while (this.#running.size > 0) await Promise.all(this.#running);
     await this.#commits.idle();
   }

@@ -1,10 +1,11 @@
+import { filterEach } from '../../../../src/kernel/steps.ts';
+import { scheduler } from '../../../../src/runtime/scheduler.ts';
 import { gatewayKeys } from '../../../source/rules/gateway-keys.ts';
 import { LeafSizer, planLeaves, type NameSource } from '../../../source/read/plan-leaves.ts';
 import { hasTrueName } from '../../../source/rules/key-rules.ts';
 import { branchesOf, splitLeaves, type PlannedLeaf, type Leaf } from '../../../source/rules/leaves.ts';
 import type { TailDeps } from '../deps.ts';
 import { namesHere } from '../../../ports/names-here.ts';
-import { filterNames, inSlices } from '../../../ports/slices.ts';
 import { commonPrefix } from '../../../../src/kernel/utf8-order.ts';
 
 /** How many entries are read to learn how large they are. With more names than the second number they are not. */
@@ -79,8 +80,7 @@ export class LeafPlanner {
   async #resized(prefix: string, planned: readonly PlannedLeaf[], total: number): Promise<readonly Leaf[]> {
     if (this.#isSized || planned.length < 2 || total > namesResizedMax) return planned;
     const names: string[] = [];
-    for await (const leaves of inSlices(planned, 8))
-      for (const leaf of leaves) for (const name of leaf.names) names.push(name);
+    for await (const leaf of scheduler.paced(planned)) for (const name of leaf.names) names.push(name);
     const step = Math.max(1, Math.floor(names.length / sampleSize));
     const sample = Array.from({ length: sampleSize }, (_, at) => names[at * step] ?? [])
       .flat()
@@ -96,7 +96,12 @@ export class LeafPlanner {
   #namesThere(): NameSource {
     const ask = async (below: string, separator: string | undefined): Promise<readonly string[] | null> => {
       const answer = await this.#deps.reader.keys(below, separator, { signal: this.#signal });
-      return answer.kind === 'too-large' ? null : filterNames(answer.names, (name) => this.#mayOwn(name));
+      return answer.kind === 'too-large'
+        ? null
+        : scheduler.run(
+            'planning the initial copy',
+            filterEach(answer.names, (name) => this.#mayOwn(name)),
+          );
     };
     return { names: (below) => ask(below, undefined), children: (below) => ask(below, '/') };
   }
