@@ -10,6 +10,7 @@ import { registerComparisons } from './live-compare.ts';
 import { registerCopying } from './live-copying.ts';
 import { sendOrder, showAnswer, type MigrateFlags } from './live-request.ts';
 import { renderPlan, renderStatus, renderStep, type StatusBody } from './live-text.ts';
+import { registerRun } from './run.ts';
 
 // The commands that move a live Consul: operators order them of a running gateway, over its HTTP API.
 
@@ -33,6 +34,7 @@ const progressMs = 1000;
 
 export function registerMigrateLive(migrate: Command): void {
   registerPlan(migrate);
+  registerRun(migrate);
   registerPhase(migrate);
   registerStatus(migrate);
   registerCopying(migrate);

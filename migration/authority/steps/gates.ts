@@ -295,9 +295,15 @@ function accessGate({ access, gateways, of, prefix }: GateFacts): Verdict {
   return green("the gateways enforce the source's ACLs");
 }
 
-function mirrorGate({ tail }: GateFacts): Verdict {
+function mirrorGate({ tail, prefix }: GateFacts): Verdict {
   if (tail === undefined) return unknown('nobody copies it yet');
   if (tail.problem !== undefined) return red(tail.problem);
+  if (tail.backfilled && tail.items === 0 && prefix !== '') {
+    return {
+      ...green(`0 keys below ${JSON.stringify(prefix)} at Consul: check the spelling of the prefix`),
+      warns: true,
+    };
+  }
   return tail.backfilled ? green(`${tail.items} entries`) : red(`${tail.items} entries copied so far`);
 }
 
