@@ -66,6 +66,12 @@ export interface SessionValue {
   readonly paired?: true;
   /** The node that the session has at that source: rights on it go by that one. */
   readonly sourceNode?: string;
+  /** Of a twin: what ends the session at the source. Nothing acts on it here until the session moves. */
+  readonly atSource?: {
+    readonly ttl: string;
+    readonly nodeChecks: readonly string[];
+    readonly serviceChecks: readonly string[];
+  };
 }
 
 /**

@@ -9,7 +9,7 @@ import { upstreamRequest } from '../../source/proxy/upstream-request.ts';
 import { readSourceNode } from '../../source/read/read-node.ts';
 import { catalogTarget } from '../dual-write/write-target.ts';
 import { answerHere, type Asked } from '../../../compat/routes/answer-here.ts';
-import { aboutGatewayEntry, type GatewayEntryRequest } from './gateway-node-requests.ts';
+import { aboutGatewayEntry, readsGatewayNode, type GatewayEntryRequest } from './gateway-node-requests.ts';
 import { hasKnownRights, type Routed } from './asked.ts';
 import { recordsOf, removalsOf } from './node-records.ts';
 import type { SourcePass } from './source-pass.ts';
@@ -45,6 +45,7 @@ export class CatalogRouter {
     const { catalog } = this.#context.phases;
     const { request } = asked;
     if (request.method === 'GET') {
+      if (hasKnownRights(request) && readsGatewayNode(asked, this.#context.gateway)) return undefined;
       if (catalog === undefined) return this.#source.passUnruled(asked);
       const isHere = (): boolean => this.#isHere(request);
       return isHere() ? undefined : this.#source.pass(asked, [catalog], isHere);

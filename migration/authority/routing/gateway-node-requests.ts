@@ -5,11 +5,12 @@ import {
   type JsonObject,
   type JsonValue,
 } from '../../../compat/wire/go-json.ts';
+import type { Asked } from '../../../compat/routes/answer-here.ts';
 import type { ApiRequest } from '../../../compat/wire/http.ts';
 import { decodeJsonBody } from '../../../compat/wire/json-body.ts';
 import { getCheck, getService } from '../../../src/state/catalog/catalog.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
-import { gatewayNodePrefix } from '../../source/rules/gateway-nodes.ts';
+import { gatewayNodePrefix, gatewayOfNode } from '../../source/rules/gateway-nodes.ts';
 
 // The services of a gateway's own agent are decided by that gateway, also while the source decides the catalog. The
 // source shows them under a node of another name (see gateway-nodes.ts). Clients may name either node.
@@ -30,7 +31,7 @@ export function aboutGatewayEntry(request: ApiRequest, gateway: Gateway): Gatewa
   const parsed = decodeJsonBody(request.body);
   if (!parsed.ok || !isJsonObject(parsed.value)) return undefined;
   const fields = new GoFields(parsed.value, 'Request');
-  const found = gatewayOf(fields.string('Node'), gateway);
+  const found = gatewayOfNode(fields.string('Node'), gateway.gateways());
   if (found === undefined) return undefined;
   const service = fields.object('NodeService', 'Service');
   const checks = [...fields.array('Checks'), fields.raw('Check') ?? null].filter(isJsonObject);
@@ -42,52 +43,29 @@ export function aboutGatewayEntry(request: ApiRequest, gateway: Gateway): Gatewa
       .map((each) => each.string('CheckID') || each.string('Name')),
   ];
   const isKnown =
-    serviceIds.some((id) => id && getService(gateway.view, found.name, id) !== undefined) ||
-    checkIds.some((id) => id !== '' && getCheck(gateway.view, found.name, id) !== undefined);
+    serviceIds.some((id) => id && getService(gateway.view, found, id) !== undefined) ||
+    checkIds.some((id) => id !== '' && getCheck(gateway.view, found, id) !== undefined);
   // An agent of the source may have the same name as this gateway's: what is not known here is its own.
   if (!isKnown) return undefined;
   return {
-    here: withBody(request, renamed(parsed.value, found.name)),
-    atSource: withBody(request, renamed(parsed.value, `${gatewayNodePrefix}${found.name}`)),
+    here: withBody(request, renamed(parsed.value, found)),
+    atSource: withBody(request, renamed(parsed.value, `${gatewayNodePrefix}${found}`)),
   };
 }
 
-/**
- * A request to create a session as the source is to get it: one on checks of this gateway's agent names the node and the
- * checks that stand for them there.
- */
-export function sessionAtSource(request: ApiRequest, gateway: Gateway): ApiRequest {
-  if (request.method !== 'PUT' || request.path !== '/v1/session/create') return request;
-  const parsed = decodeJsonBody(request.body);
-  if (!parsed.ok || !isJsonObject(parsed.value)) return request;
-  const fields = new GoFields(parsed.value, 'Session');
-  const found = gatewayOf(fields.string('Node') || gateway.nodeName, gateway);
-  const lists = ['Checks', 'NodeChecks', 'ServiceChecks'];
-  const ids = lists
-    .flatMap((name) => fields.array(name))
-    .map((each) => (isJsonObject(each) ? new GoFields(each, '').string('ID') : each));
-  if (
-    found === undefined ||
-    !ids.some((id) => typeof id === 'string' && getCheck(gateway.view, found.name, id) !== undefined)
-  )
-    return request;
-  const body: Record<string, JsonValue> = {};
-  for (const [name, value] of Object.entries(parsed.value)) {
-    if (name.toLowerCase() === 'node') continue;
-    body[name] = Array.isArray(value)
-      ? value.map((id: JsonValue) => (id === 'serfHealth' ? `${gatewayNodePrefix}health` : id))
-      : value;
-  }
-  return withBody(request, { ...body, Node: `${gatewayNodePrefix}${found.name}` });
-}
+/** The endpoints that show one node. */
+const nodeReads: ReadonlySet<string> = new Set([
+  '/v1/catalog/node/',
+  '/v1/catalog/node-services/',
+  '/v1/coordinate/node/',
+  '/v1/health/node/',
+  '/v1/internal/ui/node/',
+]);
 
-/** The gateway whose node has this name, here or at the source. */
-function gatewayOf(node: string, { gateways }: Gateway): { readonly name: string } | undefined {
-  const wanted = node.toLowerCase();
-  const found = gateways().find(({ nodeName }) =>
-    [nodeName, `${gatewayNodePrefix}${nodeName}`].some((name) => name.toLowerCase() === wanted),
-  );
-  return found && { name: found.nodeName };
+/** Whether a request reads the node of a gateway by the name that `/v1/agent/self` gives, which the source does not know. */
+export function readsGatewayNode({ request, route }: Asked, { gateways }: Gateway): boolean {
+  const wanted = request.rest.toLowerCase();
+  return nodeReads.has(route.path) && gateways().some(({ nodeName }) => nodeName.toLowerCase() === wanted);
 }
 
 /** A registration with another node's name, which its checks may repeat. */

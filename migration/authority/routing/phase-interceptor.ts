@@ -17,7 +17,6 @@ import { answerHere, type Asked } from '../../../compat/routes/answer-here.ts';
 import { type Routed } from './asked.ts';
 import { CatalogRouter } from './catalog-router.ts';
 import { familyOf, type Family } from './endpoint-family.ts';
-import { sessionAtSource } from './gateway-node-requests.ts';
 import { KeyRouter } from './key-router.ts';
 import { QueryRouter } from './query-router.ts';
 import { replyOf } from './replies.ts';
@@ -118,11 +117,8 @@ export class PhaseInterceptor implements Interceptor {
         return this.#catalog.route(asked);
       case 'query':
         return this.#queries.route(asked);
-      case 'session': {
-        const { sessions } = this.#parts;
-        if (sessions === undefined) return this.#source.passUnruled(asked);
-        return sessions.intercept(sessionAtSource(request, this.#context.gateway));
-      }
+      case 'session':
+        return this.#session(asked);
       case 'snapshot':
         return this.#snapshot(asked);
       case 'acl':
@@ -130,6 +126,22 @@ export class PhaseInterceptor implements Interceptor {
       case 'rest':
         return this.#source.passUnruled(asked);
     }
+  }
+
+  /** While the gateways are authoritative for all keys, they make a session that Consul fails to make. It cannot roll back. */
+  #session(asked: Asked): Routed {
+    const { sessions } = this.#parts;
+    if (sessions === undefined) return this.#source.passUnruled(asked);
+    const passed = sessions.intercept(asked.request);
+    if (passed === undefined || asked.request.path !== '/v1/session/create') return passed;
+    const ownsAllKeys = (): boolean =>
+      clientRules(this.#context.phases.rules).every(
+        ({ of, phase }) => of !== 'kv' || authorityOf(phase) === 'here',
+      );
+    const reply = passed.reply.then((each) =>
+      each.status >= 500 && ownsAllKeys() ? this.#source.answerAfterWait(asked) : each,
+    );
+    return { ...passed, reply };
   }
 
   /** They are the source's until the fleet has taken them over, also when the source decides no key any more. */

@@ -8,7 +8,7 @@ import type { MigrationPart, PartContext } from '../../ports/parts.ts';
 import { decodeInSlices } from '../../source/read/decode-in-slices.ts';
 import { decodeObjects } from '../../source/read/decode.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
-import { changedHere, gatewayNodes } from '../rules/wanted-nodes.ts';
+import { changedHere, gatewayNode } from '../rules/wanted-nodes.ts';
 import { QueryExport } from './query-export.ts';
 import { describeAnswer, SourceEntries } from './source-entries.ts';
 
@@ -224,7 +224,6 @@ class CatalogExport implements CatalogExportPart {
 
   async #reconcile(all: boolean): Promise<void> {
     const { gateway } = this.#context;
-    const own = gatewayNodes(gateway.view, gateway.gateways());
     const changed = all
       ? await scheduler.run(
           'comparing the catalog for reverse replication',
@@ -237,6 +236,12 @@ class CatalogExport implements CatalogExportPart {
       this.#verifiedMs = gateway.monoMs();
     }
     const named = await this.#gatewayNodesThere();
+    const isThere = new Set(named.map((name) => name.toLowerCase()));
+    // A node stays while its gateway is a member, even without services: removing it would end its sessions.
+    const own = gateway
+      .gateways()
+      .flatMap(({ nodeName }) => gatewayNode(gateway.view, nodeName) ?? [])
+      .filter(({ name, services }) => services.size > 0 || isThere.has(name.toLowerCase()));
     await someAtOnce([...own, ...(changed?.nodes ?? [])], (wanted) => this.#entries.registerNode(wanted));
     for (const wanted of own) await this.#entries.removeExtras(wanted);
     const wantedNames = new Set(own.map(({ name }) => name.toLowerCase()));

@@ -1,4 +1,4 @@
-import { authorityOf, clientRules, readerOf, type PhaseRule } from '../../../src/state/migration/phases.ts';
+import { clientRules, readerOf, type PhaseRule } from '../../../src/state/migration/phases.ts';
 
 /**
  * Where sessions live while keys move:
@@ -10,11 +10,15 @@ import { authorityOf, clientRules, readerOf, type PhaseRule } from '../../../src
  */
 export type SessionMode = 'none' | 'source' | 'paired' | 'here';
 
-export function sessionModeOf(rules: readonly PhaseRule[]): SessionMode {
+/**
+ * Consul chooses the ids of sessions, so one that is made here could never roll back. They stay Consul's until all keys are
+ * `final`, or until the gateways have imported the ACLs (`ownsAcls`), after which Consul cannot check clients' tokens.
+ */
+export function sessionModeOf(rules: readonly PhaseRule[], ownsAcls = false): SessionMode {
   const phases = clientRules(rules)
     .filter((rule) => rule.of === 'kv')
     .map((rule) => rule.phase);
   if (phases.length === 0) return 'none';
-  if (phases.every((phase) => authorityOf(phase) === 'here')) return 'here';
+  if (phases.every((phase) => phase === 'final' || (ownsAcls && phase === 'cutover'))) return 'here';
   return phases.some((phase) => readerOf(phase) === 'here') ? 'paired' : 'source';
 }

@@ -1,4 +1,4 @@
-import { gatewayNodeMeta, gatewayNodePrefix } from '../../source/rules/gateway-nodes.ts';
+import { gatewayHealthCheck, gatewayNodeMeta, gatewayNodePrefix } from '../../source/rules/gateway-nodes.ts';
 import { renderCheck, renderNodeService } from '../../../compat/wire/catalog-json.ts';
 import { isJsonObject, type JsonObject, type JsonValue } from '../../../compat/wire/go-json.ts';
 import { forEach, type Steps } from '../../../src/kernel/steps.ts';
@@ -29,42 +29,30 @@ export interface WantedNode {
 }
 
 /**
- * One node for each gateway, with the services of its agent. Its name is not the gateway's own: an agent of the source may still
+ * The node of a gateway, with the services of its agent. Its name is not the gateway's own: an agent of the source may still
  * have that name, and would remove within a minute what it does not know.
  */
-export function gatewayNodes(
-  view: ReadView,
-  gateways: readonly { readonly nodeName: string }[],
-): readonly WantedNode[] {
-  return gateways.flatMap(({ nodeName }) => {
-    const row = getNode(view, nodeName);
-    if (row === undefined) return [];
-    const value = nodeValue(row);
-    const name = `${gatewayNodePrefix}${nodeName}`;
-    // As for external services: no agent reports the health of this node, so it is registered as a check.
-    const Meta = { 'external-node': 'true', [gatewayNodeMeta]: nodeName };
-    const health = serfHealth(view, nodeName);
-    const isUp = health === undefined || health.status === 'passing';
-    const checks = entries(checksOfNode(view, nodeName), name, (each) => checkValue(each).checkId);
-    checks.set(`${gatewayNodePrefix}health`, {
-      Node: name,
-      CheckID: `${gatewayNodePrefix}health`,
-      Name: `Gateway ${nodeName} answers`,
-      Status: isUp ? 'passing' : 'critical',
-      Output: health?.output ?? '',
-    });
-    const services = entries(servicesOfNode(view, nodeName), name, (each) => serviceValue(each).id);
-    for (const [id, service] of services) if (service['Service'] === 'consul') services.delete(id);
-    if (services.size === 0) return [];
-    return [
-      {
-        name,
-        node: { Node: name, Address: value.address, NodeMeta: Meta, ...localityOf(value) },
-        services,
-        checks,
-      },
-    ];
+export function gatewayNode(view: ReadView, nodeName: string): WantedNode | undefined {
+  const row = getNode(view, nodeName);
+  if (row === undefined) return undefined;
+  const value = nodeValue(row);
+  const name = `${gatewayNodePrefix}${nodeName}`;
+  // As for external services: no agent reports the health of this node, so it is registered as a check.
+  const Meta = { 'external-node': 'true', [gatewayNodeMeta]: nodeName };
+  const health = serfHealth(view, nodeName);
+  const isUp = health === undefined || health.status === 'passing';
+  const checks = entries(checksOfNode(view, nodeName), name, (each) => checkValue(each).checkId);
+  checks.set(gatewayHealthCheck, {
+    Node: name,
+    CheckID: gatewayHealthCheck,
+    Name: `Gateway ${nodeName} answers`,
+    Status: isUp ? 'passing' : 'critical',
+    Output: health?.output ?? '',
   });
+  const services = entries(servicesOfNode(view, nodeName), name, (each) => serviceValue(each).id);
+  for (const [id, service] of services) if (service['Service'] === 'consul') services.delete(id);
+  const node = { Node: name, Address: value.address, NodeMeta: Meta, ...localityOf(value) };
+  return { name, node, services, checks };
 }
 
 /**

@@ -2,16 +2,19 @@ import type { ProxiedRequest, ProxiedReply } from '../../../compat/http/intercep
 import type { ApiRequest } from '../../../compat/wire/http.ts';
 import { batchesOf } from '../../../src/kernel/batches.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
-import { getNode } from '../../../src/state/catalog/catalog.ts';
+import { getAcl } from '../../../src/state/acl/values.ts';
+import { authorityOf } from '../../../src/state/migration/phases.ts';
+import { topic } from '../../../src/state/topics.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { canonicalSessionId, sessionIdProblem } from '../../../src/state/sessions/id.ts';
 import { sessionValue } from '../../../src/state/sessions/health.ts';
 import { getSession } from '../../../src/state/sessions/sessions.ts';
 import type { SessionValue } from '../../../src/state/values.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
-import { upstreamRequest } from '../../source/proxy/upstream-request.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
+import { movedSession } from '../rules/moved-session.ts';
 import { sessionModeOf, type SessionMode } from '../rules/session-mode.ts';
+import { GatewaySessions } from './gateway-sessions.ts';
 import { SourceSessions, type SourceSession } from './source-sessions.ts';
 import { Twins } from './twins.ts';
 
@@ -38,7 +41,7 @@ const canaryName = 'grapevine canary';
 /**
  * Sessions while some locks are at the source and some are here. Each session of the source has a *twin* here under the same id,
  * with which locks can be taken here, so that a client sees one session. The source's TTL and checks decide when a session ends;
- * its twin ends with it. When the last prefix is decided here, the twins get a TTL of their own, and the source is not asked any
+ * its twin ends with it. When the last prefix is `final`, the twins get that TTL and those checks, and the source is not asked any
  * more.
  */
 export function openSessionPairs(context: PartContext, proxy: SourceProxy): SessionPairs {
@@ -47,7 +50,7 @@ export function openSessionPairs(context: PartContext, proxy: SourceProxy): Sess
 
 class Pairs implements SessionPairs {
   readonly #context: PartContext;
-  readonly #proxy: SourceProxy;
+  readonly #requests: GatewaySessions;
   readonly #source: SourceSessions;
   readonly #twins: Twins;
   readonly #stops: (() => void)[] = [];
@@ -62,22 +65,27 @@ class Pairs implements SessionPairs {
 
   constructor(context: PartContext, proxy: SourceProxy) {
     this.#context = context;
-    this.#proxy = proxy;
     this.#source = new SourceSessions(proxy, context.settings.source?.token ?? '');
+    this.#requests = new GatewaySessions(context, proxy, this.#source);
     this.#twins = new Twins(context.gateway.view);
     this.#stops.push(context.gateway.onCommit((touched) => this.#twins.committed(touched)));
     context.gateway.metrics.gauge('sessions.paired', () => this.#twins.ids.size);
   }
 
   start(): void {
-    const { phases, copier } = this.#context;
+    const { gateway, phases, copier } = this.#context;
     const look = (): void => {
-      this.#mode = sessionModeOf(phases.rules);
+      this.#mode = sessionModeOf(phases.rules, getAcl(gateway.view, 'bootstrap', '') !== undefined);
       if (this.#mode !== 'paired') this.#pairedAt = undefined;
       this.#wake();
-      if (copier.isHere && this.#isAtWork()) this.#looping ??= this.#loop();
+      if (this.#isAtWork()) this.#looping ??= this.#loop();
     };
-    this.#stops.push(phases.onChange(look), copier.onChange(look));
+    const afterCommit = (touched: ReadonlySet<string>): void => {
+      // A twin may arrive after the last step.
+      const isLateTwin = this.#mode === 'here' && this.#looping === undefined && touched.has(topic.sessions);
+      if (isLateTwin || touched.has(topic.acl)) look();
+    };
+    this.#stops.push(phases.onChange(look), copier.onChange(look), gateway.onCommit(afterCommit));
     look();
   }
 
@@ -118,7 +126,7 @@ class Pairs implements SessionPairs {
   intercept(request: ApiRequest): ProxiedRequest | undefined {
     if (this.#mode === 'none' || this.#isServedHere(request.path)) return undefined;
     const gone = new AbortController();
-    const passed = this.#proxy.pass(upstreamRequest(request, this.#proxy.highWater), gone.signal);
+    const passed = this.#requests.forward(request, gone.signal);
     const reply = this.#mode === 'paired' ? this.#paired(request, passed) : passed;
     return { kind: 'proxied', reply, cancel: () => gone.abort() };
   }
@@ -128,7 +136,7 @@ class Pairs implements SessionPairs {
     const isId = id !== undefined && sessionIdProblem(id) === undefined;
     const row = isId ? getSession(this.#context.gateway.view, id) : undefined;
     if (row === undefined) return this.#mode === 'here';
-    // The source does not know a session that was made while it decided no key.
+    // The source does not know a session that was made here.
     if (sessionValue(row).paired !== true) return true;
     // The time of a twin runs at the source until it has a TTL of its own. Only the source can promise that it lives on.
     return this.#mode === 'here' && action !== 'renew';
@@ -155,7 +163,8 @@ class Pairs implements SessionPairs {
   }
 
   #isAtWork(): boolean {
-    if (this.#stopped || !this.#context.copier.isHere) return false;
+    // Each gateway moves the sessions of its own node. The copier does all else.
+    if (this.#stopped || (!this.#context.copier.isHere && this.#mode !== 'here')) return false;
     return this.#mode === 'paired' || this.#twins.ids.size > 0;
   }
 
@@ -174,7 +183,7 @@ class Pairs implements SessionPairs {
 
   /** Resolves to the index to wait from next. 0: read at once, after a pause. */
   async #round(index: number): Promise<number> {
-    if (this.#mode === 'here') return this.#release();
+    if (this.#mode === 'here') return this.#move();
     this.#canary ??= await this.#source.create(canaryName);
     const woken = new AbortController();
     this.#wake = () => woken.abort();
@@ -191,24 +200,47 @@ class Pairs implements SessionPairs {
     return list.index >= index ? list.index : 0;
   }
 
-  /** Gives the twins a TTL of their own. Clients renew them here from now on. */
-  async #release(): Promise<number> {
-    const { view, nodeName } = this.#context.gateway;
+  /** Turns twins into sessions of the gateways, with their TTL and checks. It needs no Consul, which may have died. */
+  async #move(): Promise<number> {
+    const { gateway, copier, phases } = this.#context;
+    const listed = copier.isHere ? await this.#lastList() : undefined;
+    const facts = {
+      view: gateway.view,
+      gateways: gateway.gateways(),
+      copier: copier.nodeName ?? '',
+      ownsCatalog: authorityOf(phases.catalog?.phase ?? 'passthrough') === 'here',
+    };
+    for (const id of [...this.#twins.ids]) {
+      const row = getSession(gateway.view, id);
+      if (row === undefined) continue;
+      // A twin that an earlier release made lacks the TTL and the checks.
+      const known = listed?.get(id);
+      const moved = movedSession(
+        known === undefined ? sessionValue(row) : twinOf(known, gateway.nodeName),
+        facts,
+      );
+      // oxlint-disable-next-line no-await-in-loop -- few, once
+      if (moved?.writer === gateway.nodeName) await this.#replace(moved.session);
+    }
+    return 0;
+  }
+
+  /** A twin whose check has failed ends, as Consul would end it if it were still there. */
+  async #replace(session: SessionValue): Promise<void> {
+    const outcome = await this.#context.gateway.propose({ kind: 'session-create', session });
+    if (outcome.kind !== 'refused') return;
+    if (outcome.message.includes('critical state')) await this.#end([session.id]);
+    else this.#troubled(`session ${session.id} cannot move from Consul: ${outcome.message}`);
+  }
+
+  /** Consul's sessions by id, after ending the twins of those that are gone. Undefined: Consul does not tell. */
+  async #lastList(): Promise<ReadonlyMap<string, SourceSession> | undefined> {
     this.#canary ??= await this.#source.create(canaryName);
     const list = await this.#source.list(0);
-    if (list.kind === 'untrusted') return this.#troubled(list.why);
-    const listed = new Map(list.sessions.map((session) => [session.id, session]));
-    await this.#endMissing(list.sessions);
-    for (const id of [...this.#twins.ids]) {
-      const [session, row] = [listed.get(id), getSession(view, id)];
-      if (session === undefined || row === undefined) continue;
-      const twin = sessionValue(row);
-      const node = getNode(view, twin.node) === undefined ? nodeName : twin.node;
-      // oxlint-disable-next-line no-await-in-loop -- few, once
-      await this.#put({ ...valueOf(session, node), ttl: session.ttl });
-    }
+    if (list.kind === 'untrusted') return void this.#troubled(list.why);
     this.#problem = undefined;
-    return 0;
+    await this.#endMissing(list.sessions);
+    return new Map(list.sessions.map((session) => [session.id, session]));
   }
 
   /** `askedAt`: the highest index here when the source was asked. Its answer may still have a session that has ended since. */
@@ -220,9 +252,7 @@ class Pairs implements SessionPairs {
     };
     const unpaired = sessions.filter(({ id, name }) => name !== canaryName && !this.#twins.ids.has(id));
     for await (const batch of scheduler.paced(batchesOf(unpaired, sessionsPerCommit))) {
-      await Promise.all(
-        batch.filter(isMissing).map((session) => this.#put({ ...valueOf(session, nodeName), paired: true })),
-      );
+      await Promise.all(batch.filter(isMissing).map((session) => this.#put(twinOf(session, nodeName))));
     }
   }
 
@@ -283,9 +313,9 @@ class Pairs implements SessionPairs {
   }
 }
 
-function valueOf(session: SourceSession, node: string): SessionValue {
-  const { id, name, lockDelayNs, behavior } = session;
-  // Without TTL and checks, which the source has.
+/** `node`: of the gateway that writes it. The twin has no TTL and no checks of its own. */
+function twinOf(session: SourceSession, node: string): SessionValue {
+  const { id, name, lockDelayNs, behavior, ttl, nodeChecks, serviceChecks } = session;
   return {
     id,
     name,
@@ -295,6 +325,8 @@ function valueOf(session: SourceSession, node: string): SessionValue {
     ttl: '',
     nodeChecks: [],
     serviceChecks: null,
+    paired: true,
+    atSource: { ttl, nodeChecks, serviceChecks },
     ...(session.node === '' ? {} : { sourceNode: session.node }),
   };
 }

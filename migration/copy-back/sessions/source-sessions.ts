@@ -19,6 +19,9 @@ const sessionForm = z.object({
   LockDelay: z.number().nonnegative().default(0),
   Behavior: z.enum(['release', 'delete']).default('release'),
   TTL: z.string().max(64).default(''),
+  Checks: z.array(z.string()).nullish(),
+  NodeChecks: z.array(z.string()).nullish(),
+  ServiceChecks: z.array(z.object({ ID: z.string() })).nullish(),
 });
 
 const listForm = z.array(sessionForm);
@@ -31,6 +34,8 @@ export interface SourceSession {
   readonly lockDelayNs: number;
   readonly behavior: SessionValue['behavior'];
   readonly ttl: string;
+  readonly nodeChecks: readonly string[];
+  readonly serviceChecks: readonly string[];
 }
 
 export type SessionList =
@@ -109,13 +114,15 @@ function decodeSessions(text: string): Result<readonly SourceSession[], string> 
   const parsed = listForm.safeParse(jsonOf(text));
   if (!parsed.success) return err('an answer that is no list of sessions');
   return ok(
-    parsed.data.map(({ ID, Name, Node, LockDelay, Behavior, TTL }) => ({
+    parsed.data.map(({ ID, Name, Node, LockDelay, Behavior, TTL, Checks, NodeChecks, ServiceChecks }) => ({
       node: Node,
       id: canonicalSessionId(ID),
       name: Name,
       lockDelayNs: LockDelay,
       behavior: Behavior,
       ttl: TTL,
+      nodeChecks: [...new Set([...(Checks ?? []), ...(NodeChecks ?? [])])],
+      serviceChecks: (ServiceChecks ?? []).map((check) => check.ID),
     })),
   );
 }

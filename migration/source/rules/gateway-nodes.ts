@@ -5,3 +5,17 @@
 export const gatewayNodeMeta = 'grapevine-origin';
 
 export const gatewayNodePrefix = 'grapevine-';
+
+/** The check that stands for a gateway's `serfHealth` on its node at the source. */
+export const gatewayHealthCheck = `${gatewayNodePrefix}health`;
+
+/** The name of the gateway whose node this is, under its own name or the one that it has at the source. */
+export function gatewayOfNode(
+  node: string,
+  gateways: readonly { readonly nodeName: string }[],
+): string | undefined {
+  const wanted = node.toLowerCase();
+  return gateways.find(({ nodeName }) =>
+    [nodeName, `${gatewayNodePrefix}${nodeName}`].some((name) => name.toLowerCase() === wanted),
+  )?.nodeName;
+}

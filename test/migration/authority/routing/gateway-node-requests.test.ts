@@ -1,9 +1,7 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { sessionAtSource } from '../../../../migration/authority/routing/gateway-node-requests.ts';
 import { getService, serviceValue } from '../../../../src/state/catalog/catalog.ts';
 import type { Row } from '../../../../src/state/store.ts';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
-import { apiRequest } from '../../../support/state.ts';
 import { check, register, serviceOf } from '../../../node/machine.ts';
 import { FakeSource } from '../fake-source.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
@@ -50,18 +48,12 @@ test('a service that the gateway does not have belongs to an agent of the source
   expect(getService(migrating.gateway.view, 'gateway', 'other')).toBeUndefined();
 });
 
-test("a session on checks of the gateway's agent names what stands for them at the source", () => {
-  const atSource = (body: object): unknown =>
-    JSON.parse(
-      Buffer.from(
-        sessionAtSource(apiRequest('PUT', '/v1/session/create', body), migrating.gateway).body,
-      ).toString(),
-    );
-  expect(atSource({ Name: 'x', Checks: ['serfHealth', 'alive'] })).toEqual({
-    Name: 'x',
-    Node: 'grapevine-gateway',
-    Checks: ['grapevine-health', 'alive'],
-  });
-  for (const body of [{ Name: 'x' }, { Node: 'elsewhere', Checks: ['alive'] }, { Checks: ['unknown'] }])
-    expect(atSource(body)).toEqual(body);
-});
+test.each(['catalog/node', 'catalog/node-services', 'health/node', 'internal/ui/node'])(
+  "/v1/%s shows the gateway's node under its own name, which the source does not know",
+  async (endpoint) => {
+    expect((await migrating.http.request(`/v1/${endpoint}/Gateway`)).text).toContain('"Node":"gateway"');
+    expect(source.seen).toEqual([]);
+    await migrating.http.request(`/v1/${endpoint}/other`);
+    expect(source.seen).toHaveLength(1);
+  },
+);

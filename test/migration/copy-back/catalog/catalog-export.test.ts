@@ -70,11 +70,10 @@ describeRealConsul('the export of the catalog to a real Consul', () => {
     await putCatalog(gateway, '/v1/catalog/deregister', { Node: 'gateway', ServiceID: 'web-own' });
     await untilAtSource('/v1/catalog/service/web-own', (text) => text === '[]');
     await putCatalog(gateway, '/v1/catalog/deregister', { Node: 'gateway', ServiceID: 'other-own' });
-    const { text } = await untilAtSource(
-      '/v1/catalog/nodes',
-      (nodes) => !nodes.includes('grapevine-gateway'),
-    );
-    expect(text).toContain(consul.nodeName);
+    await untilAtSource('/v1/catalog/service/other-own', (text) => text === '[]');
+    // Sessions may be on it.
+    const { text } = await untilAtSource('/v1/catalog/nodes', () => true);
+    expect(text).toContain('grapevine-gateway');
   });
 
   test('a source that is too old for several ports is told the default one', async () => {

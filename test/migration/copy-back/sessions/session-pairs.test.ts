@@ -10,6 +10,7 @@ import { must } from '../../../../src/kernel/assert.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import { sessionValue } from '../../../../src/state/sessions/health.ts';
 import { getSession } from '../../../../src/state/sessions/sessions.ts';
+import { check } from '../../../node/machine.ts';
 import { apiRequest as ask } from '../../../support/state.ts';
 import { FleetClient } from '../../../support/fleet-client.ts';
 import {
@@ -21,14 +22,19 @@ import {
 } from '../../../support/live-gateway.ts';
 import { describeRealConsul, type RealConsul, startRealConsul } from '../../../support/real-consul.ts';
 
-test('sessions are paired from the phase local-reads on, while the source decides any key', () => {
+test('sessions are paired from the phase local-reads on, until all keys are final', () => {
   const mode = (...phases: readonly Parameters<typeof ruleOf>[2][]) =>
     sessionModeOf(phases.map((phase, n) => ruleOf('kv', `p${n}/`, phase)));
   expect(mode()).toBe('none');
   expect(mode('passthrough', 'shadow')).toBe('source');
   expect(mode('passthrough', 'local-reads')).toBe('paired');
   expect(mode('passthrough', 'final')).toBe('paired');
-  expect(mode('cutover', 'final')).toBe('here');
+  expect(mode('cutover', 'final')).toBe('paired');
+  expect(mode('final', 'final')).toBe('here');
+  expect(sessionModeOf([ruleOf('kv', '', 'cutover')], true)).toBe('here');
+  expect(sessionModeOf([ruleOf('kv', '', 'final'), ruleOf('kv', '_gw/rehearsal/', 'passthrough')])).toBe(
+    'here',
+  );
 });
 
 describeRealConsul('sessions beside a real Consul', () => {
@@ -58,6 +64,11 @@ describeRealConsul('sessions beside a real Consul', () => {
       },
       checks: [],
     } as never);
+    gateway.state.step({
+      kind: 'member-health',
+      node: 'gateway',
+      check: check('gateway', 'serfHealth', 'passing'),
+    });
     const settings = sourceSettings(consul.url);
     proxy = new SourceProxy(gateway, settings);
     pairs = openSessionPairs(partContext(gateway, phases, settings), proxy);
@@ -159,9 +170,9 @@ describeRealConsul('sessions beside a real Consul', () => {
     expect(twin(ID)).toBeDefined();
   });
 
-  test('twins get a TTL of their own when the last prefix is decided here, and sessions are served here then', async () => {
+  test('twins get a TTL of their own when the last prefix is final, and sessions are served here then', async () => {
     const id = await created({ TTL: '30s' });
-    phases.set(ruleOf('kv', '', 'cutover'), ruleOf('kv', 'app/', 'final'));
+    phases.set(ruleOf('kv', '', 'final'), ruleOf('kv', 'app/', 'final'));
     expect(pairs.intercept(ask('PUT', '/v1/session/create', '{}'))).toBeUndefined();
     await new Promise<void>((resolve) => {
       const look = (): void => {
@@ -193,11 +204,11 @@ describeRealConsul('sessions beside a real Consul', () => {
     proxy.close();
     expect((await put(`/v1/session/renew/${id}`)).status).toBe(500);
     // Also where the gateways decide all keys, until the twin has a TTL of its own.
-    phases.set(ruleOf('kv', '', 'cutover'));
+    phases.set(ruleOf('kv', '', 'final'));
     expect((await put(`/v1/session/renew/${id}`)).status).toBe(500);
   });
 
-  test('a copier that starts after the last cutover ends the twins of ended sessions, and takes over those of a gateway that left', async () => {
+  test('a copier that starts after the last final ends the twins of ended sessions, and takes over those of a gateway that left', async () => {
     const [ended, living] = [await created({}), await created({ TTL: '30s' })];
     await pairs.stop();
     await source.put(`/v1/session/destroy/${ended}`);
@@ -212,7 +223,7 @@ describeRealConsul('sessions beside a real Consul', () => {
     await gateway.propose({ kind: 'catalog-register', node, checks: [] } as never);
     await gateway.propose({ kind: 'session-create', session: { ...must(twin(living)), node: 'left' } });
     await gateway.propose({ kind: 'catalog-deregister', node: 'left', serviceId: '', checkId: '' });
-    phases.set(ruleOf('kv', '', 'cutover'));
+    phases.set(ruleOf('kv', '', 'final'));
     pairs = openSessionPairs(partContext(gateway, phases, sourceSettings(consul.url)), proxy);
     pairs.start();
     // It ends its first round before it stops.

@@ -1,0 +1,52 @@
+import { findCheck } from '../../../src/state/catalog/find-check.ts';
+import { getNode, getService } from '../../../src/state/catalog/catalog.ts';
+import type { ReadView } from '../../../src/state/store.ts';
+import type { SessionValue } from '../../../src/state/values.ts';
+import { gatewayHealthCheck, gatewayNodePrefix, gatewayOfNode } from '../../source/rules/gateway-nodes.ts';
+
+export interface MovingFacts {
+  readonly view: ReadView;
+  readonly gateways: readonly { readonly nodeName: string }[];
+  /** The gateway that moves the sessions that are on no gateway's node. */
+  readonly copier: string;
+  /** Whether the gateways are authoritative for the catalog, so that checks of other nodes are updated here. */
+  readonly ownsCatalog: boolean;
+}
+
+/**
+ * What a twin becomes when sessions leave Consul: a session with its TTL and checks. `writer` is the gateway that must write
+ * it, since a session ends with its writer's `serfHealth`. Undefined: Consul still updates its checks, so it stays a twin.
+ */
+export function movedSession(
+  paired: SessionValue,
+  { view, gateways, copier, ownsCatalog }: MovingFacts,
+): { readonly writer: string; readonly session: SessionValue } | undefined {
+  const { paired: _, atSource, sourceNode = '', ...twin } = paired;
+  if (atSource === undefined) return undefined;
+  const { ttl, serviceChecks } = atSource;
+  const session = (node: string, nodeChecks: readonly string[]): SessionValue => ({
+    ...twin,
+    node,
+    ttl,
+    nodeChecks,
+    serviceChecks: serviceChecks.length === 0 ? null : serviceChecks.map((id) => ({ id, namespace: '' })),
+  });
+  const gateway = sourceNode.startsWith(gatewayNodePrefix) ? gatewayOfNode(sourceNode, gateways) : undefined;
+  if (gateway !== undefined) {
+    const nodeChecks = atSource.nodeChecks.map((id) => (id === gatewayHealthCheck ? 'serfHealth' : id));
+    return { writer: gateway, session: session(gateway, nodeChecks) };
+  }
+  // Consul's servers will be turned off, and a session must not end with them.
+  const isOnServer = getService(view, sourceNode, 'consul') !== undefined;
+  const nodeChecks = atSource.nodeChecks.filter((id) => !isOnServer || id !== 'serfHealth');
+  const checks = [...nodeChecks, ...serviceChecks];
+  const isNodeHere = ownsCatalog && getNode(view, sourceNode) !== undefined;
+  if (checks.length === 0) {
+    return {
+      writer: copier,
+      session: { ...session(isNodeHere && !isOnServer ? sourceNode : copier, []), sourceNode },
+    };
+  }
+  const hasChecks = isNodeHere && checks.every((id) => findCheck(view, sourceNode, id) !== undefined);
+  return hasChecks ? { writer: copier, session: session(sourceNode, nodeChecks) } : undefined;
+}
