@@ -3,6 +3,7 @@ import type { BuiltAgent } from '../../compat/agent/build-agent.ts';
 import { countedRequests, sampleRequest } from '../../compat/agent/request-metrics.ts';
 import type { AgentConfig, Listener } from '../../compat/config/agent-config.ts';
 import type { GossipFleet } from '../../compat/fleet/gossip-fleet.ts';
+import { forOwnClients, translationHeader } from '../../compat/fleet/wan-answers.ts';
 import { Dispatcher } from '../../compat/http/dispatcher.ts';
 import { cleanPath } from '../../compat/http/request-path.ts';
 import { Router } from '../../compat/http/router.ts';
@@ -57,10 +58,19 @@ export function openHttp(parts: HttpParts): HttpServer {
     hasPeers: () => hasPeers,
     freshness: (scope) => fleet.freshness(scope),
     confirm: (scope) => fleet.confirm(scope),
-    datacenterForwarder: (datacenter) => otherDatacenter(fleet, datacenter),
+    datacenterForwarder: (datacenter) => {
+      const forward = otherDatacenter(fleet, datacenter);
+      return (
+        forward &&
+        (async (request) => forOwnClients(await forward(request), request, config.translateWanAddrs))
+      );
+    },
     access,
     random: Math.random,
-    responseHeaders: config.http.responseHeaders,
+    responseHeaders: {
+      ...config.http.responseHeaders,
+      ...(config.translateWanAddrs && { [translationHeader]: 'true' }),
+    },
     blockEndpoints: config.http.blockEndpoints,
     mayWrite,
     pageHosts: config.migration.pageHosts,
