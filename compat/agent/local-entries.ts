@@ -48,12 +48,13 @@ export function checkValueOf(node: string, check: LocalCheck, service: ServiceVa
     serviceTags: service?.tags ?? [],
     type: maintenance ? 'maintenance' : checkType(definition),
     definition: '',
-    ...timesOf(shownTime(definition.intervalNs), shownTime(definition.timeoutNs)),
+    ...timesOf(shownTime(definition.intervalNs, definition), shownTime(definition.timeoutNs, definition)),
   };
 }
 
-function shownTime(ns: Nanoseconds): string {
-  return ns === 0 ? '' : formatGoDuration(ns);
+/** As in Consul, a time that is not set is `0s` for a check that was registered by itself, and else empty. */
+function shownTime(ns: Nanoseconds, { isStandalone }: CheckDefinition): string {
+  return ns === 0 && isStandalone !== true ? '' : formatGoDuration(ns);
 }
 
 /** The result of a check before its first run: the earlier one, else the registered status, else critical. */
@@ -76,12 +77,14 @@ export function decodeLocalService(bytes: Uint8Array, node: string): ServiceValu
 interface StoredCheck {
   readonly definition: JsonObject;
   readonly maintenance: boolean;
+  readonly isStandalone?: boolean;
 }
 
 export function encodeLocalCheck(check: Pick<LocalCheck, 'definition' | 'maintenance'>): Uint8Array {
   const stored: StoredCheck = {
     definition: encodeCheckDefinition(check.definition),
     maintenance: check.maintenance,
+    ...(check.definition.isStandalone === true && { isStandalone: true }),
   };
   return encodeValue(stored);
 }
@@ -89,9 +92,13 @@ export function encodeLocalCheck(check: Pick<LocalCheck, 'definition' | 'mainten
 export function decodeLocalCheck(
   bytes: Uint8Array,
 ): Result<Pick<LocalCheck, 'definition' | 'maintenance'>, string> {
-  const { definition, maintenance } = decodeValue<StoredCheck>(bytes, { maintenance: false });
+  const { definition, maintenance, isStandalone } = decodeValue<StoredCheck>(bytes, { maintenance: false });
   const decoded = decodeCheckDefinition(definition, 'stored');
-  return decoded.ok ? ok({ definition: decoded.value, maintenance }) : err(decoded.error);
+  if (!decoded.ok) return err(decoded.error);
+  return ok({
+    definition: { ...decoded.value, ...(isStandalone === true && { isStandalone }) },
+    maintenance,
+  });
 }
 
 export const nodeMaintenanceId = '_node_maintenance';

@@ -17,6 +17,8 @@ export type CheckDefinition = {
   /** '' or one of the three statuses. Checked by `validate.ts`, not by the decoder. */
   readonly status: string;
   readonly serviceId: string;
+  /** Whether it was registered by itself, and not as a part of its service. Set by `validate.ts`. */
+  readonly isStandalone?: boolean;
   readonly args: readonly string[];
   readonly http: string;
   readonly header: CheckHeader;
@@ -308,7 +310,7 @@ export function encodeCheckDefinition(definition: CheckDefinition): JsonObject {
   const stored: Record<string, JsonValue> = {};
   for (const [field, name] of storedNames) {
     const value = definition[field];
-    if (!isZero(value)) stored[name] = value;
+    if (value !== undefined && !isZero(value)) stored[name] = value;
   }
   return stored;
 }

@@ -69,7 +69,7 @@ export function renderHealthDefinition(definition: HealthDefinition): JsonObject
   }
   for (const [field, name] of plainNames) {
     const value = definition[field];
-    if (!isZero(value)) shown[name] = value;
+    if (value !== undefined && !isZero(value)) shown[name] = value;
   }
   return shown;
 }

@@ -23,7 +23,8 @@ export function checkProblem(definition: CheckDefinition): string | undefined {
     definition.h2ping !== '' ||
     definition.osService !== '';
   if (intervalNs > 0 && ttlNs > 0) return 'Interval and TTL cannot both be specified';
-  if (needsInterval && intervalNs <= 0) return 'Interval must be > 0 for Script, HTTP, or TCP checks';
+  if (needsInterval && intervalNs <= 0)
+    return 'Interval must be > 0 for Script, HTTP, H2PING, TCP, UDP or OSService checks';
   if (needsInterval && isAlias(definition)) return 'Interval cannot be set for Alias checks';
   if (isAlias(definition) && ttlNs > 0) return 'TTL must be not be set for Alias checks';
   if (!needsInterval && !isAlias(definition) && ttlNs <= 0) return 'TTL must be > 0 for TTL checks';
@@ -62,7 +63,7 @@ export function validateCheck(
   if (problem !== undefined) return err({ status: 400, body: `Invalid check: ${problem}` });
   const refusal = scriptRefusal(definition, policy);
   if (refusal !== undefined) return err(refusal);
-  return ok({ ...definition, checkId: definition.checkId === '' ? definition.name : definition.checkId });
+  return ok({ ...definition, checkId: definition.checkId || definition.name, isStandalone: true });
 }
 
 /**

@@ -74,7 +74,7 @@ function sizeProblem(event: Omit<UserEvent, 'id' | 'version' | 'lTime'>): string
     problem = `encoded user event ${limit} after encoding`;
   }
   if (problem === undefined) return undefined;
-  return `1 error occurred:\n\t* error broadcasting event to segment "": ${problem}\n\n`;
+  return `error broadcasting event: ${problem}`;
 }
 
 function utf8Length(text: string): number {

@@ -157,6 +157,13 @@ export const checkServiceNodeShape = struct({
   Checks: structs(healthCheckShape),
 });
 
+/** `/v1/internal/ui/nodes`. */
+export const nodeInfoShape = struct({
+  ...nodeShape.fields,
+  Services: structs(nodeServiceShape),
+  Checks: structs(healthCheckShape),
+});
+
 /** `/v1/agent/members`, since 1.17. The address is a byte array there, for which no operator exists. */
 export const memberShape = struct({
   Name: string,

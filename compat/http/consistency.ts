@@ -1,5 +1,6 @@
 import type { Confirmation, Freshness, ReadScope, Unconfirmed } from '../fleet/fleet-port.ts';
 import type { Read } from '../wire/http.ts';
+import { backendHeader, unansweredHeaders } from '../wire/query-meta.ts';
 import type { ReadOptions } from '../wire/read-options.ts';
 import type { FlatHeaders } from './reply-writer.ts';
 
@@ -21,11 +22,8 @@ export interface AnswerProvenance {
 }
 
 /** Headers that Consul sends with the error of a failed read, except for reads of keys. */
-export const unansweredRead: FlatHeaders = [
-  ...['X-Consul-Index', '1'],
-  ...['X-Consul-Knownleader', 'false'],
-  ...['X-Consul-Lastcontact', '0'],
-];
+export const unansweredRead: FlatHeaders = Object.entries(unansweredHeaders).flat();
+const backend: FlatHeaders = Object.entries(backendHeader).flat();
 
 export const noScopes: readonly ReadScope[] = [];
 const catalogScope: ReadScope = { kind: 'catalog' };
@@ -68,8 +66,8 @@ export function failedHeaders(read: Read): FlatHeaders {
 }
 
 /**
- * Adds X-Consul-Knownleader, X-Consul-Lastcontact, X-Consul-Effective-Consistency, and the headers of Consul's agent
- * cache.
+ * Adds X-Consul-Knownleader, X-Consul-Lastcontact, X-Consul-Query-Backend, X-Consul-Effective-Consistency, and the
+ * headers of Consul's agent cache.
  */
 export function pushConsistency(
   headers: FlatHeaders,
@@ -83,7 +81,7 @@ export function pushConsistency(
     : freshness(read.scope ?? catalogScope);
   if (read.agentLocal !== true) {
     headers.push('X-Consul-Knownleader', knownLeader ? 'true' : 'false');
-    headers.push('X-Consul-Lastcontact', String(lastContactMs));
+    headers.push('X-Consul-Lastcontact', String(lastContactMs), ...backend);
   }
   if (read.effectiveConsistency === true) {
     headers.push('X-Consul-Effective-Consistency', effectiveConsistency(options, confirmed, remote === true));

@@ -83,7 +83,7 @@ export function unpackReply(raw: Uint8Array): Reply {
     kind: 'reply',
     status,
     body: Buffer.from(body, 'base64'),
-    contentType: body === '' ? undefined : (contentType ?? textType),
+    contentType: contentType ?? (body === '' ? undefined : textType),
     headers: Object.fromEntries(passed.map(([name, value]) => [canonicalName(name), value])),
   };
 }

@@ -106,11 +106,16 @@ function ttlProblem(ttl: string): string | undefined {
   return parsed.value < 0 ? `DNS TTL '${parsed.value}', must be >=0` : undefined;
 }
 
-/** A query as Consul 1.8.7 shows it; of newer fields those that are set. */
+/**
+ * A query as JSON. An `answer` has all fields of a current Consul. The `portable` form leaves out empty fields that Consul 1.8
+ * would refuse. Digests are made of that form, so it must not change.
+ */
 export function renderDefinition(
   query: PreparedQueryValue,
   row: Pick<Row, 'createIndex' | 'modifyIndex'>,
+  form: 'answer' | 'portable' = 'portable',
 ): string {
+  const isAnswer = form === 'answer';
   const { template, service } = query;
   const { nearestN, datacenters, targets } = service.failover;
   const shown = {
@@ -122,10 +127,13 @@ export function renderDefinition(
   };
   const head = {
     Service: service.service,
+    SamenessGroup: isAnswer ? '' : undefined,
     Failover: {
       NearestN: nearestN,
       Datacenters: datacenters,
-      Targets: targets?.map(({ datacenter, peer }) => ({ Peer: peer, Datacenter: datacenter })),
+      Targets:
+        targets?.map(({ datacenter, peer }) => ({ Peer: peer, Datacenter: datacenter })) ??
+        (isAnswer ? null : undefined),
     },
     OnlyPassing: service.onlyPassing,
     IgnoreCheckIDs: service.ignoreCheckIds,
@@ -136,7 +144,7 @@ export function renderDefinition(
   return (
     `${renderJson(shown).slice(0, -1)},"Service":${renderJson(head).slice(0, -1)},` +
     `"NodeMeta":${renderStringMap(service.nodeMeta)},"ServiceMeta":${renderStringMap(service.serviceMeta)},` +
-    `"Connect":${service.connect}},"DNS":${renderJson({ TTL: query.dnsTtl })},` +
+    `"Connect":${service.connect}${isAnswer ? ',"Peer":""' : ''}},"DNS":${renderJson({ TTL: query.dnsTtl })},` +
     `"CreateIndex":${row.createIndex},"ModifyIndex":${row.modifyIndex}}`
   );
 }

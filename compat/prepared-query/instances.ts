@@ -31,7 +31,7 @@ export function* instancesHere(
       service: value,
       checks: checks.map((check) => check.value),
       json: () => {
-        const shown = checks.map((check) => renderCheck(check.value, check.row)).join(',');
+        const shown = checks.map((check) => renderCheck(check.value, check.row, 'null')).join(',');
         return (
           `{"Node":${renderNode(node.value, datacenter, node.row)},"Service":${renderNodeService(value, row, 'null')},` +
           `"Checks":${shown === '' ? 'null' : `[${shown}]`}}`

@@ -1,4 +1,7 @@
 import { failure, type DeferredReply, type Reply } from '../wire/http.ts';
+import { unansweredHeaders } from '../wire/query-meta.ts';
+
+export { unansweredHeaders };
 
 /**
  * A reply that is sent only after the dispatcher's check of `?dc=`, which comes before plain replies are sent and
@@ -12,10 +15,3 @@ export function deferredReply(reply: Reply): DeferredReply {
 export function failedRead(status: number, message: string): DeferredReply {
   return deferredReply({ ...failure(status, message), headers: unansweredHeaders });
 }
-
-/** Of the refusal of a read that could also wait. */
-export const unansweredHeaders = {
-  'X-Consul-Index': '1',
-  'X-Consul-Knownleader': 'false',
-  'X-Consul-Lastcontact': '0',
-} as const;

@@ -74,7 +74,7 @@ function decodeServiceAddresses(fields: GoFields): Readonly<Record<string, Servi
   return Object.fromEntries(addresses);
 }
 
-/** Invalid weights are replaced by the default, as Consul 1.8.7 does. */
+/** Invalid weights are replaced by the default, as Consul does. */
 function decodeWeights(fields: GoFields): ServiceValue['weights'] {
   const weights = fields.object('Weights', 'Weights');
   if (weights === undefined) return { passing: 1, warning: 1 };
@@ -150,6 +150,11 @@ export function checkNodeId(id: string): Result<undefined, string> {
   return err(`Bad node ID: encoding/hex: invalid byte: U+${point} '${odd}'`);
 }
 
+/** Consul's error for a service without a name. */
+export function missingServiceName({ id }: ServiceValue): string {
+  return `Must provide service name (Service.Service)${id === '' ? '' : ' when service ID is provided'}`;
+}
+
 /** Whether an address means all interfaces, so that clients cannot connect to it. */
 export function isAnyAddress(address: string): boolean {
   return address === '0.0.0.0' || address === '::' || address === '[::]';
@@ -165,10 +170,11 @@ export function serviceProblems(
   const kind = service.extra === '' ? '' : kindOf(service);
   const destination = proxy?.string('DestinationServiceName', 'destination_service_name') ?? '';
   if (kind === 'connect-proxy') {
+    if (service.port === 0 && !hasSocket(service))
+      problems.push('Port or SocketPath must be set for a connect-proxy');
     if (destination === '') {
       problems.push('Proxy.DestinationServiceName must be non-empty for Connect proxy services');
     }
-    if (service.port === 0 && !hasSocket(service)) problems.push('Port must be set for a Connect proxy');
     if (native) problems.push('A Proxy cannot also be Connect Native, only typical services');
   }
   if (kind === 'mesh-gateway' && service.port === 0)

@@ -11,20 +11,30 @@ export interface ServiceExtra {
   readonly socketPath: string;
   /** JSON text of `Proxy`. */
   readonly proxy: string;
+  /** The same as the catalog shows it, with a `Mode` even if that is empty. */
+  readonly catalogProxy: string;
   /** JSON text of `Connect`. */
   readonly connect: string;
-  /** JSON text of fields that only newer versions have, by name. Usually empty. */
+  /** JSON text of `Locality`. */
+  readonly locality: string | undefined;
+  /** JSON text of fields that only versions after 1.21 have, by name. Usually empty. */
   readonly newer: readonly (readonly [name: string, json: string])[];
 }
 
 const plainProxy = '{"MeshGateway":{},"Expose":{}}';
 
-const plain: ServiceExtra = { kind: '', socketPath: '', proxy: plainProxy, connect: '{}', newer: [] };
+const plain: ServiceExtra = {
+  kind: '',
+  socketPath: '',
+  proxy: plainProxy,
+  catalogProxy: '{"Mode":"","MeshGateway":{},"Expose":{}}',
+  connect: '{}',
+  locality: undefined,
+  newer: [],
+};
 
 /** The newer fields of a registration, or of stored ones. */
 function* newerOf(fields: GoFields): Iterable<readonly [string, JsonValue]> {
-  const locality = decodeLocality(fields);
-  if (locality !== undefined) yield ['Locality', locality];
   const ports = decodePorts(fields);
   if (ports.length > 0) yield ['Ports', portsForm(ports)];
   const ai = fields.raw('AI');
@@ -53,11 +63,16 @@ export function parseServiceExtra(extra: string): ServiceExtra {
   if (!parsed.ok || !isJsonObject(parsed.value)) return plain;
   const fields = new GoFields(parsed.value, 'structs.NodeService');
   const newer = [...newerOf(fields)].map(([name, value]) => [name, renderJson(value)] as const);
+  const proxy = proxyForm(fields.object('structs.ConnectProxyConfig', 'Proxy'));
+  const beforeMode = Object.entries(proxy).filter(([name]) => /^(Destination|Local)Service/.test(name));
+  const locality = decodeLocality(fields);
   return {
     kind: fields.string('Kind'),
     socketPath: fields.string('SocketPath'),
-    proxy: renderJson(proxyForm(fields.object('structs.ConnectProxyConfig', 'Proxy'))),
+    proxy: renderJson(proxy),
+    catalogProxy: renderJson({ ...Object.fromEntries(beforeMode), Mode: '', ...proxy }),
     connect: renderJson(connectForm(fields.object('structs.ServiceConnect', 'Connect'))),
+    locality: locality && renderJson(locality),
     newer,
   };
 }
@@ -81,6 +96,8 @@ export function decodeServiceExtra(fields: GoFields): string {
     if (connect.problem !== undefined) fields.fail(connect.problem);
     if (Object.keys(form).length > 0) extra['Connect'] = form;
   }
+  const locality = decodeLocality(fields);
+  if (locality !== undefined) extra['Locality'] = locality;
   for (const [name, value] of newerOf(fields)) extra[name] = value;
   return Object.keys(extra).length === 0 ? '' : renderJson(extra);
 }

@@ -11,7 +11,7 @@ import { newerJson, parseServiceExtra } from './catalog-extra.ts';
 import { renderJson, renderJsonString } from './go-json.ts';
 import { defaultPort } from './service-ports.ts';
 
-// Renders catalog entries as Consul 1.8.7 does. The text is built by hand because it is needed often, because a part
+// Renders catalog entries as Consul does. The text is built by hand because it is needed often, because a part
 // goes into several answers, and because JSON.stringify would put names that look like numbers first.
 
 type Indexes = Pick<Row, 'createIndex' | 'modifyIndex'>;
@@ -58,22 +58,22 @@ export function renderNode(node: NodeValue, datacenter: string, row: Indexes): s
   );
 }
 
-/**
- * A service of a node, as in `/v1/catalog/node/` and `/v1/health/service/`. `noTags`: how it shows that it has none.
- */
+/** A service of a node, as in `/v1/catalog/node/` and `/v1/health/service/`. `noTags`: how it shows that it has none. */
 export function renderNodeService(service: ServiceValue, row: Indexes, noTags: '[]' | 'null' = '[]'): string {
   const extra = parseServiceExtra(service.extra);
   const { passing, warning } = service.weights;
   const kind = extra.kind === '' ? '' : `"Kind":${renderJsonString(extra.kind)},`;
   const socketPath = extra.socketPath === '' ? '' : `"SocketPath":${renderJsonString(extra.socketPath)},`;
+  const port = service.port === 0 ? '' : `"Port":${service.port},`;
+  const locality = extra.locality === undefined ? '' : `"Locality":${extra.locality},`;
   return (
     `{${kind}"ID":${renderJsonString(service.id)},"Service":${renderJsonString(service.service)},` +
     `"Tags":${service.tags.length === 0 ? noTags : renderStrings(service.tags)},` +
     `"Address":${renderJsonString(service.address)},` +
     taggedAddressesField('TaggedAddresses', service.taggedAddresses) +
-    `"Meta":${renderStringMap(service.meta)},"Port":${service.port},${socketPath}` +
+    `"Meta":${renderStringMap(service.meta)},${port}${socketPath}` +
     `"Weights":{"Passing":${passing},"Warning":${warning}},"EnableTagOverride":${service.enableTagOverride},` +
-    `"Proxy":${extra.proxy},"Connect":${extra.connect}${newerJson(extra)},${indexes(row)}`
+    `${locality}"Proxy":${extra.catalogProxy},"Connect":${extra.connect}${newerJson(extra)},"PeerName":"",${indexes(row)}`
   );
 }
 
@@ -86,8 +86,6 @@ export function renderServiceNode(
 ): string {
   const extra = parseServiceExtra(service.extra);
   const { passing, warning } = service.weights;
-  const socketPath =
-    extra.socketPath === '' ? '' : `"ServiceSocketPath":${renderJsonString(extra.socketPath)},`;
   return (
     `{"ID":${renderJsonString(node.id)},"Node":${renderJsonString(service.node)},` +
     `"Address":${renderJsonString(node.address)},"Datacenter":${renderJsonString(datacenter)},` +
@@ -97,28 +95,25 @@ export function renderServiceNode(
     `"ServiceAddress":${renderJsonString(service.address)},` +
     taggedAddressesField('ServiceTaggedAddresses', service.taggedAddresses) +
     `"ServiceWeights":{"Passing":${passing},"Warning":${warning}},` +
-    `"ServiceMeta":${renderStringMap(service.meta ?? {})},"ServicePort":${defaultPort(service)},${socketPath}` +
-    `"ServiceEnableTagOverride":${service.enableTagOverride},"ServiceProxy":${extra.proxy},` +
-    `"ServiceConnect":${extra.connect}${newerJson(extra, 'Service')},${indexes(row)}`
+    `"ServiceMeta":${renderStringMap(service.meta ?? {})},"ServicePort":${defaultPort(service)},` +
+    `"ServiceSocketPath":${renderJsonString(extra.socketPath)},` +
+    `"ServiceEnableTagOverride":${service.enableTagOverride},"ServiceProxy":${extra.catalogProxy},` +
+    `"ServiceConnect":${extra.connect},"ServiceLocality":${extra.locality ?? 'null'}` +
+    `${newerJson(extra, 'Service')},${indexes(row)}`
   );
 }
 
-/** The times of a check, which Consul shows since 1.10. Left out where there are none, as 1.8.7 does. */
-function timeField(name: 'Interval' | 'Timeout', time: string | undefined): string {
-  return time === undefined ? '' : `"${name}":${renderJsonString(time)},`;
-}
-
-/** A check, as in all of `/v1/health/`. */
-export function renderCheck(check: CheckValue, row: Indexes): string {
+/** A check, as in all of `/v1/health/`. `noTags`: how it shows that its service has none. */
+export function renderCheck(check: CheckValue, row: Indexes, noTags: '[]' | 'null' = '[]'): string {
   return (
     `{"Node":${renderJsonString(check.node)},"CheckID":${renderJsonString(check.checkId)},` +
     `"Name":${renderJsonString(check.name)},"Status":${renderJsonString(check.status)},` +
     `"Notes":${renderJsonString(check.notes)},"Output":${renderJsonString(check.output)},` +
     `"ServiceID":${renderJsonString(check.serviceId)},"ServiceName":${renderJsonString(check.serviceName)},` +
-    `"ServiceTags":${renderStrings(check.serviceTags)},"Type":${renderJsonString(check.type)},` +
-    timeField('Interval', check.interval) +
-    timeField('Timeout', check.timeout) +
-    (check.exposedPort === undefined ? '' : `"ExposedPort":${check.exposedPort},`) +
+    `"ServiceTags":${check.serviceTags.length === 0 ? noTags : renderStrings(check.serviceTags)},` +
+    `"Type":${renderJsonString(check.type)},` +
+    `"Interval":${renderJsonString(check.interval ?? '')},"Timeout":${renderJsonString(check.timeout ?? '')},` +
+    `"ExposedPort":${check.exposedPort ?? 0},` +
     `"Definition":${check.definition === '' ? '{}' : check.definition},${indexes(row)}`
   );
 }

@@ -241,7 +241,7 @@ export class GoFields {
     const value = this.raw(...names);
     if (value === undefined) return {};
     if (isJsonObject(value)) {
-      const entries = Object.entries(value);
+      const entries = Object.entries(value).map(([name, item]): [string, JsonValue] => [name, item ?? '']);
       if (entries.every((entry): entry is [string, string] => typeof entry[1] === 'string')) {
         return Object.fromEntries(entries);
       }

@@ -171,5 +171,5 @@ export function failure(status: number, message: string): Reply {
   return { kind: 'reply', status, body: message, contentType: message === '' ? undefined : textType };
 }
 
-/** A 200 without a body, as the agent's mutations answer. */
-export const empty: Reply = { kind: 'reply', status: 200, body: '', contentType: undefined };
+/** A 200 without a body, as the agent's mutations answer. Consul names a content type even so. */
+export const empty: Reply = { kind: 'reply', status: 200, body: '', contentType: jsonType };

@@ -13,7 +13,7 @@ export function refusalReply(refusal: Refusal): Reply {
 /** Consul's text for a body above a limit. `setting`: the key of Consul's configuration for that limit. */
 export function bodyTooLarge(bytes: number, bytesMax: number, setting?: string): Reply {
   const text = `Request body(${bytes} bytes) too large, max size: ${bytesMax} bytes.`;
-  const see = ` See https://www.consul.io/docs/agent/options.html#${setting}.`;
+  const see = ` See https://developer.hashicorp.com/docs/agent/config/config-files#${setting}.`;
   return failure(413, setting === undefined ? text : text + see);
 }
 

@@ -92,7 +92,7 @@ describe('locks', () => {
     expect(acquire(machine, 'short')).toEqual({
       kind: 'refused',
       status: 500,
-      message: 'failed session lookup: index error: UUID must be 36 characters',
+      message: 'invalid session "short"',
     });
     const unknown = '11111111-2222-3333-4444-555555555555';
     expect(acquire(machine, unknown)).toEqual({

@@ -54,7 +54,7 @@ describe('transactions', () => {
       ),
     ).toEqual([
       '1 key "absent" doesn\'t exist',
-      '2 unknown KV verb "nope"',
+      '2 unknown KV operation: nope',
       `3 failed index check for key "a", current modify index ${before[0]?.modifyIndex} != 1`,
       '4 key "a" exists',
       '5 node "absent" doesn\'t exist',

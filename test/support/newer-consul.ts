@@ -7,7 +7,10 @@ import {
 } from 'node:http';
 import type { AddressInfo } from 'node:net';
 
-/** What newer versions of Consul do differently, as their changelogs and documentation say. */
+/**
+ * What newer versions of Consul do differently. The refusals for the rate are those of 1.21.4. The other rules are of later
+ * versions, which were not run: they follow the changelogs and documentation.
+ */
 export interface NewerRules {
   /** Key names that `/v1/kv/` refuses, as 1.21.5 and 1.22 do. Left out: none beside those of 1.8. */
   readonly names?: '1.21.5' | '1.22';
@@ -27,7 +30,7 @@ const ports = [
   { Name: 'metrics', Port: 9090 },
 ];
 
-/** Stands before a real Consul 1.8 and answers by the rules of newer ones. */
+/** Stands before a real Consul and answers by the rules of newer ones. */
 export class NewerConsul {
   readonly #upstream: URL;
   readonly #rules: NewerRules;
@@ -97,7 +100,9 @@ export class NewerConsul {
       const isRead = method === 'GET';
       return [
         isRead ? 429 : 503,
-        `rate limit exceeded, try ${isRead ? 'a different server' : 'again later'}`,
+        isRead
+          ? 'rate limit exceeded, try again later or against a different server'
+          : 'rate limit exceeded for operation that can only be performed by the leader, try again later',
       ];
     }
     const key = path.startsWith('/v1/kv/') ? decodeURIComponent(path.slice('/v1/kv/'.length)) : '';

@@ -22,7 +22,7 @@ export interface Service {
   readonly ID: string;
   readonly Service: string;
   readonly Address: string;
-  readonly Port: number;
+  readonly Port?: number;
   readonly Tags: readonly string[] | null;
   readonly Meta: Readonly<Record<string, string>> | null;
   readonly Weights?: { readonly Passing: number; readonly Warning: number };

@@ -65,9 +65,8 @@ function healthById(request: ApiRequest, { agent, gateway }: RouteContext): Rout
   const service = agent.local.services().get(id);
   if (service === undefined) {
     const reason = `ServiceId ${id} not found`;
-    const body = wantsText(request)
-      ? renderJson(reason)
-      : '{"AggregatedStatus":"critical","Service":null,"Checks":null}';
+    if (wantsText(request)) return textReply(404, reason);
+    const body = '{"AggregatedStatus":"critical","Service":null,"Checks":null}';
     return withReason(jsonReply(body, pretty, 404), reason);
   }
   const refusal = lacks(request.caller, 'service', 'read', service.service);

@@ -12,8 +12,12 @@ export function agentServiceJson(service: ServiceValue, datacenter: string, cont
   const { passing, warning } = service.weights;
   const text = (name: string, value: string): string =>
     value === '' ? '' : `${renderJsonString(name)}:${renderJsonString(value)},`;
-  const proxy = extra.kind === '' ? '' : `,"Proxy":${extra.proxy}`;
+  const proxy = /^connect-proxy$|-gateway$/.test(extra.kind) ? `,"Proxy":${extra.proxy}` : '';
   const connect = extra.connect === '{}' ? '' : `,"Connect":${extra.connect}`;
+  const locality =
+    extra.locality === undefined
+      ? ''
+      : `,"Locality":${renderJson({ Region: '', Zone: '', ...(JSON.parse(extra.locality) as object) })}`;
   return (
     `{${text('Kind', extra.kind)}"ID":${renderJsonString(service.id)},` +
     `"Service":${renderJsonString(service.service)},"Tags":${renderJson(service.tags)},` +
@@ -22,7 +26,7 @@ export function agentServiceJson(service: ServiceValue, datacenter: string, cont
     `${taggedAddresses(service)}"Weights":{"Passing":${passing},"Warning":${warning}},` +
     `"EnableTagOverride":${service.enableTagOverride}` +
     (contentHash === '' ? '' : `,"ContentHash":${renderJsonString(contentHash)}`) +
-    `${proxy}${connect},"Datacenter":${renderJsonString(datacenter)}${newerJson(extra)}}`
+    `${proxy}${connect},"Datacenter":${renderJsonString(datacenter)}${locality}${newerJson(extra)}}`
   );
 }
 
@@ -57,8 +61,9 @@ export function agentCheckRow(check: CheckValue) {
     ServiceName: check.serviceName,
     ServiceTags: check.serviceTags,
     Type: check.type,
-    ...(check.interval === undefined ? {} : { Interval: check.interval }),
-    ...(check.timeout === undefined ? {} : { Timeout: check.timeout }),
+    Interval: check.interval ?? '',
+    Timeout: check.timeout ?? '',
+    ExposedPort: 0,
     Definition: {},
     CreateIndex: 0,
     ModifyIndex: 0,
@@ -67,8 +72,9 @@ export function agentCheckRow(check: CheckValue) {
 
 /** A check as in `/v1/agent/health/service/…`, where Consul renders the type of its client library. */
 export function clientCheckRow(check: CheckValue) {
+  const { Interval: _, Timeout: __, ...row } = agentCheckRow(check);
   return {
-    ...agentCheckRow(check),
+    ...row,
     ServiceTags: check.serviceTags.length === 0 ? null : check.serviceTags,
     Type: '',
     Definition: {
@@ -79,8 +85,14 @@ export function clientCheckRow(check: CheckValue) {
       Header: null,
       Method: '',
       Body: '',
+      TLSServerName: '',
       TLSSkipVerify: false,
       TCP: '',
+      TCPUseTLS: false,
+      UDP: '',
+      GRPC: '',
+      OSService: '',
+      GRPCUseTLS: false,
     },
   };
 }

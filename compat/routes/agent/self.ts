@@ -21,6 +21,7 @@ function self({ query }: ApiRequest, { agent, gateway, view }: RouteContext): Ro
         Revision: `grapevine-${gateway.version}`,
         Server: true,
         Version: consulVersion,
+        BuildDate: '',
       },
       DebugConfig: agent.self.debugConfig(),
       Coord: coordinate(view, gateway.nodeName),

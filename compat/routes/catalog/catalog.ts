@@ -244,7 +244,7 @@ function nodeServices(
  * The answer of an endpoint of Consul's service mesh, which is always empty here. As in Consul, its index is 1.
  * Blocking queries wait until their time is over.
  */
-export function meshRoute(missing: string, body = '[]'): Route['methods'] {
+export function meshRoute(missing: string): Route['methods'] {
   const missingName = failure(400, missing);
   return {
     GET: (request) => {
@@ -252,8 +252,8 @@ export function meshRoute(missing: string, body = '[]'): Route['methods'] {
       const pretty = request.query.has('pretty');
       return {
         kind: 'read',
-        key: `mesh:${body}:${pretty}`,
-        evaluate: () => jsonAnswer(body, pretty, 1),
+        key: `mesh:${pretty}`,
+        evaluate: () => jsonAnswer('[]', pretty, 1),
         effectiveConsistency: true,
       };
     },
@@ -328,7 +328,7 @@ export const catalogRoutes: readonly Route[] = [
   },
   {
     path: '/v1/catalog/gateway-services/',
-    methods: meshRoute('Missing gateway name', 'null'),
+    methods: meshRoute('Missing gateway name'),
     common: 'read',
     state: 'differs',
     note: noMesh,

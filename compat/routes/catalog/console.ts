@@ -13,7 +13,8 @@ import type { RowView, ScannedRow } from '../../../src/state/store.ts';
 import { topic } from '../../../src/state/topics.ts';
 import type { NodeValue, ServiceValue, SessionValue } from '../../../src/state/values.ts';
 import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
-import { checkServiceNodeShape } from '../../filter/endpoint-shapes.ts';
+import { checkServiceNodeShape, nodeInfoShape } from '../../filter/endpoint-shapes.ts';
+import { parseServiceExtra } from '../../wire/catalog-extra.ts';
 import { renderCheck, renderNode, renderNodeService } from '../../wire/catalog-json.ts';
 import { renderJson, renderJsonString } from '../../wire/go-json.ts';
 import { failure, type ApiRequest, type RouteResult } from '../../wire/http.ts';
@@ -76,15 +77,12 @@ function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult 
         return;
       const summary = summaries.get(value.service) ?? new Summary(value.service);
       summaries.set(value.service, summary);
-      summary.add(
-        value,
-        found.map((check) => checkValue(check).status),
-      );
+      summary.add(value, found);
     });
     const sorted = [...summaries.values()].toSorted((a, b) => compareUtf8(a.name, b.name));
     yield* enclosed(
       '[]',
-      each(sorted, (summary) => JSON.stringify(summary.toJson())),
+      each(sorted, (summary) => JSON.stringify(summary.toJson(datacenter))),
     );
   });
 }
@@ -110,36 +108,45 @@ function wholeInstance(
 class Summary {
   readonly name: string;
   readonly #tags = new Set<string>();
-  /** One for each instance. */
-  readonly #nodes: string[] = [];
+  readonly #nodes = new Set<string>();
   readonly #externalSources = new Set<string>();
-  readonly #checks = new Map<string, number>();
+  /** The status of each check by its key. That of a node counts once, however many instances the node has. */
+  readonly #checks = new Map<string, string>();
   #instances = 0;
+  #isNative = false;
 
   constructor(name: string) {
     this.name = name;
   }
 
-  add({ node, tags, meta }: ServiceValue, statuses: readonly string[]): void {
+  add({ node, tags, meta, extra }: ServiceValue, checks: readonly ScannedRow[]): void {
+    this.#isNative ||= parseServiceExtra(extra).connect.includes('"Native":true');
     this.#instances += 1;
-    this.#nodes.push(node);
+    this.#nodes.add(node);
     for (const tag of tags) this.#tags.add(tag);
     const source = meta?.['external-source'];
     if (source !== undefined) this.#externalSources.add(source);
-    for (const status of statuses) this.#checks.set(status, (this.#checks.get(status) ?? 0) + 1);
+    for (const check of checks) this.#checks.set(check.key, checkValue(check).status);
   }
 
-  toJson(): object {
+  toJson(datacenter: string): object {
+    const count = (status: string): number =>
+      [...this.#checks.values()].filter((each) => each === status).length;
     return {
       Name: this.name,
+      Datacenter: datacenter,
       Tags: listOrNull(this.#tags),
-      Nodes: this.#nodes,
-      InstanceCount: this.#instances,
-      ChecksPassing: this.#checks.get('passing') ?? 0,
-      ChecksWarning: this.#checks.get('warning') ?? 0,
-      ChecksCritical: this.#checks.get('critical') ?? 0,
+      Nodes: [...this.#nodes],
       ExternalSources: listOrNull(this.#externalSources),
+      InstanceCount: this.#instances,
+      ChecksPassing: count('passing'),
+      ChecksWarning: count('warning'),
+      ChecksCritical: count('critical'),
       GatewayConfig: {},
+      TransparentProxy: false,
+      ConnectNative: this.#isNative,
+      ConnectedWithProxy: false,
+      ConnectedWithGateway: false,
     };
   }
 }
@@ -151,7 +158,10 @@ function listOrNull(values: ReadonlySet<string>): readonly string[] | null {
 
 /** GET /v1/internal/ui/nodes — every node with its services and checks. */
 function nodesRoute(request: ApiRequest, context: RouteContext): RouteResult {
-  return wholeRead(request, 'nodes', function* (open, visible) {
+  const parsed = parseSelection(request, context, nodeInfoShape);
+  if (!parsed.ok) return parsed.error;
+  const { keep, key } = parsed.value;
+  return wholeRead(request, `nodes:${key}`, function* (open, visible) {
     const [nodeRows, serviceRows, checkRows] = [open(Kind.node), open(Kind.service), openChecks(open)];
     const services = yield* grouped(serviceRows, nodeKeyOf);
     const checks = yield* grouped(checkRows, nodeKeyOf);
@@ -159,7 +169,9 @@ function nodesRoute(request: ApiRequest, context: RouteContext): RouteResult {
       const value = nodeValue(row);
       if (!visible.sees('node', value.node)) return undefined;
       const node = { row, value, services: services.get(row.key) ?? [], checks: checks.get(row.key) ?? [] };
-      return renderWhole(node, visible, context);
+      return keep?.(nodeInfo(node, visible, context)) === false
+        ? undefined
+        : renderWhole(node, visible, context);
     });
     yield* enclosed('[]', nodes);
   });
@@ -190,6 +202,11 @@ interface WholeNode extends Scanned<NodeValue> {
   readonly checks: Iterable<ScannedRow>;
 }
 
+/** The node as an object, for filters. They must not see what the caller may not. */
+function nodeInfo(node: WholeNode, visible: Visible, context: RouteContext): object {
+  return JSON.parse([...renderWhole(node, visible, context)].join('')) as object;
+}
+
 function* renderWhole(node: WholeNode, visible: Visible, { gateway }: RouteContext): JsonSteps {
   const services = eachLive(node.services, (row) => {
     const service = serviceValue(row);
@@ -197,7 +214,9 @@ function* renderWhole(node: WholeNode, visible: Visible, { gateway }: RouteConte
   });
   const checks = eachLive(node.checks, (row) => {
     const check = checkValue(row);
-    return visible.seesCheck(check.serviceName, node.value.node) ? renderCheck(check, row) : undefined;
+    return visible.seesCheck(check.serviceName, node.value.node)
+      ? renderCheck(check, row, 'null')
+      : undefined;
   });
   yield `${renderNode(node.value, gateway.datacenter, node.row).slice(0, -1)},"Services":`;
   yield* enclosed('[]', services);
@@ -236,7 +255,7 @@ function* renderHolder(
   yield '}';
 }
 
-const note = 'Fields that newer Consuls add for the service mesh are left out.';
+const note = 'Fields about the service mesh are false or left out.';
 
 export const consoleRoutes: readonly Route[] = [
   {

@@ -8,6 +8,7 @@ import {
 } from '../../../src/state/catalog/coordinates.ts';
 import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../src/state/kinds.ts';
+import type { Row } from '../../../src/state/store.ts';
 import { topic } from '../../../src/state/topics.ts';
 import type { CoordinateValue } from '../../../src/state/values.ts';
 import { isLive } from '../../fleet/member-status.ts';
@@ -94,7 +95,8 @@ function nodeRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const wanted = inSegment(query);
   // As in Consul, this 404 has no index, except for blocking queries and those with `?dc=`.
   const isPlain = !query.has('index') && !query.has('dc');
-  if (isPlain && coordinateSet(context.view, node).size === 0) return failure(404, '');
+  const isHeld = (row: Row): boolean => row.value !== null && wanted(coordinateValue(row));
+  if (isPlain && ![...coordinatesOfNode(context.view, node)].some(isHeld)) return failure(404, '');
   return {
     kind: 'read',
     key: `coordinate:${pretty}:${JSON.stringify([node, segmentKey(query)])}`,

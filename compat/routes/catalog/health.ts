@@ -63,17 +63,18 @@ function checksRoute(request: ApiRequest, context: RouteContext): RouteResult {
   });
 }
 
-/** GET /v1/health/state/:state — `any`, or the exact status of a check. */
+/** GET /v1/health/state/:state — `any`, or the status of a check. */
 function stateRoute(request: ApiRequest, context: RouteContext): RouteResult {
-  const state = request.rest;
-  if (state === '') return failure(400, 'Missing check state');
+  if (request.rest === '') return failure(400, 'Missing check state');
+  // As in Consul, a status may be in any letter case, while `any` may not.
+  const state = request.rest === 'any' ? undefined : request.rest.toLowerCase();
   const parsed = parseSelection(request, context, healthCheckShape);
   if (!parsed.ok) return parsed.error;
   const selection = parsed.value;
-  const key = `health-state:${state}:${request.caller.shares}:${selection.key}`;
+  const key = `health-state:${state ?? ''}:${request.caller.shares}:${selection.key}`;
   const checks = readInSteps(key, selection.pretty, function* (view, dependencies, open) {
     const needsNodes = selection.nodeMeta.size > 0;
-    dependencies.add(state === 'any' ? topic.checks : topic.checksInState(state));
+    dependencies.add(state === undefined ? topic.checks : topic.checksInState(state));
     dependencies.add(topic.memberChecks);
     dependencies.add(topic.services);
     if (needsNodes) dependencies.add(topic.nodes);
@@ -90,7 +91,7 @@ function stateRoute(request: ApiRequest, context: RouteContext): RouteResult {
     const rows = eachLive(all, (row) => {
       const check = checkValue(row);
       const isShown =
-        (state === 'any' || check.status === state) &&
+        (state === undefined || check.status === state) &&
         matchesMeta(selection, nodes.get(catalogKey(check.node))?.value.meta ?? null) &&
         visible.seesCheck(check.serviceName, check.node);
       return isShown ? { node: check.node, json: renderCheck(check, row) } : undefined;

@@ -8,6 +8,7 @@ import { topic } from '../../../src/state/topics.ts';
 import { compileFilter, type FilterShape, type RowFilter } from '../../filter/filter.ts';
 import { indentJson } from '../../wire/go-indent.ts';
 import { failure, jsonType, type Answer, type ApiRequest, type Read, type Reply } from '../../wire/http.ts';
+import { unansweredHeaders } from '../../wire/query-meta.ts';
 import { each, enclosed, frozenRead, type JsonSteps } from '../../wire/stepped-answer.ts';
 import type { RouteContext } from '../context.ts';
 
@@ -36,13 +37,6 @@ const everything: Selection = {
   keep: undefined,
 };
 
-/** Headers that Consul sends with the error of a filter. */
-const noAnswerHeaders = {
-  'X-Consul-Index': '1',
-  'X-Consul-Knownleader': 'false',
-  'X-Consul-Lastcontact': '0',
-} as const;
-
 const selecting = ['near', 'node-meta', 'tag', 'filter', 'pretty', 'peer', 'sameness-group'] as const;
 
 /** Parses these parameters. `shape`: the fields that the endpoint's filter can use. */
@@ -67,7 +61,7 @@ export function parseSelection(
   if (filter !== '') {
     const compiled = compileFilter(filter, shape);
     if (!compiled.ok) {
-      return err({ ...failure(500, compiled.error.text), headers: noAnswerHeaders });
+      return err({ ...failure(500, compiled.error.text), headers: unansweredHeaders });
     }
     keep = compiled.value;
   }

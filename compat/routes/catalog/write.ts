@@ -1,11 +1,13 @@
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import type { CatalogRegister } from '../../../src/state/catalog/catalog.ts';
+import type { ServiceValue } from '../../../src/state/values.ts';
 import {
   checkNodeId,
   decodeCheck,
   decodeNode,
   decodeService,
   isAnyAddress,
+  missingServiceName,
   serviceProblems,
   multiError,
 } from '../../wire/catalog-decode.ts';
@@ -26,7 +28,7 @@ export function registerRoute(request: ApiRequest, context: RouteContext): Route
   if (refusal !== undefined) return refusal;
   const body = decodeBody(request, 'structs.RegisterRequest');
   if (!body.ok) return body.error;
-  const command = decodeRegister(body.value, context.gateway.datacenter, request.caller.shares !== '');
+  const command = decodeRegister(body.value, context.gateway.datacenter);
   if (!command.ok) return command.error;
   const denied = registerRefusal(request.caller, context.view, command.value);
   return denied ?? { kind: 'write', command: command.value, reply: answerTo(request) };
@@ -45,11 +47,7 @@ export function undecodable(problem: string): Reply {
 }
 
 /** Decodes and validates a registration, in Consul's order. */
-function decodeRegister(
-  fields: GoFields,
-  datacenter: string,
-  hasAcls: boolean,
-): Result<CatalogRegister, Reply> {
+function decodeRegister(fields: GoFields, datacenter: string): Result<CatalogRegister, Reply> {
   const node = decodeNode(fields, 'NodeMeta');
   const skipNodeUpdate = fields.bool('SkipNodeUpdate');
   const wantedDatacenter = fields.string('Datacenter');
@@ -76,22 +74,24 @@ function decodeRegister(
   const badId = checkNodeId(node.id);
   if (!badId.ok) return err(failure(500, badId.error));
   if (service !== undefined) {
-    if (service.service === '' && service.id !== '') {
-      return err(failure(500, 'Must provide service name with ID'));
-    }
+    if (service.service === '') return err(failure(500, missingServiceName(service)));
     if (isAnyAddress(service.address)) return err(failure(500, 'Invalid service address'));
     const problems = serviceProblems(service, proxy, native);
     if (problems.length > 0) return err(failure(500, multiError(problems)));
   }
   const stray = checks.find((check) => check.node !== node.node);
   if (stray !== undefined) {
-    const [found, expected] = [stray.node, node.node].map((name) => JSON.stringify(name));
-    // With ACLs Consul notices it earlier, in other words.
-    const early = `Node '${stray.node}' for check '${stray.checkId}' doesn't match register request node '${node.node}'`;
-    return err(failure(500, hasAcls ? early : `check node ${found} does not match node ${expected}`));
+    const mismatch = `Node '${stray.node}' for check '${stray.checkId}' doesn't match register request node '${node.node}'`;
+    return err(failure(500, mismatch));
   }
   const command = { kind: 'catalog-register', node, skipNodeUpdate, checks } as const;
-  return ok(service === undefined ? command : { ...command, service });
+  return ok(service === undefined ? command : { ...command, service: withUsableWeights(service) });
+}
+
+/** An SRV record has 16 bits for a weight. Consul replaces larger ones by the default. */
+function withUsableWeights(service: ServiceValue): ServiceValue {
+  const { passing, warning } = service.weights;
+  return Math.max(passing, warning) > 0xffff ? { ...service, weights: { passing: 1, warning: 1 } } : service;
 }
 
 /** PUT /v1/catalog/deregister — `true` also for something unknown. */

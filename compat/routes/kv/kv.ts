@@ -165,7 +165,7 @@ function writeAnswer(pretty: boolean): Write['reply'] {
 
 function conflictingFlags(query: Query, names: readonly string[]): Reply | undefined {
   if (names.filter((name) => query.has(name)).length < 2) return undefined;
-  return failure(400, `Conflicting flags: ${encodeSorted(query)}`);
+  return failure(400, `Conflicting flags: ${encodeSorted(query)}\n`);
 }
 
 /** Go's `url.Values.Encode`: sorted by name and escaped. */

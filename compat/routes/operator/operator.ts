@@ -4,11 +4,12 @@ import { serviceValue } from '../../../src/state/catalog/catalog.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import { topic } from '../../../src/state/topics.ts';
-import { consulVersion } from '../../agent/own-catalog-entries.ts';
+import { consulVersion, nodeMeta } from '../../agent/own-catalog-entries.ts';
 import { isLive, serfStatus, serverAddressOf } from '../../fleet/member-status.ts';
 import type { MemberView } from '../../fleet/fleet-port.ts';
 import { goTime } from '../../wire/go-time.ts';
 import { failure, json, jsonBody, jsonType, type ApiRequest, type RouteResult } from '../../wire/http.ts';
+import { queryMetaFields } from '../../wire/query-meta.ts';
 import { eachLive, readInSteps, type OpenRows } from '../../wire/stepped-answer.ts';
 import { deferredReply } from '../deferred-reply.ts';
 import type { RouteContext } from '../context.ts';
@@ -30,6 +31,7 @@ function raftConfiguration({ query }: ApiRequest, context: RouteContext): RouteR
     Leader: member.facts.id === leader,
     ProtocolVersion: '3',
     Voter: true,
+    LastIndex: highestIndex(context.view),
   }));
   return deferredReply(json({ Servers: servers, Index: 0 }, query.has('pretty')));
 }
@@ -112,8 +114,9 @@ function autopilotState({ query }: ApiRequest, context: RouteContext): RouteResu
     LastIndex: highestIndex(context.view),
     Healthy: isHealthy(member, leader),
     StableSince: stableSince(context),
-    Meta: member.facts.id === context.gateway.nodeId ? context.gateway.nodeMeta : {},
+    ReadReplica: false,
     Status: member.facts.id === leader ? 'leader' : 'voter',
+    Meta: member.facts.id === context.gateway.nodeId ? nodeMeta(context.gateway) : {},
     NodeType: 'voter',
   }));
   const state = {
@@ -139,14 +142,20 @@ function statusText(member: MemberView): string {
 /** GET /v1/operator/usage — since Consul 1.14. */
 function usageRoute({ query }: ApiRequest, { gateway }: RouteContext): RouteResult {
   const pretty = query.has('pretty');
-  return readInSteps(`operator-usage${pretty ? '-p' : ''}`, pretty, function* (view, dependencies, open) {
-    dependencies.add(topic.nodes);
-    dependencies.add(topic.services);
-    const index = Math.max(view.tableIndex(Kind.node), view.tableIndex(Kind.service));
-    const usage = { [gateway.datacenter]: yield* countServices(open) };
-    yield jsonBody({ Usage: usage, Index: index, LastContact: 0, KnownLeader: true }, false);
-    return { index };
-  });
+  const read = readInSteps(
+    `operator-usage${pretty ? '-p' : ''}`,
+    pretty,
+    function* (view, dependencies, open) {
+      dependencies.add(topic.nodes);
+      dependencies.add(topic.services);
+      const index = Math.max(view.tableIndex(Kind.node), view.tableIndex(Kind.service));
+      const usage = { [gateway.datacenter]: yield* countServices(open) };
+      const meta = { index, lastContactMs: 0, knownLeader: true, consistency: 'leader', isFiltered: false };
+      yield `{"Usage":${jsonBody(usage, false)},${queryMetaFields(meta)}}`;
+      return { index };
+    },
+  );
+  return { ...read, effectiveConsistency: true };
 }
 
 function* countServices(open: OpenRows): Steps<object> {
@@ -174,11 +183,11 @@ function* countServices(open: OpenRows): Steps<object> {
   let nodes = 0;
   yield* eachLive(nodeRows, () => void (nodes += 1));
   return {
-    Nodes: nodes,
     Services: names.size,
     ServiceInstances: instances,
     ConnectServiceInstances: mesh,
     BillableServiceInstances: billable,
+    Nodes: nodes,
   };
 }
 

@@ -1,5 +1,6 @@
 import { Kind } from '../../../src/state/kinds.ts';
 import { empty, failure, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
+import { backendHeader } from '../../wire/query-meta.ts';
 import { deferredReply } from '../deferred-reply.ts';
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
@@ -24,6 +25,7 @@ function saveRoute(request: ApiRequest, context: RouteContext): RouteResult {
       'X-Consul-Index': String(index),
       'X-Consul-Knownleader': String(knownLeader),
       'X-Consul-Lastcontact': String(lastContactMs),
+      ...backendHeader,
     },
     open: context.snapshots.save(),
   };

@@ -5,6 +5,7 @@ import { lookUp } from '../../prepared-query/lookup.ts';
 import { indentJson } from '../../wire/go-indent.ts';
 import { renderJson, renderJsonString } from '../../wire/go-json.ts';
 import { failure, jsonType, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
+import { backendHeader, queryMetaFields, unansweredHeaders } from '../../wire/query-meta.ts';
 import { notOwnedText } from '../../wire/refusal-reply.ts';
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
@@ -12,7 +13,7 @@ import { deferredReply } from '../deferred-reply.ts';
 import { isListed, shownTo } from './rights.ts';
 import { deniedText, Visible } from '../rights.ts';
 
-const notFound = failure(404, 'Query not found');
+const notFound = refusedRead(404, 'Query not found');
 const catalogScope: ReadScope = { kind: 'catalog' };
 
 /** GET /v1/query/:id-or-name/execute */
@@ -35,7 +36,9 @@ export function executeRoute(request: ApiRequest, context: RouteContext, idOrNam
     });
   const answer = async (): Promise<Reply> => {
     const refusal = await unconfirmed(request, context);
-    return refusal ?? executedReply(await execute(), request, context);
+    const reply = refusal ?? executedReply(await execute(), request, context);
+    // No result is kept.
+    return query.has('cached') ? { ...reply, headers: { ...reply.headers, 'X-Cache': 'MISS' } } : reply;
   };
   return { kind: 'deferred', reply: answer() };
 }
@@ -48,7 +51,7 @@ function executedReply(executed: Executed, request: ApiRequest, context: RouteCo
   const body =
     `{"Service":${renderJsonString(query.service.service)},"Nodes":[${nodes}],` +
     `"DNS":${renderJson({ TTL: query.dnsTtl })},"Datacenter":${renderJsonString(datacenter)},` +
-    `"Failovers":${failovers}`;
+    `"PeerName":"","Failovers":${failovers}`;
   return withFreshness(body, request, context);
 }
 
@@ -68,7 +71,11 @@ export function explainRoute(request: ApiRequest, context: RouteContext, idOrNam
     if (!isListed(new Visible(caller), caller, query)) {
       return refusedRead(403, deniedText(caller, 'query', 'read', query.name));
     }
-    return withFreshness(`{"Query":${renderDefinition(shownTo(caller, query), row)}`, request, context);
+    return withFreshness(
+      `{"Query":${renderDefinition(shownTo(caller, query), row, 'answer')}`,
+      request,
+      context,
+    );
   };
   return { kind: 'deferred', reply: answer() };
 }
@@ -99,8 +106,7 @@ function clientIpOf(request: ApiRequest): string {
 }
 
 function refusedRead(status: number, message: string): Reply {
-  const headers = { 'X-Consul-Index': '1', 'X-Consul-Knownleader': 'false', 'X-Consul-Lastcontact': '0' };
-  return { ...failure(status, message), headers };
+  return { ...failure(status, message), headers: unansweredHeaders };
 }
 
 /** Ends a body with how fresh it is, and says the same in headers. `body` lacks its last bracket. */
@@ -109,9 +115,8 @@ function withFreshness(body: string, { query }: ApiRequest, { freshness }: Route
     ? { knownLeader: true, lastContactMs: 0 }
     : (freshness?.(catalogScope) ?? { knownLeader: true, lastContactMs: 0 });
   const level = query.has('consistent') ? 'consistent' : query.has('stale') ? 'stale' : 'leader';
-  const whole =
-    `${body},"Index":0,"LastContact":${Math.round(lastContactMs * 1e6)},"KnownLeader":${knownLeader},` +
-    `"ConsistencyLevel":"${level}"}`;
+  const meta = { index: 1, lastContactMs, knownLeader, consistency: level, isFiltered: false };
+  const whole = `${body},${queryMetaFields(meta)}}`;
   return {
     kind: 'reply',
     status: 200,
@@ -122,6 +127,7 @@ function withFreshness(body: string, { query }: ApiRequest, { freshness }: Route
       'X-Consul-Knownleader': String(knownLeader),
       'X-Consul-Lastcontact': String(lastContactMs),
       'X-Consul-Effective-Consistency': level,
+      ...backendHeader,
     },
   };
 }

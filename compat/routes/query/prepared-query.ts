@@ -35,7 +35,9 @@ function listRoute({ query, caller }: ApiRequest): RouteResult {
       const visible = new Visible(caller);
       const shown = allPreparedQueries(view).flatMap((row) => {
         const value = preparedQueryValue(row);
-        return isListed(visible, caller, value) ? [renderDefinition(shownTo(caller, value), row)] : [];
+        return isListed(visible, caller, value)
+          ? [renderDefinition(shownTo(caller, value), row, 'answer')]
+          : [];
       });
       const answer = jsonAnswer(`[${shown.join(',')}]`, pretty, view.tableIndex(Kind.preparedQuery));
       return { ...answer, ...visible.headers };
@@ -47,7 +49,7 @@ function getRoute({ rest: id, query, caller }: ApiRequest, { view: now }: RouteC
   const problem = uuidProblem(id);
   if (problem !== undefined) return failedRead(500, `failed prepared query lookup: index error: ${problem}`);
   const row = getPreparedQuery(now, id);
-  if (row === undefined) return deferredReply(notFound);
+  if (row === undefined) return failedRead(404, 'Query not found');
   const refusal = queryRefusal(caller, preparedQueryValue(row), 'read');
   if (refusal !== undefined) return deferredReply(refusal);
   const pretty = query.has('pretty');
@@ -62,7 +64,7 @@ function getRoute({ rest: id, query, caller }: ApiRequest, { view: now }: RouteC
       if (found === undefined) {
         return { status: 404, body: notFound.body, contentType: notFound.contentType, index };
       }
-      const shown = renderDefinition(shownTo(caller, preparedQueryValue(found)), found);
+      const shown = renderDefinition(shownTo(caller, preparedQueryValue(found)), found, 'answer');
       return jsonAnswer(`[${shown}]`, pretty, index);
     },
   };

@@ -11,9 +11,9 @@ import type { Caller } from '../../acl/access-control.ts';
 import { indentJson } from '../../wire/go-indent.ts';
 import { renderJson } from '../../wire/go-json.ts';
 import { failure, json, jsonType } from '../../wire/http.ts';
-import type { ApiRequest, DeferredReply, Read, Reply, RouteResult } from '../../wire/http.ts';
+import type { ApiRequest, Read, Reply, RouteResult } from '../../wire/http.ts';
 import { refusalReply } from '../../wire/refusal-reply.ts';
-import { deferredReply, failedRead } from '../deferred-reply.ts';
+import { deferredReply } from '../deferred-reply.ts';
 import { eachLive, enclosed, frozenRead, readInSteps, type JsonSteps } from '../../wire/stepped-answer.ts';
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
@@ -53,9 +53,8 @@ function created(outcome: CommandOutcome, id: string, pretty: boolean): Reply {
 
 /** PUT /v1/session/destroy/:id — `true`, also for an unknown session. */
 function destroyRoute({ rest: id, query, caller }: ApiRequest, { view }: RouteContext): RouteResult {
-  // With ACLs Consul fails earlier, where it looks for the session's node.
-  const problem = idProblem(id, caller.shares === '' ? '' : 'Session lookup failed: ');
-  if (problem !== undefined) return problem;
+  if (id === '') return missingSession;
+  if (!isSessionId(id)) return deferredReply(json(true, query.has('pretty')));
   const held = getSession(view, canonicalSessionId(id));
   const refusal = held && lacks(caller, 'session', 'write', nodeOfRights(held));
   if (refusal !== undefined) return refusal;
@@ -71,11 +70,10 @@ function destroyRoute({ rest: id, query, caller }: ApiRequest, { view }: RouteCo
 
 function renewRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const { rest: id, query } = request;
-  const problem = idProblem(id);
-  if (problem !== undefined) return problem;
+  if (id === '') return missingSession;
   // A renewal takes effect at once, so the datacenter must be checked first.
   if (isOtherDatacenter(request, context)) return deferredReply(noPathToDatacenter);
-  const row = getSession(context.view, id);
+  const row = isSessionId(id) ? getSession(context.view, id) : undefined;
   const gone = failure(404, `Session id '${id}' not found`);
   if (row === undefined) return deferredReply(gone);
   const refusal = lacks(request.caller, 'session', 'write', nodeOfRights(row));
@@ -94,10 +92,8 @@ function renewRoute(request: ApiRequest, context: RouteContext): RouteResult {
 
 function infoRoute({ rest: id, query, caller }: ApiRequest): RouteResult {
   if (id === '') return missingSession;
-  const problem = sessionIdProblem(id);
-  if (problem !== undefined) return failedRead(500, problem);
   const pretty = query.has('pretty');
-  const key = canonicalSessionId(id);
+  const key = isSessionId(id) ? canonicalSessionId(id) : '';
   return read(caller, `info:${key}`, pretty, (view, dependencies) => {
     dependencies.add(topic.session(key));
     const row = view.get(Kind.session, key);
@@ -175,11 +171,9 @@ function renderSession(row: ScannedRow): string {
   });
 }
 
-/** Consul's refusal of a session id. It is deferred, because Consul's agent checks the datacenter first. */
-function idProblem(id: string, before = ''): Reply | DeferredReply | undefined {
-  if (id === '') return missingSession;
-  const problem = sessionIdProblem(id);
-  return problem === undefined ? undefined : deferredReply(failure(500, before + problem));
+/** Any other text names a session that does not exist. */
+function isSessionId(id: string): boolean {
+  return sessionIdProblem(id) === undefined;
 }
 
 export const sessionRoutes: readonly Route[] = [

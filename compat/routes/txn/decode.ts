@@ -6,6 +6,7 @@ import {
   decodeNode,
   decodeService,
   isAnyAddress,
+  missingServiceName,
 } from '../../wire/catalog-decode.ts';
 import { decodeGoBase64 } from '../../wire/go-base64.ts';
 import { GoFields, goKind, isJsonObject, type JsonValue } from '../../wire/go-json.ts';
@@ -15,7 +16,7 @@ import { portProblems } from '../../wire/service-ports.ts';
 import type { RouteLimits } from '../context.ts';
 
 // The body of /v1/txn: an array of objects with a field KV, Node, Service or Check. If an object has several of
-// them, the first in this order counts. Messages are those of Consul 1.8.7.
+// them, the first in this order counts. Messages are those of Consul.
 
 const kvVerbs: ReadonlySet<string> = new Set([
   'set',
@@ -142,11 +143,8 @@ function serviceOp(fields: GoFields): TxnOp {
   const index = entry.uint64('ModifyIndex');
   pass(entry, fields);
   let invalid: string | undefined;
-  if (service.service === '' && service.id !== '') invalid = 'Must provide service name with ID';
+  if (service.service === '') invalid = missingServiceName(service);
   else if (isAnyAddress(service.address)) invalid = 'Invalid service address';
-  else if (service.id === '' && catalogVerbs.has(verb)) {
-    invalid = 'failed inserting service: object missing primary index';
-  }
   invalid ??= portProblems(service)[0];
   return catalogOp('service', verb, invalid, (op) => ({ ...op, kind: 'service', service, index }));
 }

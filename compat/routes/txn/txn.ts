@@ -27,6 +27,7 @@ import {
   type Write,
 } from '../../wire/http.ts';
 import { renderKvEntry } from '../../wire/kv-json.ts';
+import { queryMetaFields } from '../../wire/query-meta.ts';
 import { refusalReply } from '../../wire/refusal-reply.ts';
 import {
   beginInSteps,
@@ -54,12 +55,9 @@ function txnRoute(request: ApiRequest, context: RouteContext): RouteResult {
     if (outcome.kind === 'not-owned') return notOwned(context.view, txn, outcome);
     if (outcome.kind !== 'txn') return failure(500, `unexpected outcome ${outcome.kind}`);
     const results = outcome.results.filter((result) => seesResult(request.caller, result));
-    return render(
-      { ...outcome, results },
-      context,
-      readOnly ? scopes : undefined,
-      request.query.has('pretty'),
-    );
+    const isFiltered = results.length < outcome.results.length;
+    const meta = readOnly ? readMeta(request, context, scopes, isFiltered) : undefined;
+    return render({ ...outcome, results }, context, meta, request.query.has('pretty'));
   };
   const denials = txnDenials(request.caller, txn.ops);
   if (denials.length > 0) return answer({ kind: 'txn', results: [], errors: denials });
@@ -79,25 +77,31 @@ function txnRoute(request: ApiRequest, context: RouteContext): RouteResult {
 
 /** The answer to a transaction that only reads and has not failed. `results`: see `readTxn`. */
 function* readAnswer(
-  { caller }: ApiRequest,
+  request: ApiRequest,
   context: RouteContext,
   { ops, results }: Pick<Txn, 'ops'> & { readonly results: readonly (readonly TxnResult[])[] },
   open: OpenRows,
 ): AnswerSteps {
-  const { fields, headers } = freshnessOf(context, scopesOf(ops));
+  const { caller } = request;
+  let isFiltered = false;
+  const shown = (isSeen: boolean): boolean => {
+    isFiltered ||= !isSeen;
+    return isSeen;
+  };
   const parts = ops.map((op, at) => {
     const prefix = treeOf(op);
     if (prefix === undefined) {
       return each(results[at] ?? [], (result) =>
-        seesResult(caller, result) ? renderResult(result, context.gateway.datacenter) : undefined,
+        shown(seesResult(caller, result)) ? renderResult(result, context.gateway.datacenter) : undefined,
       );
     }
     return eachLive(open(Kind.kv, prefix, prefixEnd(prefix)), (row) =>
-      caller.rights.allows('key', row.key, 'read') ? `{"KV":${renderKvEntry(row)}}` : undefined,
+      shown(caller.rights.allows('key', row.key, 'read')) ? `{"KV":${renderKvEntry(row)}}` : undefined,
     );
   });
   yield '{"Results":';
   yield* enclosed('[]', chained(parts));
+  const { fields, headers } = readMeta(request, context, scopesOf(ops), isFiltered);
   yield `,"Errors":null,${fields}}`;
   return { index: 0, headers };
 }
@@ -127,14 +131,23 @@ function worst(context: RouteContext, scopes: readonly ReadScope[]): Freshness {
   return all;
 }
 
-/** What Consul adds to the answer when nothing is written. LastContact is in nanoseconds in the body, and Index always 0. */
-function freshnessOf(
+interface ReadMeta {
+  readonly fields: string;
+  readonly headers: Readonly<Record<string, string>>;
+}
+
+/** What Consul adds to the answer when nothing is written. As there, the index means nothing. */
+function readMeta(
+  { caller }: ApiRequest,
   context: RouteContext,
   scopes: readonly ReadScope[],
-): { readonly fields: string; readonly headers: Readonly<Record<string, string>> } {
+  isFiltered: boolean,
+): ReadMeta {
   const { knownLeader, lastContactMs } = worst(context, scopes);
+  // An anonymous client is not told that something is hidden.
+  const isTold = isFiltered && caller.accessorId !== '';
   return {
-    fields: `"Index":0,"LastContact":${lastContactMs * 1e6},"KnownLeader":${knownLeader},"ConsistencyLevel":""`,
+    fields: queryMetaFields({ index: 1, lastContactMs, knownLeader, consistency: '', isFiltered: isTold }),
     headers: { 'X-Consul-Knownleader': String(knownLeader), 'X-Consul-Lastcontact': String(lastContactMs) },
   };
 }
@@ -142,8 +155,8 @@ function freshnessOf(
 function render(
   outcome: Exclude<TxnOutcome, Refusal>,
   context: RouteContext,
-  /** Scopes of a transaction that only reads; undefined for one that writes. */
-  readScopes: readonly ReadScope[] | undefined,
+  /** Undefined for a transaction that writes. */
+  freshness: ReadMeta | undefined,
   pretty: boolean,
 ): Reply {
   const { results, errors } = outcome;
@@ -153,7 +166,6 @@ function render(
     `"Results":${hasFailed ? 'null' : `[${results.map((result) => renderResult(result, datacenter)).join(',')}]`}`,
     `"Errors":${hasFailed ? renderErrors(errors) : 'null'}`,
   ];
-  const freshness = readScopes && freshnessOf(context, readScopes);
   if (freshness !== undefined) parts.push(freshness.fields);
   const body = `{${parts.join(',')}}`;
   const reply: Reply = {
@@ -186,20 +198,11 @@ function renderResult(result: TxnResult, datacenter: string): string {
       );
     case 'node':
       return `{"Node":${renderNode(nodeValue(result.row), datacenter, result.row)}}`;
-    case 'service': {
-      const service = serviceValue(result.row);
-      return `{"Service":${bareNull(renderNodeService(service, result.row), '"Tags":', service.tags)}}`;
-    }
-    case 'check': {
-      const check = checkValue(result.row);
-      return `{"Check":${bareNull(renderCheck(check, result.row), '"ServiceTags":', check.serviceTags)}}`;
-    }
+    case 'service':
+      return `{"Service":${renderNodeService(serviceValue(result.row), result.row, 'null')}}`;
+    case 'check':
+      return `{"Check":${renderCheck(checkValue(result.row), result.row, 'null')}}`;
   }
-}
-
-/** Renders an empty list as null, as Consul does only in transactions. */
-function bareNull(entry: string, name: string, items: readonly string[]): string {
-  return items.length === 0 ? entry.replace(`${name}[]`, `${name}null`) : entry;
 }
 
 /**
@@ -244,8 +247,6 @@ export const txnRoutes: readonly Route[] = [
     bodyBytesMax,
     bodySetting: 'txn_max_req_len',
     state: 'same',
-    note:
-      'Up to 128 operations, as in Consul since 1.14. A service keeps its tagged addresses, proxy and mesh settings, ' +
-      'which 1.8.7 loses here.',
+    note: 'Up to 128 operations.',
   },
 ];

@@ -3,7 +3,7 @@ import { Kind } from '../../../src/state/kinds.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
 import { readSourceNode } from '../../source/read/read-node.ts';
-import { unknownField, withoutField } from '../rules/older-source.ts';
+import { unknownField, withoutEmptyNewFields, withoutField } from '../rules/older-source.ts';
 import { isPassingTrouble } from '../rules/passing-trouble.ts';
 import type { RemovedEntry, WantedNode } from '../rules/wanted-nodes.ts';
 import { Refusals } from './refusals.ts';
@@ -63,10 +63,14 @@ export class SourceEntries {
     const { name, node, services, checks } = wanted;
     await this.#put(entryOf(name), node);
     for (const [id, Service] of services) {
-      await this.#put(entryOf(name, 'service', id), { ...node, Service });
+      await this.#put(entryOf(name, 'service', id), { ...node, Service: withoutEmptyNewFields(Service) });
     }
     for (const [id, Check] of checks) {
-      await this.#put(entryOf(name, 'check', id), { ...node, SkipNodeUpdate: true, Check });
+      await this.#put(entryOf(name, 'check', id), {
+        ...node,
+        SkipNodeUpdate: true,
+        Check: withoutEmptyNewFields(Check),
+      });
     }
   }
 

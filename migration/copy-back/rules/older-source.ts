@@ -17,3 +17,16 @@ export function withoutField(value: JsonObject, field: string): JsonObject {
   if (field === 'Ports' && field in value) kept['Port'] = defaultOf(decodePorts(new GoFields(value, '')));
   return kept;
 }
+
+/**
+ * A service or check without the empty fields that answers of a current Consul have. An older one would refuse each of them in
+ * turn.
+ */
+export function withoutEmptyNewFields(entry: JsonObject): JsonObject {
+  const kept = Object.entries(entry).flatMap(([name, value]): (readonly [string, JsonValue])[] => {
+    if (name === 'Proxy' && isJsonObject(value)) return [[name, withoutEmptyNewFields(value)]];
+    const isEmpty = value === '' || value === 0;
+    return isEmpty && ['PeerName', 'Mode', 'ExposedPort'].includes(name) ? [] : [[name, value]];
+  });
+  return Object.fromEntries(kept);
+}

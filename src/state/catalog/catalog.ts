@@ -200,7 +200,13 @@ export function ensureService(scope: WriteScope, service: ServiceValue): Refusal
   const held = scope.view.get(Kind.service, key);
   const ix = service.service.toLowerCase();
   scope.put(Kind.service, key, encodeValue(service), ix);
-  if (held !== undefined && held.ix !== null && held.ix !== ix) raiseIndexFloor(scope, held.ix);
+  if (held === undefined || held.ix === null || held.ix === ix) return undefined;
+  raiseIndexFloor(scope, held.ix);
+  // Checks are found by the name of their service. Left under the old name, a critical one would no longer count.
+  for (const row of [...checksOfNode(scope.view, service.node)]) {
+    const check = row.value === null ? undefined : checkValue(row);
+    if (check?.serviceId.toLowerCase() === service.id.toLowerCase()) ensureCheck(scope, check);
+  }
   return undefined;
 }
 

@@ -79,7 +79,7 @@ function nameProblem(view: ReadView, { id, name, template }: PreparedQueryValue)
 function sessionProblem(scope: WriteScope, id: string): string | undefined {
   if (id === '') return undefined;
   const problem = uuidProblem(id);
-  if (problem !== undefined) return `invalid session: index error: ${problem}`;
+  if (problem !== undefined) return `invalid session ${JSON.stringify(id)}`;
   const row = scope.view.get(Kind.session, canonicalSessionId(id));
   return row?.value && !isSessionDead(scope, row) ? undefined : `invalid session ${JSON.stringify(id)}`;
 }

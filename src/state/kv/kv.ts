@@ -105,9 +105,8 @@ function acquire(
 
 function sessionRefusal(scope: WriteScope, session: string): Refusal | undefined {
   if (session === '') return refused('missing session');
-  const problem = sessionIdProblem(session);
-  if (problem !== undefined) return refused(problem);
-  const row = scope.view.get(Kind.session, canonicalSessionId(session));
+  const isId = sessionIdProblem(session) === undefined;
+  const row = isId ? scope.view.get(Kind.session, canonicalSessionId(session)) : undefined;
   return row?.value && !isSessionDead(scope, row)
     ? undefined
     : refused(`invalid session ${JSON.stringify(session)}`);

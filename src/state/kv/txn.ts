@@ -189,7 +189,7 @@ function readTree(view: ReadView, prefix: string, room: typeof treesMax): OpOutc
 }
 
 /** Names for error texts. */
-const nounOf = { kv: 'KV', node: 'Node', service: 'Service', check: 'Check' } as const;
+const nounOf = { kv: 'KV', node: 'node', service: 'service', check: 'check' } as const;
 
 /** Go's %q, except for rare characters. */
 function quoted(text: string): string {
@@ -212,7 +212,7 @@ function applyOp(scope: WriteScope, op: TxnOp): OpOutcome {
 }
 
 function readOp(view: ReadView, op: TxnOp): OpOutcome {
-  if (op.kind === 'unknown') return `unknown ${nounOf[op.of]} verb ${quoted(op.verb)}`;
+  if (op.kind === 'unknown') return `unknown ${nounOf[op.of]} operation: ${op.verb}`;
   const held = rowOfOp(view, op);
   if (op.kind === 'kv') return readKvOp(view, op, held);
   return held === undefined ? `${labelOf(op)} doesn't exist` : [{ kind: op.kind, row: held }];
@@ -294,7 +294,7 @@ function readKvOp(view: ReadView, op: KvOp, held: Row | undefined): OpOutcome {
     case 'check-not-exists':
       return held === undefined ? [] : `key ${quoted(key)} exists`;
     default:
-      return `unknown KV verb ${quoted(op.verb)}`;
+      return `unknown KV operation: ${op.verb}`;
   }
 }
 

@@ -290,7 +290,7 @@ describe('the configuration', () => {
     expect(await fixture.reload(wrong)).toMatchObject({
       kind: 'refused',
       message:
-        'Failed to register service "x": Invalid check: Interval must be > 0 for Script, HTTP, or TCP checks',
+        'Failed to register service "x": Invalid check: Interval must be > 0 for Script, HTTP, H2PING, TCP, UDP or OSService checks',
     });
     expect(fixture.heldIds()).toEqual(['cfg', 'service:cfg']);
     await expect(AgentFixture.start(wrong)).rejects.toThrow('Failed to register service "x"');

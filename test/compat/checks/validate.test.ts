@@ -14,9 +14,18 @@ describe('a single check', () => {
     [{ intervalNs: 1e9 }, 'Invalid check: TTL must be > 0 for TTL checks'],
     [{ ttlNs: -1 }, 'Invalid check: TTL must be > 0 for TTL checks'],
     [{ ttlNs: 1e9, intervalNs: 1e9 }, 'Invalid check: Interval and TTL cannot both be specified'],
-    [{ http: 'x' }, 'Invalid check: Interval must be > 0 for Script, HTTP, or TCP checks'],
-    [{ http: 'x', ttlNs: 1 }, 'Invalid check: Interval must be > 0 for Script, HTTP, or TCP checks'],
-    [{ args: ['x'], intervalNs: -1 }, 'Invalid check: Interval must be > 0 for Script, HTTP, or TCP checks'],
+    [
+      { http: 'x' },
+      'Invalid check: Interval must be > 0 for Script, HTTP, H2PING, TCP, UDP or OSService checks',
+    ],
+    [
+      { http: 'x', ttlNs: 1 },
+      'Invalid check: Interval must be > 0 for Script, HTTP, H2PING, TCP, UDP or OSService checks',
+    ],
+    [
+      { args: ['x'], intervalNs: -1 },
+      'Invalid check: Interval must be > 0 for Script, HTTP, H2PING, TCP, UDP or OSService checks',
+    ],
     [
       { aliasService: 'x', http: 'x', intervalNs: 1 },
       'Invalid check: Interval cannot be set for Alias checks',
@@ -24,7 +33,7 @@ describe('a single check', () => {
     [{ aliasService: 'x', ttlNs: 1 }, 'Invalid check: TTL must be not be set for Alias checks'],
     [{ ttlNs: 1, outputMaxSize: -1 }, 'Invalid check: MaxOutputMaxSize must be positive'],
     [{ dockerContainerId: 'x', intervalNs: 1e9 }, 'Invalid check: TTL must be > 0 for TTL checks'],
-  ])('%j is refused in the words of Consul 1.8.7', (fields, body) => {
+  ])('%j is refused in the words of Consul', (fields, body) => {
     expect(validateCheck({ ...named, ...fields }, open)).toEqual({ ok: false, error: { status: 400, body } });
   });
 
@@ -42,10 +51,13 @@ describe('a single check', () => {
 
   test('a check without an id gets its name as id', () => {
     const ttl = { ...named, ttlNs: 1e9 };
-    expect(validateCheck(ttl, open)).toEqual({ ok: true, value: { ...ttl, checkId: 'a' } });
+    expect(validateCheck(ttl, open)).toEqual({
+      ok: true,
+      value: { ...ttl, checkId: 'a', isStandalone: true },
+    });
     expect(validateCheck({ ...ttl, checkId: 'i' }, open)).toEqual({
       ok: true,
-      value: { ...ttl, checkId: 'i' },
+      value: { ...ttl, checkId: 'i', isStandalone: true },
     });
   });
 

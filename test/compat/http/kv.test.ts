@@ -132,11 +132,11 @@ describe('KV over HTTP', () => {
       500,
       'strconv.ParseUint: parsing "18446744073709551616": value out of range',
     ],
-    ['PUT', '/v1/kv/a?cas=1&acquire=x', 400, 'Conflicting flags: acquire=x&cas=1'],
-    ['DELETE', '/v1/kv/a?recurse&cas=1', 400, 'Conflicting flags: cas=1&recurse='],
+    ['PUT', '/v1/kv/a?cas=1&acquire=x', 400, 'Conflicting flags: acquire=x&cas=1\n'],
+    ['DELETE', '/v1/kv/a?recurse&cas=1', 400, 'Conflicting flags: cas=1&recurse=\n'],
     ['PUT', '/v1/kv/a?acquire=', 500, 'missing session'],
     ['PUT', '/v1/kv/a?release=', 500, 'missing session'],
-    ['PUT', '/v1/kv/a?acquire=short', 500, 'failed session lookup: index error: UUID must be 36 characters'],
+    ['PUT', '/v1/kv/a?acquire=short', 500, 'invalid session "short"'],
     ['GET', '/v1/kv/a?wait=10&index=1', 400, 'Invalid wait time'],
     ['GET', '/v1/kv/a?index=x', 400, 'Invalid index'],
     [
@@ -234,7 +234,7 @@ describe('paths', () => {
 describe('the size of bodies', () => {
   const text = (bytes: number): string =>
     `Request body(${bytes} bytes) too large, max size: 524288 bytes. ` +
-    'See https://www.consul.io/docs/agent/options.html#kv_max_value_size.';
+    'See https://developer.hashicorp.com/docs/agent/config/config-files#kv_max_value_size.';
 
   test.each([false, true])('a value of exactly the limit is accepted (chunked: %s)', async (chunked) => {
     const body = Buffer.alloc(limit, 7);

@@ -166,11 +166,10 @@ describe('existing sessions', () => {
     expect(await ask(fixture, 'GET', '/v1/session/node/nobody')).toMatchObject({ status: 200, body: '[]' });
   });
 
-  test('an invalid id is refused, with the headers of a failed read', async () => {
+  test('an invalid id names no session, and a missing one is refused', async () => {
     expect(await ask(fixture, 'GET', '/v1/session/info/x')).toMatchObject({
-      status: 500,
-      body: 'failed session lookup: index error: UUID must be 36 characters',
-      headers: { 'X-Consul-Index': '1', 'X-Consul-Knownleader': 'false' },
+      status: 200,
+      body: '[]',
     });
     expect(await ask(fixture, 'PUT', '/v1/session/renew/')).toMatchObject({
       status: 400,

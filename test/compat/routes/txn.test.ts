@@ -11,7 +11,8 @@ beforeEach(() => {
   fixture = new StateFixture();
 });
 
-const readTail = ',"Index":0,"LastContact":0,"KnownLeader":true,"ConsistencyLevel":""}';
+const readTail =
+  ',"Index":1,"LastContact":0,"KnownLeader":true,"ConsistencyLevel":"","NotModified":false,"Backend":0,"ResultsFilteredByACLs":false}';
 const indexes = (body: string): string => body.replaceAll(/Index":\d{10,}/g, 'Index":N');
 
 async function txn(body: unknown): Promise<{ status: number; body: string }> {
@@ -66,13 +67,13 @@ describe('/v1/txn', () => {
       (await txn([{ Service: { Verb: 'set', Node: 'e1', Service: { Service: 'api', Port: 80 } } }])).body,
     ).toBe(
       '{"Results":[{"Service":{"ID":"api","Service":"api","Tags":null,"Address":"","Meta":null,"Port":80,' +
-        '"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"Proxy":{"MeshGateway":{},"Expose":{}},' +
-        '"Connect":{},"CreateIndex":N,"ModifyIndex":N}}],"Errors":null}',
+        '"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"Proxy":{"Mode":"","MeshGateway":{},"Expose":{}},' +
+        '"Connect":{},"PeerName":"","CreateIndex":N,"ModifyIndex":N}}],"Errors":null}',
     );
     const check = { Node: 'e1', CheckID: 'c', Definition: { Interval: '10s', HTTP: 'http://x' } };
     expect((await txn([{ Check: { Verb: 'set', Check: check } }])).body).toBe(
       '{"Results":[{"Check":{"Node":"e1","CheckID":"c","Name":"","Status":"critical","Notes":"","Output":"",' +
-        '"ServiceID":"","ServiceName":"","ServiceTags":null,"Type":"http","Definition":{"Interval":"10s","HTTP":"http://x"},' +
+        '"ServiceID":"","ServiceName":"","ServiceTags":null,"Type":"http","Interval":"","Timeout":"","ExposedPort":0,"Definition":{"Interval":"10s","HTTP":"http://x"},' +
         '"CreateIndex":N,"ModifyIndex":N}}],"Errors":null}',
     );
   });
@@ -116,7 +117,7 @@ describe('/v1/txn', () => {
     ).toEqual([
       'Must provide node',
       'Bad node ID: uuid string is wrong length',
-      'Must provide service name with ID',
+      'Must provide service name (Service.Service) when service ID is provided',
       'Invalid service address',
     ]);
   });

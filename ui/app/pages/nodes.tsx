@@ -72,7 +72,7 @@ export function NodePage({ name }: { readonly name: string }) {
                     <Link to={{ page: 'services', name: Service }}>{visible(Service)}</Link>
                   ),
                 },
-                { title: 'Port', cell: ({ Port }) => (Port === 0 ? '' : Port) },
+                { title: 'Port', cell: ({ Port }) => Port ?? '' },
                 { title: 'Tags', cell: ({ Tags: tags }) => <Tags of={tags} /> },
               ]}
             />

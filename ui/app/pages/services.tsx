@@ -95,7 +95,7 @@ function InstanceCard({ instance }: { readonly instance: Instance }) {
         {visible(service.ID)} on <Link to={{ page: 'nodes', name: node.Node }}>{visible(node.Node)}</Link>
       </h3>
       <p>
-        <code>{visible(service.Port === 0 ? address : `${address}:${service.Port}`)}</code>{' '}
+        <code>{visible(service.Port === undefined ? address : `${address}:${service.Port}`)}</code>{' '}
         <Health counts={countsOf(checks)} />
       </p>
       <Tags of={service.Tags} />

@@ -273,6 +273,15 @@ const indexFields: ReadonlySet<string> = new Set(['CreateIndex', 'ModifyIndex', 
 /** Fields of catalog entries that only say where an entry came from, and the free text of a check. */
 const ignoredFields: ReadonlySet<string> = new Set(['Datacenter', 'Namespace', 'Partition', 'Output']);
 
+/**
+ * Fields that some versions of Consul show when they are empty, and others leave out. That is no difference between the sides,
+ * not even an ignored one.
+ */
+const versionFields: ReadonlySet<string> = new Set([
+  ...['Port', 'PeerName', 'Mode', 'ServiceSocketPath', 'ServiceLocality'],
+  ...['Interval', 'Timeout', 'ExposedPort'],
+]);
+
 /** Maps that users fill: an empty text in them is not the same as none. */
 const userMaps: ReadonlySet<string> = new Set(['Meta', 'NodeMeta', 'ServiceMeta']);
 
@@ -289,7 +298,7 @@ function canonical(value: JsonValue, dropZeros: boolean, ignored: ReadonlySet<st
     if (indexFields.has(name) || ignored.has(name)) continue;
     const own = value[name] ?? null;
     const field = userMaps.has(name) ? canonical(own, false, new Set()) : canonical(own, dropZeros, ignored);
-    if (!dropZeros || !isZero(field)) kept[name] = field;
+    if (!(dropZeros || versionFields.has(name)) || !isZero(field)) kept[name] = field;
   }
   return kept;
 }

@@ -69,7 +69,7 @@ describe('service/register', () => {
     const client = await Client.start();
     const web = { Name: 'web', Port: 8080, Address: '10.0.0.1', Tags: ['x'], Meta: { a: 'b' } };
     const reply = await client.fixture.request(routes, 'PUT', '/v1/agent/service/register', web);
-    expect(reply).toMatchObject({ status: 200, body: '', contentType: undefined });
+    expect(reply).toMatchObject({ status: 200, body: '', contentType: 'application/json' });
     const address = '{"Address":"10.0.0.1","Port":8080}';
     expect(await client.get('services')).toBe(
       '200 {"web":{"ID":"web","Service":"web","Tags":["x"],"Meta":{"a":"b"},"Port":8080,"Address":"10.0.0.1",' +
@@ -146,8 +146,8 @@ describe('service/register', () => {
     ],
     [
       '{"Name":"p","Kind":"connect-proxy"}',
-      '400 2 errors occurred:\n\t* Proxy.DestinationServiceName must be non-empty for Connect proxy services\n' +
-        '\t* Port must be set for a Connect proxy\n\n',
+      '400 2 errors occurred:\n\t* Port or SocketPath must be set for a connect-proxy\n' +
+        '\t* Proxy.DestinationServiceName must be non-empty for Connect proxy services\n\n',
     ],
     [
       '{"Name":"s","Connect":{"SidecarService":{}}}',
@@ -267,7 +267,8 @@ describe('checks', () => {
     expect(await client.put('check/pass/c1?note=hi')).toBe('200 ');
     expect(await client.get('checks')).toBe(
       '200 {"c1":{"Node":"n1","CheckID":"c1","Name":"c1","Status":"passing","Notes":"nn","Output":"hi",' +
-        '"ServiceID":"","ServiceName":"","ServiceTags":[],"Type":"ttl","Definition":{},"CreateIndex":0,"ModifyIndex":0}}',
+        '"ServiceID":"","ServiceName":"","ServiceTags":[],"Type":"ttl","Interval":"0s","Timeout":"0s","ExposedPort":0,' +
+        '"Definition":{},"CreateIndex":0,"ModifyIndex":0}}',
     );
     expect(await client.put('check/warn/c1')).toBe('200 ');
     expect(await client.put('check/fail/c1')).toBe('200 ');
@@ -358,9 +359,10 @@ describe('health/service', () => {
     expect(reply.body).toMatch(/^{"AggregatedStatus":"critical","Service":{"ID":"w1".*"Checks":\[{.*}\]}$/);
     // Consul's client library shows a check like this, with an empty definition and null for no tags.
     expect(reply.body).toContain(
-      '"ServiceTags":null,"Type":"","Definition":{"Interval":"0s","Timeout":"0s",' +
+      '"ServiceTags":null,"Type":"","ExposedPort":0,"Definition":{"Interval":"0s","Timeout":"0s",' +
         '"DeregisterCriticalServiceAfter":"0s","HTTP":"","Header":null,"Method":"","Body":"",' +
-        '"TLSSkipVerify":false,"TCP":""},"CreateIndex":0,"ModifyIndex":0}',
+        '"TLSServerName":"","TLSSkipVerify":false,"TCP":"","TCPUseTLS":false,"UDP":"","GRPC":"","OSService":"",' +
+        '"GRPCUseTLS":false},"CreateIndex":0,"ModifyIndex":0}',
     );
   });
 
@@ -369,7 +371,7 @@ describe('health/service', () => {
     expect(await client.get('health/service/id/x')).toBe(
       '404 {"AggregatedStatus":"critical","Service":null,"Checks":null}',
     );
-    expect(await client.get('health/service/id/x?format=text')).toBe('404 "ServiceId x not found"');
+    expect(await client.get('health/service/id/x?format=text')).toBe('404 ServiceId x not found');
     expect(await client.get('health/service/name/x')).toBe('404 []');
     expect(await client.get('health/service/name/x?format=text')).toBe('404 ServiceName x Not Found');
     expect(await client.get('health/service/id/')).toBe('500 Missing serviceID');

@@ -20,7 +20,7 @@ const register = (body: unknown): string => put('register', body);
 /** Replaces every index by `#`. */
 const shown = (text: string): string => text.replaceAll(/("(?:Create|Modify)Index": ?)\d+/g, '$1#');
 const ends = '"CreateIndex":#,"ModifyIndex":#}';
-const plainProxy = '{"MeshGateway":{},"Expose":{}}';
+const plainProxy = '{"Mode":"","MeshGateway":{},"Expose":{}}';
 
 const full = {
   Node: 'm1',
@@ -66,7 +66,8 @@ describe('a registration is shown as in Consul', () => {
         '"ServiceTags":["v1","Primary"],"ServiceAddress":"10.0.0.11",' +
         '"ServiceTaggedAddresses":{"lan":{"Address":"10.0.0.11","Port":80},"wan":{"Address":"198.18.0.11","Port":8080}},' +
         '"ServiceWeights":{"Passing":10,"Warning":2},"ServiceMeta":{"env":"\\u003cprod\\u003e"},"ServicePort":80,' +
-        `"ServiceEnableTagOverride":true,"ServiceProxy":${plainProxy},"ServiceConnect":{},${ends}]`,
+        '"ServiceSocketPath":"",' +
+        `"ServiceEnableTagOverride":true,"ServiceProxy":${plainProxy},"ServiceConnect":{},"ServiceLocality":null,${ends}]`,
     );
     const node =
       '"Node":{"ID":"","Node":"m1","Address":"10.0.1.1","Datacenter":"dc1","TaggedAddresses":null,' +
@@ -75,7 +76,7 @@ describe('a registration is shown as in Consul', () => {
       '{"ID":"web-1","Service":"web","Tags":["v1","Primary"],"Address":"10.0.0.11",' +
       '"TaggedAddresses":{"lan":{"Address":"10.0.0.11","Port":80},"wan":{"Address":"198.18.0.11","Port":8080}},' +
       '"Meta":{"env":"\\u003cprod\\u003e"},"Port":80,"Weights":{"Passing":10,"Warning":2},' +
-      `"EnableTagOverride":true,"Proxy":${plainProxy},"Connect":{},${ends}`;
+      `"EnableTagOverride":true,"Proxy":${plainProxy},"Connect":{},"PeerName":"",${ends}`;
     expect(shown(get('/v1/catalog/node/M1').body)).toBe(`{${node},"Services":{"web-1":${service}}}`);
     expect(shown(get('/v1/catalog/node-services/m1').body)).toBe(`{${node},"Services":[${service}]}`);
     expect(get('/v1/catalog/services').body).toBe('{"web":["v1","Primary"]}');
@@ -86,11 +87,11 @@ describe('a registration is shown as in Consul', () => {
     expect(shown(get('/v1/catalog/service/db').body)).toBe(
       '[{"ID":"","Node":"n","Address":"10.0.0.2","Datacenter":"dc1","TaggedAddresses":null,"NodeMeta":null,' +
         '"ServiceKind":"","ServiceID":"db","ServiceName":"db","ServiceTags":[],"ServiceAddress":"",' +
-        '"ServiceWeights":{"Passing":1,"Warning":1},"ServiceMeta":{},"ServicePort":0,' +
-        `"ServiceEnableTagOverride":false,"ServiceProxy":${plainProxy},"ServiceConnect":{},${ends}]`,
+        '"ServiceWeights":{"Passing":1,"Warning":1},"ServiceMeta":{},"ServicePort":0,"ServiceSocketPath":"",' +
+        `"ServiceEnableTagOverride":false,"ServiceProxy":${plainProxy},"ServiceConnect":{},"ServiceLocality":null,${ends}]`,
     );
     expect(shown(get('/v1/catalog/node/n').body)).toContain(
-      '"Services":{"db":{"ID":"db","Service":"db","Tags":[],"Address":"","Meta":null,"Port":0,',
+      '"Services":{"db":{"ID":"db","Service":"db","Tags":[],"Address":"","Meta":null,"Weights"',
     );
   });
 
@@ -121,7 +122,7 @@ describe('a registration is shown as in Consul', () => {
     ).replace(/"#(\d+)"/, '$1');
     expect(register(body)).toBe('200 true');
     const proxy =
-      '{"DestinationServiceName":"web","Config":{"a":"x","b":1},"Upstreams":[{"DestinationType":"",' +
+      '{"DestinationServiceName":"web","Mode":"","Config":{"a":"x","b":1},"Upstreams":[{"DestinationType":"",' +
       '"DestinationName":"db","Datacenter":"","LocalBindPort":80,"Config":{"a":12345678901234567890,"z":1},"MeshGateway":{}}],' +
       '"MeshGateway":{"Mode":"local"},"Expose":{}}';
     expect(get('/v1/catalog/service/px').body).toContain(`"ServiceProxy":${proxy},"ServiceConnect":{}`);
@@ -162,7 +163,7 @@ describe('missing entries', () => {
     ['nodes', '[]'],
     ['services', '{}'],
     ['connect/nope', '[]'],
-    ['gateway-services/nope', 'null'],
+    ['gateway-services/nope', '[]'],
     ['datacenters', '["dc1"]'],
   ])('catalog/%s is %s', (path, body) => {
     expect(get(`/v1/catalog/${path}`)).toMatchObject({ status: 200, body });
@@ -210,11 +211,11 @@ describe('a registration is refused in the words of Consul', () => {
       { ...n, ID: 'zze4a748-2192-161a-0510-9bf59fe950b5' },
       "500 Bad node ID: encoding/hex: invalid byte: U+007A 'z'",
     ],
-    [{ ...n, Service: { ID: 'x' } }, '500 Must provide service name with ID'],
     [
-      { ...n, Service: {} },
-      '500 failed inserting service: failed inserting service: object missing primary index',
+      { ...n, Service: { ID: 'x' } },
+      '500 Must provide service name (Service.Service) when service ID is provided',
     ],
+    [{ ...n, Service: {} }, '500 Must provide service name (Service.Service)'],
     [{ ...n, Service: { Service: 'a', Address: '0.0.0.0' } }, '500 Invalid service address'],
     [{ ...n, Service: { Service: 'a', Address: '[::]' } }, '500 Invalid service address'],
     [
@@ -225,13 +226,16 @@ describe('a registration is refused in the words of Consul', () => {
       { ...n, Check: {} },
       '500 failed inserting check: failed inserting check: object missing primary index on node "n"',
     ],
-    [{ ...n, Check: { Name: 'c', Node: 'N' } }, '500 check node "N" does not match node "n"'],
+    [
+      { ...n, Check: { Name: 'c', Node: 'N' } },
+      "500 Node 'N' for check 'c' doesn't match register request node 'n'",
+    ],
     [{ ...n, Datacenter: 'DC1' }, '500 No path to datacenter'],
     [
       { ...n, Service: { Service: 'p', Kind: 'connect-proxy', Connect: { Native: true } } },
       '500 3 errors occurred:\n' +
+        '\t* Port or SocketPath must be set for a connect-proxy\n' +
         '\t* Proxy.DestinationServiceName must be non-empty for Connect proxy services\n' +
-        '\t* Port must be set for a Connect proxy\n' +
         '\t* A Proxy cannot also be Connect Native, only typical services\n\n',
     ],
     [

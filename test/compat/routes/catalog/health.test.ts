@@ -63,12 +63,12 @@ describe('health/service', () => {
     const check = (id: string, status: string, service: string): string =>
       `{"Node":"n1","CheckID":"${id}","Name":"${id}","Status":"${status}","Notes":"","Output":"",` +
       `"ServiceID":"${service}","ServiceName":"${service}","ServiceTags":${service ? '["a"]' : '[]'},` +
-      `"Type":"","Definition":{},${ends}`;
+      `"Type":"","Interval":"","Timeout":"","ExposedPort":0,"Definition":{},${ends}`;
     expect(shown(get('service/APP').body)).toBe(
       '[{"Node":{"ID":"","Node":"n1","Address":"10.0.0.1","Datacenter":"dc1","TaggedAddresses":null,"Meta":null,' +
-        `${ends},"Service":{"ID":"app","Service":"app","Tags":["a"],"Address":"","Meta":null,"Port":0,` +
-        '"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"Proxy":{"MeshGateway":{},"Expose":{}},' +
-        `"Connect":{},${ends},"Checks":[${check('zz-node', 'passing', '')},${check('aa-app', 'warning', 'app')}]}]`,
+        `${ends},"Service":{"ID":"app","Service":"app","Tags":["a"],"Address":"","Meta":null,` +
+        '"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"Proxy":{"Mode":"","MeshGateway":{},"Expose":{}},' +
+        `"Connect":{},"PeerName":"",${ends},"Checks":[${check('zz-node', 'passing', '')},${check('aa-app', 'warning', 'app')}]}]`,
     );
   });
 
@@ -82,6 +82,7 @@ describe('health/service', () => {
     register({ Node: 'n', Address: 'a', Service: { Service: 's' }, Check: { Name: 'c', Definition } });
     expect(get('service/s').body).toContain(
       '"Status":"critical","Notes":"","Output":"","ServiceID":"","ServiceName":"","ServiceTags":[],"Type":"tcp",' +
+        '"Interval":"","Timeout":"","ExposedPort":0,' +
         '"Definition":{"Interval":"5s","Timeout":"1s","DeregisterCriticalServiceAfter":"30s","TCP":"localhost:80"}',
     );
   });

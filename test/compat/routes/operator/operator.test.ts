@@ -16,6 +16,7 @@ describe('operator endpoints', () => {
           Leader: true,
           ProtocolVersion: '3',
           Voter: true,
+          LastIndex: expect.any(Number),
         },
       ],
       Index: 0,
