@@ -1,8 +1,4 @@
-import { agentAreas, catalogAreas, configuredAreas, kvAreas, withAcls } from './areas.ts';
-import { compareWithConsul } from './harness.ts';
-import { accessControl } from './scenarios/access-control.ts';
-import { accessLimits } from './scenarios/access-limits.ts';
+import { suites } from './areas.ts';
+import { compareGatewayWithRecording } from './harness.ts';
 
-compareWithConsul(
-  ...withAcls(accessControl, accessLimits, ...kvAreas, ...catalogAreas, ...agentAreas, ...configuredAreas),
-);
+compareGatewayWithRecording(suites.accessControl);

@@ -1,4 +1,4 @@
-import type { Area } from './harness.ts';
+import type { Area, Suite } from './scenario.ts';
 import { accessControl } from './scenarios/access-control.ts';
 import { accessLimits } from './scenarios/access-limits.ts';
 import { agentChecks } from './scenarios/agent-checks.ts';
@@ -7,6 +7,8 @@ import { agentServices } from './scenarios/agent-services.ts';
 import { catalog } from './scenarios/catalog.ts';
 import { catalogErrors } from './scenarios/catalog-errors.ts';
 import { coordinates } from './scenarios/coordinates.ts';
+import { dns } from './scenarios/dns.ts';
+import { edges } from './scenarios/edges.ts';
 import { events } from './scenarios/events.ts';
 import { filter } from './scenarios/filter.ts';
 import { health } from './scenarios/health.ts';
@@ -15,6 +17,7 @@ import { kv } from './scenarios/kv.ts';
 import { kvBlocking } from './scenarios/kv-blocking.ts';
 import { kvErrors } from './scenarios/kv-errors.ts';
 import { kvPaths } from './scenarios/kv-paths.ts';
+import { legacyAcl } from './scenarios/legacy-acl.ts';
 import { locks } from './scenarios/locks.ts';
 import { modes } from './scenarios/modes.ts';
 import { preparedQueries } from './scenarios/prepared-queries.ts';
@@ -25,8 +28,8 @@ import { transport } from './scenarios/transport.ts';
 import { transactions } from './scenarios/txn.ts';
 import { transactionErrors } from './scenarios/txn-errors.ts';
 
-export const kvAreas: readonly Area[] = [kv, kvErrors, kvPaths, kvBlocking, locks, transactions];
-export const catalogAreas: readonly Area[] = [
+const kvAreas: readonly Area[] = [kv, kvErrors, kvPaths, kvBlocking, locks, transactions];
+const catalogAreas: readonly Area[] = [
   catalog,
   catalogErrors,
   health,
@@ -35,16 +38,17 @@ export const catalogAreas: readonly Area[] = [
   modes,
   preparedQueries,
 ];
-export const agentAreas: readonly Area[] = [
+const agentAreas: readonly Area[] = [
   agentServices,
   agentChecks,
   agentMisc,
   events,
   statusOperator,
   refusals,
+  edges,
 ];
 /** Areas whose agents need a configuration of their own. */
-export const configuredAreas: readonly Area[] = [sessions, transactionErrors, transport, keyring];
+const configuredAreas: readonly Area[] = [sessions, transactionErrors, transport, keyring, dns];
 
 const aclConfig = accessControl.config ?? {};
 
@@ -59,13 +63,25 @@ const withoutAcls = new Set([
 ]);
 
 /** The areas with access control on. Clients with all rights see the same as without it. */
-export function withAcls(...plain: readonly Area[]): readonly Area[] {
+function withAcls(...plain: readonly Area[]): readonly Area[] {
   return plain.map(({ name, scenarios, config }) => ({
     name,
     config: { ...config, ...aclConfig },
     scenarios: scenarios.filter(({ title }) => !withoutAcls.has(title)),
   }));
 }
+
+export const suites = {
+  kv: { name: 'kv', areas: kvAreas },
+  catalog: { name: 'catalog', areas: catalogAreas },
+  agent: { name: 'agent', areas: agentAreas },
+  configured: { name: 'configured', areas: configuredAreas },
+  accessControl: { name: 'access-control', areas: withAcls(accessControl, accessLimits) },
+  withAcls: {
+    name: 'with-acls',
+    areas: withAcls(...kvAreas, ...catalogAreas, ...agentAreas, ...configuredAreas),
+  },
+} as const satisfies Record<string, Suite>;
 
 /** All areas. */
 export const areas: readonly Area[] = [
@@ -75,4 +91,5 @@ export const areas: readonly Area[] = [
   ...configuredAreas,
   accessControl,
   accessLimits,
+  legacyAcl,
 ];

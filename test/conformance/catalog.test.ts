@@ -1,4 +1,4 @@
-import { catalogAreas } from './areas.ts';
-import { compareWithConsul } from './harness.ts';
+import { suites } from './areas.ts';
+import { compareGatewayWithRecording } from './harness.ts';
 
-compareWithConsul(...catalogAreas);
+compareGatewayWithRecording(suites.catalog);

@@ -1,4 +1,4 @@
-import { isLosslessNumber, parse } from 'lossless-json';
+import { isLosslessNumber, parse, stringify } from 'lossless-json';
 import { type Answer, headerOf } from './exchange.ts';
 import { type Correspondence, shown } from './correspondence.ts';
 import type { StepOptions } from './scenario.ts';
@@ -9,17 +9,8 @@ export interface Difference {
   readonly detail: string;
 }
 
-// Up to this size Go's server knows the length of an answer before it sends it.
-const goBufferBytes = 2048;
 // These headers describe the connection or contain the time of day.
 const headersNotCompared = new Set(['date', 'connection', 'keep-alive', 'transfer-encoding']);
-/** Fields of checks, of nodes and of an agent's services that Consul 1.8.7 does not show (known-differences.ts). */
-const newerFields =
-  /(?:"(?:Interval|Timeout)": ?"[^"]*",\s*)+(?="Definition")|,\s*"consul-version": ?"[^"]*"/g;
-/** Of members with ACLs (known-differences.ts). */
-const serverTag = /"acl_server": ?"1",\s*|,\s*"acl_server": ?"1"(?=\s*\})/g;
-/** Of an agent's services. */
-const lastDatacenter = /,\s*"Datacenter": ?"[^"]*"(?=\s*\})/g;
 const indexFields = new Set(['CreateIndex', 'ModifyIndex', 'Index']);
 const indexInText = /(?<=\bmodify index |\bmodify index \d+ != )\d+/g;
 
@@ -52,8 +43,8 @@ function compareHeaders(
     const valueB = headersB.get(name);
     if (name === 'Content-Length' && matchesAny('$', options.ignore)) continue;
     // A gateway sends the Content-Length of long answers, Consul does not (known-differences.ts).
-    const long = a.body.length > goBufferBytes || b.body.length > goBufferBytes;
-    if (name === 'Content-Length' && valueA === undefined && long) continue;
+    if (name === 'Content-Length' && [a, b].some((each) => headerOf(each, 'Transfer-Encoding') === 'chunked'))
+      continue;
     const detail =
       valueA === undefined || valueB === undefined
         ? `${valueA ?? 'absent'} against ${valueB ?? 'absent'}`
@@ -115,7 +106,9 @@ function compareQueryIndex(
 
 function groupHeaders(answer: Answer): Map<string, string> {
   const grouped = new Map<string, string>();
-  for (const [name, value] of answer.headers) {
+  for (const [sent, value] of answer.headers) {
+    // Consul's documentation spells this header in one way, its server in the other.
+    const name = sent.replace(/-Acls$/, '-ACLs');
     if (headersNotCompared.has(name.toLowerCase())) continue;
     const before = grouped.get(name);
     grouped.set(name, before === undefined ? value : `${before} | ${value}`);
@@ -131,12 +124,7 @@ function compareBodies(
   where: string,
 ): Difference[] {
   if (matchesAny('$', options.ignore)) return [];
-  const textA = a.body.toString('utf8').replaceAll(lastDatacenter, '');
-  const textB = b.body
-    .toString('utf8')
-    .replaceAll(newerFields, '')
-    .replaceAll(serverTag, '')
-    .replaceAll(lastDatacenter, '');
+  const [textA, textB] = [a.body.toString('utf8'), b.body.toString('utf8')];
   const [jsonA, jsonB] = [readJson(a, textA), readJson(b, textB)];
   if (jsonA === undefined || jsonB === undefined) {
     const detail = compareTexts(textA, textB, known, `${where}, body`);
@@ -154,6 +142,24 @@ function compareBodies(
     }
   }
   return found;
+}
+
+/** The body with `null` in place of the parts that a step ignores, and without those outside of `only`. */
+export function comparedBody(answer: Answer, { ignore, only }: StepOptions): Buffer {
+  if (matchesAny('$', ignore)) return Buffer.alloc(0);
+  const json =
+    ignore === undefined && only === undefined ? undefined : readJson(answer, answer.body.toString('utf8'));
+  if (json === undefined) return answer.body;
+  const pruned = (value: unknown, path: string): unknown => {
+    const isWanted = only?.some((wanted) => wanted.startsWith(path) || path.startsWith(wanted)) ?? true;
+    if (!isWanted || matchesAny(path, ignore)) return null;
+    if (Array.isArray(value)) return value.map((item, i) => pruned(item, `${path}[${i}]`));
+    if (kindOf(value) !== 'object') return value;
+    return Object.fromEntries(
+      Object.entries(value as object).map(([name, item]) => [name, pruned(item, `${path}.${name}`)]),
+    );
+  };
+  return Buffer.from(stringify(pruned(json.value, '$')) ?? '');
 }
 
 function readJson(answer: Answer, text: string): { readonly value: unknown } | undefined {

@@ -1,4 +1,4 @@
-import { configuredAreas } from './areas.ts';
-import { compareWithConsul } from './harness.ts';
+import { suites } from './areas.ts';
+import { compareGatewayWithRecording } from './harness.ts';
 
-compareWithConsul(...configuredAreas);
+compareGatewayWithRecording(suites.configured);

@@ -106,7 +106,10 @@ export class Correspondence {
   }
 
   #named(text: string, ports: ReadonlyMap<string, string>): string {
-    return text.replaceAll(/\b\d{5}\b/g, (port) => ports.get(port) ?? port);
+    // Each process makes a key of its own for the tokens of a login.
+    return text
+      .replace(/^-----BEGIN PUBLIC KEY-----[^]*/, 'a key')
+      .replaceAll(/\b\d{5}\b/g, (port) => ports.get(port) ?? port);
   }
 }
 

@@ -1,5 +1,7 @@
 import { request as httpRequest } from 'node:http';
 import { gunzipSync } from 'node:zlib';
+import { comparable } from '../compat/dns/comparable-response.ts';
+import { ask } from '../compat/dns/dns-client.ts';
 
 /** An answer without any processing: redirects are not followed, and only gzip is decoded. */
 export interface Answer {
@@ -76,6 +78,17 @@ export function exchange(
     sent.once('response', () => sent.end());
     sent.flushHeaders();
   });
+}
+
+/** Asks a question such as `web.service.consul SRV` over TCP, where no answer is left out by chance. */
+export async function askDns(port: number, question: string): Promise<Answer> {
+  const [name = '', type = ''] = question.split(' ');
+  const { bytes: _, ...response } = comparable(await ask({ name, type, port, tcp: true }));
+  return {
+    status: 200,
+    headers: [['Content-Type', 'application/json']],
+    body: Buffer.from(JSON.stringify(response)),
+  };
 }
 
 function lengthHeader(body: string | Uint8Array, chunked: boolean): Record<string, string> {

@@ -4,7 +4,8 @@ import type { AgentProcess } from '../support/agent-process.ts';
 import { startGateway } from '../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul } from '../support/real-consul.ts';
 import { untilSettled } from '../support/until-settled.ts';
-import { problemsOf, sideOf, startAll } from './harness.ts';
+import { problemsOf } from './live.ts';
+import { sideOf, startAll } from './sides.ts';
 import type { Side } from './run-scenario.ts';
 import { get, request, type Step } from './scenario.ts';
 

@@ -1,5 +1,5 @@
 /**
- * A deliberate difference between a gateway and a real Consul 1.8.7. The steps of scenarios refer to the entries by
+ * A deliberate difference between a gateway and the recorded Consul. The steps of scenarios refer to the entries by
  * id, and docs/compatibility.md shows them. The tests fail for a difference without an entry, for an entry without a
  * step, and for an entry whose difference no longer occurs.
  */
@@ -8,12 +8,12 @@ export interface KnownDifference {
   readonly area: string;
   /** The request, or the part of an answer, that differs. */
   readonly subject: string;
-  /** What Consul 1.8.7 does. */
+  /** What Consul does. */
   readonly consul: string;
   /** What a gateway does. */
   readonly gateway: string;
   readonly why: string;
-  /** The comparison itself allows the difference, because it occurs in many answers. No step refers to it. */
+  /** The comparison itself allows the difference (everywhere.ts), because it occurs in many answers. No step refers to it. */
   readonly everywhere?: true;
 }
 
@@ -25,70 +25,12 @@ export const knownDifferences = {
     gateway: 'It is refused with 413.',
     why: 'Consul refuses it since 1.21.6 (CVE-2025-11374).',
   },
-  'missing-key-watch': {
-    area: 'KV',
-    subject: 'A blocking query for a missing key',
-    consul: 'Any write to the KV store answers it.',
-    gateway: 'It waits until the key is written.',
-    why: 'Newer versions of Consul also go on waiting. An answer to every write would cost each client a needless request.',
-  },
-  'acl-denied': {
-    area: 'Access control',
-    subject: 'The text of a refusal',
-    consul: 'It is `Permission denied`.',
-    gateway: 'It also names the token by its accessor, the missing right and what it is for.',
-    why: 'So do newer versions of Consul.',
-  },
-  'acl-missing': {
-    area: 'Access control',
-    subject: 'A policy that does not exist',
-    consul: 'It is answered 403 `ACL not found`.',
-    gateway: 'It is answered 404; the text still has these words.',
-    why: 'So do newer versions of Consul.',
-  },
-  'acl-delete': {
-    area: 'Access control',
-    subject: 'DELETE of a token, policy, role, auth method or binding rule that does not exist',
-    consul: 'It is answered `true`.',
-    gateway: 'It is answered 404, such as `Cannot find token to delete`.',
-    why: 'So do newer versions of Consul.',
-  },
-  'acl-newer-texts': {
-    area: 'Access control',
-    subject: 'Some texts of errors',
-    consul: 'They begin with `Bad request: `, or are empty.',
-    gateway: 'They are those of newer versions of Consul.',
-    why: 'Where versions differ, the newest counts.',
-  },
   'acl-links': {
     area: 'Access control',
     subject: 'The index of a token or role after one of its policies was renamed or deleted',
     consul: 'It stays, although the answer changes.',
     gateway: 'It rises.',
     why: 'A client that waits then sees the change.',
-  },
-  'acl-listed': {
-    area: 'Access control',
-    subject: 'Auth methods in a list',
-    consul: 'They have no MaxTokenTTL and no TokenLocality.',
-    gateway: 'They have both.',
-    why: 'So do newer versions of Consul.',
-  },
-  'acl-templates': {
-    area: 'Access control',
-    subject: 'Templated policies',
-    consul: 'There are none.',
-    gateway: 'There are those of newer versions of Consul.',
-    why: 'Clients of today use them.',
-  },
-  'acl-server-tag': {
-    area: 'Access control',
-    subject: 'The tags of a member with ACLs',
-    consul: 'The tag `role` tells servers from clients.',
-    gateway:
-      'Every gateway has the role of a server. The tag `acl_server` says whether it has `server = true`.',
-    why: 'Only those can read the secrets of tokens.',
-    everywhere: true,
   },
   'console-nodes': {
     area: 'Catalog',
@@ -112,24 +54,12 @@ export const knownDifferences = {
     consul: "The error names Go's type after `Request decode failed: `.",
     gateway: 'The status and the first words are the same, the type may be named differently.',
     why: "These texts come from Go's decoder and change with Go's version.",
-  },
-  'txn-operations': {
-    area: 'Transactions',
-    subject: 'The number of operations',
-    consul: 'At most 64 are allowed.',
-    gateway: 'At most 128 are allowed.',
-    why: 'Consul allows 128 since 1.14.',
-  },
-  'txn-get-or-empty': {
-    area: 'Transactions',
-    subject: 'The verb `get-or-empty`',
-    consul: 'It is unknown.',
-    gateway: 'It reads a missing key as one without a value.',
-    why: 'Newer versions of Consul have it, and Vault uses it when it starts.',
+    everywhere: true,
   },
   'unknown-fields': {
     area: 'Errors',
-    subject: 'A field that Consul 1.8.7 does not know, in a catalog, agent or transaction body',
+    subject:
+      'A field that Consul does not know, in the body of a registration, a prepared query or a transaction',
     consul: 'The request is refused.',
     gateway: 'The field is ignored.',
     why: 'Clients for newer versions of Consul send newer fields.',
@@ -144,30 +74,9 @@ export const knownDifferences = {
   'prepared-query-connect': {
     area: 'Prepared queries',
     subject: '`Connect` in a query, and `?connect` when it is executed',
-    consul: 'It finds instances of the service mesh; 1.8.7 ignores the parameter.',
+    consul: 'It finds instances of the service mesh.',
     gateway: 'It is refused with the reason.',
     why: 'There is no service mesh, so it would never find anything.',
-  },
-  'node-gone-watch': {
-    area: 'Catalog',
-    subject: 'A blocking query for a node that is deregistered',
-    consul: 'It waits for its whole time, and the answer has the index 1.',
-    gateway: 'It is answered at once, with the current index.',
-    why: 'Otherwise a client would learn of the end of the node minutes late.',
-  },
-  'agent-unknown-id': {
-    area: 'Agent',
-    subject: 'The id of a check or service that the agent does not have',
-    consul: 'The answer is 500, or 200 for a deregistration.',
-    gateway: 'The answer is 404, with the text of newer versions.',
-    why: 'Consul answers 404 since 1.11, and clients then register again.',
-  },
-  'newer-endpoints': {
-    area: 'Agent and operator',
-    subject: '`/v1/agent/version`, `/v1/operator/usage` and `/v1/operator/autopilot/state`',
-    consul: 'They do not exist.',
-    gateway: 'They answer.',
-    why: 'Newer versions of Consul have them.',
   },
   'keys-are-utf8': {
     area: 'KV',
@@ -190,72 +99,12 @@ export const knownDifferences = {
     gateway: 'It is `text/plain`.',
     why: 'The stream is text.',
   },
-  'unknown-path': {
-    area: 'Transport',
-    subject: 'A path that is not an endpoint',
-    consul: 'The answer is a 404 with an empty body.',
-    gateway: 'The 404 has a line of explanation and the configured headers.',
-    why: 'Newer versions of Consul do the same.',
-  },
-  'small-answers-plain': {
-    area: 'Transport',
-    subject: 'Answers under 1400 bytes, for a client that accepts gzip',
-    consul: 'They are compressed.',
-    gateway: 'They are not compressed.',
-    why: 'Newer versions of Consul do the same: compression makes small answers larger and slower.',
-  },
-  'bad-request-prefix': {
-    area: 'Errors',
-    subject:
-      'The errors for an Enterprise parameter, for an unknown log level, and for a health query without a service',
-    consul: 'They begin with `Bad request: `.',
-    gateway: 'They do not.',
-    why: 'Newer versions of Consul dropped these words.',
-  },
-  'filter-catalog-services': {
-    area: 'Filters',
-    subject: 'The parameter `filter` of `/v1/catalog/services`',
-    consul: 'It is ignored.',
-    gateway: 'It is applied.',
-    why: 'Newer versions of Consul apply it, and Prometheus relies on it.',
-  },
   refused: {
     area: 'Refusals',
     subject: 'Parts that a gateway does not have: the service mesh, Raft, and what is not built yet',
     consul: 'They work.',
     gateway: 'They answer an error with the reason in one line.',
     why: 'An answer that looks like success would mislead clients.',
-  },
-  'check-times': {
-    area: 'Health',
-    subject: 'The interval and the timeout of a check',
-    consul: 'They are not shown.',
-    gateway: 'The fields `Interval` and `Timeout` show them.',
-    why: 'Newer versions of Consul show them.',
-    everywhere: true,
-  },
-  'newer-fields': {
-    area: 'Agent',
-    subject: "The version of a node's agent, and the datacenter of an agent's services",
-    consul: 'They are not shown.',
-    gateway: "The node's metadata has `consul-version`, the agent's services have `Datacenter`.",
-    why: 'Newer versions of Consul show them.',
-    everywhere: true,
-  },
-  'newer-headers': {
-    area: 'Transport',
-    subject: 'The header `X-Consul-Default-Acl-Policy`',
-    consul: 'It is not sent.',
-    gateway: 'It is sent.',
-    why: 'Newer versions of Consul send it.',
-    everywhere: true,
-  },
-  'front-page-headers': {
-    area: 'Transport',
-    subject: 'The configured response headers on the page at `/`',
-    consul: 'They are not sent.',
-    gateway: 'They are sent.',
-    why: 'Newer versions of Consul send them there too.',
   },
   'large-bodies': {
     area: 'Transport',
@@ -310,6 +159,190 @@ export const knownDifferences = {
     gateway: 'It is an index with which a client can wait.',
     why: 'A client that waits with the index 1 polls in a loop.',
     everywhere: true,
+  },
+  'kv-limit': {
+    area: 'KV',
+    subject: 'The parameter `limit` of a list of keys',
+    consul: 'It is ignored.',
+    gateway: 'The list ends after that many keys.',
+    why: 'Large trees can then be read in pages.',
+  },
+  'escaped-segments': {
+    area: 'KV',
+    subject: 'A path with an empty or dot segment that is escaped, such as `/v1/kv/a%2F%2Fb`',
+    consul: 'The segment is part of the key.',
+    gateway:
+      'The path is redirected to its clean form, as it is without escapes. A transaction can read and write such a key.',
+    why: 'Older versions of Consul redirect too, so a gateway must not forward such a path to them during a migration.',
+  },
+  'redirect-status': {
+    area: 'Transport',
+    subject: 'The status of a redirect to a clean path',
+    consul:
+      'It is 301, or 307 if Consul was built with a recent Go. Escapes in the Location are escaped once more.',
+    gateway: 'It is 301, and the Location keeps its escapes.',
+    why: 'The status depends on the compiler and not on Consul. An escape that is escaped again names another key.',
+    everywhere: true,
+  },
+  'front-page': {
+    area: 'Transport',
+    subject: 'The page at `/` without a UI',
+    consul: 'It is `Consul Agent`, followed by how to enable the UI.',
+    gateway: 'It is `Consul Agent`.',
+    why: 'Only people read the hint.',
+  },
+  'apply-failed': {
+    area: 'Errors',
+    subject: 'The text of a write that the state refuses',
+    consul: 'It begins with `raft apply failed: ` or `apply failed: `.',
+    gateway: 'It is the same without these words.',
+    why: 'There is no Raft. Clients look for the words that follow.',
+    everywhere: true,
+  },
+  'error-words': {
+    area: 'Errors',
+    subject: 'Some texts of errors, such as for a check of an unknown service or an invalid binding rule',
+    consul: 'They repeat the words of each layer that the error has passed.',
+    gateway: 'The status is the same, and the text says the same in other words.',
+    why: 'Clients do not read these texts.',
+  },
+  'error-headers': {
+    area: 'Errors',
+    subject: 'The headers of an error of `/v1/health/service/`',
+    consul: 'There are no `X-Consul-` headers about the read.',
+    gateway: 'They are sent, as with the errors of all other reads.',
+    why: 'Clients do not read the headers of an error.',
+    everywhere: true,
+  },
+  'lenient-registrations': {
+    area: 'Errors',
+    subject: 'A Connect-native service without a port',
+    consul: 'It is refused.',
+    gateway: 'It is stored.',
+    why: 'Older versions of Consul store it, and there is no mesh that would need the port.',
+  },
+  'refused-read-txn': {
+    area: 'Transactions',
+    subject: '`KnownLeader` and `Index` of a read-only transaction that is invalid or denied',
+    consul: 'They are `false` and 0.',
+    gateway: 'They are as in any other answer.',
+    why: 'The leader is known. Consul returns before it sets these fields.',
+    everywhere: true,
+  },
+  'txn-check-type': {
+    area: 'Transactions',
+    subject: 'The `Type` of a check that is written with a `Definition`',
+    consul: 'It stays empty.',
+    gateway: 'It follows from the definition.',
+    why: 'So it does in a catalog registration.',
+  },
+  'empty-tags': {
+    area: 'Catalog',
+    subject: 'A service or check without tags in the result of a prepared query or a transaction',
+    consul: 'Its tags are `null` or `[]`, depending on how it was registered.',
+    gateway: 'They are always `null`.',
+    why: 'Clients of Consul must handle both.',
+    everywhere: true,
+  },
+  'check-of-renamed': {
+    area: 'Catalog',
+    subject: 'The checks of an instance that is registered again with other values, but without them',
+    consul: 'They keep the old name and tags of the service.',
+    gateway: "They get the new name. Checks of the gateway's own agent also get the new tags.",
+    why: 'Checks are found by the name of their service.',
+  },
+  peers: {
+    area: 'Refusals',
+    subject: '`?peer=`, a sameness group, or a peer as a failover target',
+    consul: 'A read of an unknown peer finds nothing, and a query may name one.',
+    gateway: 'They are refused with the reason.',
+    why: 'There is no cluster peering. An empty answer would look like a service without instances.',
+  },
+  'no-intentions': {
+    area: 'Refusals',
+    subject: '`GET /v1/connect/intentions`',
+    consul: 'It is an error while Connect is disabled.',
+    gateway: 'It is an empty list.',
+    why: 'So it is in older versions of Consul, and there are none.',
+  },
+  streaming: {
+    area: 'Blocking queries',
+    subject: 'A blocking or cached read of `/v1/health/service/`',
+    consul:
+      'The header `X-Consul-Query-Backend` is `streaming`, and `X-Consul-Knownleader` is always `false`.',
+    gateway: 'They are `blocking-query` and the real state.',
+    why: 'All reads of a gateway work alike.',
+    everywhere: true,
+  },
+  'checks-wake': {
+    area: 'Blocking queries',
+    subject: 'A query for checks, when their service is registered again with other values',
+    consul: 'It goes on waiting.',
+    gateway: 'It is answered.',
+    why: 'So it is in older versions of Consul. Clients such as fabio wait for checks alone, and then read the services.',
+  },
+  'member-tags': {
+    area: 'Agent',
+    subject: 'The tags of a member',
+    consul: 'There is `ft_si`, and `role` tells servers from clients.',
+    gateway:
+      'There is no `ft_si`, and `build` ends in `grapevine`. Every gateway has the role of a server; with ACLs `acl_server` says whether it has `server = true`.',
+    why: 'The tag `ft_si` announces a feature of the mesh. Only servers can read the secrets of tokens.',
+    everywhere: true,
+  },
+  'agent-id-case': {
+    area: 'Agent',
+    subject: 'Two services or checks whose ids differ only in letter case',
+    consul: 'The agent has both, and they overwrite each other in the catalog.',
+    gateway: 'The later one replaces the earlier one.',
+    why: 'The catalog can hold only one of them.',
+  },
+  'acl-template-texts': {
+    area: 'Access control',
+    subject: 'The descriptions, schemas and rules of templated policies, and the id of a preview',
+    consul: 'It has its own texts.',
+    gateway: 'They mean the same, in other words and another layout.',
+    why: 'Only people read them.',
+    everywhere: true,
+  },
+  'type-of-nothing': {
+    area: 'Transport',
+    subject: 'The Content-Type of the empty answer to OPTIONS, or to a query with an invalid escape',
+    consul: 'There is one.',
+    gateway: 'There is none.',
+    why: 'There is no content.',
+    everywhere: true,
+  },
+  'acl-filtered-header': {
+    area: 'Access control',
+    subject: 'The header `X-Consul-Results-Filtered-By-ACLs`',
+    consul:
+      'It is missing from some filtered reads of `/v1/health/service/`, and sent for the token `anonymous`.',
+    gateway: 'It is sent with every filtered answer to a client that is not anonymous.',
+    why: 'It is only a hint for people.',
+    everywhere: true,
+  },
+  'legacy-acl': {
+    area: 'Access control',
+    subject: 'The endpoints of the first ACL system, such as `/v1/acl/list`',
+    consul: 'They were removed in 1.11.',
+    gateway: 'They work as in Consul 1.8.7.',
+    why: 'Clients that are moved from an old Consul use them.',
+  },
+  'dns-empty-names': {
+    area: 'DNS',
+    subject: 'A name that has no records but names below it, such as `service.consul` or `10.in-addr.arpa`',
+    consul: 'It is NXDOMAIN.',
+    gateway:
+      'It is NOERROR without answers. Parts of the name of a prepared query that has dots stay NXDOMAIN.',
+    why: 'NXDOMAIN says that nothing is below a name (RFC 8020), which stops resolvers that ask label by label (RFC 9156).',
+  },
+  'dns-alt-soa': {
+    area: 'DNS',
+    subject: 'The SOA record for `alt_domain` itself, or for a name that spells it with capitals',
+    consul: 'It is that of the main domain.',
+    gateway: 'It is that of `alt_domain`.',
+    why: 'A resolver discards a record from outside the zone that it asked for.',
   },
 } as const satisfies Record<string, KnownDifference>;
 

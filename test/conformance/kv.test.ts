@@ -1,4 +1,4 @@
-import { kvAreas } from './areas.ts';
-import { compareWithConsul } from './harness.ts';
+import { suites } from './areas.ts';
+import { compareGatewayWithRecording } from './harness.ts';
 
-compareWithConsul(...kvAreas);
+compareGatewayWithRecording(suites.kv);

@@ -4,7 +4,8 @@ import type { AgentProcess } from '../support/agent-process.ts';
 import { startGateway } from '../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul } from '../support/real-consul.ts';
 import { untilSettled } from '../support/until-settled.ts';
-import { clean, problemsOf, sideOf, startAll } from './harness.ts';
+import { problemsOf } from './live.ts';
+import { clean, sideOf, startAll } from './sides.ts';
 import { sequenceWithRights, stepsWithRights } from './random-rights.ts';
 import type { Side } from './run-scenario.ts';
 

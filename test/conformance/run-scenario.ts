@@ -1,6 +1,6 @@
 import { isLosslessNumber, parse } from 'lossless-json';
 import { valueAt } from './compare.ts';
-import { type Answer, exchange, headerOf } from './exchange.ts';
+import { type Answer, askDns, exchange, headerOf } from './exchange.ts';
 import {
   type BlockStep,
   type Expected,
@@ -11,10 +11,11 @@ import {
   substitute,
 } from './scenario.ts';
 
-/** One of the two agents that are compared. */
+/** An agent that scenarios run at. */
 export interface Side {
   readonly name: string;
   readonly url: string;
+  readonly dnsPort: number;
   /** The purpose of each port, by its number as text. */
   readonly ports: ReadonlyMap<string, string>;
 }
@@ -29,8 +30,15 @@ export interface StepResult {
   readonly outcome: Outcome;
 }
 
-/** Returns an index above all earlier ones and below all later ones. */
-export async function indexBefore(side: Side): Promise<bigint> {
+/** A scenario as one agent has answered it. */
+export interface Run {
+  readonly ports: Side['ports'];
+  /** An index above those before the scenario, and below those in it. */
+  readonly before: bigint;
+  readonly results: readonly StepResult[];
+}
+
+async function indexBefore(side: Side): Promise<bigint> {
   const path = '/v1/kv/before-this-scenario';
   await exchange(side.url, { method: 'PUT', path, body: '' });
   await exchange(side.url, { method: 'DELETE', path });
@@ -43,10 +51,11 @@ const untilMsMax = 15_000;
  * Runs the steps in order. The results have the same order, with those of `during` before that of their blocking
  * query.
  */
-export async function runScenario(side: Side, steps: Scenario['steps']): Promise<StepResult[]> {
+export async function runScenario(side: Side, { steps, needsNewStore }: Scenario): Promise<Run> {
+  const before = needsNewStore ? 1n : await indexBefore(side);
   const results: StepResult[] = [];
   await runSteps(side, steps, new Map([['self', new URL(side.url).host]]), results);
-  return results;
+  return { ports: side.ports, before, results };
 }
 
 async function runSteps(
@@ -120,7 +129,7 @@ async function ask(side: Side, step: RequestStep, captured: ReadonlyMap<string, 
   };
   const deadline = performance.now() + untilMsMax;
   for (;;) {
-    const answer = await exchange(side.url, sent);
+    const answer = await (sent.method === 'DNS' ? askDns(side.dnsPort, sent.path) : exchange(side.url, sent));
     if (step.until === undefined || contains(answer.body.toString('utf8'), step.until)) return answer;
     if (performance.now() > deadline) {
       throw new Error(
@@ -156,8 +165,8 @@ export function unmetExpectations({ answer, outcome }: StepResult, expected: Exp
   if (expected.outcome !== undefined && outcome !== expected.outcome) {
     missing.push(`${expected.outcome}, not ${outcome}`);
   }
-  if (expected.status !== undefined && answer.status !== expected.status) {
-    missing.push(`status ${expected.status}, not ${answer.status} (${body.slice(0, 300)})`);
+  if (expected.status !== undefined && ![expected.status].flat().includes(answer.status)) {
+    missing.push(`status ${String(expected.status)}, not ${answer.status} (${body.slice(0, 300)})`);
   }
   if (expected.body !== undefined && !contains(body, expected.body)) {
     missing.push(`body ${String(expected.body) || '(empty)'}, not ${body.slice(0, 600) || '(empty)'}`);

@@ -1,5 +1,19 @@
 import type { KnownDifferenceId } from './known-differences.ts';
 
+/** Areas that one test file runs, and one file of recordings holds. */
+export interface Suite {
+  readonly name: string;
+  readonly areas: readonly Area[];
+}
+
+/** The scenarios of one part of the API. */
+export interface Area {
+  readonly name: string;
+  readonly scenarios: readonly Scenario[];
+  /** The configuration of the agent, in addition to the common one. */
+  readonly config?: object;
+}
+
 /**
  * A scenario is a list of requests, the same for every agent. Values that differ between agents, such as ids and
  * indexes, are captured from answers and inserted into later steps as `<<name>>` or `<<name+5>>`. `<<self>>` is the
@@ -29,7 +43,8 @@ export interface DeclaredDifference {
 export interface Expected {
   /** For a blocking query: whether it is answered before its wait ends. */
   readonly outcome?: Outcome;
-  readonly status?: number;
+  /** Of several, any one. */
+  readonly status?: number | readonly number[];
   /** A text that the body contains, or a pattern. An empty string means an empty body. */
   readonly body?: string | RegExp;
   readonly headers?: Readonly<Record<string, string | RegExp | null>>;
@@ -61,7 +76,7 @@ export interface StepOptions {
   readonly stream?: true;
   /** Sends the body in chunks, without a Content-Length. */
   readonly chunked?: true;
-  /** The request may be refused. Of that refusal only the words are compared that Consul 1.8.7 has too (`acl-denied`). */
+  /** The request has a random token, which may be refused. */
   readonly mayBeDenied?: true;
   readonly differs?: DeclaredDifference | readonly DeclaredDifference[];
 }
@@ -111,6 +126,11 @@ export function put(
 
 export function del(path: string, options: StepOptions = {}): RequestStep {
   return { kind: 'request', method: 'DELETE', path, ...options };
+}
+
+/** A DNS question. Its answer has the status 200, and the response as JSON. */
+export function dig(name: string, type: string, options: StepOptions = {}): RequestStep {
+  return { kind: 'request', method: 'DNS', path: `${name} ${type}`, ...options };
 }
 
 export function request(

@@ -134,3 +134,10 @@ export function describeRealConsul(title: string, fn: () => void, since = '0'): 
     test.todo(`needs a real Consul, which cannot be had: ${binary.missing}`);
   });
 }
+
+/** As `describeRealConsul`, for what Consul has removed in the version `removedIn`. Skipped for that one and later ones. */
+export function describeOlderConsul(title: string, fn: () => void, removedIn: string): void {
+  const { test } = globalThis as unknown as { test: typeof jestTest };
+  const skip = (): void => test.todo(`skipped: needs a Consul before ${removedIn}, not ${consulVersion()}`);
+  describeRealConsul(title, consulIsAtLeast(removedIn) ? skip : fn);
+}

@@ -131,7 +131,7 @@ class Summary {
 
   toJson(datacenter: string): object {
     const count = (status: string): number =>
-      [...this.#checks.values()].filter((each) => each === status).length;
+      [...this.#checks.values()].filter((held) => held === status).length;
     return {
       Name: this.name,
       Datacenter: datacenter,

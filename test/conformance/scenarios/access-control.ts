@@ -1,6 +1,15 @@
 import { createSign, generateKeyPairSync } from 'node:crypto';
-import type { Area } from '../harness.ts';
-import { del, get, pause, put, request, scenario, type RequestStep, type StepOptions } from '../scenario.ts';
+import {
+  del,
+  get,
+  pause,
+  put,
+  request,
+  scenario,
+  type RequestStep,
+  type StepOptions,
+  type Area,
+} from '../scenario.ts';
 
 const { privateKey, publicKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
 
@@ -42,34 +51,30 @@ const nobody = '99999999-aaaa-4bbb-8ccc-222222222222';
 
 /** Hashes are of other bytes, and times of the moment. */
 export const mask = ['$.Hash', '$.CreateTime', '$.ExpirationTime'];
-const newer = { id: 'acl-newer-texts', at: ['body'] } as const;
+/** Consul keeps the identities of a token in no particular order. */
+const identities = { mask, sorted: ['$.ServiceIdentities', '$.NodeIdentities'], ignore: [] };
+/** See `acl-template-texts` in known-differences.ts. */
+export const template: StepOptions = {
+  expect: { status: 200 },
+  ignore: ['**.Schema', '**.Template', '**.Description', '$.ID', '$.Name', '$.Rules', '$.Hash'],
+};
+const reworded = (body: string | RegExp): StepOptions => ({
+  expect: { status: 500, body },
+  differs: { id: 'error-words', at: ['body'], gateway: { body } },
+});
 const links = { id: 'acl-links', at: ['header X-Consul-Index', 'body $.ModifyIndex'] } as const;
 const denied: StepOptions = {
-  expect: { status: 403, body: 'Permission denied' },
-  differs: { id: 'acl-denied', at: ['body'], gateway: { body: /^Permission denied: / } },
+  expect: { status: 403, body: /^Permission denied: / },
 };
-const refused = (body: string): StepOptions => ({ expect: { status: 500, body } });
-/** The gateway refuses in the words of a newer Consul. */
-const reworded = (body: RegExp): StepOptions => ({ expect: { status: 500, body }, differs: newer });
+export const refused = (body: string | RegExp): StepOptions => ({ expect: { status: 500, body } });
 const missing: StepOptions = {
-  expect: { status: 403, body: 'ACL not found' },
-  differs: { id: 'acl-missing', at: ['status', 'body', 'header'], gateway: { status: 404 } },
+  expect: { status: 404 },
 };
 
 /** There is nothing (any more) to delete. */
 const gone = (what: string): StepOptions => ({
-  expect: { status: 200, body: 'true' },
-  differs: {
-    id: 'acl-delete',
-    at: ['status', 'body', 'header'],
-    gateway: { status: 404, body: `Cannot find ${what} to delete` },
-  },
+  expect: { status: 404, body: `Cannot find ${what} to delete` },
 });
-
-export const since117: StepOptions = {
-  expect: { status: 404 },
-  differs: { id: 'acl-templates', at: ['status', 'body', 'header'], gateway: { status: 200 } },
-};
 
 /** The step as the holder of a captured token takes it. */
 export function by(token: string, step: RequestStep): RequestStep {
@@ -111,7 +116,7 @@ export const accessControl: Area = {
       ),
       put('/v1/acl/policy', {}, refused('Invalid Policy: no Name is set')),
       put(`/v1/acl/policy/${nobody}`, { Name: 'x' }, refused(`cannot find policy ${nobody}`)),
-      put('/v1/acl/policy', { Name: 'x', Other: 1 }, { expect: { status: 400 }, differs: newer }),
+      put('/v1/acl/policy', { Name: 'x', Other: 1 }, { expect: { status: 400 } }),
       get('/v1/acl/policy/x', refused('failed acl policy lookup: index error: UUID must be 36 characters')),
       get(`/v1/acl/policy/${nobody}`, missing),
       del('/v1/acl/policy/<<id>>', { expect: { status: 200, body: 'true' } }),
@@ -144,19 +149,19 @@ export const accessControl: Area = {
           ],
           ExpirationTTL: '1h',
         },
-        { mask, capture: { id: '$.AccessorID', secret: '$.SecretID' }, expect: { status: 200 } },
+        { ...identities, capture: { id: '$.AccessorID', secret: '$.SecretID' }, expect: { status: 200 } },
       ),
-      get('/v1/acl/token/<<id>>', { mask }),
-      by('<<secret>>', get('/v1/acl/token/self', { mask })),
+      get('/v1/acl/token/<<id>>', identities),
+      by('<<secret>>', get('/v1/acl/token/self', identities)),
       put('/v1/acl/policy/<<policy>>', { Name: 'renamed' }, { mask }),
-      get('/v1/acl/token/<<id>>', { mask, expect: { body: /"Name":"renamed"/ }, differs: links }),
-      put('/v1/acl/token/<<id>>', { Local: true }, reworded(/annot toggle local mode of /)),
+      get('/v1/acl/token/<<id>>', { ...identities, expect: { body: /"Name":"renamed"/ }, differs: links }),
+      put('/v1/acl/token/<<id>>', { Local: true }, refused(/annot toggle local mode of /)),
       put(
         '/v1/acl/token/<<id>>',
         { SecretID: nobody },
-        reworded(/Changing a token'?s SecretID is not permitted/),
+        refused(/Changing a token'?s SecretID is not permitted/),
       ),
-      put('/v1/acl/token/<<id>>/clone', { Description: 'clone' }, { mask, expect: { status: 200 } }),
+      put('/v1/acl/token/<<id>>/clone', { Description: 'clone' }, { ...identities, expect: { status: 200 } }),
       put('/v1/acl/token/<<id>>', { Description: 'changed' }, { mask, expect: { status: 200 } }),
       del('/v1/acl/policy/<<policy>>', { expect: { status: 200 } }),
       get('/v1/acl/role/<<role>>', { mask, differs: links }),
@@ -164,7 +169,6 @@ export const accessControl: Area = {
       by('<<secret>>', get('/v1/kv/a', { expect: { status: 403, body: 'ACL not found' } })),
       get('/v1/acl/token/<<id>>', {
         expect: { status: 403, body: 'ACL not found' },
-        differs: { id: 'acl-newer-texts', at: ['body', 'header'] },
       }),
       put('/v1/acl/role/<<role>>', { Name: 'role2', Description: 'd' }, { mask }),
       get('/v1/acl/role/name/ROLE2', { mask }),
@@ -177,12 +181,11 @@ export const accessControl: Area = {
       del('/v1/acl/role/<<role>>', { expect: { status: 200, body: 'true' } }),
       get('/v1/acl/role/<<role>>', {
         expect: { status: 404 },
-        differs: { id: 'acl-newer-texts', at: ['body', 'header'] },
       }),
     ),
     scenario(
       'tokens that make no sense are refused',
-      put('/v1/acl/token', { SecretID: 'x' }, refused('Invalid Token: SecretID is not a valid UUID')),
+      put('/v1/acl/token', { SecretID: 'x' }, reworded('not a valid UUID')),
       put('/v1/acl/token', { SecretID: master }, refused('Invalid Token: SecretID is already in use')),
       put('/v1/acl/token', { Policies: [{ Name: 'x' }] }, refused('No such ACL policy with name "x"')),
       put('/v1/acl/token', { Policies: [{ ID: nobody }] }, refused('No such ACL policy with ID')),
@@ -192,7 +195,7 @@ export const accessControl: Area = {
         { ServiceIdentities: [{}] },
         refused('Service identity is missing the service name'),
       ),
-      put('/v1/acl/token', { ServiceIdentities: [{ ServiceName: 'A' }] }, reworded(/has an invalid name/)),
+      put('/v1/acl/token', { ServiceIdentities: [{ ServiceName: 'A' }] }, refused(/has an invalid name/)),
       put(
         '/v1/acl/token',
         { NodeIdentities: [{ NodeName: 'n' }] },
@@ -204,9 +207,9 @@ export const accessControl: Area = {
         refused('cannot be less than 1m0s in the future (was 1s)'),
       ),
       put('/v1/acl/token', { ExpirationTTL: '-1s' }, refused("Token Expiration TTL '-1s' should be > 0")),
-      put('/v1/acl/token', { AuthMethod: 'x' }, reworded(/AuthMethod field is disallowed outside of /)),
-      put('/v1/acl/token', '', { expect: { status: 400 }, differs: newer }),
-      get('/v1/acl/tokens?policy=x&role=y', { expect: { status: 500 }, differs: newer }),
+      put('/v1/acl/token', { AuthMethod: 'x' }, refused(/AuthMethod field is disallowed outside of /)),
+      put('/v1/acl/token', '', { expect: { status: 400 } }),
+      get('/v1/acl/tokens?policy=x&role=y', { expect: { status: 500 } }),
       get(`/v1/acl/tokens?policy=${nobody}`, { expect: { status: 200, body: '[]' } }),
       put('/v1/acl/bootstrap', '', {
         expect: { status: 403, body: 'Permission denied: ACL bootstrap no longer allowed (reset index: ' },
@@ -279,7 +282,8 @@ export const accessControl: Area = {
       by('<<kept>>', put('/v1/agent/service/register', keptService, { expect: { status: 403 } })),
       // With a token that may write it, everything is published again.
       put('/v1/agent/service/register', keptService, { expect: { status: 200 } }),
-      get('/v1/health/checks/kept', { only: ['$[0].Status'], until: /"critical"/ }),
+      put('/v1/agent/check/warn/kept-check', '', { expect: { status: 200 } }),
+      get('/v1/health/checks/kept', { only: ['$[0].Status'], until: /"warning"/ }),
       put('/v1/agent/service/deregister/kept', '', { expect: { status: 200 } }),
       get('/v1/catalog/service/kept', { until: /^\[\]$/ }),
     ),
@@ -295,7 +299,7 @@ export const accessControl: Area = {
       put(
         '/v1/acl/auth-method',
         { Name: 'x', Type: 'x' },
-        refused('Invalid Auth Method: Type should be one of'),
+        reworded('Invalid Auth Method: Type should be one of'),
       ),
       put(
         '/v1/acl/auth-method',
@@ -303,7 +307,7 @@ export const accessControl: Area = {
         refused('cannot be less than'),
       ),
       get('/v1/acl/auth-method/idp'),
-      get('/v1/acl/auth-methods', { differs: { id: 'acl-listed', at: ['body'] } }),
+      get('/v1/acl/auth-methods'),
       put(
         '/v1/acl/binding-rule',
         {
@@ -317,7 +321,7 @@ export const accessControl: Area = {
       put(
         '/v1/acl/binding-rule',
         { AuthMethod: 'idp', BindType: 'x', BindName: 'x' },
-        refused('unknown BindType "x"'),
+        reworded('unknown BindType "x"'),
       ),
       put(
         '/v1/acl/binding-rule',
@@ -337,7 +341,7 @@ export const accessControl: Area = {
       request('POST', '/v1/acl/login', login({ sub: 'Eve', groups: [] }), {
         expect: { status: 403, body: 'Permission denied' },
       }),
-      request('POST', '/v1/acl/login', login({ sub: 'B b', groups: ['dev'] }), reworded(/bind name/)),
+      request('POST', '/v1/acl/login', login({ sub: 'B b', groups: ['dev'] }), refused(/bind name/)),
       request(
         'POST',
         '/v1/acl/login',
@@ -360,58 +364,6 @@ export const accessControl: Area = {
       del('/v1/acl/auth-method/idp', { expect: { status: 200, body: 'true' } }),
     ),
     scenario(
-      "tokens of Consul's first ACLs have their secret as id, and rules of their own",
-      put(
-        '/v1/acl/create',
-        { Name: 'old', Type: 'client', Rules: 'key "app" { policy = "read" }' },
-        { capture: { old: '$.ID' }, expect: { status: 200 } },
-      ),
-      // Consul gives it an accessor a moment later, which raises its index; the change after it raises both sides'.
-      by('<<old>>', get('/v1/acl/token/self', { ignore: ['$'], until: /"AccessorID":"[0-9a-f]/ })),
-      put(
-        '/v1/acl/update',
-        { ID: '<<old>>', Name: 'older', Rules: 'key "app" { policy = "read" }' },
-        { expect: { status: 200 } },
-      ),
-      put('/v1/kv/app/a', '1'),
-      by('<<old>>', get('/v1/kv/app/a?raw', { expect: { status: 200, body: '1' } })),
-      by('<<old>>', get('/v1/kv/other', denied)),
-      get('/v1/acl/info/<<old>>', { expect: { status: 200, body: 'old' } }),
-      get('/v1/acl/info/x', { expect: { status: 200, body: '[]' } }),
-      get('/v1/acl/list', { ignore: ['$'], expect: { status: 200, body: '"management"' } }),
-      put('/v1/acl/clone/<<old>>', '', { capture: { clone: '$.ID' }, expect: { status: 200 } }),
-      put('/v1/acl/update', { ID: '<<old>>', Name: 'old', Rules: '' }, { expect: { status: 200 } }),
-      put(
-        '/v1/acl/token',
-        { ServiceIdentities: [{ ServiceName: 'web' }] },
-        { mask, capture: { web: '$.SecretID', webId: '$.AccessorID' } },
-      ),
-      // It would lose its rights, or get others.
-      put(
-        '/v1/acl/update',
-        { ID: '<<web>>', Type: 'management' },
-        refused('Cannot use legacy endpoint to modify a non-legacy token'),
-      ),
-      put('/v1/acl/clone/<<web>>', '', { expect: { status: 403, body: 'Permission denied' } }),
-      get('/v1/acl/info/<<web>>', { expect: { status: 200, body: '[]' } }),
-      del('/v1/acl/token/<<webId>>', { expect: { status: 200 } }),
-      put(
-        '/v1/acl/token',
-        { Policies: [{ Name: 'global-management' }], ExpirationTTL: '1h' },
-        { mask, capture: { hour: '$.SecretID' } },
-      ),
-      // The copy would live on when this one is over.
-      put('/v1/acl/clone/<<hour>>', '', { expect: { status: 403, body: 'Permission denied' } }),
-      put('/v1/acl/update', { Name: 'old' }, { expect: { status: 400, body: 'ACL ID must be set' } }),
-      by('<<clone>>', get('/v1/kv/app/a?raw', { expect: { status: 200 } })),
-      put('/v1/acl/destroy/<<old>>', '', { expect: { status: 200, body: 'true' } }),
-      put('/v1/acl/destroy/<<clone>>', '', { expect: { status: 200, body: 'true' } }),
-      request('POST', '/v1/acl/rules/translate', '# c\nkey "" { policy = "read" } acl="write"', {
-        expect: { status: 200, body: 'key_prefix' },
-      }),
-      get('/v1/acl/rules/translate/x', refused('failed acl token lookup')),
-    ),
-    scenario(
       'a client is told what it may do',
       ...tokenWith('mixed', 'key "a" { policy = "read" } operator = "read"'),
       by(
@@ -425,19 +377,23 @@ export const accessControl: Area = {
       ),
       request('POST', '/v1/internal/acl/authorize', [{ Resource: 'x', Access: 'read' }], {
         expect: { status: 400 },
-        differs: newer,
       }),
       get('/v1/acl/policies', {
-        only: ['$[0].Name', '$[0].ID'],
+        ignore: ['$'], // The list is sorted by random ids.
         expect: { status: 200, body: 'global-management' },
       }),
       get('/v1/acl/tokens', { ignore: ['$'], expect: { status: 200, body: /Anonymous Token/ } }),
       ...[
-        get('/v1/acl/templated-policies', since117),
-        get('/v1/acl/templated-policy/name/builtin/dns', since117),
-        request('POST', '/v1/acl/templated-policy/preview/builtin/service', { Name: 'web' }, since117),
+        get('/v1/acl/templated-policies', template),
+        get('/v1/acl/templated-policy/name/builtin/dns', template),
+        request('POST', '/v1/acl/templated-policy/preview/builtin/service', { Name: 'web' }, template),
       ],
-      get('/v1/acl/replication', { expect: { status: 200 } }),
+      get('/v1/acl/list', {
+        ignore: ['$'],
+        expect: { status: 404 },
+        differs: { id: 'legacy-acl', at: ['status', 'header'], gateway: { status: 200 } },
+      }),
+      get('/v1/acl/replication', { expect: { status: 200 }, ignore: ['$.LastErrorMessage'] }),
       put('/v1/agent/token/x', { Token: '' }, { expect: { status: 404, body: 'Token "x" is unknown' } }),
       put('/v1/agent/token/agent', { Token: master }, { expect: { status: 200 } }),
     ),

@@ -1,6 +1,5 @@
-import type { Area } from '../harness.ts';
-import { del, get, put, request, scenario } from '../scenario.ts';
-import { accessControl, authMethod, by, login, mask, since117, tokenWith } from './access-control.ts';
+import { del, get, put, request, scenario, type Area } from '../scenario.ts';
+import { accessControl, authMethod, by, login, mask, template, tokenWith } from './access-control.ts';
 
 export const accessLimits: Area = {
   ...accessControl,
@@ -26,11 +25,7 @@ export const accessLimits: Area = {
     scenario(
       'a POST that writes nothing takes only the right to read',
       ...tokenWith('auditor', 'acl = "read"'),
-      by(
-        '<<auditor>>',
-        request('POST', '/v1/acl/rules/translate', 'operator = "read"', { expect: { status: 200 } }),
-      ),
-      by('<<auditor>>', request('POST', '/v1/acl/templated-policy/preview/builtin/dns', {}, since117)),
+      by('<<auditor>>', request('POST', '/v1/acl/templated-policy/preview/builtin/dns', {}, template)),
     ),
     scenario(
       'the index of an unknown service is the same for all tokens',

@@ -1,29 +1,18 @@
-import type { Area } from '../harness.ts';
-import { get, put, request, scenario, blocksUntilChange } from '../scenario.ts';
+import { get, put, request, scenario, blocksUntilChange, type Area } from '../scenario.ts';
 
 const register = (body: object | string, options = {}): ReturnType<typeof put> =>
   put('/v1/agent/check/register', body, options);
 const deregister = (id: string, options = {}): ReturnType<typeof put> =>
   put(`/v1/agent/check/deregister/${id}`, undefined, options);
 const unknownCheck = {
-  expect: { status: 500, body: 'CheckID "nope" does not have associated TTL' },
-  differs: {
-    id: 'agent-unknown-id',
-    at: ['status', 'body'],
-    gateway: {
-      status: 404,
-      body: 'Unknown check ID "nope". Ensure that the check ID is passed, not the check name.',
-    },
+  expect: {
+    status: 404,
+    body: 'Unknown check ID "nope". Ensure that the check ID is passed, not the check name.',
   },
 } as const;
 
 const unknownDeregistered = {
-  expect: { status: 200, body: '' },
-  differs: {
-    id: 'agent-unknown-id',
-    at: ['status', 'body', 'header'],
-    gateway: { status: 404, body: /^Unknown check ID/ },
-  },
+  expect: { status: 404, body: /^Unknown check ID/ },
 } as const;
 
 export const agentChecks: Area = {
@@ -68,8 +57,7 @@ export const agentChecks: Area = {
       register(
         { Name: 'orphan', TTL: '60s', ServiceID: 'nope' },
         {
-          expect: { status: 500, body: 'ServiceID "nope" does not exist' },
-          differs: { id: 'agent-unknown-id', at: ['status'], gateway: { status: 404 } },
+          expect: { status: 404, body: 'ServiceID "nope" does not exist' },
         },
       ),
       put('/v1/agent/service/deregister/svc'),
@@ -89,7 +77,12 @@ export const agentChecks: Area = {
       ),
       register(
         { Name: 'x', HTTP: 'http://x' },
-        { expect: { status: 400, body: 'Interval must be > 0 for Script, HTTP, or TCP checks' } },
+        {
+          expect: {
+            status: 400,
+            body: 'Interval must be > 0 for Script, HTTP, H2PING, TCP, UDP or OSService checks',
+          },
+        },
       ),
       register(
         { Name: 'x', HTTP: 'http://x', Interval: '10s', TTL: '10s' },
@@ -127,20 +120,10 @@ export const agentChecks: Area = {
       put('/v1/agent/check/update/nope', { Status: 'passing' }, unknownCheck),
       deregister('nope', unknownDeregistered),
       put('/v1/agent/check/pass/', undefined, {
-        expect: { status: 500, body: 'CheckID "" does not have' },
-        differs: {
-          id: 'agent-unknown-id',
-          at: ['status', 'body'],
-          gateway: { status: 404, body: 'Unknown check ID ""' },
-        },
+        expect: { status: 404, body: 'Unknown check ID ""' },
       }),
       put('/v1/agent/check/deregister/', undefined, {
-        expect: { status: 500, body: 'CheckID missing' },
-        differs: {
-          id: 'agent-unknown-id',
-          at: ['status', 'body'],
-          gateway: { status: 404, body: 'Unknown check ID ""' },
-        },
+        expect: { status: 404, body: 'Unknown check ID ""' },
       }),
     ),
     scenario(

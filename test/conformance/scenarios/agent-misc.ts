@@ -1,5 +1,4 @@
-import type { Area } from '../harness.ts';
-import { get, pause, put, request, scenario, blocksUntilChange } from '../scenario.ts';
+import { get, pause, put, request, scenario, blocksUntilChange, type Area } from '../scenario.ts';
 
 export const agentMisc: Area = {
   name: 'Agent',
@@ -10,10 +9,8 @@ export const agentMisc: Area = {
         expect: { status: 200 },
         // Both programs have versions, debug data and statistics of their own, and the vector of a coordinate is
         // random.
-        mask: ['$.Config.Version', '$.Config.Revision', '$.Member.Tags.*', '$.Meta.*'],
+        mask: ['$.Config.Version', '$.Config.Revision', '$.Config.BuildDate', '$.Member.Tags.*', '$.Meta.*'],
         ignore: [
-          // Newer than 1.8.7.
-          '$.Config.PrimaryDatacenter',
           '$.DebugConfig',
           '$.Stats',
           '$.Coord',
@@ -57,6 +54,8 @@ export const agentMisc: Area = {
     scenario(
       'metrics have a JSON form and a Prometheus form',
       get('/v1/agent/metrics', {
+        // Consul cannot render its metrics while a gauge is still NaN.
+        until: '"Gauges"',
         // Both programs have metrics of their own.
         ignore: ['$.Gauges', '$.Counters', '$.Samples', '$.Points', '$.Timestamp'],
         expect: { status: 200 },
@@ -87,12 +86,7 @@ export const agentMisc: Area = {
     scenario(
       'the log is sent as a stream',
       get('/v1/agent/monitor?loglevel=nope', {
-        expect: { status: 400, body: 'Bad request: Unknown log level: nope' },
-        differs: {
-          id: 'bad-request-prefix',
-          at: ['body'],
-          gateway: { status: 400, body: /^Unknown log level: nope$/ },
-        },
+        expect: { status: 400, body: /^Unknown log level: nope$/ },
       }),
       ...['loglevel=debug', 'loglevel=trace&logjson'].map((level) => ({
         ...blocksUntilChange(`/v1/agent/monitor?${level}`, [
@@ -141,15 +135,10 @@ export const agentMisc: Area = {
       request('POST', '/v1/agent/reload', '', { expect: { status: 405 } }),
       get('/v1/agent/nope', {
         expect: { status: 404 },
-        differs: { id: 'unknown-path', at: ['body', 'header'], gateway: { status: 404 } },
       }),
       get('/v1/agent/version', {
-        expect: { status: 404 },
-        differs: {
-          id: 'newer-endpoints',
-          at: ['status', 'body', 'header'],
-          gateway: { status: 200, body: '"HumanVersion"' },
-        },
+        mask: ['$.SHA', '$.BuildDate'],
+        expect: { status: 200, body: '"HumanVersion"' },
       }),
     ),
   ],

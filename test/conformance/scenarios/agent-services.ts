@@ -1,17 +1,11 @@
-import type { Area } from '../harness.ts';
-import { get, put, request, scenario, blocksUntilChange } from '../scenario.ts';
+import { get, put, request, scenario, blocksUntilChange, type Area } from '../scenario.ts';
 
 const register = (body: object | string, options = {}): ReturnType<typeof put> =>
   put('/v1/agent/service/register', body, options);
 const deregister = (id: string, options = {}): ReturnType<typeof put> =>
   put(`/v1/agent/service/deregister/${id}`, undefined, options);
 const unknownService = {
-  expect: { status: 404 },
-  differs: {
-    id: 'agent-unknown-id',
-    at: ['body'],
-    gateway: { status: 404, body: /^Unknown service ID "nope"/ },
-  },
+  expect: { status: 404, body: /^Unknown service ID "nope"/ },
 } as const;
 
 export const agentServices: Area = {
@@ -145,7 +139,7 @@ export const agentServices: Area = {
         {
           expect: {
             status: 400,
-            body: 'Invalid check: Interval must be > 0 for Script, HTTP, or TCP checks',
+            body: 'Invalid check: Interval must be > 0 for Script, HTTP, H2PING, TCP, UDP or OSService checks',
           },
         },
       ),
@@ -188,12 +182,7 @@ export const agentServices: Area = {
       register('{', { expect: { status: 400, body: 'Request decode failed: unexpected EOF' } }),
       register('', { expect: { status: 400, body: 'Request decode failed: EOF' } }),
       register('[]', {
-        expect: { status: 400 },
-        differs: {
-          id: 'decode-error-words',
-          at: ['body'],
-          gateway: { status: 400, body: /^Request decode failed: / },
-        },
+        expect: { status: 400, body: /^Request decode failed: / },
       }),
       register({ Name: 1 }, { expect: { status: 400 } }),
       register({ Name: 'x', Port: '80' }, { expect: { status: 400 } }),
@@ -225,20 +214,10 @@ export const agentServices: Area = {
       get('/v1/agent/service/nope', { expect: { status: 404, body: 'unknown service ID: nope' } }),
       get('/v1/agent/service/', {}),
       put('/v1/agent/service/deregister/', undefined, {
-        expect: { status: 500, body: 'ServiceID missing' },
-        differs: {
-          id: 'agent-unknown-id',
-          at: ['status', 'body'],
-          gateway: { status: 404, body: 'Unknown service ID ""' },
-        },
+        expect: { status: 404, body: 'Unknown service ID ""' },
       }),
       deregister('nope', {
-        expect: { status: 200, body: '' },
-        differs: {
-          id: 'agent-unknown-id',
-          at: ['status', 'body', 'header'],
-          gateway: { status: 404, body: /^Unknown service ID "nope"/ },
-        },
+        expect: { status: 404, body: /^Unknown service ID "nope"/ },
       }),
       put('/v1/agent/service/maintenance/nope?enable=true', undefined, unknownService),
       put('/v1/agent/service/maintenance/?enable=true', undefined, {
@@ -308,20 +287,10 @@ export const agentServices: Area = {
       get('/v1/agent/health/service/id/nope?format=text', { expect: { status: 404 } }),
       get('/v1/agent/health/service/name/nope?format=text', { expect: { status: 404 } }),
       get('/v1/agent/health/service/id/', {
-        expect: { status: 500, body: 'Bad request: Missing serviceID' },
-        differs: {
-          id: 'bad-request-prefix',
-          at: ['body'],
-          gateway: { body: /^Missing serviceID$/ },
-        },
+        expect: { status: 500, body: /^Missing serviceID$/ },
       }),
       get('/v1/agent/health/service/name/', {
-        expect: { status: 500, body: 'Bad request: Missing service Name' },
-        differs: {
-          id: 'bad-request-prefix',
-          at: ['body'],
-          gateway: { body: /^Missing service Name$/ },
-        },
+        expect: { status: 500, body: /^Missing service Name$/ },
       }),
       get('/v1/agent/health/service/name/hs?format=xml', { sorted: ['$'] }),
       deregister('hs1'),

@@ -1,16 +1,11 @@
-import type { Area } from '../harness.ts';
-import { get, put, request, scenario } from '../scenario.ts';
+import { get, put, request, scenario, type Area } from '../scenario.ts';
 
 const register = (body: object | string, options = {}): ReturnType<typeof put> =>
   put('/v1/catalog/register', body, options);
 const deregister = (body: object | string, options = {}): ReturnType<typeof put> =>
   put('/v1/catalog/deregister', body, options);
 
-const decodeError = {
-  id: 'decode-error-words',
-  at: ['body'],
-  gateway: { status: 400, body: /^Request decode failed: / },
-} as const;
+const reworded = { id: 'error-words', at: ['body'], gateway: { status: 500 } } as const;
 
 export const catalogErrors: Area = {
   name: 'Catalog errors',
@@ -26,10 +21,15 @@ export const catalogErrors: Area = {
       register({ Node: 'e1', SkipNodeUpdate: true }),
       register(
         { Node: 'e1', Address: '10.0.0.1', Service: { ID: 'x' } },
-        { expect: { status: 500, body: 'Must provide service name with ID' } },
+        {
+          expect: {
+            status: 500,
+            body: 'Must provide service name (Service.Service) when service ID is provided',
+          },
+        },
       ),
       register({ Node: 'e1', Address: '10.0.0.1', Service: {} }),
-      register({ Node: 'e1', Address: '10.0.0.1', Check: {} }),
+      register({ Node: 'e1', Address: '10.0.0.1', Check: {} }, { differs: reworded }),
       register(
         { Node: 'e1', Address: '10.0.0.1', ID: 'short' },
         { expect: { status: 500, body: 'Bad node ID: uuid string is wrong length' } },
@@ -54,8 +54,8 @@ export const catalogErrors: Area = {
           Check: { Node: 'ext', CheckID: 'c', Name: 'c', ServiceID: 'none' },
         },
         {
-          // The second text is that with ACLs.
-          expect: { status: 500, body: /Missing service registration|Unknown service 'none'/ },
+          expect: { status: 500, body: "Unknown service ID 'none' for check ID 'c'" },
+          differs: reworded,
         },
       ),
       register(
@@ -89,7 +89,6 @@ export const catalogErrors: Area = {
       register('[]', { expect: { status: 400, body: 'Request decode failed: ' } }),
       register('{"Node":1}', {
         expect: { status: 400, body: 'Request decode failed: ' },
-        differs: decodeError,
       }),
       register('{"Node":"a",}', { expect: { status: 400, body: 'Request decode failed: ' } }),
       register('{"Node":"a" "b"}', { expect: { status: 400, body: 'Request decode failed: ' } }),
@@ -97,11 +96,11 @@ export const catalogErrors: Area = {
       register('null', { expect: { status: 500 } }),
       register(
         { Node: 'e2', Address: '10.0.0.2', Service: { Service: 's', Port: 'x' } },
-        { expect: { status: 400 }, differs: decodeError },
+        { expect: { status: 400 } },
       ),
       register(
         { Node: 'e2', Address: '10.0.0.2', Service: { Service: 's', Tags: 't' } },
-        { expect: { status: 400 }, differs: decodeError },
+        { expect: { status: 400 } },
       ),
       deregister('{', { expect: { status: 400, body: 'Request decode failed: unexpected EOF' } }),
       deregister('', { expect: { status: 400, body: 'Request decode failed: EOF' } }),

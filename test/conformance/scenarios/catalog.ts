@@ -1,5 +1,4 @@
-import type { Area } from '../harness.ts';
-import { get, put, scenario, blocksUntilTimeout, blocksUntilChange } from '../scenario.ts';
+import { get, put, scenario, blocksUntilTimeout, blocksUntilChange, type Area } from '../scenario.ts';
 
 const register = (body: object, options = {}): ReturnType<typeof put> =>
   put('/v1/catalog/register', body, options);
@@ -316,13 +315,8 @@ export const catalog: Area = {
         deregister({ Node: 'w5', ServiceID: 'five' }),
       ]),
       get('/v1/catalog/node/w5', { capture: fromHeader }),
-      blocksUntilTimeout('/v1/catalog/node/w5?index=<<index>>', [deregister({ Node: 'w5' })], {
-        expect: { body: 'null' },
-        differs: {
-          id: 'node-gone-watch',
-          at: ['outcome', 'header X-Consul-Index'],
-          gateway: { outcome: 'answered', body: 'null' },
-        },
+      blocksUntilChange('/v1/catalog/node/w5?index=<<index>>', [deregister({ Node: 'w5' })], {
+        expect: { outcome: 'answered', body: 'null' },
       }),
     ),
     scenario(

@@ -1,5 +1,4 @@
-import type { Area } from '../harness.ts';
-import { get, put, scenario } from '../scenario.ts';
+import { get, put, scenario, type Area } from '../scenario.ts';
 
 const at = (x: number): object => ({
   Vec: [x, 0, 0, 0, 0, 0, 0, 0],

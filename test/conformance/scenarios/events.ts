@@ -1,5 +1,4 @@
-import type { Area } from '../harness.ts';
-import { get, put, request, scenario } from '../scenario.ts';
+import { get, put, request, scenario, type Area } from '../scenario.ts';
 
 // The index of the list is computed from the id of the last event.
 const hashedIndex = true;

@@ -1,5 +1,4 @@
-import type { Area } from '../harness.ts';
-import { get, put, scenario } from '../scenario.ts';
+import { get, put, scenario, type Area } from '../scenario.ts';
 
 const filtered = (path: string, expression: string, options = {}): ReturnType<typeof get> =>
   get(`${path}${path.includes('?') ? '&' : '?'}filter=${encodeURIComponent(expression)}`, options);
@@ -168,14 +167,10 @@ export const filter: Area = {
       ),
     ),
     scenario(
-      'the list of services can be filtered in newer versions only',
+      'the list of services can be filtered',
       ...prepare,
       filtered('/v1/catalog/services', 'ServiceName == flt', {
-        differs: {
-          id: 'filter-catalog-services',
-          at: ['body'],
-          gateway: { body: /^\{"flt":\["[ab]","[ab]"\]\}$/ },
-        },
+        expect: { body: /^\{"flt":\["[ab]","[ab]"\]\}$/ },
         sorted: ['$.*'],
       }),
     ),

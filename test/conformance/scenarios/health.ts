@@ -1,5 +1,12 @@
-import type { Area } from '../harness.ts';
-import { get, put, request, scenario, blocksUntilTimeout, blocksUntilChange } from '../scenario.ts';
+import {
+  get,
+  put,
+  request,
+  scenario,
+  blocksUntilTimeout,
+  blocksUntilChange,
+  type Area,
+} from '../scenario.ts';
 
 const register = (body: object): ReturnType<typeof put> => put('/v1/catalog/register', body);
 const deregister = (body: object): ReturnType<typeof put> => put('/v1/catalog/deregister', body);
@@ -103,7 +110,7 @@ export const health: Area = {
       get('/v1/health/connect/app', { expect: { status: 200, body: '[]' } }),
       get('/v1/health/ingress/app'),
       get('/v1/catalog/connect/app', { expect: { status: 200, body: '[]' } }),
-      get('/v1/catalog/gateway-services/app', { expect: { status: 200, body: 'null' } }),
+      get('/v1/catalog/gateway-services/app', { expect: { status: 200, body: '[]' } }),
     ),
     scenario(
       'a blocking query for the health of a service is answered by changed checks of the service and its nodes',
@@ -190,7 +197,7 @@ export const health: Area = {
       deregister({ Node: 'l1' }),
     ),
     scenario(
-      'registering a service again on another port answers blocking queries for checks',
+      'registering a service again on another port answers blocking queries for checks at a gateway',
       ...[
         ['/v1/health/state/any', 1],
         ['/v1/health/state/passing', 2],
@@ -199,7 +206,14 @@ export const health: Area = {
       ].flatMap(([path, port]) => [
         moving(Number(port)),
         get(String(path), { capture: fromHeader, ignore: ['$'] }), // The answer contains entries of other scenarios.
-        blocksUntilChange(`${path}?index=<<index>>`, [moving(Number(port) + 10)], { ignore: ['$'] }), // As above.
+        blocksUntilTimeout(`${path}?index=<<index>>`, [moving(Number(port) + 10)], {
+          ignore: ['$'], // As above.
+          differs: {
+            id: 'checks-wake',
+            at: ['outcome', 'header X-Consul-Index'],
+            gateway: { outcome: 'answered' },
+          },
+        }),
       ]),
     ),
     scenario(

@@ -1,5 +1,4 @@
-import type { Area } from '../harness.ts';
-import { get, request, scenario } from '../scenario.ts';
+import { get, request, scenario, type Area } from '../scenario.ts';
 
 const first = 'aJbSqcumUFUUMnVnY//Ly4EDgz1PUBDJda+Rsx3Qcwg=';
 const second = 'ITmsGSupwZafGZkS34G6+0c5QZBKtKj/gSgdzl/lg6I=';

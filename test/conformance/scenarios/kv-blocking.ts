@@ -1,5 +1,4 @@
-import type { Area } from '../harness.ts';
-import { del, get, put, scenario, blocksUntilTimeout, blocksUntilChange } from '../scenario.ts';
+import { del, get, put, scenario, blocksUntilTimeout, blocksUntilChange, type Area } from '../scenario.ts';
 
 const fromHeader = { index: 'header X-Consul-Index' };
 
@@ -99,15 +98,10 @@ export const kvBlocking: Area = {
       blocksUntilTimeout('/v1/kv/never/a?index=<<index>>', [], { expect: { status: 404, body: '' } }),
     ),
     scenario(
-      'only Consul answers a query for a missing key after a write elsewhere',
+      'a query for a missing key goes on waiting after a write elsewhere',
       get('/v1/kv/absent/a', { capture: fromHeader }),
       blocksUntilTimeout('/v1/kv/absent/a?index=<<index>>', [put('/v1/kv/present/a', '1')], {
-        expect: { outcome: 'answered', status: 404, body: '' },
-        differs: {
-          id: 'missing-key-watch',
-          at: ['outcome', 'header X-Consul-Index'],
-          gateway: { outcome: 'timed out', status: 404 },
-        },
+        expect: { outcome: 'timed out', status: 404 },
       }),
     ),
     scenario(

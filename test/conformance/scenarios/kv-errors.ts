@@ -1,5 +1,4 @@
-import type { Area } from '../harness.ts';
-import { del, get, put, request, scenario } from '../scenario.ts';
+import { del, get, put, request, scenario, type Area } from '../scenario.ts';
 
 const valueBytesMax = 524_288;
 
@@ -70,7 +69,7 @@ export const kvErrors: Area = {
       'acquire and release need a session',
       put('/v1/kv/e/d?acquire=', 'x', { expect: { status: 500, body: 'missing session' } }),
       put('/v1/kv/e/d?acquire=short', 'x', {
-        expect: { status: 500, body: 'failed session lookup: index error: UUID must be 36 characters' },
+        expect: { status: 500, body: 'invalid session "short"' },
       }),
       put('/v1/kv/e/d?acquire=11111111-2222-3333-4444-555555555555', 'x', {
         expect: { status: 500, body: 'invalid session "11111111-2222-3333-4444-555555555555"' },

@@ -1,5 +1,4 @@
-import type { Area } from '../harness.ts';
-import { del, get, put, request, scenario } from '../scenario.ts';
+import { del, get, put, request, scenario, type Area } from '../scenario.ts';
 
 const badEscape = {
   id: 'bad-escapes',
@@ -7,43 +6,52 @@ const badEscape = {
   gateway: { status: 400, body: 'Invalid URL path' },
 } as const;
 
+/** Which of them depends on the version of Go that Consul was built with. */
+const moved = [301, 307];
+
+/** Consul takes the segments as a part of the key. */
+const escaped = {
+  differs: { id: 'escaped-segments', at: ['status', 'header', 'body'], gateway: { status: 301 } },
+} as const;
+
 export const kvPaths: Area = {
   name: 'KV paths',
   scenarios: [
     scenario(
       'a path with empty or dot segments is redirected to its clean form, for every method',
-      put('/v1/kv//a', 'x', { expect: { status: 301, headers: { Location: '/v1/kv/a' } } }),
-      put('/v1/kv/p//a', 'x', { expect: { status: 301 } }),
-      put('/v1/kv/p/%2F%2Fa', 'x', { expect: { status: 301 } }),
-      put('/v1/kv/%2Flead', 'x', { expect: { status: 301 } }),
-      put('/v1/kv/p/../q', 'x', { expect: { status: 301, headers: { Location: '/v1/kv/q' } } }),
-      put('/v1/kv/p/./q', 'x', { expect: { status: 301 } }),
-      put('/v1/kv/p/..', 'x', { expect: { status: 301, headers: { Location: /^\/v1\/kv\/$/ } } }),
-      ...['..', '.', 'a/.', 'a/./', 'a/../', 'a/../.', 'a/b/..', '%2F..', 'a%2F..', 'a%2F.', 'a/%2e'].map(
-        (path) => get(`/v1/kv/${path}`, { expect: { status: 301 } }),
+      put('/v1/kv//a', 'x', { expect: { status: moved, headers: { Location: '/v1/kv/a' } } }),
+      put('/v1/kv/p//a', 'x', { expect: { status: moved } }),
+      put('/v1/kv/p/../q', 'x', { expect: { status: moved, headers: { Location: '/v1/kv/q' } } }),
+      put('/v1/kv/p/./q', 'x', { expect: { status: moved } }),
+      put('/v1/kv/p/..', 'x', { expect: { status: moved, headers: { Location: /^\/v1\/kv\/$/ } } }),
+      ...['..', '.', 'a/.', 'a/./', 'a/../', 'a/../.', 'a/b/..'].map((path) =>
+        get(`/v1/kv/${path}`, { expect: { status: moved } }),
       ),
       get('/v1/kv/a/..?x=1', { expect: { headers: { Location: /^\/v1\/kv\/\?x=1$/ } } }),
-      get('/v1/..', { expect: { status: 301 } }),
-      get('//', { expect: { status: 301 } }),
+      get('/v1/..', { expect: { status: moved } }),
+      get('//', { expect: { status: moved } }),
       get('/v1/k%76?q=1', { expect: { headers: { Location: /^\/v1\/kv\/\?q=1$/ } } }),
       get("/v1/kv//a'b!(c)*~;,:@&=+$", { expect: { body: '%27b%21%28c%29%2A' } }),
-      get('/v1/kv//%5B%5D%7B%7D%7C%5C%5E%60%22%3C%3E%23%3F%25', { expect: { status: 301 } }),
+      get('/v1/kv//%5B%5D%7B%7D%7C%5C%5E%60%22%3C%3E%23%3F%25', { expect: { status: moved } }),
       get(`/v1/kv//a?x='"<>&y`, { expect: { body: '?x=&#39;&#34;&lt;&gt;&amp;y">' } }),
-      request('OPTIONS', '/v1/kv//a', undefined, { expect: { status: 301 } }),
-      get('/v1/kv//a', { expect: { status: 301 } }),
-      get('/v1/kv//a?raw&x=%20y', { expect: { status: 301 } }),
-      get('/v1/kv/p%2F%2E%2E%2Fq', { expect: { status: 301 } }),
-      get('/v1/kv/p%2F..%2Fq?keys', { expect: { status: 301 } }),
-      get('/v1/kv/p/%2e%2e/q'),
-      get('/v1/kv//a%20b%3Fc%23d', { expect: { status: 301 } }),
-      get('/v1/kv//%C3%A9', { expect: { status: 301 } }),
-      del('/v1/kv/p//a', { expect: { status: 301 } }),
-      get('//v1/kv/a', { expect: { status: 301 } }),
-      get('/v1//kv/a', { expect: { status: 301 } }),
-      get('/v1/../v1/kv/a', { expect: { status: 301 } }),
-      get('/v1/kv', { expect: { status: 301, headers: { Location: '/v1/kv/' } } }),
-      get('/v1/kv?keys', { expect: { status: 301 } }),
-      put('/v1/kv', 'x', { expect: { status: 301 } }),
+      request('OPTIONS', '/v1/kv//a', undefined, { expect: { status: moved } }),
+      get('/v1/kv//a', { expect: { status: moved } }),
+      get('/v1/kv//a?raw&x=%20y', { expect: { status: moved } }),
+      get('/v1/kv//a%20b%3Fc%23d', { expect: { status: moved } }),
+      get('/v1/kv//%C3%A9', { expect: { status: moved } }),
+      del('/v1/kv/p//a', { expect: { status: moved } }),
+      get('//v1/kv/a', { expect: { status: moved } }),
+      get('/v1//kv/a', { expect: { status: moved } }),
+      get('/v1/../v1/kv/a', { expect: { status: moved } }),
+      get('/v1/kv', { expect: { status: moved, headers: { Location: '/v1/kv/' } } }),
+      get('/v1/kv?keys', { expect: { status: moved } }),
+      put('/v1/kv', 'x', { expect: { status: moved } }),
+    ),
+    scenario(
+      'empty and dot segments are redirected even if they are escaped',
+      ...['%2F..', 'a%2F..', 'a%2F.', 'a/%2e', 'p/%2F%2Fa', '%2Flead', 'p%2F..%2Fq?keys', 'p/%2e%2e/q'].map(
+        (path) => get(`/v1/kv/${path}`, escaped),
+      ),
     ),
     scenario(
       'an escaped slash counts as a slash',

@@ -1,5 +1,4 @@
-import type { Area } from '../harness.ts';
-import { del, get, put, scenario } from '../scenario.ts';
+import { del, get, put, scenario, type Area } from '../scenario.ts';
 
 // These flags are above 2^53, too large for a JavaScript number. The first marks Consul's own locks.
 const lockFlag = '3304740253564472344';

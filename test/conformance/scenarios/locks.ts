@@ -1,5 +1,4 @@
-import type { Area } from '../harness.ts';
-import { del, get, pause, put, scenario, blocksUntilChange } from '../scenario.ts';
+import { del, get, pause, put, scenario, blocksUntilChange, type Area } from '../scenario.ts';
 
 const session = (name: string, more: object = {}): ReturnType<typeof put> =>
   put('/v1/session/create', { Name: name, LockDelay: '0s', ...more }, { capture: { [name]: '$.ID' } });

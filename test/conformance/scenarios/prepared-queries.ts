@@ -1,4 +1,3 @@
-import type { Area } from '../harness.ts';
 import {
   blocksUntilChange,
   del,
@@ -8,6 +7,7 @@ import {
   scenario,
   type RequestStep,
   type StepOptions,
+  type Area,
 } from '../scenario.ts';
 
 const create = (body: object | string, options: StepOptions = {}): RequestStep =>
@@ -123,7 +123,7 @@ export const preparedQueries: Area = {
       refused({ Name: 'a', Service: { Service: 'x', NodeMeta: { 'a b': 'c' } } }, 'Key contains invalid'),
       refused({ Name: 'a', Service: { Service: 'x' }, DNS: { TTL: 'x' } }, "Bad DNS TTL 'x'"),
       refused({ Name: 'a', Service: { Service: 'x' }, DNS: { TTL: '-1s' } }, "DNS TTL '-1000000000'"),
-      refused({ Name: 'a', Session: 'x', Service: { Service: 'x' } }, 'invalid session: index error'),
+      refused({ Name: 'a', Session: 'x', Service: { Service: 'x' } }, 'invalid session "x"'),
       refused(
         { Name: 'a', Session: '11111111-2222-3333-4444-555555555555', Service: { Service: 'x' } },
         'invalid session "11111111-2222-3333-4444-555555555555"',
@@ -135,8 +135,7 @@ export const preparedQueries: Area = {
         '/v1/query',
         { Name: 1 },
         {
-          expect: { status: 400, body: 'Request decode failed: json: cannot unmarshal' },
-          differs: { id: 'decode-error-words', at: ['body'], gateway: { status: 400 } },
+          expect: { status: 400 },
         },
       ),
     ),

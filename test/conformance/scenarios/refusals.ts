@@ -1,5 +1,4 @@
-import type { Area } from '../harness.ts';
-import { del, get, put, request, scenario } from '../scenario.ts';
+import { del, get, put, request, scenario, type Area } from '../scenario.ts';
 
 const aclOff = { expect: { status: 401, body: 'ACL support disabled' } };
 
@@ -50,7 +49,9 @@ export const refusals: Area = {
           gateway: { status: 500, body: 'Connect must be enabled' },
         },
       }),
-      get('/v1/connect/intentions'),
+      get('/v1/connect/intentions', {
+        differs: { id: 'no-intentions', at: ['status', 'header', 'body'], gateway: { body: '[]' } },
+      }),
       get('/v1/discovery-chain/x'),
       get('/v1/catalog/connect/x', { expect: { status: 200, body: '[]' } }),
     ),
@@ -63,15 +64,14 @@ export const refusals: Area = {
       get('/v1/config/nope'),
     ),
     scenario(
-      'endpoints that are not built, and those of newer versions',
+      'there are no peers and no federation',
       get('/v1/federation-states', {
-        differs: { id: 'unknown-path', at: ['body', 'header'], gateway: { status: 404 } },
+        expect: { status: 404 },
       }),
       get('/v1/peerings', {
-        expect: { status: 404 },
-        differs: { id: 'unknown-path', at: ['status', 'body', 'header'] },
+        expect: { status: 200 },
       }),
-      get('/ui/', { differs: { id: 'unknown-path', at: ['body', 'header'], gateway: { status: 404 } } }),
+      get('/ui/', { expect: { status: 404 } }),
     ),
   ],
 };

@@ -1,5 +1,4 @@
-import type { Area } from '../harness.ts';
-import { get, put, scenario, blocksUntilTimeout, blocksUntilChange } from '../scenario.ts';
+import { get, put, scenario, blocksUntilTimeout, blocksUntilChange, type Area } from '../scenario.ts';
 
 const create = (body: object | undefined, options = {}): ReturnType<typeof put> =>
   put('/v1/session/create', body, { capture: { id: '$.ID' }, ...options });

@@ -1,10 +1,4 @@
-import type { Area } from '../harness.ts';
-import { del, get, put, request, scenario } from '../scenario.ts';
-
-const newer = {
-  expect: { status: 404 },
-  differs: { id: 'newer-endpoints', at: ['status', 'body', 'header'], gateway: { status: 200 } },
-} as const;
+import { del, get, put, request, scenario, type Area } from '../scenario.ts';
 
 export const statusOperator: Area = {
   name: 'Status and operator',
@@ -19,12 +13,14 @@ export const statusOperator: Area = {
       put('/v1/status/peers', '', { expect: { status: 405 } }),
       get('/v1/status/nope', {
         expect: { status: 404 },
-        differs: { id: 'unknown-path', at: ['body', 'header'], gateway: { status: 404 } },
       }),
     ),
     scenario(
       'the Raft configuration has one server, the leader',
-      get('/v1/operator/raft/configuration', { mask: ['$.Index'], expect: { body: '"Leader":true' } }),
+      get('/v1/operator/raft/configuration', {
+        mask: ['$.Index', '$.Servers[*].LastIndex'],
+        expect: { body: '"Leader":true' },
+      }),
       put('/v1/operator/raft/configuration', '', { expect: { status: 405 } }),
     ),
     scenario(
@@ -54,9 +50,12 @@ export const statusOperator: Area = {
       ),
     ),
     scenario(
-      'the autopilot state and the usage, which newer versions have',
-      get('/v1/operator/autopilot/state', newer),
-      get('/v1/operator/usage', newer),
+      'the autopilot state and the usage are shown',
+      get('/v1/operator/autopilot/state', {
+        only: ['$.Healthy', '$.FailureTolerance', '$.Leader', '$.Voters'],
+        until: '"Healthy":true',
+      }),
+      get('/v1/operator/usage', { expect: { status: 200 } }),
     ),
     scenario(
       'a snapshot is an archive, and anything else is not restored',

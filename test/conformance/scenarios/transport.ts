@@ -1,5 +1,4 @@
-import type { Area } from '../harness.ts';
-import { del, get, put, request, scenario } from '../scenario.ts';
+import { del, get, put, request, scenario, type Area } from '../scenario.ts';
 
 const options = (path: string): ReturnType<typeof request> =>
   request('OPTIONS', path, undefined, { expect: { status: 200, body: '' } });
@@ -45,8 +44,8 @@ export const transport: Area = {
       get('/v1/kv/missing', { expect: { status: 404, headers: { 'X-Custom': 'yes' } } }),
       get('/v1/kv/', { expect: { status: 400, headers: { 'X-Custom': 'yes' } } }),
       request('POST', '/v1/kv/a', '', { expect: { status: 405, headers: { 'X-Custom': 'yes' } } }),
-      get('/v1/nope', { differs: { id: 'unknown-path', at: ['body', 'header'], gateway: { status: 404 } } }),
-      get('/v1/kv//a', { expect: { status: 301 } }),
+      get('/v1/nope', { expect: { status: 404 } }),
+      get('/v1/kv//a', { expect: { status: [301, 307] } }),
     ),
     scenario(
       'a blocked endpoint is refused',
@@ -58,22 +57,12 @@ export const transport: Area = {
       'unknown paths are refused',
       ...['/v1/nope', '/v1/event/', '/v1/events', '/v1/catalog/nodes/'].map((path) =>
         get(path, {
-          expect: { status: 404, body: '' },
-          differs: {
-            id: 'unknown-path',
-            at: ['body', 'header'],
-            gateway: { status: 404, body: /^Invalid URL path: not a recognized HTTP API endpoint\n$/ },
-          },
+          expect: { status: 404, body: /^Invalid URL path: not a recognized HTTP API endpoint\n$/ },
         }),
       ),
       ...['/nope', '/v2/kv/a', '/V1/kv/a', '/nope?x=/v1/'].map((path) =>
         get(path, {
-          expect: { status: 404, body: '' },
-          differs: {
-            id: 'unknown-path',
-            at: ['body', 'header'],
-            gateway: { status: 404, body: /^Invalid URL path: .* ensure the path starts with '\/v1\/'\n$/ },
-          },
+          expect: { status: 404, body: /^Invalid URL path: .* ensure the path starts with '\/v1\/'\n$/ },
         }),
       ),
     ),
@@ -81,12 +70,8 @@ export const transport: Area = {
       'the page at / answers every method',
       ...['GET', 'PUT', 'POST', 'OPTIONS', 'HEAD'].map((method) =>
         request(method, '/', undefined, {
-          expect: { status: 200, body: method === 'HEAD' ? '' : /^Consul Agent$/ },
-          differs: {
-            id: 'front-page-headers',
-            at: ['header X-Custom', 'header Access-Control-Allow-Origin'],
-            gateway: { headers: { 'X-Custom': 'yes' } },
-          },
+          expect: { status: 200, body: method === 'HEAD' ? '' : /^Consul Agent/ },
+          ...(method !== 'HEAD' && { differs: { id: 'front-page', at: ['body'] } }),
         }),
       ),
     ),
@@ -127,9 +112,8 @@ export const transport: Area = {
       get('/v1/kv/zip/none', {
         headers: gzip,
         expect: { status: 404 },
-        differs: { id: 'small-answers-plain', at: ['header'] },
       }),
-      get('/v1/status/leader', { headers: gzip, differs: { id: 'small-answers-plain', at: ['header'] } }),
+      get('/v1/status/leader', { headers: gzip }),
     ),
     scenario(
       'JSON escapes the special characters of HTML',
@@ -201,24 +185,11 @@ export const transport: Area = {
       get('/v1/kv/a?ns=x', {
         expect: {
           status: 400,
-          body: 'Bad request: Invalid query parameter: "ns" - Namespaces are a Consul Enterprise feature',
-        },
-        differs: {
-          id: 'bad-request-prefix',
-          at: ['body'],
-          gateway: {
-            status: 400,
-            body: /^Invalid query parameter: "ns" - Namespaces are a Consul Enterprise feature/,
-          },
+          body: /^Invalid query parameter: "ns" - Namespaces are a Consul Enterprise feature/,
         },
       }),
       put('/v1/kv/a?ns=default', 'x', {
-        expect: { status: 400 },
-        differs: {
-          id: 'bad-request-prefix',
-          at: ['body'],
-          gateway: { status: 400, body: /^Invalid query parameter: "ns"/ },
-        },
+        expect: { status: 400, body: /^Invalid query parameter: "ns"/ },
       }),
       ...[
         '/v1/catalog/nodes',
@@ -231,20 +202,10 @@ export const transport: Area = {
       ].map((path) => get(`${path}?ns=x`, { expect: { status: 200 }, ignore: ['$'] })),
       put('/v1/txn?ns=x', [], { expect: { status: 200 } }),
       get('/v1/health/service/x?ns=x', {
-        expect: { status: 400 },
-        differs: {
-          id: 'bad-request-prefix',
-          at: ['body'],
-          gateway: { status: 400, body: /^Invalid query parameter: "ns"/ },
-        },
+        expect: { status: 400, body: /^Invalid query parameter: "ns"/ },
       }),
       get('/v1/session/list?ns=x', {
-        expect: { status: 400 },
-        differs: {
-          id: 'bad-request-prefix',
-          at: ['body'],
-          gateway: { status: 400, body: /^Invalid query parameter: "ns"/ },
-        },
+        expect: { status: 400, body: /^Invalid query parameter: "ns"/ },
       }),
       get('/v1/kv/a?ns='),
       ...[
@@ -254,12 +215,7 @@ export const transport: Area = {
         get('/v1/agent/services', { headers: { 'X-Consul-Namespace': 'x' } }),
       ].map((step) => ({
         ...step,
-        expect: { status: 400, body: 'Bad request: Invalid header: "X-Consul-Namespace" - ' },
-        differs: {
-          id: 'bad-request-prefix' as const,
-          at: ['body'],
-          gateway: { status: 400, body: /^Invalid header: "X-Consul-Namespace" - / },
-        },
+        expect: { status: 400, body: /^Invalid header: "X-Consul-Namespace" - / },
       })),
       get('/v1/catalog/nodes', {
         headers: { 'X-Consul-Namespace': 'x' },

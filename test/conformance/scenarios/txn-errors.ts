@@ -1,5 +1,4 @@
-import type { Area } from '../harness.ts';
-import { get, put, request, scenario } from '../scenario.ts';
+import { get, put, request, scenario, type Area } from '../scenario.ts';
 
 const sets = (count: number): object[] =>
   Array.from({ length: count }, (_, i) => ({ KV: { Verb: 'set', Key: `many/${i}`, Value: 'eA==' } }));
@@ -10,19 +9,13 @@ export const transactionErrors: Area = {
   config: { limits: { txn_max_req_len: 1_000_000 } },
   scenarios: [
     scenario(
-      'a transaction has at most 64 operations, in newer versions 128',
-      put('/v1/txn', sets(64), { expect: { status: 200 } }),
-      put('/v1/txn', sets(65), {
-        expect: { status: 413, body: 'Transaction contains too many operations (65 > 64)' },
-        differs: { id: 'txn-operations', at: ['status', 'body', 'header'], gateway: { status: 200 } },
+      'a transaction has at most 128 operations',
+      put('/v1/txn', sets(127), { expect: { status: 200 } }),
+      put('/v1/txn', sets(128), {
+        expect: { status: 200 },
       }),
       put('/v1/txn', sets(129), {
-        expect: { status: 413, body: 'Transaction contains too many operations (129 > 64)' },
-        differs: {
-          id: 'txn-operations',
-          at: ['body'],
-          gateway: { status: 413, body: 'Transaction contains too many operations (129 > 128)' },
-        },
+        expect: { status: 413, body: 'Transaction contains too many operations (129 > 128)' },
       }),
     ),
     scenario(
@@ -57,7 +50,7 @@ export const transactionErrors: Area = {
     scenario(
       'unknown verbs and missing keys are refused',
       put('/v1/txn', [{ KV: { Verb: 'nope', Key: 'a' } }], {
-        expect: { status: 409, body: String.raw`unknown KV verb \"nope\"` },
+        expect: { status: 409, body: 'unknown KV operation: nope' },
       }),
       put('/v1/txn', [{ KV: { Verb: 'SET', Key: 'a' } }]),
       put('/v1/txn', [{ KV: { Verb: '', Key: 'a' } }]),
@@ -83,14 +76,9 @@ export const transactionErrors: Area = {
       put('/v1/txn', ' '.repeat(999_998) + '[]', { expect: { status: 200 } }),
     ),
     scenario(
-      'only newer versions have get-or-empty',
+      'get-or-empty reads a missing key',
       put('/v1/txn', [{ KV: { Verb: 'get-or-empty', Key: 'goe/missing' } }], {
-        expect: { status: 409 },
-        differs: {
-          id: 'txn-get-or-empty',
-          at: ['status', 'body', 'header'],
-          gateway: { status: 200, body: '"Key":"goe/missing"' },
-        },
+        expect: { status: 200, body: '"Key":"goe/missing"' },
       }),
     ),
     scenario(

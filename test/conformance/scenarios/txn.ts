@@ -1,5 +1,4 @@
-import type { Area } from '../harness.ts';
-import { get, put, scenario } from '../scenario.ts';
+import { get, put, scenario, type Area } from '../scenario.ts';
 
 type Op = Readonly<Record<string, unknown>>;
 const kvOp = (Verb: string, Key: string, more: Op = {}): Op => ({ KV: { Verb, Key, ...more } });

@@ -1,4 +1,0 @@
-import { areas } from './areas.ts';
-import { compareConsulWithItself } from './harness.ts';
-
-compareConsulWithItself(...areas);

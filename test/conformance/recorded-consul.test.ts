@@ -1,0 +1,4 @@
+import { suites } from './areas.ts';
+import { compareConsulWithRecording } from './harness.ts';
+
+compareConsulWithRecording(...Object.values(suites));

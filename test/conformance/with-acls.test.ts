@@ -1,0 +1,4 @@
+import { suites } from './areas.ts';
+import { compareGatewayWithRecording } from './harness.ts';
+
+compareGatewayWithRecording(suites.withAcls);
