@@ -1,6 +1,8 @@
 import { failure, type ApiRequest, type Reply } from '../../../compat/wire/http.ts';
 import type { Command } from '../../../src/state/command.ts';
+import { Kind } from '../../../src/state/kinds.ts';
 import { readerOf, type PhaseRule } from '../../../src/state/migration/phases.ts';
+import { sourceIndexOf } from '../../../src/state/migration/source-index.ts';
 import type { Zones } from '../../../src/state/zones/zones.ts';
 import { OwnWrites } from '../../measure/bypass/own-writes.ts';
 import type { PartContext } from '../../ports/parts.ts';
@@ -223,7 +225,7 @@ export class DualWriter {
     const sent = await this.#leased.send(plan);
     if (sent.kind !== 'written') return this.#notAcknowledged(plan, sent);
     this.#count.plain();
-    return { reply: sent.reply, stored: this.#lookUp(plan.targets) };
+    return { reply: sent.reply, stored: this.#lookUp(plan) };
   }
 
   #notAcknowledged({ targets }: WritePlan, { kind, reply }: NotAcknowledged): Answered {
@@ -288,12 +290,26 @@ export class DualWriter {
   }
 
   /** Reads at the source what a write left behind whose answer does not tell. */
-  async #lookUp(targets: readonly WriteTarget[]): Promise<void> {
+  async #lookUp({ targets, request }: WritePlan): Promise<void> {
+    const { gateway, evidence } = this.#context;
+    const sourceMs = gateway.monoMs();
     await Promise.all(
       targets.map(async (target) => {
         const problem = await this.repairer.lookUp(target);
         if (problem === undefined) this.#intents.resolve([target]);
         else this.#intents.addRepairs([target], 'plain');
+        const key = pathOf(target);
+        const row = problem === undefined && !isTree(target) ? gateway.view.get(Kind.kv, key) : undefined;
+        const index = (row && sourceIndexOf(this.#planContext.zones(), row)) ?? 0;
+        // The index may be that of a later write by somebody else, so it is not tied to when the request came.
+        evidence.acknowledged({
+          key,
+          index,
+          deleted: row?.value === null,
+          sourceMs,
+          hereMs: gateway.monoMs(),
+          request,
+        });
       }),
     );
   }

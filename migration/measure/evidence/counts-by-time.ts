@@ -73,6 +73,11 @@ const zeros = {
   stalenessMsMax: 0,
 };
 
+/** The span without its counts. It still says that a gateway was ready to compare. */
+export function emptied(bucket: TimeBucket): TimeBucket {
+  return { ...bucket, ...zeros };
+}
+
 function addBucket(into: TimeBucket, more: TimeBucket): void {
   for (const name of Object.keys(zeros) as (keyof typeof zeros)[]) {
     into[name] = name === 'stalenessMsMax' ? Math.max(into[name], more[name]) : into[name] + more[name];

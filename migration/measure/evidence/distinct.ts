@@ -1,4 +1,5 @@
 import { countLeading } from '../../../src/kernel/binary-search.ts';
+import type { SeenHashes } from './snapshot.ts';
 
 // Estimates how many distinct keys there were from the smallest of their hashes (k minimum values). Gateways can add their
 // hashes up without knowing the keys. The estimate is exact below 128 keys, and about 9 % off above.
@@ -25,4 +26,18 @@ export function distinctCount(hashes: readonly number[]): number {
   const greatest = hashes.at(-1);
   if (hashes.length < hashesKept || greatest === undefined) return hashes.length;
   return Math.round(((hashesKept - 1) * hashSpace) / Math.max(1, greatest));
+}
+
+/** How many distinct items there were, and how many of them were compared. Compared items are among those seen. */
+export function shareOf(all: readonly SeenHashes[]): { readonly seen: number; readonly compared: number } {
+  const seen: number[] = [];
+  for (const hash of all.flatMap((each) => each.seen)) addHash(seen, hash);
+  if (seen.length === 0) return { seen: 0, compared: 0 };
+  // The smallest hashes are a random sample of all items, and each of them that was compared is among the smallest of those.
+  const compared = new Set(all.flatMap((each) => each.compared));
+  const count = distinctCount(seen);
+  return {
+    seen: count,
+    compared: Math.round((count * seen.filter((hash) => compared.has(hash)).length) / seen.length),
+  };
 }

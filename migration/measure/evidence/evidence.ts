@@ -1,6 +1,8 @@
-import { emptyCell, emptyScope } from './empty.ts';
 import { addHash, hashOfDigest } from './distinct.ts';
 import { addValue } from './histogram.ts';
+import { LastingDifferences, type DifferenceRef, type Sighting } from './lasting-differences.ts';
+import { Periods, type SavedPeriod } from './periods.ts';
+import { otherPrefixes, trimClusters } from './rows.ts';
 import { Samples } from './samples.ts';
 import type {
   CellKey,
@@ -9,12 +11,16 @@ import type {
   EvidencePart,
   EvidenceSample,
   GuaranteeName,
+  LastingDifference,
   Mark,
+  ProbeEvidence,
   Sampling,
   ScopeEvidence,
+  ScopeKey,
   SweepEvidence,
 } from './snapshot.ts';
-import { CountsByTime } from './counts-by-time.ts';
+import { CountsByTime, emptied } from './counts-by-time.ts';
+import { allTime, isSameRule, restartedMs, type EvidenceWindow, type RuleRef } from './window.ts';
 
 export interface EvidenceIdentity {
   readonly gateway: EvidencePart['gateway'];
@@ -23,30 +29,24 @@ export interface EvidenceIdentity {
   readonly sampling: Sampling;
 }
 
-/** A rule in one phase. Every `CellKey` names one, too. */
-export type ScopeKey = Omit<CellKey, 'endpoint'>;
-
 export type Settled = 'transient' | 'persistent' | 'indeterminate';
 
-const cellsMax = 512;
-const scopesMax = 256;
-const clustersMax = 64;
 const marksMax = 512;
 const sweepsMax = 64;
 const notesMax = 64;
-/** The prefix under which cells and scopes beyond the bounds are counted. */
-const otherPrefixes = '(others)';
+const crowdedNote = `There were more rules and endpoints than are kept apart: the rest is under ${otherPrefixes}.`;
 
 /**
  * Counts what one gateway observes. Beyond the bounds things are counted together, and a note says so. Times are
  * arguments: `atMs` is wall clock and only tells which part of the timeline an event belongs to, durations are measured
- * by the caller. Keys are known by their HMAC alone.
+ * by the caller. Counts go to the current period, which `advance` moves on.
  */
 export class Evidence {
   readonly #gateway: EvidencePart['gateway'];
   readonly #rules: EvidencePart['rules'];
-  readonly #cells = new Map<string, EvidenceCell>();
-  readonly #scopes = new Map<string, ScopeEvidence>();
+  #periods: Periods;
+  #differences = new LastingDifferences([]);
+  #probes: ProbeEvidence[] = [];
   #timeline = new CountsByTime([]);
   #samples = new Samples([]);
   #marks: Mark[] = [];
@@ -65,30 +65,31 @@ export class Evidence {
     this.#redaction = redaction;
     this.#sampling = sampling;
     this.#epoch = this.#sinceMs = nowMs;
+    this.#periods = new Periods(nowMs);
   }
 
   /**
    * Goes on from the part that was saved last, in a later epoch. What was counted here until now is given up. Differences
-   * that were open in that part are indeterminate, since nobody saw how they ended.
+   * that were open in that part are indeterminate, since nobody saw how they ended. Earlier releases saved no periods: all that
+   * they counted becomes one.
    */
-  resume(saved: EvidencePart): void {
+  resume(saved: EvidencePart, periods: readonly SavedPeriod[] = [wholeOf(saved)]): void {
+    this.#periods = new Periods(this.#epoch, periods);
     this.#epoch = Math.max(this.#epoch, saved.epoch + 1);
     this.#sinceMs = saved.sinceMs;
     this.#restarts = saved.restarts + 1;
-    const { cells, scopes, timeline, samples, marks, notes, sweeps, rules, redaction } =
+    const { timeline, samples, marks, notes, sweeps, rules, redaction, differences, probes } =
       structuredClone(saved);
+    this.#differences = new LastingDifferences(differences ?? []);
+    this.#probes = probes ?? [];
     this.#timeline = new CountsByTime(timeline);
     this.#samples = new Samples(samples);
     this.#marks = marks;
     this.#sweeps = sweeps;
-    this.#cells.clear();
-    this.#scopes.clear();
-    for (const cell of cells) {
-      cell.counts.indeterminate += cell.counts.open;
-      cell.counts.open = 0;
-      this.#cells.set(cellId(cell), cell);
+    for (const { counts } of this.#periods.saved(this.#epoch).flatMap(({ cells }) => cells)) {
+      counts.indeterminate += counts.open;
+      counts.open = 0;
     }
-    for (const scope of scopes) this.#scopes.set(scopeId(scope), scope);
     for (const note of notes) this.note(note);
     this.note('A gateway was started again: what it saw since it last wrote its counts down is not in here.');
     if (redaction.secretId !== this.#redaction.secretId) {
@@ -97,6 +98,23 @@ export class Evidence {
     if (rules.sha256 !== this.#rules.sha256) {
       this.note('The rules by which differences are passed over changed on the way.');
     }
+  }
+
+  // Time
+
+  /** To be called a few times a second, and after a window was restarted. */
+  advance(nowMs: number, restartsMs: readonly number[]): void {
+    this.#periods.advance(nowMs, restartsMs);
+  }
+
+  /** Ends the current period, so that a window can end exactly here. Returns its end. */
+  split(nowMs: number): number {
+    return this.#periods.split(nowMs);
+  }
+
+  /** All periods, for saving. They are not copied. */
+  periods(nowMs: number): readonly SavedPeriod[] {
+    return this.#periods.saved(nowMs);
   }
 
   // Comparisons
@@ -120,14 +138,18 @@ export class Evidence {
     this.#timeline.at(at, atMs).indeterminate += 1;
   }
 
-  /** The answers differed at the first look. `settled` is called once it is known what became of the difference. */
-  opened(at: CellKey, atMs: number): void {
+  /**
+   * The answers differed at the first look. Returns the time that `settled` takes once it is known what became of the
+   * difference: the outcome counts in the period of the read, so a later window is not blamed for it.
+   */
+  opened(at: CellKey, atMs: number): number {
     this.#compared(at, atMs).counts.open += 1;
     this.#timeline.at(at, atMs).differed += 1;
+    return this.#periods.stamp(atMs);
   }
 
-  stillOpen(at: CellKey, openMs: number): void {
-    const cell = this.#cell(at);
+  stillOpen(at: CellKey, openMs: number, openedMs: number): void {
+    const cell = this.#periods.at(openedMs).cell(at);
     cell.longestOpenMs = Math.max(cell.longestOpenMs, openMs);
   }
 
@@ -137,13 +159,13 @@ export class Evidence {
     outcome: Settled,
     keyHmac: string,
     openMs: number,
-    atMs: number,
+    openedMs: number,
   ): void {
-    const cell = this.#cell(at);
+    const cell = this.#periods.at(openedMs).cell(at);
     cell.counts.open -= 1;
     cell.counts[outcome] += 1;
     cell.longestOpenMs = Math.max(cell.longestOpenMs, openMs);
-    this.#timeline.at(at, atMs)[outcome] += 1;
+    this.#timeline.at(at, openedMs)[outcome] += 1;
     if (outcome === 'indeterminate') return;
     cell.kinds[kind === 'access' ? 'status' : kind][outcome] += 1;
     if (kind === 'access') cell.access[outcome] += 1;
@@ -152,8 +174,11 @@ export class Evidence {
   }
 
   /** Called once for each age of a difference. `open`: the answers still differed at that age. */
-  aged(at: CellKey, ageMs: number, open: boolean): void {
-    const age = this.#cell(at).ages.find((each) => each.ageMs === ageMs);
+  aged(at: CellKey, ageMs: number, open: boolean, openedMs: number): void {
+    const age = this.#periods
+      .at(openedMs)
+      .cell(at)
+      .ages.find((each) => each.ageMs === ageMs);
     if (age === undefined) return;
     age.n += 1;
     if (open) age.open += 1;
@@ -294,7 +319,26 @@ export class Evidence {
 
   mark(mark: Mark): void {
     this.#marks.push(mark);
-    if (this.#marks.length > marksMax) this.#marks.shift();
+    if (this.#marks.length <= marksMax) return;
+    // A flood of one kind must not displace the few others, which explain differences.
+    const same = this.#marks.filter(({ what }) => what === mark.what);
+    const oldest = same.length > marksMax / 2 ? same[0] : this.#marks[0];
+    this.#marks = this.#marks.filter((each) => each !== oldest);
+  }
+
+  differed(sighting: Sighting): void {
+    if (this.#differences.saw(sighting) === undefined) return;
+    this.note(
+      'More entries differed than a gateway lists: the counts are of all, the list is of the latest.',
+    );
+  }
+
+  lookedAgain(of: DifferenceRef, state: LastingDifference['state'], atMs: number): void {
+    this.#differences.looked(of, state, atMs);
+  }
+
+  probed(probe: ProbeEvidence): void {
+    this.#probes = [...this.#probes.filter((each) => !isSameRule(each, probe)), probe].slice(-sweepsMax);
   }
 
   /** The sample is redacted already. */
@@ -324,27 +368,37 @@ export class Evidence {
     this.#redaction = redaction;
   }
 
-  /** A copy of all that was counted. Each copy has a greater `seq` than the one before. */
-  part(nowMs: number): EvidencePart {
+  /** A copy of what was counted in a window. Each copy has a greater `seq` than the one before. */
+  part(nowMs: number, window: EvidenceWindow = allTime): EvidencePart {
     this.#seq += 1;
-    return structuredClone({
+    const { cells, scopes, fromMs, toMs } = this.#periods.within(window, nowMs);
+    const startOf = (rule: RuleRef): number => Math.max(fromMs, restartedMs(window.restarts, rule));
+    const overlaps = (rule: RuleRef, firstMs: number, lastMs = firstMs): boolean =>
+      lastMs >= startOf(rule) && firstMs < (window.toMs === null ? Infinity : toMs + 1);
+    const isCrowded = [...cells, ...scopes].some(({ prefix }) => prefix === otherPrefixes);
+    const others = structuredClone({
       gateway: this.#gateway,
       epoch: this.#epoch,
       seq: this.#seq,
-      sinceMs: this.#sinceMs,
-      untilMs: nowMs,
+      sinceMs: Math.max(this.#sinceMs, fromMs),
+      untilMs: toMs,
       restarts: this.#restarts,
       redaction: this.#redaction,
       rules: this.#rules,
       sampling: this.#sampling,
-      cells: [...this.#cells.values()],
-      scopes: [...this.#scopes.values()],
-      timeline: this.#timeline.buckets(),
+      timeline: this.#timeline
+        .buckets()
+        .filter((bucket) => overlaps(bucket, bucket.atMs, bucket.atMs + bucket.widthMs - 1))
+        .map((bucket) => (bucket.atMs < restartedMs(window.restarts, bucket) ? emptied(bucket) : bucket)),
+      // Marks from before the window may explain a difference in it.
       marks: this.#marks,
-      samples: this.#samples.all(),
-      sweeps: this.#sweeps,
-      notes: [...this.#notes],
+      samples: this.#samples.all().filter((each) => overlaps(each, each.atMs - each.openMs)),
+      sweeps: this.#sweeps.filter((each) => overlaps(each, each.startedMs)),
+      differences: this.#differences.all().filter((each) => overlaps(each, each.beganMs, each.seenMs)),
+      probes: this.#probes.filter((each) => overlaps(each, each.finishedMs)),
+      notes: [...(isCrowded ? [crowdedNote] : []), ...this.#notes].slice(0, notesMax),
     });
+    return { ...others, cells: [...cells], scopes: [...scopes] };
   }
 
   /** A gateway is ready to compare reads under a rule, whether or not there are any. */
@@ -360,40 +414,11 @@ export class Evidence {
   }
 
   #cell(at: CellKey): EvidenceCell {
-    return heldOrNew(
-      this.#cells,
-      cellsMax,
-      at,
-      cellId,
-      () => this.#crowded(),
-      (key) => ({
-        of: key.of,
-        prefix: key.prefix,
-        phase: key.phase,
-        endpoint: key.endpoint,
-        ...emptyCell(),
-      }),
-    );
+    return this.#periods.current.cell(at);
   }
 
   #scope(at: ScopeKey): ScopeEvidence {
-    return heldOrNew(
-      this.#scopes,
-      scopesMax,
-      at,
-      scopeId,
-      () => this.#crowded(),
-      (key) => ({
-        of: key.of,
-        prefix: key.prefix,
-        phase: key.phase,
-        ...emptyScope(),
-      }),
-    );
-  }
-
-  #crowded(): void {
-    this.note(`There were more rules and endpoints than are kept apart: the rest is under ${otherPrefixes}.`);
+    return this.#periods.current.scope(at);
   }
 
   #cluster(cell: EvidenceCell, key: string, outcome: 'transient' | 'persistent'): void {
@@ -403,46 +428,10 @@ export class Evidence {
       cell.clusters.push(cluster);
     }
     cluster[outcome] += 1;
-    if (cell.clusters.length <= clustersMax) return;
-    // The smallest of the others makes room: large clusters, which widen intervals, stay.
-    const others = cell.clusters.filter((each) => each !== cluster);
-    const size = (each: (typeof others)[number]): number => each.transient + each.persistent;
-    const least = others.reduce((a, b) => (size(b) < size(a) ? b : a));
-    cell.clusters = cell.clusters.filter((each) => each !== least);
-    cell.otherClusters.keys += 1;
-    cell.otherClusters.transient += least.transient;
-    cell.otherClusters.persistent += least.persistent;
+    trimClusters(cell);
   }
 }
 
-function heldOrNew<K extends ScopeKey, T>(
-  all: Map<string, T>,
-  max: number,
-  key: K,
-  idOf: (key: K) => string,
-  crowded: () => void,
-  make: (key: K) => T,
-): T {
-  const id = idOf(key);
-  const held = all.get(id);
-  if (held !== undefined) return held;
-  let wanted = key;
-  if (all.size >= max && key.prefix !== otherPrefixes) {
-    crowded();
-    wanted = { ...key, prefix: otherPrefixes };
-    const others = all.get(idOf(wanted));
-    if (others !== undefined) return others;
-  }
-  const made = make(wanted);
-  all.set(idOf(wanted), made);
-  return made;
-}
-
-/** Prefixes may hold line breaks, so they come last. */
-function cellId(key: CellKey): string {
-  return `${key.of}\n${key.phase}\n${key.endpoint}\n${key.prefix}`;
-}
-
-function scopeId(key: ScopeKey): string {
-  return `${key.of}\n${key.phase}\n${key.prefix}`;
+function wholeOf({ sinceMs, untilMs, cells, scopes }: EvidencePart): SavedPeriod {
+  return { fromMs: sinceMs, toMs: untilMs + 1, cells, scopes };
 }

@@ -76,6 +76,11 @@ export interface EvidencePart {
   sweeps: SweepEvidence[];
   /** Caveats that travel with the numbers, each once, in the order in which they came up. */
   notes: string[];
+  // Gateways of earlier releases leave out the fields below, and tell of all time whatever window they are asked for.
+  differences?: LastingDifference[];
+  probes?: ProbeEvidence[];
+  /** Known only for windows that end now, and since the gateway was started. */
+  distinct?: DistinctEvidence[];
 }
 
 export interface Sampling {
@@ -99,6 +104,9 @@ export interface CellKey {
   /** Such as `kv-get`, `kv-recurse`, `health-service`. Blocking queries are counted apart, with `?index` at the end. */
   readonly endpoint: string;
 }
+
+/** A rule in one phase. Every `CellKey` names one, too. */
+export type ScopeKey = Omit<CellKey, 'endpoint'>;
 
 /** What became of the comparisons of one rule, phase and endpoint. */
 export interface EvidenceCell extends CellKey {
@@ -314,4 +322,60 @@ export interface SweepEvidence {
   readonly ignored: Readonly<Record<string, number>>;
   /** Why the comparison ended early. Empty: it did not. */
   readonly failure: string;
+}
+
+/** A client: the accessor id of its token, which is empty without one, and the address that it connects from. */
+export interface ClientRef {
+  readonly accessor: string;
+  readonly address: string;
+}
+
+/** An entry that differed through all re-checks, or at which a client's session guarantee was broken. */
+export interface LastingDifference {
+  readonly of: MigrationKind;
+  /** Prefix of the rule. */
+  readonly prefix: string;
+  /** The key or catalog entry in clear. It stays among the gateways: a report shows `key`, unless it reveals. */
+  readonly name: string;
+  readonly key: ShownKey;
+  /** A `MismatchKind`, or the guarantee that was broken. */
+  readonly kind: string;
+  readonly foundBy: 'read' | 'probe' | 'sweep';
+  /** When it was first and last seen. */
+  readonly beganMs: number;
+  seenMs: number;
+  /** `unknown`: it is no longer looked at. */
+  state: 'ongoing' | 'ended' | 'unknown';
+  /** When the state was last found. */
+  stateMs: number;
+  /** Reads of clients that it affected, and the first few of these clients. */
+  reads: number;
+  readonly clients: ClientRef[];
+}
+
+/** The latest round of requests that a gateway made on its own behalf for a rule. They are not among the clients' reads. */
+export interface ProbeEvidence {
+  readonly of: MigrationKind;
+  readonly prefix: string;
+  readonly finishedMs: number;
+  /** Distinct reads of clients that were repeated on both sides, and those of them that differed lastingly. */
+  readonly repeated: number;
+  readonly differed: number;
+  /** Milliseconds from Consul's acknowledgement of a write until all gateways had confirmed it. */
+  readonly writes: Histogram;
+  /** What could not be done. Empty: nothing. */
+  readonly failure: string;
+}
+
+/** The smallest hashes (see distinct.ts) of all that was seen under a rule, and of what was compared of it. */
+export interface DistinctEvidence {
+  readonly of: MigrationKind;
+  readonly prefix: string;
+  readonly requests: SeenHashes;
+  readonly clients: SeenHashes;
+}
+
+export interface SeenHashes {
+  readonly seen: number[];
+  readonly compared: number[];
 }

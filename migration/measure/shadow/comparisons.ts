@@ -1,13 +1,14 @@
 import type { Clock } from '../../ports/clock.ts';
 import { stepByStep } from '../../ports/slices.ts';
 import type { Evidence } from '../evidence/evidence.ts';
-import { ageTimesMs, type CellKey, type SampleOutcome } from '../evidence/snapshot.ts';
+import { ageTimesMs, type CellKey, type ClientRef, type SampleOutcome } from '../evidence/snapshot.ts';
 import { firstSegment, type Redactor } from '../rules/redactor.ts';
 import { needsAnotherLook, type BothSides, type Look } from './answers/both-sides.ts';
 import { compareAnswers } from './answers/compare-answers.ts';
 import { withEntry, type NormalizedAnswer } from './answers/normalize.ts';
 import { isFoundAgain, lookAgain, openDifference, type OpenDifference } from './answers/open-difference.ts';
 import type { Question } from './answers/question.ts';
+import type { DifferenceWatch } from './difference-watch.ts';
 import { MissedWakes } from './guarantees/missed-wakes.ts';
 import { shadowLimits } from './limits.ts';
 import type { BackgroundQueue } from './load/background-queue.ts';
@@ -18,6 +19,7 @@ import type { GatewayVersions } from './versions/gateway-versions.ts';
 export interface ClientAnswer {
   readonly question: Question;
   readonly at: CellKey;
+  readonly from: ClientRef;
   readonly answeredBy: 'source' | 'here';
   readonly answer: NormalizedAnswer;
   /** When the request came, and when it was answered. */
@@ -33,6 +35,9 @@ export interface ComparisonsOptions {
   readonly queue: BackgroundQueue;
   readonly bothSides: BothSides;
   readonly gatewayVersions: GatewayVersions;
+  readonly watch: DifferenceWatch;
+  /** Is told of each read that both sides answered. */
+  readonly onCompared: (read: ClientAnswer) => void;
   /** Whether the rules still have answers to this question compared. */
   readonly isCompared: (question: Question) => boolean;
   readonly clock: Clock;
@@ -46,6 +51,8 @@ export interface ComparisonsOptions {
 /** A comparison that differed, until it is known what became of the difference. Its answers have only the entry of its sample. */
 interface Open {
   readonly client: ClientAnswer;
+  /** As `Evidence.opened` returned it. */
+  readonly openedMs: number;
   /** The source's version of the key when the difference was seen. */
   readonly version: number | undefined;
   difference: OpenDifference;
@@ -78,6 +85,11 @@ export class Comparisons {
   /** How many differences are to be looked at again. */
   get open(): number {
     return this.#open.size;
+  }
+
+  /** Whether a difference that was first seen before this wall-clock time is still to be looked at again. */
+  hasOpenBefore(atMs: number): boolean {
+    return [...this.#open].some(({ openedMs }) => openedMs < atMs);
   }
 
   /** Never waits, never throws. `onDone`: called when the answer is not needed any more. */
@@ -142,10 +154,10 @@ export class Comparisons {
     // The gateway agrees by now. Either the client's answer was old, or the source changed after it: versions tell.
     const staleMs = bothSides.staleness(question, answer, startMs)?.lowMs ?? 0;
     if (verdict.kind !== 'differs' || staleMs === 0) return { ...look, verdict: { kind: 'undecided' } };
-    evidence.opened(at, clock.now());
+    const openedMs = evidence.opened(at, clock.now());
     const keyHmac = redactor.keyHmac(question.of, question.subject);
-    evidence.settled(at, verdict.difference, 'transient', keyHmac, staleMs, clock.now());
-    this.#countAges(at, staleMs);
+    evidence.settled(at, verdict.difference, 'transient', keyHmac, staleMs, openedMs);
+    this.#countAges(at, staleMs, openedMs);
     this.#sample(
       client,
       'transient',
@@ -159,7 +171,8 @@ export class Comparisons {
   async #judged(client: ClientAnswer, look: Look): Promise<void> {
     const { verdict, source, here, atMs } = look;
     const { at, question } = client;
-    const { evidence, clock, recheckDelaysMs } = this.#options;
+    const { evidence, clock, recheckDelaysMs, onCompared } = this.#options;
+    onCompared(client);
     if (question.blocking) {
       const isMissed = await stepByStep(this.#missedWakes.check(question.id, here, atMs));
       if (isMissed !== undefined) evidence.indexStep(at, isMissed);
@@ -176,11 +189,12 @@ export class Comparisons {
         evidence.indeterminate(at, clock.now());
         return;
       case 'differs': {
-        evidence.opened(at, clock.now());
+        const openedMs = evidence.opened(at, clock.now());
         const difference = openDifference(verdict, atMs, recheckDelaysMs);
         const version = question.key === undefined ? undefined : source.entries.get(question.key)?.version;
         const open: Open = {
           client: { ...client, answer: withEntry(client.answer, sampledId(question, difference)) },
+          openedMs,
           version,
           difference,
           failures: 0,
@@ -224,27 +238,28 @@ export class Comparisons {
     }
     Object.assign(open, { difference }, sampledSides(question, difference, look));
     if (outcome === 'again') {
-      evidence.stillOpen(at, openMs);
+      evidence.stillOpen(at, openMs, open.openedMs);
       void this.#later(difference.recheck.dueMs, () => this.#again(open));
     } else this.#settle(open, outcome, openMs);
   }
 
   #settle(open: Open, outcome: 'transient' | 'persistent' | 'indeterminate', openMs: number): void {
-    const { evidence, clock, redactor } = this.#options;
-    const { client, difference } = open;
+    const { evidence, redactor, watch } = this.#options;
+    const { client, difference, openedMs } = open;
     const { at, question } = client;
     this.#open.delete(open);
     const keyHmac = redactor.keyHmac(question.of, question.subject);
-    evidence.settled(at, difference.kind, outcome, keyHmac, openMs, clock.now());
+    evidence.settled(at, difference.kind, outcome, keyHmac, openMs, openedMs);
     this.#sample(client, outcome, difference, open, openMs);
     if (outcome === 'transient') {
-      this.#countAges(at, openMs);
+      this.#countAges(at, openMs, openedMs);
       this.#countWake(client);
     } else if (outcome === 'persistent') {
+      watch.found(at, question, difference.entries, openedMs, client.from);
       if (this.#followed < shadowLimits.followedMax) {
         this.#followed += 1;
         this.#follow(open, 0);
-      } else for (const ageMs of ageTimesMs) evidence.aged(at, ageMs, true);
+      } else for (const ageMs of ageTimesMs) evidence.aged(at, ageMs, true, openedMs);
     }
   }
 
@@ -263,8 +278,8 @@ export class Comparisons {
       if (look !== undefined) {
         const { verdict, atMs } = look;
         const isOpen = isFoundAgain(open.difference, verdict);
-        evidence.aged(at, ageMs, isOpen);
-        if (isOpen) evidence.stillOpen(at, atMs - recheck.openSinceMs);
+        evidence.aged(at, ageMs, isOpen, open.openedMs);
+        if (isOpen) evidence.stillOpen(at, atMs - recheck.openSinceMs, open.openedMs);
       }
       this.#follow(open, age + 1);
     });
@@ -293,8 +308,8 @@ export class Comparisons {
     return sinceMs === null ? undefined : monoMs() - sinceMs;
   }
 
-  #countAges(at: CellKey, openMs: number): void {
-    for (const ageMs of ageTimesMs) this.#options.evidence.aged(at, ageMs, openMs > ageMs);
+  #countAges(at: CellKey, openMs: number, openedMs: number): void {
+    for (const ageMs of ageTimesMs) this.#options.evidence.aged(at, ageMs, openMs > ageMs, openedMs);
   }
 
   #countStaleness(at: CellKey, question: Question, shown: NormalizedAnswer, readMs: number): void {

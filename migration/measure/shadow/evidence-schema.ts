@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { ageTimesMs, differenceKinds, visibilityTimesMs, type EvidencePart } from '../evidence/snapshot.ts';
+import type { SavedPeriod } from '../evidence/periods.ts';
 import { phases } from '../../../src/state/migration/phases.ts';
 
 // Parts of evidence come from other gateways and from disk, so their shape is checked before they are added up.
@@ -106,6 +107,8 @@ const side = z.object({
   text: z.exactOptional(text),
 });
 
+const shownKey = z.object({ prefix: text, hmac: text, key: z.exactOptional(text) });
+
 const sample = z.object({
   ...scope,
   endpoint: text,
@@ -119,7 +122,7 @@ const sample = z.object({
     'not-linearizable',
   ]),
   isAccess: z.exactOptional(z.boolean()),
-  key: z.object({ prefix: text, hmac: text, key: z.exactOptional(text) }),
+  key: shownKey,
   source: side.nullable(),
   here: side.nullable(),
   fields: z.array(text).max(64),
@@ -146,6 +149,33 @@ const sweep = z.object({
   failure: text,
 });
 
+const rule = { of: scope.of, prefix: text };
+
+const difference = z.object({
+  ...rule,
+  name: text,
+  key: shownKey,
+  kind: text,
+  foundBy: z.enum(['read', 'probe', 'sweep']),
+  beganMs: count,
+  seenMs: count,
+  state: z.enum(['ongoing', 'ended', 'unknown']),
+  stateMs: count,
+  reads: count,
+  clients: z.array(z.object({ accessor: text, address: text })).max(64),
+});
+
+const probe = z.object({
+  ...rule,
+  finishedMs: count,
+  repeated: count,
+  differed: count,
+  writes: histogram,
+  failure: text,
+});
+
+const seenHashes = z.object({ seen: z.array(count).max(1_000), compared: z.array(count).max(1_000) });
+
 const partSchema: z.ZodType<EvidencePart> = z.object({
   gateway: z.object({ id: text, name: text, region: text }),
   epoch: count,
@@ -170,9 +200,38 @@ const partSchema: z.ZodType<EvidencePart> = z.object({
   samples: z.array(sample).max(5_000),
   sweeps: z.array(sweep).max(1_000),
   notes: z.array(text).max(1_000),
+  differences: z.exactOptional(z.array(difference).max(1_000)),
+  probes: z.exactOptional(z.array(probe).max(1_000)),
+  distinct: z.exactOptional(
+    z.array(z.object({ ...rule, requests: seenHashes, clients: seenHashes })).max(2_000),
+  ),
 });
 
 /** Throws a ZodError that says what is wrong. */
 export function parsePart(value: unknown): EvidencePart {
   return partSchema.parse(value);
 }
+
+const periodsSchema = z.array(
+  z.object({ fromMs: count, toMs: count, cells: z.array(cell), scopes: z.array(scopeEvidence) }),
+);
+
+/** Throws a ZodError that says what is wrong. */
+export function parsePeriods(value: unknown): readonly SavedPeriod[] {
+  return periodsSchema.parse(value);
+}
+
+export const restartSchema = z.object({
+  rule: z.object({ of: text, prefix: text }).nullable(),
+  atMs: count,
+  reason: text,
+  by: text,
+});
+
+/** How one gateway asks another for its evidence. Earlier releases send null, and get that of all time. */
+export const evidenceRequestSchema = z
+  .object({
+    window: z.object({ fromMs: count, toMs: count.nullable(), restarts: z.array(restartSchema).max(1_000) }),
+    settleMs: count.max(60_000),
+  })
+  .nullable();

@@ -1,8 +1,10 @@
 import { readFile } from 'node:fs/promises';
 import type { Logger } from '../../../src/kernel/logger.ts';
+import type { SavedPeriod } from '../evidence/periods.ts';
 import type { EvidencePart } from '../evidence/snapshot.ts';
 import { replaceFile } from '../replace-file.ts';
-import { parsePart } from './evidence-schema.ts';
+import { parsePart, parsePeriods } from './evidence-schema.ts';
+import type { DatedSecret } from './fleet-secret.ts';
 
 /** Where a gateway keeps its evidence while it is not running. */
 export interface EvidenceStore {
@@ -27,35 +29,44 @@ export function evidenceFile(path: string): EvidenceStore {
 
 /** What outlives a gateway: its evidence, and the secret under which keys are shown in it. */
 export interface SavedEvidence {
-  readonly part: EvidencePart | undefined;
-  readonly secret: Uint8Array | undefined;
+  /** The sum over all time, which is all that earlier releases read and write. */
+  readonly part: EvidencePart;
+  readonly periods: readonly SavedPeriod[] | undefined;
+  readonly secret: DatedSecret | undefined;
 }
 
 /** Never rejects. What cannot be read is logged, and counts as nothing. */
-export async function loadEvidence(store: EvidenceStore | undefined, log: Logger): Promise<SavedEvidence> {
-  const nothing = { part: undefined, secret: undefined };
+export async function loadEvidence(
+  store: EvidenceStore | undefined,
+  log: Logger,
+): Promise<SavedEvidence | undefined> {
   try {
     const text = await store?.load();
-    if (text === undefined) return nothing;
-    const { secret, part } = JSON.parse(text) as { secret?: unknown; part?: unknown };
+    if (text === undefined) return undefined;
+    const { secret, secretMadeMs, part, periods } = JSON.parse(text) as Readonly<Record<string, unknown>>;
     const isSecret = typeof secret === 'string' && /^[0-9a-f]{64}$/.test(secret);
-    return { part: parsePart(part), secret: isSecret ? Buffer.from(secret, 'hex') : undefined };
+    return {
+      part: parsePart(part),
+      periods: periods === undefined ? undefined : parsePeriods(periods),
+      secret: isSecret ? { secret, madeMs: typeof secretMadeMs === 'number' ? secretMadeMs : 0 } : undefined,
+    };
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
     log.warn({ why }, 'the evidence of before could not be read: a new one begins');
-    return nothing;
+    return undefined;
   }
 }
 
 /** Never rejects. A failure is logged. */
 export async function saveEvidence(
   store: EvidenceStore | undefined,
-  secret: Uint8Array,
-  part: EvidencePart,
+  { secret, part, periods }: SavedEvidence,
   log: Logger,
 ): Promise<void> {
   try {
-    await store?.save(JSON.stringify({ secret: Buffer.from(secret).toString('hex'), part }));
+    await store?.save(
+      JSON.stringify({ secret: secret?.secret, secretMadeMs: secret?.madeMs, part, periods }),
+    );
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
     log.warn({ why }, 'evidence could not be written down');

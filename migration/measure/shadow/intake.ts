@@ -13,6 +13,7 @@ import type { Redactor } from '../rules/redactor.ts';
 import { normalizeAnswer, type NormalizedAnswer } from './answers/normalize.ts';
 import { asQuestion, readKindOf, type Question, type ReadKind } from './answers/question.ts';
 import type { ClientAnswer, Comparisons } from './comparisons.ts';
+import { clientOf, type DistinctReads } from './distinct-reads.ts';
 import type { ClientGuarantees } from './guarantees/client-guarantees.ts';
 import { unpackedBytesMax } from './limits.ts';
 import type { AdaptiveRate } from './load/adaptive-rate.ts';
@@ -30,6 +31,7 @@ export interface IntakeOptions {
   readonly redactor: Redactor;
   readonly queue: BackgroundQueue;
   readonly rate: AdaptiveRate;
+  readonly distinct: DistinctReads;
   readonly isSampledKey: (key: string) => boolean;
   readonly gatewayNodes: () => ReadonlySet<string>;
   readonly gatewayVersions: GatewayVersions;
@@ -93,7 +95,7 @@ export class Intake {
 
   /** See `EvidenceSink.wants`. */
   wants(request: ApiRequest, rules: readonly PhaseRule[]): boolean {
-    const { rate, isSampledKey } = this.#options;
+    const { rate, isSampledKey, distinct } = this.#options;
     const rule = rules[0];
     if (rule === undefined || rules.some(({ phase }) => phase !== rule.phase)) return false;
     const isSampled = rule.of === 'catalog' || isSampledKey(request.rest);
@@ -101,6 +103,7 @@ export class Intake {
     const counts = this.#counts.ofRule(rule);
     counts.reads += 1;
     if (isSampled) counts.busy += 1;
+    else distinct.sawUnlessBusy(request, rule);
     return false;
   }
 
@@ -140,7 +143,7 @@ export class Intake {
   }
 
   #observed(read: ObservedRead): void {
-    const { gateway, phases, evidence, comparisons, isSampledKey } = this.#options;
+    const { gateway, phases, evidence, comparisons, isSampledKey, distinct } = this.#options;
     const { request, answeredBy, status, tookMs } = read;
     const kind = readKindOf(request, gateway.datacenter);
     const rule = kind && ruleOfRead(phases, kind);
@@ -150,6 +153,7 @@ export class Intake {
     this.#counts.ofRule(rule).reads += 1;
     if (!kind.blocking) counts.tookMs[answeredBy].push(tookMs);
     if (!(isDual(at.phase) || authorityOf(at.phase) === 'here')) return;
+    distinct.saw(request, kind, rule);
     if (!isSampledKey(kind.subject)) return;
     if (status >= 500) {
       evidence.failed(at, answeredBy, gateway.clock.now());
@@ -270,7 +274,7 @@ export class Intake {
     }
     evidence.sampled(at, redactor.keyHmac(kind.of, kind.subject));
     const woken = kind.blocking && answer.index > Number(request.query.get('index'));
-    return { question, at, answeredBy, answer, startMs, endMs, woken };
+    return { question, at, from: clientOf(request), answeredBy, answer, startMs, endMs, woken };
   }
 
   #compare(answer: ClientAnswer, onDone: () => void): void {
@@ -309,6 +313,12 @@ export class Intake {
     const rule = phases.ofKey(key);
     if (rule === undefined) return;
     evidence.wrote(rule);
+    if (index === 0) {
+      evidence.note(
+        'Some writes were counted and not timed: Consul did not tell their index, as for some deleted trees.',
+      );
+      return;
+    }
     if (!this.isOpen || !isSampledKey(key)) return;
     sourceVersions.saw(key, index, sourceMs, sourceMs, true);
     // When the request came, neither this write nor a later one had been made.

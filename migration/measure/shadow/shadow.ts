@@ -9,14 +9,25 @@ import { gatewayNodePrefix } from '../../source/rules/gateway-nodes.ts';
 import type { SweepResult } from '../compare/sweep.ts';
 import { Evidence } from '../evidence/evidence.ts';
 import { snapshotOf } from '../evidence/merge.ts';
-import type { EvidencePart, EvidenceSnapshot, Sampling, SweepEvidence } from '../evidence/snapshot.ts';
+import type {
+  EvidencePart,
+  EvidenceSnapshot,
+  ProbeEvidence,
+  Sampling,
+  SweepEvidence,
+} from '../evidence/snapshot.ts';
 import { sumCells } from '../evidence/sums.ts';
+import { allTime, type EvidenceWindow } from '../evidence/window.ts';
 import { answerIgnoreRules } from '../rules/ignore-rules.ts';
 import { Redactor } from '../rules/redactor.ts';
 import { BothSides } from './answers/both-sides.ts';
 import { openGatewayReader } from './answers/gateway-reader.ts';
+import type { Verdict } from './answers/compare-answers.ts';
+import type { Question } from './answers/question.ts';
 import { Comparisons } from './comparisons.ts';
-import { parsePart } from './evidence-schema.ts';
+import { DifferenceWatch } from './difference-watch.ts';
+import { DistinctReads } from './distinct-reads.ts';
+import { evidenceRequestSchema, parsePart } from './evidence-schema.ts';
 import { loadEvidence, saveEvidence, type EvidenceStore } from './evidence-store.ts';
 import { FleetSecret } from './fleet-secret.ts';
 import { ClientGuarantees } from './guarantees/client-guarantees.ts';
@@ -25,6 +36,7 @@ import { shadowLimits } from './limits.ts';
 import { AdaptiveRate, eventLoopLoad } from './load/adaptive-rate.ts';
 import { BackgroundQueue } from './load/background-queue.ts';
 import { isSampled } from './load/sampling.ts';
+import { repeatReads, type Repeated } from './repeat-reads.ts';
 import { countsOf, verify } from './verify.ts';
 import { AgreementProbe } from './versions/agreement-probe.ts';
 import { GatewayVersions } from './versions/gateway-versions.ts';
@@ -51,10 +63,19 @@ export interface ShadowOptions {
 }
 
 export interface Shadow extends MigrationPart, EvidenceSink {
-  /** What this gateway has counted so far. */
-  ownEvidence(): EvidencePart;
-  /** Asks all gateways for their evidence. Never rejects: gateways that do not answer are named in `absent`. */
-  gatherEvidence(): Promise<EvidenceSnapshot>;
+  /** What this gateway has counted in a window. Left out: in all time. */
+  ownEvidence(window?: EvidenceWindow): EvidencePart;
+  /**
+   * Asks all gateways for their evidence. Each waits up to `settleMs` for the re-checks of differences that it has seen so far.
+   * Never rejects: gateways that do not answer are named in `absent`.
+   */
+  gatherEvidence(window?: EvidenceWindow, settleMs?: number): Promise<EvidenceSnapshot>;
+  /** Keeps what is counted before each of these times apart from what is counted after it. */
+  splitAt(restartsMs: readonly number[]): void;
+  /** Repeats the distinct reads that clients made under a rule at this gateway, with the migration token. */
+  repeatReads(of: MigrationKind, prefix: string): Promise<Repeated>;
+  /** Adds a round of probes to the evidence. */
+  probed(probe: ProbeEvidence): void;
   /** Compares all entries below a rule, and adds the result to the evidence. Never rejects. */
   verify(of: MigrationKind, prefix: string, onDone?: (result: SweepResult) => void): Promise<SweepEvidence>;
   /** Sets the share of keys whose reads are compared. */
@@ -68,6 +89,7 @@ const gatherWaitMs = 5_000;
 const tickMs = 250;
 /** How long counting waits at most until the gateways have agreed on a secret. */
 const secretWaitMs = 2_500;
+const secretEveryMs = 2_000;
 
 /**
  * Compares what clients are answered with what the other side would have answered, and keeps the evidence. It is not in a
@@ -104,15 +126,13 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   };
   const own = gateway.gateways().find(({ nodeId }) => nodeId === gateway.nodeId);
   const { version, sha256 } = answerIgnoreRules;
-  const evidence = new Evidence(
-    {
-      gateway: { id: gateway.nodeId, name: gateway.nodeName, region: own?.region ?? '' },
-      rules: { version, sha256 },
-      redaction: redaction(),
-      sampling: sampling(),
-    },
-    clock.now(),
-  );
+  const identity = {
+    gateway: { id: gateway.nodeId, name: gateway.nodeName, region: own?.region ?? '' },
+    rules: { version, sha256 },
+    redaction: redaction(),
+    sampling: sampling(),
+  };
+  const evidence = new Evidence(identity, clock.now());
 
   const queue = new BackgroundQueue({
     concurrencyMax: shadowLimits.concurrencyMax,
@@ -147,30 +167,64 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     linearizablePercent,
     ruleOf: (key) => phases.ofKey(key),
   });
-  const openComparisons = (asked: SourceAsker): Comparisons => {
-    const shared = { evidence, queue, gatewayVersions, clock, monoMs };
-    return new Comparisons({
-      ...shared,
+  const openBothSides = (counting: Evidence): BothSides | undefined =>
+    source &&
+    new BothSides({
+      evidence: counting,
+      queue,
+      gatewayVersions,
+      clock,
+      monoMs,
+      source,
+      gatewayReader,
+      sourceVersions,
+      gatewayNodes,
+      ownToken,
+      callerOf: context.callerOf ?? (() => unrestricted),
+    });
+  const bothSides = openBothSides(evidence);
+  // What the gateway asks on its own behalf is counted where no report reads it.
+  const uncounted = openBothSides(new Evidence(identity, clock.now()));
+  const look = async (question: Question): Promise<Verdict | undefined> =>
+    (await uncounted?.look(question, { of: question.of, prefix: '', phase: 'shadow', endpoint: '' }))
+      ?.verdict;
+  const isStillCompared = (question: Question): boolean =>
+    isCompared(ruleOfRead(phases, question)?.phase ?? 'final');
+  const openRate = (): AdaptiveRate => new AdaptiveRate(monoMs, options.load ?? eventLoopLoad());
+  const distinct = new DistinctReads(gateway, openRate(), () =>
+    evidence.note(
+      'Clients made more distinct requests than a gateway remembers: probes and coverage are of the latest.',
+    ),
+  );
+  const watch = new DifferenceWatch({
+    evidence,
+    redactor,
+    queue,
+    clock,
+    ownToken,
+    look,
+    isCompared: isStillCompared,
+  });
+  const comparisons =
+    bothSides &&
+    new Comparisons({
+      evidence,
+      queue,
+      gatewayVersions,
+      clock,
+      monoMs,
       redactor,
       recheckDelaysMs,
       noisePercent,
       random: gateway.random,
-      bothSides: new BothSides({
-        ...shared,
-        source: asked,
-        gatewayReader,
-        sourceVersions,
-        gatewayNodes,
-        ownToken,
-        callerOf: context.callerOf ?? (() => unrestricted),
-      }),
-      isCompared: (question) => isCompared(ruleOfRead(phases, question)?.phase ?? 'final'),
+      bothSides,
+      watch,
+      onCompared: ({ at, question, from }) => distinct.compared(at, question, from),
+      isCompared: isStillCompared,
     });
-  };
-  const comparisons = source === undefined ? undefined : openComparisons(source);
   const visibility = new VisibilityProbe(gateway, evidence, gatewayVersions);
   const agreement = new AgreementProbe(gateway, evidence);
-  const fleetSecret = new FleetSecret(gateway, redactor);
+  const fleetSecret = new FleetSecret(gateway, redactor, () => evidence.setRedaction(redaction()));
   const intake = new Intake({
     gateway,
     phases,
@@ -186,44 +240,77 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     visibility,
     agreement,
     agreementPercent,
-    rate: new AdaptiveRate(monoMs, options.load ?? eventLoopLoad()),
+    distinct,
+    rate: openRate(),
   });
   gateway.metrics.gauge('shadow.waiting', () => queue.waiting + intake.waiting);
   gateway.metrics.gauge('shadow.open', () => comparisons?.open ?? 0);
 
-  const ownEvidence = (): EvidencePart => {
+  let restartsMs: readonly number[] = [];
+  const advance = (): void => {
+    intake.flush();
+    evidence.advance(clock.now(), restartsMs);
+  };
+  const ownEvidence = (window = allTime): EvidencePart => {
     intake.flush();
     evidence.setSampling(sampling());
-    return evidence.part(clock.now());
+    return evidence.part(clock.now(), window);
   };
-  gateway.serve(evidenceTopic, () => Promise.resolve(ownEvidence()));
+  /** Reads that come during the wait are left out, since their differences would be unsettled in turn. */
+  const settledEvidence = async (window: EvidenceWindow, settleMs: number): Promise<EvidencePart> => {
+    if (window.toMs !== null) return ownEvidence(window);
+    let toMs: number | null = null;
+    if (settleMs > 0 && comparisons !== undefined && comparisons.open > 0) {
+      intake.flush();
+      toMs = evidence.split(clock.now());
+      const dueMs = monoMs() + settleMs;
+      while (comparisons.hasOpenBefore(toMs) && monoMs() < dueMs && !queue.signal.aborted) {
+        // oxlint-disable-next-line no-await-in-loop -- waiting is the point
+        await clock.sleep(tickMs, queue.signal);
+      }
+    }
+    return { ...ownEvidence({ ...window, toMs }), distinct: distinct.within(window) };
+  };
+  gateway.serve(evidenceTopic, async (body) => {
+    const asked = evidenceRequestSchema.parse(body ?? null);
+    return asked === null ? ownEvidence() : settledEvidence(asked.window, asked.settleMs);
+  });
 
-  const save = (): Promise<void> => saveEvidence(options.store, redactor.secret, ownEvidence(), gateway.log);
+  const save = (): Promise<void> => {
+    const saved = { secret: fleetSecret.own, part: ownEvidence(), periods: evidence.periods(clock.now()) };
+    return saveEvidence(options.store, saved, gateway.log);
+  };
 
   const restore = async (): Promise<void> => {
-    const { part, secret } = await loadEvidence(options.store, gateway.log);
-    if (secret === undefined) {
-      await Promise.race([fleetSecret.agree(), clock.sleep(secretWaitMs, queue.signal)]);
-    } else fleetSecret.restore(secret);
-    evidence.setRedaction(redaction());
-    if (part?.gateway.id === gateway.nodeId) evidence.resume(part);
+    const saved = await loadEvidence(options.store, gateway.log);
+    if (saved?.secret === undefined) {
+      await Promise.race([fleetSecret.exchange(), clock.sleep(secretWaitMs, queue.signal)]);
+    } else fleetSecret.restore(saved.secret);
+    if (saved?.part.gateway.id === gateway.nodeId) evidence.resume(saved.part, saved.periods);
     for (const caveat of caveats) evidence.note(caveat);
     intake.isOpen = true;
   };
 
+  /** When it was last noted that this gateway is ready to compare. */
+  let notedMs = -Infinity;
   const run = async (): Promise<void> => {
     await restore();
     let savedMs = monoMs();
-    let notedMs = -Infinity;
+    let exchangedMs = -Infinity;
     while (!queue.signal.aborted) {
       // oxlint-disable-next-line no-await-in-loop -- that is what a loop of ticks does
       await clock.sleep(tickMs, queue.signal);
       visibility.tick();
       intake.guarded(() => {
-        intake.flush();
+        advance();
         guarantees.tick(monoMs());
         comparisons?.tick();
+        watch.tick();
       });
+      if (monoMs() - exchangedMs >= secretEveryMs) {
+        exchangedMs = monoMs();
+        void fleetSecret.exchange();
+      }
       if (monoMs() - notedMs >= shadowLimits.noteListeningEveryMs) {
         notedMs = monoMs();
         for (const { of, prefix, phase } of phases.rules)
@@ -239,6 +326,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   let comparableVersions = '';
   /** Forgets versions when they no longer compare: another side decides them, or the source began another history. */
   const onRules = (): void => {
+    notedMs = -Infinity;
     const now = JSON.stringify([
       phases.source ?? null,
       phases.rules.map(({ of, prefix, phase }) => [of, prefix, authorityOf(phase)]),
@@ -247,6 +335,17 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     comparableVersions = now;
     guarantees.clear();
     sourceVersions.clear();
+  };
+
+  const unreachable = new Set<string>();
+  /** Marks when a gateway fails and when it is back, since that may explain differences. */
+  const onGateways = (): void => {
+    for (const { nodeName, alive } of gateway.gateways()) {
+      if (alive !== unreachable.has(nodeName)) continue;
+      if (alive) unreachable.delete(nodeName);
+      else unreachable.add(nodeName);
+      evidence.mark({ atMs: clock.now(), what: alive ? 'gateway-up' : 'gateway-down', detail: nodeName });
+    }
   };
 
   const stops: (() => void)[] = [];
@@ -262,6 +361,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
       stops.push(
         gateway.onCommit((touched) => intake.guarded(() => gatewayVersions.committed(touched))),
         phases.onChange(() => intake.guarded(onRules)),
+        gateway.onGatewaysChanged(onGateways),
       );
       running = run();
     },
@@ -284,21 +384,47 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
       };
     },
     ownEvidence,
-    gatherEvidence: async () => {
-      const others = gateway.gateways().filter(({ nodeId }) => nodeId !== gateway.nodeId);
+    gatherEvidence: async (window = allTime, settleMs = 0) => {
       const absent: string[] = [];
-      const gathered = await Promise.all(
-        others.map(async ({ nodeName }) => {
-          try {
-            return parsePart(await gateway.call(nodeName, evidenceTopic, null, gatherWaitMs));
-          } catch {
-            absent.push(nodeName);
-            return undefined;
-          }
-        }),
+      const ask = async (nodeName: string): Promise<EvidencePart | undefined> => {
+        try {
+          return parsePart(
+            await gateway.call(nodeName, evidenceTopic, { window, settleMs }, gatherWaitMs + settleMs),
+          );
+        } catch {
+          absent.push(nodeName);
+          return undefined;
+        }
+      };
+      const others = gateway.gateways().filter(({ nodeId }) => nodeId !== gateway.nodeId);
+      const parts = await Promise.all([
+        settledEvidence(window, settleMs),
+        ...others.map(({ nodeName }) => ask(nodeName)),
+      ]);
+      return snapshotOf(
+        parts.filter((part) => part !== undefined),
+        absent,
       );
-      return snapshotOf([ownEvidence(), ...gathered.filter((part) => part !== undefined)], absent);
     },
+    splitAt: (times) => {
+      restartsMs = times;
+      notedMs = -Infinity;
+      advance();
+    },
+    repeatReads: (of, prefix) => {
+      const rule = { of, prefix };
+      const questions = distinct.questionsOf(rule).map((question) => ({ ...question, token: ownToken }));
+      return repeatReads(questions, {
+        clock,
+        monoMs,
+        signal: queue.signal,
+        recheckDelaysMs,
+        look,
+        onCompared: (question) => distinct.compared(rule, question),
+        onLasting: (question, entries, atMs) => watch.found(rule, question, entries, atMs),
+      });
+    },
+    probed: (probe) => evidence.probed(probe),
     verify: async (of, prefix, onDone) => {
       if (source === undefined) {
         const nowMs = clock.now();
@@ -313,6 +439,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
           failure: 'this gateway has no source configured',
         };
       }
+      const startedMs = clock.now();
       const result = await verify(
         {
           gateway,
@@ -323,7 +450,10 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
           gatewayNodes: gatewayNodes(),
           token: ownToken,
           address: settings.source?.addresses[0] ?? 'the source',
-          ...(onDone === undefined ? {} : { onDone }),
+          onDone: (found) => {
+            watch.swept({ of, prefix }, found, startedMs);
+            onDone?.(found);
+          },
         },
         of,
         prefix,

@@ -41,6 +41,11 @@ const wholeAnswer = {
   contentType: '\u0000type',
 } as const;
 
+/** Whether a difference is about one entry, and not about a whole answer. */
+export function isEntryId(id: string): boolean {
+  return id !== '' && !id.startsWith('\u0000');
+}
+
 /** An answer with several kinds of differences counts under the first of these. */
 const severity: readonly MismatchKind[] = [
   ...([

@@ -82,6 +82,23 @@ export function asQuestion(request: ApiRequest, kind: ReadKind): Question | unde
   };
 }
 
+/** The plain read of one key. Undefined: no URL means this key. */
+export function keyQuestion(key: string, token: string): Question | undefined {
+  if (key === '' || !isPathSafe(key)) return undefined;
+  return {
+    of: 'kv',
+    endpoint: 'kv-get',
+    form: 'kv-entries',
+    key,
+    subject: key,
+    blocking: false,
+    id: `${keyPath}${key}? `,
+    path: `${keyPath}${encodeKeyPath(key)}?consistent`,
+    token,
+    near: false,
+  };
+}
+
 /** The `id` of the question that `asQuestion` makes. */
 export function questionId(request: ApiRequest): string {
   return idOf(request, parametersOf(request));

@@ -8,6 +8,7 @@ import type { CellKey, EvidenceSample, GuaranteeName } from '../../evidence/snap
 import { firstSegment, type Redactor } from '../../rules/redactor.ts';
 import type { NormalizedAnswer } from '../answers/normalize.ts';
 import { questionId, type ReadKind } from '../answers/question.ts';
+import { clientOf } from '../distinct-reads.ts';
 import type { EndpointCounts } from '../load/read-counts.ts';
 import { isSampled, wideHashOf } from '../load/sampling.ts';
 import { sampleSide } from '../sample-side.ts';
@@ -62,7 +63,7 @@ export class ClientGuarantees {
 
   read(read: ReadSummary): void {
     const { request, kind, counts, status, index, startMs, endMs } = read;
-    const client = clientOf(request);
+    const client = sessionOf(request);
     if (index > 0) {
       const hasFallen = this.#sessions.index(client, counts.at, questionId(request), index, startMs, endMs);
       this.#count(read, 'indexRegressions', hasFallen);
@@ -87,7 +88,7 @@ export class ClientGuarantees {
     // The client is answered once both sides have the write.
     const endMs = Math.max(hereMs, sourceMs);
     if (request !== undefined && rule !== undefined) {
-      this.#sessions.wrote(clientOf(request), rule, key, index, endMs);
+      this.#sessions.wrote(sessionOf(request), rule, key, index, endMs);
     }
     if (!this.#isRecorded(key)) return;
     const startMs = startedMs ?? -Infinity;
@@ -120,15 +121,34 @@ export class ClientGuarantees {
     return isSampled(key, this.#options.linearizablePercent, 'linearizable');
   }
 
-  #count({ counts, kind, answer }: ReadSummary, which: GuaranteeName, violated: boolean | undefined): void {
+  #count(
+    { request, counts, kind, answer }: ReadSummary,
+    which: GuaranteeName,
+    violated: boolean | undefined,
+  ): void {
     if (violated === undefined) return;
     if (!violated) {
       counts.passed[which] += 1;
       return;
     }
-    const { evidence, clock } = this.#options;
+    const { evidence, clock, redactor } = this.#options;
     evidence.guarantee(counts.at, which, true, clock.now());
     this.#sample(counts.at, kind.subject, sampleKinds[which], answer());
+    if (which === 'indexRegressions') return;
+    const { of, subject: name } = kind;
+    const broken = { of, name, kind: sampleKinds[which] };
+    const nowMs = clock.now();
+    evidence.differed({
+      ...broken,
+      prefix: counts.at.prefix,
+      key: redactor.key(of, name, firstSegment(name)),
+      foundBy: 'read',
+      beganMs: nowMs,
+      seenMs: nowMs,
+      client: clientOf(request),
+    });
+    // A broken guarantee is an event: there is nothing to look at again.
+    evidence.lookedAgain(broken, 'unknown', nowMs);
   }
 
   #check({ key, operations }: KeyHistory): void {
@@ -167,6 +187,6 @@ export class ClientGuarantees {
 }
 
 /** Who a request is from. Tokens are not kept in clear. */
-function clientOf({ remoteAddress, token }: ApiRequest): string {
+function sessionOf({ remoteAddress, token }: ApiRequest): string {
   return wideHashOf(`${remoteAddress}\n${token}`);
 }

@@ -1,4 +1,4 @@
-import type { ScopeKey } from '../../evidence/evidence.ts';
+import type { ScopeKey } from '../../evidence/snapshot.ts';
 import { LruMap } from '../load/lru-map.ts';
 
 /** What a client did with one key. Times are monotonic milliseconds of this gateway. */

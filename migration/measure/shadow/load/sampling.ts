@@ -12,6 +12,11 @@ export function wideHashOf(text: string): string {
   return `${hashOf(text)}.${hashOf(text, 0x2f0b4c47, 0x9e3779b1)}`;
 }
 
+/** A hash below 2^48, for counting distinct texts. */
+export function numberHashOf(text: string): number {
+  return hashOf(text) * 65_536 + (hashOf(text, 0x2f0b4c47, 0x9e3779b1) >>> 16);
+}
+
 /** FNV-1a with the final mix of MurmurHash3: fast and even, but no secret. */
 function hashOf(text: string, seed = 0x811c9dc5, prime = 0x01000193): number {
   let hash = seed;

@@ -2,7 +2,8 @@ import { createHash } from 'node:crypto';
 import { z } from 'zod';
 import { Kind } from '../../../../src/state/kinds.ts';
 import type { GatewayPort } from '../../../ports/gateway-port.ts';
-import type { Evidence, ScopeKey } from '../../evidence/evidence.ts';
+import type { Evidence } from '../../evidence/evidence.ts';
+import type { ScopeKey } from '../../evidence/snapshot.ts';
 
 const requestSchema = z.object({ key: z.string().max(64 * 1024) });
 const replySchema = z.object({ digest: z.string().max(64) });

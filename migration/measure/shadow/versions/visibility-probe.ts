@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import type { GatewayMember, GatewayPort } from '../../../ports/gateway-port.ts';
-import type { Evidence, ScopeKey } from '../../evidence/evidence.ts';
+import type { Evidence } from '../../evidence/evidence.ts';
+import type { ScopeKey } from '../../evidence/snapshot.ts';
 import { shadowLimits } from '../limits.ts';
 import type { GatewayVersions } from './gateway-versions.ts';
 

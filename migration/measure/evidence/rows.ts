@@ -1,0 +1,105 @@
+import { emptyCell, emptyScope } from './empty.ts';
+import type { CellKey, EvidenceCell, ScopeEvidence, ScopeKey } from './snapshot.ts';
+import { sumCells, sumScopes } from './sums.ts';
+
+const cellsMax = 512;
+const scopesMax = 256;
+const clustersMax = 64;
+/** The prefix under which cells and scopes beyond the bounds are counted. */
+export const otherPrefixes = '(others)';
+
+export interface RowLists {
+  readonly cells: readonly EvidenceCell[];
+  readonly scopes: readonly ScopeEvidence[];
+}
+
+/** The counts of a span of time, by rule, phase and endpoint. Beyond its bounds rules are counted together. */
+export class Rows {
+  readonly #cells = new Map<string, EvidenceCell>();
+  readonly #scopes = new Map<string, ScopeEvidence>();
+
+  /** Adds lists up. The result shares no object with them. */
+  static sumOf(lists: readonly RowLists[]): Rows {
+    const sum = new Rows();
+    const cells = new Map<EvidenceCell, EvidenceCell[]>();
+    const scopes = new Map<ScopeEvidence, ScopeEvidence[]>();
+    for (const list of lists) {
+      for (const cell of list.cells) append(cells, sum.cell(cell), cell);
+      for (const scope of list.scopes) append(scopes, sum.scope(scope), scope);
+    }
+    for (const [into, same] of cells) trimClusters(Object.assign(into, sumCells(same)));
+    for (const [into, same] of scopes) Object.assign(into, sumScopes(same));
+    return sum;
+  }
+
+  get size(): number {
+    return this.#cells.size + this.#scopes.size;
+  }
+
+  get cells(): EvidenceCell[] {
+    return [...this.#cells.values()];
+  }
+
+  get scopes(): ScopeEvidence[] {
+    return [...this.#scopes.values()];
+  }
+
+  cell(at: CellKey): EvidenceCell {
+    return heldOrNew(this.#cells, cellsMax, at, cellId, ({ of, prefix, phase, endpoint }) => ({
+      of,
+      prefix,
+      phase,
+      endpoint,
+      ...emptyCell(),
+    }));
+  }
+
+  scope(at: ScopeKey): ScopeEvidence {
+    return heldOrNew(this.#scopes, scopesMax, at, scopeId, ({ of, prefix, phase }) => ({
+      of,
+      prefix,
+      phase,
+      ...emptyScope(),
+    }));
+  }
+}
+
+/** Keeps the largest clusters, since they widen intervals, and counts the others together. Of equal ones the newest stays. */
+export function trimClusters(cell: EvidenceCell): void {
+  if (cell.clusters.length <= clustersMax) return;
+  const ascending = cell.clusters.toSorted((a, b) => a.transient + a.persistent - b.transient - b.persistent);
+  cell.clusters = ascending.slice(-clustersMax);
+  for (const { transient, persistent } of ascending.slice(0, -clustersMax)) {
+    cell.otherClusters.keys += 1;
+    cell.otherClusters.transient += transient;
+    cell.otherClusters.persistent += persistent;
+  }
+}
+
+function append<T>(groups: Map<T, T[]>, into: T, row: T): void {
+  groups.set(into, [...(groups.get(into) ?? []), row]);
+}
+
+function heldOrNew<K extends ScopeKey, T>(
+  all: Map<string, T>,
+  max: number,
+  key: K,
+  idOf: (key: K) => string,
+  make: (key: K) => T,
+): T {
+  const held = all.get(idOf(key));
+  if (held !== undefined) return held;
+  const wanted = all.size < max ? key : { ...key, prefix: otherPrefixes };
+  const row = all.get(idOf(wanted)) ?? make(wanted);
+  all.set(idOf(wanted), row);
+  return row;
+}
+
+/** Prefixes may hold line breaks, so they come last. */
+function cellId(key: CellKey): string {
+  return `${key.of}\n${key.phase}\n${key.endpoint}\n${key.prefix}`;
+}
+
+function scopeId(key: ScopeKey): string {
+  return `${key.of}\n${key.phase}\n${key.prefix}`;
+}

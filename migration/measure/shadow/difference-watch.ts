@@ -1,0 +1,148 @@
+import type { MigrationKind } from '../../../src/state/migration/phases.ts';
+import type { Clock } from '../../ports/clock.ts';
+import type { SweepResult } from '../compare/sweep.ts';
+import type { Evidence } from '../evidence/evidence.ts';
+import type { DifferenceRef } from '../evidence/lasting-differences.ts';
+import type { ClientRef, LastingDifference } from '../evidence/snapshot.ts';
+import { firstSegment, type Redactor } from '../rules/redactor.ts';
+import { isEntryId, type Differences, type Verdict } from './answers/compare-answers.ts';
+import { keyQuestion, type Question } from './answers/question.ts';
+import type { BackgroundQueue } from './load/background-queue.ts';
+
+export interface DifferenceWatchOptions {
+  readonly evidence: Evidence;
+  readonly redactor: Redactor;
+  readonly queue: BackgroundQueue;
+  readonly clock: Clock;
+  readonly ownToken: string;
+  /** Compares both sides without counting it. Undefined: a side did not answer. */
+  readonly look: (question: Question) => Promise<Verdict | undefined>;
+  readonly isCompared: (question: Question) => boolean;
+}
+
+interface Watched {
+  readonly difference: DifferenceRef;
+  readonly question: Question;
+  /** The entry of the answer that differs. Undefined: the answer differs as a whole. */
+  readonly entryId: string | undefined;
+  /** Wall clock. */
+  dueMs: number;
+  readonly untilMs: number;
+}
+
+type Rule = { readonly of: MigrationKind; readonly prefix: string };
+
+/** Entries of one list that are recorded. */
+const entriesMax = 64;
+const watchedMax = 256;
+const everyMs = 5_000;
+/** Only the client's token shows when a difference in access ends. It is kept for so long, in memory. */
+const tokenKeptMs = 600_000;
+
+/** Records which entries differ lastingly, and looks at them again until they are equal, so that a report can say when. */
+export class DifferenceWatch {
+  readonly #options: DifferenceWatchOptions;
+  /** In the order in which they are due. */
+  readonly #watched = new Map<string, Watched>();
+
+  constructor(options: DifferenceWatchOptions) {
+    this.#options = options;
+  }
+
+  /** An answer that was first read at `atMs` differed through all re-checks. `client`: left out for a probe. */
+  found(rule: Rule, question: Question, entries: Differences, atMs: number, client?: ClientRef): void {
+    const { ownToken } = this.#options;
+    for (const [id, { kind }] of [...entries].slice(0, entriesMax)) {
+      const entryId = isEntryId(id) ? id : undefined;
+      const name = nameOf(question, entryId);
+      const difference = { of: rule.of, name, kind };
+      this.#record(rule, difference, client === undefined ? 'probe' : 'read', atMs, client);
+      // One key of a list is cheaper to read than the list.
+      const alone =
+        entryId !== undefined && question.form === 'kv-entries' ? keyQuestion(name, ownToken) : undefined;
+      const again =
+        kind === 'access' && client !== undefined ? question : (alone ?? { ...question, token: ownToken });
+      this.#watch(difference, again, entryId);
+    }
+  }
+
+  /** A comparison of everything under a rule, begun at `atMs`, has ended. */
+  swept(rule: Rule, { tally }: SweepResult, atMs: number): void {
+    for (const { outcome, entry, key, difference: found } of tally.samples()) {
+      if (outcome !== 'persistent') continue;
+      const difference = { of: rule.of, name: rule.of === 'kv' ? key : `${entry}/${key}`, kind: found.kind };
+      this.#record(rule, difference, 'sweep', atMs);
+      this.#watch(difference, rule.of === 'kv' ? keyQuestion(key, this.#options.ownToken) : undefined, key);
+    }
+  }
+
+  /** Makes one look at most, and only while no comparison of a client's read waits. Called a few times a second. */
+  tick(): void {
+    const { queue, clock } = this.#options;
+    const [next] = this.#watched;
+    if (next === undefined || next[1].dueMs > clock.now() || queue.waiting > 0) return;
+    const [id, watched] = next;
+    watched.dueMs = clock.now() + everyMs;
+    this.#watched.delete(id);
+    this.#watched.set(id, watched);
+    queue.offer(() => this.#look(id, watched).catch(() => undefined));
+  }
+
+  async #look(id: string, { difference, question, entryId, untilMs }: Watched): Promise<void> {
+    const { evidence, clock, look, isCompared } = this.#options;
+    const atMs = clock.now();
+    const state =
+      atMs > untilMs || !isCompared(question) ? 'unknown' : stateOf(await look(question), entryId);
+    if (state === undefined) return;
+    evidence.lookedAgain(difference, state, atMs);
+    if (state !== 'ongoing') this.#watched.delete(id);
+  }
+
+  #record(
+    { prefix }: Rule,
+    difference: DifferenceRef,
+    foundBy: LastingDifference['foundBy'],
+    atMs: number,
+    client?: ClientRef,
+  ): void {
+    const { evidence, redactor } = this.#options;
+    const { of, name } = difference;
+    const key = redactor.key(of, name, firstSegment(name));
+    evidence.differed({
+      ...difference,
+      prefix,
+      key,
+      foundBy,
+      beganMs: atMs,
+      seenMs: atMs,
+      ...(client && { client }),
+    });
+  }
+
+  #watch(difference: DifferenceRef, question: Question | undefined, entryId: string | undefined): void {
+    const { evidence, clock, ownToken } = this.#options;
+    const id = `${difference.of} ${difference.kind} ${difference.name}`;
+    const nowMs = clock.now();
+    if (this.#watched.has(id)) return;
+    if (question === undefined || this.#watched.size >= watchedMax) {
+      evidence.lookedAgain(difference, 'unknown', nowMs);
+      return;
+    }
+    const untilMs = question.token === ownToken ? Infinity : nowMs + tokenKeptMs;
+    this.#watched.set(id, { difference, question, entryId, dueMs: nowMs + everyMs, untilMs });
+  }
+}
+
+/** The key; in the catalog the endpoint and the entry of its answer. */
+function nameOf({ of, subject }: Question, entryId: string | undefined): string {
+  if (entryId === undefined) return subject;
+  return of === 'kv' ? entryId : `${subject} ${entryId}`;
+}
+
+/** Undefined: the look tells nothing. */
+function stateOf(verdict: Verdict | undefined, entryId: string | undefined): 'ongoing' | 'ended' | undefined {
+  if (verdict === undefined || verdict.kind === 'undecided') return undefined;
+  return verdict.kind === 'differs' && (entryId === undefined || verdict.entries.has(entryId))
+    ? 'ongoing'
+    : 'ended';
+}

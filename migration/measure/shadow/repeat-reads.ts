@@ -1,0 +1,74 @@
+import type { Clock } from '../../ports/clock.ts';
+import type { Differences, Verdict } from './answers/compare-answers.ts';
+import { lookAgain, openDifference } from './answers/open-difference.ts';
+import type { Question } from './answers/question.ts';
+import { shadowLimits } from './limits.ts';
+
+export interface RepeatOptions {
+  readonly clock: Clock;
+  readonly monoMs: () => number;
+  readonly signal: AbortSignal;
+  readonly recheckDelaysMs: readonly number[];
+  /** Compares both sides without counting it. Undefined: a side did not answer. */
+  readonly look: (question: Question) => Promise<Verdict | undefined>;
+  readonly onCompared: (question: Question) => void;
+  /** `atMs`: wall clock of the first look. */
+  readonly onLasting: (question: Question, entries: Differences, atMs: number) => void;
+}
+
+export interface Repeated {
+  readonly repeated: number;
+  readonly differed: number;
+  /** Reads for which time ran out, a side did not answer, or the answers kept changing. */
+  readonly undecided: number;
+}
+
+/** No further read is begun after this time. */
+const repeatMsMax = 60_000;
+
+/** Makes each read on both sides, one after the other. What differs is re-checked as a client's read would be. */
+export async function repeatReads(questions: readonly Question[], options: RepeatOptions): Promise<Repeated> {
+  const { monoMs, signal, look, onCompared } = options;
+  const endMs = monoMs() + repeatMsMax;
+  const rechecks: Promise<void>[] = [];
+  let [repeated, differed] = [0, 0];
+  const decided = (question: Question): void => {
+    repeated += 1;
+    onCompared(question);
+  };
+  for (const question of questions) {
+    if (signal.aborted || monoMs() > endMs || rechecks.length >= shadowLimits.followedMax) break;
+    // oxlint-disable-next-line no-await-in-loop -- clients' reads keep most of the rate at Consul
+    const verdict = await look(question);
+    if (verdict?.kind === 'matched' || verdict?.kind === 'ignored') decided(question);
+    if (verdict?.kind !== 'differs') continue;
+    rechecks.push(
+      recheck(question, verdict, options).then((outcome) => {
+        if (outcome !== 'indeterminate') decided(question);
+        if (outcome === 'persistent') differed += 1;
+      }),
+    );
+  }
+  await Promise.all(rechecks);
+  return { repeated, differed, undecided: questions.length - repeated };
+}
+
+async function recheck(
+  question: Question,
+  first: Extract<Verdict, { kind: 'differs' }>,
+  { clock, monoMs, signal, recheckDelaysMs, look, onLasting }: RepeatOptions,
+): Promise<'transient' | 'persistent' | 'indeterminate'> {
+  const atMs = clock.now();
+  let open = openDifference(first, monoMs(), recheckDelaysMs);
+  for (;;) {
+    // oxlint-disable-next-line no-await-in-loop -- one look after the other
+    await clock.sleep(Math.max(0, open.recheck.dueMs - monoMs()), signal);
+    // oxlint-disable-next-line no-await-in-loop -- as above
+    const verdict = signal.aborted ? undefined : await look(question);
+    if (verdict === undefined) return 'indeterminate';
+    const { outcome, difference } = lookAgain(open, verdict, monoMs(), recheckDelaysMs);
+    if (outcome === 'persistent') onLasting(question, difference.entries, atMs);
+    if (outcome !== 'again') return outcome;
+    open = difference;
+  }
+}
