@@ -184,7 +184,7 @@ export function openMigrator(
     rehearsals,
     exported,
     zones,
-    evidence: (of, prefix) => report.gates(of, prefix),
+    evidence: (...step) => report.gates(...step),
     askSource: () => sourceProblem(proxy, token),
     askAccess: () => accessFact(proxy, token),
     askVerdicts,

@@ -5,7 +5,7 @@ import { ask, askJson, readKey, until, writeKey } from './requests.ts';
 import { fillWithBelievableData } from './data.ts';
 import { gatewayName, isShort, regions, type Fleet } from './fleet.ts';
 import { Operator } from './operator.ts';
-import { Reports } from './reports.ts';
+import { evidence, Reports } from './reports.ts';
 import { LiveClients, Watcher } from './clients.ts';
 import { grapevine, root, show, type Agent } from './processes.ts';
 import { heading, ms, say, sayCommand, check } from './terminal.ts';
@@ -13,15 +13,13 @@ import { heading, ms, say, sayCommand, check } from './terminal.ts';
 // Moves one prefix of a live Consul from passthrough to a cutover and back again, while clients go on working.
 
 const prefix = 'app/';
-/** Why the demo skips gates of the cutover. */
-const reason = 'a demo has minutes, not a day of evidence';
 const settleMsMax = 45_000;
 /** The operator orders steps at the gateway of this region. */
 const operatorRegion = 'us';
 
 /** How many compared reads a report of the demo needs, and how long it waits for them. */
 const comparedWanted = isShort ? 60 : 1100;
-const gatherMsMax = isShort ? 8000 : 40_000;
+const gatherMsMax = 40_000;
 const thinkMs = isShort ? 80 : 35;
 const keysWritten = isShort ? 30 : 150;
 
@@ -30,7 +28,6 @@ export const sourceSettings = (source: string, token: string): Readonly<Record<s
   migration: {
     source,
     token,
-    report_window: '10s',
     limits: { requests_per_second: 400, lag: '10s', ...(isShort ? { hold: '8s' } : {}) },
     shadow: { percent: 100, requests_per_second: 400 },
   },
@@ -76,7 +73,7 @@ export async function showMigration(
   const fleet = await startFleet(await makeToken(source.url, 'gateways', rightsOfGateways));
   const watcher = new Watcher(fleet.gateways.ap.url, `${prefix}checkout/log_level`, tokens[0] ?? '');
   const operator = new Operator(fleet.gateways[operatorRegion].url, prefix);
-  const reports = new Reports(operator.reportUrl, place);
+  const reports = new Reports(fleet.gateways[operatorRegion].url, prefix, place);
   const demo: Demo = { source, consul, fleet, clients, watcher, operator, reports };
   try {
     await moveClientsBehind(demo);
@@ -109,13 +106,18 @@ async function walk(demo: Demo): Promise<void> {
   await demo.operator.untilGreen('shadow');
   await demo.operator.step('shadow');
   await gather(demo);
-  await demo.reports.take('before');
+  await demo.reports.take('before', 'equal');
 
   heading('A fault: kill -9 of the gateway that copies');
   await showFault(demo);
-  await gather(demo);
-  await demo.reports.take('after');
-  await demo.reports.compare(comparedWanted / 2);
+
+  heading('A mistake: copying is paused, and somebody changes a key at Consul');
+  await showMistake(demo);
+  await demo.reports.take('after', 'different');
+  await demo.reports.compare();
+
+  heading('The cause is fixed, and a new window of evidence begins');
+  await fixMistake(demo);
 
   heading('local-reads: reads are answered here, writes still go to Consul first');
   await demo.operator.untilGreen('local-reads');
@@ -123,8 +125,7 @@ async function walk(demo: Demo): Promise<void> {
   await showOwnWrite(demo);
   await showStranger(demo, 'before the cutover');
 
-  heading('Before the cutover: all clients behind gateways, every key compared, the way back rehearsed');
-  moveAllClients(demo);
+  heading('Before the cutover: every key compared, the rollback rehearsed');
   await demo.operator.verify(settleMsMax);
   await demo.operator.rehearse();
 
@@ -201,17 +202,54 @@ async function showDual(demo: Demo): Promise<void> {
 /** Lets clients work until enough of their reads were compared. */
 async function gather(demo: Demo): Promise<void> {
   const { clients } = demo;
-  const before = await demo.reports.compared();
   await clients.work(keysWritten, settleMsMax);
+  let compared = 0;
   const enough = await until(async () => {
     await new Promise((resolve) => setTimeout(resolve, 300));
-    return (await demo.reports.compared()) - before >= comparedWanted;
+    const { totals, coverage } = await demo.reports.peek();
+    ({ compared } = totals);
+    return compared >= comparedWanted && (coverage.continuousMs ?? 0) >= Number.parseInt(evidence, 10) * 1000;
   }, gatherMsMax);
-  const now = await demo.reports.compared();
   check(
-    now > before,
-    `${now - before} more reads were compared, off the clients' way${enough === undefined ? ' (this machine is busy)' : ''}`,
+    compared > 0,
+    `${compared} reads were compared, off the clients' way${enough === undefined ? ' (this machine is busy)' : ''}`,
   );
+}
+
+async function showMistake(demo: Demo): Promise<void> {
+  const { source, consul, operator, reports, fleet } = demo;
+  const key = `${prefix}checkout/log_level`;
+  moveAllClients(demo);
+  await operator.run(['migrate', 'pause', '-reason', 'maintenance']);
+  // The copier may still take a change that comes right after the pause.
+  let round = 0;
+  await until(async () => {
+    await show(consul, ['kv', 'put', `-http-addr=${source.url}`, key, `trace-${(round += 1)}`]);
+    await readKey(fleet.gateways.us.url, key);
+    await new Promise((resolve) => setTimeout(resolve, 2000));
+    return ((await reports.peek()).totals.open ?? 0) > 0;
+  }, settleMsMax);
+  say('A difference is lasting once it has outlived re-checks after 1, 5 and 30 s.');
+  const found = await until(async () => {
+    await new Promise((resolve) => setTimeout(resolve, 1000));
+    return (await reports.peek()).totals.persistent > 0;
+  }, settleMsMax);
+  check(found !== undefined, 'The gateways found a lasting difference.');
+}
+
+async function fixMistake({ operator, reports }: Demo): Promise<void> {
+  await operator.run(['migrate', 'resume']);
+  const ended = await until(async () => {
+    await new Promise((resolve) => setTimeout(resolve, 1000));
+    return ((await reports.peek()).differences ?? []).every(({ state }) => state !== 'ongoing');
+  }, settleMsMax);
+  check(
+    ended !== undefined,
+    'Both sides are equal again. The report still stops local-reads, until an operator says why:',
+  );
+  // The gateways take some seconds to tell that the change bypassed them. It belongs to the old window.
+  await new Promise((resolve) => setTimeout(resolve, 4000));
+  await operator.run(['migrate', 'report', prefix, '-restart', '-reason', 'copying was resumed']);
 }
 
 async function showFault(demo: Demo): Promise<void> {
@@ -271,16 +309,11 @@ function moveAllClients({ fleet, clients }: Demo): void {
 
 async function cutOver(demo: Demo): Promise<void> {
   const { fleet, clients, source } = demo;
-  // The gates of the report ask for a day and hundreds of thousands of reads. The demo skips no others.
-  const own = /^(gateways|source|mirror|mass|copying|repair-queue-empty|no-held|indexes|rollback)/;
-  await demo.operator.untilGreen('cutover', ({ name }) => own.test(name));
-  await demo.operator.run(['migrate', 'phase', prefix, 'cutover', '-dry-run'], [0, 1]);
   say(
-    'What is left asks for more reads than a demo has, or remembers two clients that wrote straight at Consul.\n' +
-      'An operator may skip it, with a reason that every later report prints:',
+    `By default a cutover needs a day of evidence. The demo accepts ${evidence}, which the gateways gather actively:`,
   );
-  const skips = await demo.operator.skipFlags('cutover', ({ name }) => name.startsWith('report-'));
-  await demo.operator.step('cutover', [...skips, '-reason', reason]);
+  await demo.operator.untilGreen('cutover', evidence);
+  await demo.operator.step('cutover', [`-evidence=${evidence}`]);
   await clients.work(keysWritten, settleMsMax);
   const key = `${prefix}demo/after-cutover`;
   const put = await writeKey(fleet.gateways.us.url, key, 'decided here');

@@ -5,7 +5,7 @@ import { check, say, sayCommand } from './terminal.ts';
 const base = '/v1/grapevine/migration';
 const greenMsMax = 60_000;
 
-export interface Gate {
+interface Gate {
   readonly name: string;
   readonly state: string;
   readonly detail: string;
@@ -32,24 +32,19 @@ export class Operator {
     await this.run(['migrate', 'phase', this.#prefix, phase, ...flags]);
   }
 
-  /** Waits for the gates of a step, as an operator does before making it. `matters`: leaves gates out. */
-  async untilGreen(phase: string, matters: (gate: Gate) => boolean = () => true): Promise<void> {
+  /** Waits for the gates of a step, as an operator does before making it. `evidence`: as the flag. */
+  async untilGreen(phase: string, evidence?: string): Promise<void> {
     let red = '';
     const green = await until(async () => {
-      const gates = (await this.#gates(phase)).filter((gate) => gate.state !== 'green' && matters(gate));
+      const gates = (await this.#gates(phase, evidence)).filter((gate) => gate.state !== 'green');
       red = gates.map(({ name, detail }) => `${name}: ${detail}`).join('; ');
       return red === '';
     }, greenMsMax);
     if (green === undefined) check(false, `the gates of ${phase} do not open: ${red}`);
   }
 
-  /** The flags that skip the gates of a step that are among `some`. */
-  async skipFlags(phase: string, some: (gate: Gate) => boolean): Promise<readonly string[]> {
-    return (await this.#gates(phase)).filter(some).flatMap(({ name }) => ['-skip', name]);
-  }
-
-  async #gates(phase: string): Promise<readonly Gate[]> {
-    const order = JSON.stringify({ prefix: this.#prefix, phase, dryRun: true });
+  async #gates(phase: string, evidence: string | undefined): Promise<readonly Gate[]> {
+    const order = JSON.stringify({ prefix: this.#prefix, phase, evidence, dryRun: true });
     const { status, text } = await ask('PUT', `${this.#url}${base}/step`, order);
     if (status !== 200) throw new Error(text);
     return (JSON.parse(text) as { readonly gates: readonly Gate[] }).gates;
@@ -79,11 +74,6 @@ export class Operator {
   /** The node name of the gateway that copies; null: there is none. */
   async copier(): Promise<string | null> {
     return (await askJson<{ readonly runner: string | null }>(`${this.#url}${base}/status`)).runner;
-  }
-
-  /** Where the report on the prefix is. */
-  get reportUrl(): string {
-    return `${this.#url}${base}/report?prefix=${encodeURIComponent(this.#prefix)}`;
   }
 
   #withAddress(args: readonly string[]): readonly string[] {

@@ -1,62 +1,50 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ask, askJson } from './requests.ts';
-import { grapevine, show } from './processes.ts';
-import { check, say, sayCommand } from './terminal.ts';
+import type { Report } from '../../migration/measure/report/model.ts';
+import { askJson } from './requests.ts';
+import { capture, grapevine, show } from './processes.ts';
+import { check, sayCommand } from './terminal.ts';
 
-/** What the exit codes of `report diff` mean. */
-const meanings: Readonly<Record<number, string>> = {
-  0: 'no regression',
-  1: 'something got worse, as it does when a gateway was away',
-  3: 'not comparable, and it says why',
-  4: 'too little data to tell',
-};
+/** The evidence that the demo accepts in place of a day. */
+export const evidence = '10s';
 
 /** The reports on a prefix, as JSON and as pages in one directory. */
 export class Reports {
   readonly #url: string;
+  readonly #prefix: string;
   readonly #place: string;
 
-  constructor(url: string, place: string) {
+  /** `url`: of a gateway. */
+  constructor(url: string, prefix: string, place: string) {
     this.#url = url;
+    this.#prefix = prefix;
     this.#place = place;
   }
 
-  /** How many reads were compared so far. */
-  async compared(): Promise<number> {
-    const { totals } = await askJson<{ readonly totals: { readonly compared: number } }>(this.#url);
-    return totals.compared;
+  /** The report as it is now, without probes or waiting. */
+  peek(): Promise<Report> {
+    return askJson(`${this.#url}/v1/grapevine/migration/report?prefix=${encodeURIComponent(this.#prefix)}`);
   }
 
-  async take(name: string): Promise<void> {
+  /** Fetches, saves and shows a report, which must end in `verdict`. */
+  async take(name: string, verdict: 'equal' | 'different'): Promise<void> {
     const file = join(this.#place, `${name}.json`);
-    sayCommand(`curl -s '${this.#url}' > ${file}`);
-    const { status, text } = await ask('GET', this.#url);
-    if (status !== 200) check(false, `${status} ${text}`);
-    writeFileSync(file, text);
-    if ((await show(grapevine, ['report', 'show', file])) !== 0) check(false, 'the report cannot be shown');
-    if ((await show(grapevine, ['report', 'html', file])) !== 0) check(false, 'no page was written');
+    const page = `-html=${join(this.#place, `${name}.html`)}`;
+    const args = ['migrate', 'report', this.#prefix, `-evidence=${evidence}`, '-reveal', page, '-json'];
+    sayCommand(`grapevine ${args.join(' ')} > ${file}`);
+    const { code, output } = await capture(grapevine, [...args, '-settle=30s', `-http-addr=${this.#url}`]);
+    if (code !== 0) return check(false, output);
+    writeFileSync(file, output);
+    await show(grapevine, ['report', 'show', file]);
+    const { result } = (JSON.parse(output) as Report).verdict;
+    check(result === verdict, `The verdict is ${result.toUpperCase()}.`);
   }
 
-  /** Compares the reports `before` and `after`. `comparisonsMin`: the reads that each must have compared. */
-  async compare(comparisonsMin: number): Promise<void> {
+  /** Compares the reports `before` and `after`. */
+  async compare(): Promise<void> {
     const files = ['before', 'after'].map((name) => join(this.#place, `${name}.json`));
-    const thresholds = join(this.#place, 'thresholds.json');
     const page = join(this.#place, 'diff.html');
-    // Clients did less while a gateway was away. By default reports whose loads differ by a fifth are not compared.
-    const diff = {
-      loadTolerance: 0.8,
-      comparisonsMin: Math.round(comparisonsMin),
-      rateEffectMin: 0.02,
-      shareEffectMin: 0.02,
-    };
-    writeFileSync(thresholds, JSON.stringify({ schema: 'readconsistency-thresholds/1', diff }));
-    say('The reports before and after, by the thresholds of a demo: shares within 2 % count as the same.');
-    const flags = [`-thresholds=${thresholds}`, `-html=${page}`];
-    const code = await show(grapevine, ['report', 'diff', ...flags, ...files]);
-    check(
-      Object.hasOwn(meanings, code),
-      `Exit code ${code}: ${meanings[code]}. Both curves over each other: ${page}`,
-    );
+    const code = await show(grapevine, ['report', 'diff', `-html=${page}`, ...files]);
+    check(code === 1, `Exit code ${code}: the diff names the fault. As a page: ${page}`);
   }
 }

@@ -76,11 +76,11 @@ function grapevine(args: readonly string[]): Promise<Ran> {
 
 describe('grapevine report', () => {
   test.each<readonly [run: keyof typeof commands, code: number, says: RegExp]>([
-    ['show good', 0, /^EQUAL: None of 990,000 compared reads/],
+    ['show good', 0, /^EQUAL: Yes, [^]*No lasting difference in 990,000 reads/],
     ['show no report', 2, /other\.json: it is of schema "sarif\/2", not a report/],
     ['gate green', 0, /^GREEN: every gate holds/],
     ['gate unknown', 4, /^UNKNOWN: \d+ of \d+ gates do not hold/],
-    ['diff worse', 1, /^WORSE: \d+ of \d+ metrics regressed/],
+    ['diff worse', 1, /^WORSE: lasting differences/],
     ['diff other', 3, /^NOT COMPARABLE/],
     ['diff few', 4, /^UNKNOWN: too little data/],
   ])('%s exits with %i', (name, code, says) => {

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { projectRoot, runCommand, type CommandResult } from '../support/agent-process.ts';
 import { describeRealConsul } from '../support/real-consul.ts';
 
-const demoMsMax = 240_000;
+const demoMsMax = 360_000;
 
 describeRealConsul('the first command of the README', () => {
   let place: string;
@@ -37,9 +37,11 @@ describeRealConsul('the first command of the README', () => {
       'is in phase mirror, and every gateway acts on it',
       'is in phase dual, and every gateway acts on it',
       'is in phase shadow, and every gateway acts on it',
-      'more reads were compared',
+      'The verdict is EQUAL.',
       'kill -9',
-      'Exit code',
+      'The verdict is DIFFERENT.',
+      'Likely cause: copying was paused (maintenance).',
+      'Exit code 1',
       'is in phase local-reads, and every gateway acts on it',
       'A stranger without a token, before the cutover: GET 403, PUT 403 at Consul; GET 403, PUT 403 at gateway-us',
       'Went well: a cutover and the way back were walked',
@@ -56,6 +58,7 @@ describeRealConsul('the first command of the README', () => {
       expect([milestone, at >= from]).toEqual([milestone, true]);
       from = at;
     }
+    expect(ran.stdout).not.toMatch(/-override|-skip report/);
     expect(ran.code).toBe(0);
   });
 

@@ -28,16 +28,16 @@ describeBrowser('the page of a report', describe, () => {
     await rm(directory, { recursive: true, force: true });
   });
 
-  test('says first, without statistics, what clients would notice', async () => {
+  test('says first, without statistics, whether the next step may be taken', async () => {
     expect(await page.locator('#verdict .headline').textContent()).toBe(
-      'Clients of the gateways would get the answers that the source gives.',
+      'Yes, app/ and config/ and locks/ may go to local-reads.',
     );
   });
 
   test('unfolds the section that a link leads to', async () => {
     const samples = page.locator('#sample-list');
     expect(await samples.isVisible()).toBe(false);
-    await page.getByRole('link', { name: 'Samples' }).click();
+    await page.goto(`${page.url()}#samples`);
     await samples.waitFor({ state: 'visible' });
   });
 
@@ -51,7 +51,7 @@ describeBrowser('the page of a report', describe, () => {
   });
 
   test('fits on three printed pages', async () => {
-    await page.reload();
+    await page.goto(pathToFileURL(join(directory, 'report.html')).href);
     const pdf = (await page.pdf({ format: 'A4' })).toString('latin1');
     expect(pdf.match(/\/Type\s*\/Page[^s]/g)?.length).toBeLessThanOrEqual(3);
   });

@@ -8,6 +8,7 @@ import { boolFlag, listFlag, textFlag } from '../shared/flags.ts';
 import { addClientFlags } from '../shared/client-flags.ts';
 import { registerComparisons } from './live-compare.ts';
 import { registerCopying } from './live-copying.ts';
+import { registerLiveReport } from './live-report.ts';
 import { sendOrder, showAnswer, type MigrateFlags } from './live-request.ts';
 import { renderPlan, renderStatus, renderStep, type StatusBody } from './live-text.ts';
 import { registerRun } from './run.ts';
@@ -23,6 +24,7 @@ interface PhaseFlags extends MigrateFlags {
   readonly opens?: string;
   readonly without?: readonly string[];
   readonly hold?: string;
+  readonly evidence?: string;
 }
 
 interface StatusFlags extends MigrateFlags {
@@ -37,6 +39,7 @@ export function registerMigrateLive(migrate: Command): void {
   registerRun(migrate);
   registerPhase(migrate);
   registerStatus(migrate);
+  registerLiveReport(migrate);
   registerCopying(migrate);
   registerComparisons(migrate);
 }
@@ -121,6 +124,13 @@ function registerPhase(migrate: Command): void {
           'Make the step though it opens this to everybody, as the gate access-control says. Needs -reason.',
         ),
       )
+      .addOption(
+        textFlag(
+          'evidence',
+          'duration',
+          'Gather evidence actively, and accept this much of it for a cutover. Default: report_window.',
+        ),
+      )
       .addOption(listFlag('without', 'gateway', 'Do not wait for this gateway. Needs -reason.'))
       .addOption(
         textFlag(
@@ -137,6 +147,7 @@ function registerPhase(migrate: Command): void {
 Examples:
   $ grapevine migrate phase app/ mirror
   $ grapevine migrate phase app/ cutover -dry-run
+  $ grapevine migrate phase app/ cutover -evidence 30m
   $ grapevine migrate phase app/ cutover -skip report-window -reason "staging"
   $ grapevine migrate phase app/ local-reads -reason "latency"     # the way back
 
@@ -144,13 +155,13 @@ Exit codes: 0 done, or a dry run whose gates are green or named by -skip; 1 refu
 or not every gateway acts on it yet (the output says which); 2 usage.`,
     )
     .action(async (prefix: string, phase: string, flags: PhaseFlags) => {
-      const { kind, dryRun, reason, skip, override, opens, without, hold } = flags;
+      const { kind, dryRun, reason, skip, override, opens, without, hold, evidence } = flags;
       process.exitCode = await sendOrder<StepReport>(
         flags,
         'Error stepping',
         'step',
         // JSON leaves out what is undefined.
-        { prefix, phase, kind, dryRun, reason, skip, override, opens, without, hold },
+        { prefix, phase, kind, dryRun, reason, skip, override, opens, without, hold, evidence },
         renderStep,
         ({ result, gates, overridden }) =>
           result === 'would'

@@ -15,8 +15,8 @@ export function registerReport(program: Command): void {
     .command('report')
     .summary('Read, compare and judge read-consistency reports')
     .description(
-      'Works on report files alone (readconsistency/1), on any machine: those of `migrate compare`, and those that\n' +
-        'gateways make while they compare reads. FILE may be - for standard input.',
+      'Works on report files alone (readconsistency/1), on any machine: those of `migrate report -json` and of\n' +
+        '`migrate compare`. FILE may be - for standard input.',
     )
     .usage('<command> [flags]');
   registerShow(report);
@@ -28,8 +28,10 @@ export function registerReport(program: Command): void {
 function registerShow(report: Command): void {
   report
     .command('show')
-    .summary('The verdict and what it rests on, in about ten lines')
-    .description('Prints a report: the verdict first, what is worst, and what to do next.')
+    .summary('The verdict and what it rests on, on one screen')
+    .description(
+      'Prints a report: whether the next step may be taken, what clients would notice, which keys, and what to do.',
+    )
     .argument('<file>', 'the report')
     .addOption(
       textFlag('samples', 'file', 'Also write the single differences there, one JSON object a line.'),
@@ -38,7 +40,7 @@ function registerShow(report: Command): void {
     .addHelpText('after', '\nExit codes: 0 shown; 2 usage, I/O, or not a report.')
     .action(async (file: string, flags: ShowFlags) => {
       const { showCommand } = await import('../../../migration/measure/report/command.ts');
-      process.exitCode = await showCommand(file, flags, host);
+      process.exitCode = await showCommand(file, flags, reportHost);
     });
 }
 
@@ -52,7 +54,7 @@ function registerHtml(report: Command): void {
     .addHelpText('after', '\nExit codes: 0 written; 2 usage, I/O, or not a report.')
     .action(async (file: string, flags: HtmlFlags) => {
       const { htmlCommand } = await import('../../../migration/measure/report/command.ts');
-      process.exitCode = await htmlCommand(file, flags, host);
+      process.exitCode = await htmlCommand(file, flags, reportHost);
     });
 }
 
@@ -61,8 +63,8 @@ function registerDiff(report: Command): void {
     .command('diff')
     .summary('What changed from one report to another')
     .description(
-      'First whether they are comparable: rules, prefixes, sampling, re-checks, phases, gateways and load must be alike.\n' +
-        'Then each metric with its interval: better, same, worse or unknown.',
+      'Compares two windows; where one report contains the other, the shorter one with the rest of the longer one.\n' +
+        'A new lasting difference is always worse. Every other metric is better, same, worse or unknown by its interval.',
     )
     .argument('<a>', 'the report before')
     .argument('<b>', 'the report after')
@@ -82,7 +84,7 @@ Exit codes: 0 no regression; 1 regression; 2 usage or I/O; 3 not comparable; 4 t
     )
     .action(async (a: string, b: string, flags: DiffFlags) => {
       const { diffCommand } = await import('../../../migration/measure/report/command.ts');
-      process.exitCode = await diffCommand(a, b, flags, host);
+      process.exitCode = await diffCommand(a, b, flags, reportHost);
     });
 }
 
@@ -100,7 +102,7 @@ function registerGate(report: Command): void {
     .addHelpText('after', '\nExit codes: 0 all green; 1 red; 2 usage or I/O; 4 none red, some unknown.')
     .action(async (file: string, flags: GateFlags) => {
       const { gateCommand } = await import('../../../migration/measure/report/command.ts');
-      process.exitCode = await gateCommand(file, flags, host);
+      process.exitCode = await gateCommand(file, flags, reportHost);
     });
 }
 
@@ -112,7 +114,7 @@ function thresholdsFlag() {
   );
 }
 
-const host: ReportHost = {
+export const reportHost: ReportHost = {
   print: (line) => console.log(terminalText(line)),
   complain: (line) => console.error(terminalText(line)),
   nowMs: () => Date.now(),

@@ -20,6 +20,8 @@ export type MigrationOrder =
   | 'verify'
   | 'repair'
   | 'rehearse'
+  | 'report-restart'
+  | 'report-probe'
   | 'quarantine-drop'
   | 'accept-source';
 

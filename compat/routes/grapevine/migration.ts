@@ -43,6 +43,7 @@ function parsed(body: Uint8Array): unknown {
 
 function parameters({ query }: ApiRequest): Readonly<Record<string, string>> {
   const names = ['prefix', 'kind', 'gateway', 'samples', 'after', 'limit', 'export'];
+  names.push('since', 'from', 'to', 'evidence', 'settle', 'reveal');
   return Object.fromEntries(names.filter((name) => query.has(name)).map((name) => [name, query.get(name)]));
 }
 
@@ -69,6 +70,8 @@ export const migrationRoutes: readonly Route[] = [
   { path: `${base}/gates`, methods: { GET: question('gates') }, ...own, note },
   { path: `${base}/plan`, methods: { GET: question('plan') }, ...own, note },
   { path: `${base}/report`, methods: { GET: question('report') }, ...own, note },
+  { path: `${base}/report/restart`, methods: { PUT: order('report-restart') }, ...own, note },
+  { path: `${base}/report/probe`, methods: { PUT: order('report-probe') }, ...own, note },
   { path: `${base}/samples`, methods: { GET: question('samples') }, ...own, note },
   { path: `${base}/acl-check`, methods: { GET: question('acl-check') }, ...own, guard: needsAclWrite, note },
   { path: `${base}/quarantine`, methods: { GET: question('quarantine') }, ...own, note },

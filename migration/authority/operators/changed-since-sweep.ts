@@ -18,8 +18,6 @@ export interface ChangedContext {
   /** The rule that decides a key. */
   readonly ruleOf: (key: string) => PhaseRule | undefined;
   readonly monoMs: () => number;
-  /** Deprecated: it is not called. */
-  readonly turn?: () => Promise<void>;
 }
 
 /** A count is given again for as many times as long as it took: so counting takes at most a fiftieth of a core. */

@@ -6,7 +6,7 @@ const samplesMax = 6000;
 export class LagSamples {
   readonly #samples: { readonly atMs: number; readonly lagMs: number }[] = [];
 
-  /** `atMs`: monotonic. */
+  /** `atMs`: wall clock. */
   add(atMs: number, lagMs: number): void {
     this.#samples.push({ atMs, lagMs });
     while (this.#samples.length > samplesMax || (this.#samples[0]?.atMs ?? atMs) < atMs - windowMs) {
@@ -14,9 +14,12 @@ export class LagSamples {
     }
   }
 
-  /** The 99th percentile; null: there are no samples yet. */
-  p99Ms(): number | null {
-    const sorted = this.#samples.map(({ lagMs }) => lagMs).toSorted((a, b) => a - b);
+  /** The 99th percentile of the samples from `fromMs` on; null: there are none yet. */
+  p99Ms(fromMs = 0): number | null {
+    const sorted = this.#samples
+      .filter(({ atMs }) => atMs >= fromMs)
+      .map(({ lagMs }) => lagMs)
+      .toSorted((a, b) => a - b);
     return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * 0.99))] ?? null;
   }
 }

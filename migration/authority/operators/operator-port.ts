@@ -1,4 +1,5 @@
 import type { z } from 'zod';
+import { unrestricted, type Caller } from '../../../compat/acl/access-control.ts';
 import type {
   MigrationAnswer,
   MigrationOrder,
@@ -27,8 +28,10 @@ import {
   panicCall,
   panicOrder,
   pauseOrder,
+  probeOrder,
   rehearseOrder,
   repairOrder,
+  restartOrder,
   resumeOrder,
   schemaProblem,
   verifyOrder,
@@ -161,6 +164,8 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
           : done(await rehearse(context, { coordinator, rehearsals: parts.rehearsals, reader })),
       ),
     ),
+    'report-restart': checked(restartOrder, (order) => report.restart(order)),
+    'report-probe': checked(probeOrder, (order) => report.probe(order)),
     'quarantine-drop': checked(keepHereOrder, ({ keys }, asked) =>
       doAt(ownerOf(keys[0] ?? ''), 'quarantine-drop', asked, async () => {
         await reverse.keepHere(keys);
@@ -186,7 +191,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
 
   let planned: PlanProgress | undefined;
   const questions: Readonly<
-    Record<MigrationQuestion, (query: Query, handedOn: boolean) => Promise<MigrationAnswer>>
+    Record<MigrationQuestion, (query: Query, handedOn: boolean, caller: Caller) => Promise<MigrationAnswer>>
   > = {
     status: async () => done(await fleetStatus()),
     gates: async () => done(await overview.read()),
@@ -212,15 +217,15 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
         { body: query, handedOn },
         async () => done(await parts.checkTakeOver()),
       ),
-    report: (query) => report.answer('report', query),
-    samples: (query) => report.answer('samples', query),
+    report: (query, _, caller) => report.answer('report', query, caller),
+    samples: (query, _, caller) => report.answer('samples', query, caller),
   };
 
   serveLong(gateway, 'order', async (body) => {
     const { what, body: inner } = body as { readonly what: string; readonly body: unknown };
     if (Object.hasOwn(orders, what)) return orders[what as MigrationOrder]({ body: inner, handedOn: true });
     if (Object.hasOwn(questions, what)) {
-      return questions[what as MigrationQuestion]((inner ?? {}) as Query, true);
+      return questions[what as MigrationQuestion]((inner ?? {}) as Query, true, unrestricted);
     }
     throw new Error('it does not know this order');
   });
@@ -236,7 +241,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
   });
 
   return {
-    ask: async (what, query, caller) => shownTo(caller, what, await questions[what](query, false)),
+    ask: async (what, query, caller) => shownTo(caller, what, await questions[what](query, false, caller)),
     order: async (what, body, caller) => {
       const named = what === 'quarantine-drop' ? keepHereOrder.safeParse(body).data : undefined;
       const refusal = lacksForKeys(caller, named?.keys ?? []);

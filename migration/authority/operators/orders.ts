@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { evidenceDuration } from '../../measure/report/query.ts';
 import { kindSchema, prefixSchema, reasonSchema } from '../steps/step-messages.ts';
 
 // The bodies of what operators order over HTTP, beside the step. Names are those of the command line's flags.
@@ -21,6 +22,10 @@ export type VerifyOrder = z.infer<typeof verifyOrder>;
 export const repairOrder = z.strictObject({ keys: z.array(prefixSchema).max(1_000_000) });
 export const acceptSourceOrder = z.strictObject({ reason: statedReason });
 export const rehearseOrder = z.strictObject({ reason: reasonSchema.default('') });
+/** Without a prefix these are about all rules. */
+const reportScope = { prefix: prefixSchema.optional(), kind: kindSchema.optional() };
+export const restartOrder = z.strictObject({ ...reportScope, reason: z.string().trim().pipe(statedReason) });
+export const probeOrder = z.strictObject({ ...reportScope, evidence: evidenceDuration });
 export const keepHereOrder = z.strictObject({ keys: z.array(prefixSchema).min(1).max(10_000) });
 
 /** How a gateway tells the others of a panic. */

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import type { PhaseRule } from '../../../src/state/migration/phases.ts';
+import { isCompared, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { KeyCopyBack } from '../../copy-back/keys/key-copy-back.ts';
 import type { BypassControl } from '../../measure/bypass/bypass.ts';
 import type { RunFacts } from '../../measure/report/run-facts.ts';
@@ -19,6 +19,10 @@ export interface ReportFactParts {
   readonly reverse: KeyCopyBack;
   readonly rehearsals: LastRehearsal;
   readonly lags: LagSamples;
+  /** When the window of the rule with this prefix began. What happened before does not count. */
+  readonly windowStartMs: (prefix: string) => number;
+  /** Calls of refused endpoints up to that time, by path. */
+  readonly refusedBefore: (startMs: number) => Readonly<Record<string, number>>;
   /** Of this program. */
   readonly version: string;
 }
@@ -35,6 +39,8 @@ const gatewayFactsSchema = z.object({
   /** Told by the copier alone, as the next two; null: by another gateway, or not known yet. */
   lagP99Ms: z.number().nullable(),
   heldLocks: z.number().nullable(),
+  /** Keys of the rules below the prefix whose reads are compared. Earlier releases leave it out. */
+  keys: z.number().nullish(),
   /** Trouble with copying, of each rule. */
   copyTroubles: z.array(z.string().max(problemLengthMax)).max(1000).nullish(),
   usedEndpoints: z.record(z.string().max(1024), z.number()),
@@ -60,17 +66,25 @@ export function openReportFacts(
       if (problem === undefined) return [];
       return [`${of} ${JSON.stringify(prefix)}: ${problem}`.slice(0, problemLengthMax)];
     });
+  const keysBelow = (prefix: string): number =>
+    phases.rules
+      .filter((rule) => rule.of === 'kv' && rule.prefix.startsWith(prefix) && isCompared(rule.phase))
+      .reduce((sum, rule) => sum + (parts.tail?.progress('kv', rule.prefix)?.items ?? 0), 0);
   const own = (prefix: string): GatewayFacts => {
     const last = parts.rehearsals.last();
+    const startMs = parts.windowStartMs(prefix);
+    const before = parts.refusedBefore(startMs);
+    const refused = Object.entries(parts.requests.interceptor.unsupportedEndpoints);
     return {
       version: parts.version,
       repairs: parts.requests.intents.repairsBelow(prefix),
-      lagP99Ms: copier.isHere ? parts.lags.p99Ms() : null,
+      lagP99Ms: copier.isHere ? parts.lags.p99Ms(startMs) : null,
       heldLocks: copier.isHere ? locksBelow(context.gateway.view, prefix).length : null,
+      keys: copier.isHere ? keysBelow(prefix) : null,
       copyTroubles: copier.isHere ? copyTroubles() : null,
-      usedEndpoints: parts.requests.interceptor.unsupportedEndpoints,
+      usedEndpoints: Object.fromEntries(refused.map(([path, calls]) => [path, calls - (before[path] ?? 0)])),
       quarantined: parts.reverse.state(prefix)?.quarantined ?? 0,
-      bypass: parts.bypass.bypass(prefix).count,
+      bypass: parts.bypass.bypass(prefix, startMs).count,
       rehearsals: last === undefined ? [] : [last],
     };
   };

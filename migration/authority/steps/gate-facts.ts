@@ -28,8 +28,13 @@ export interface GateFactParts {
   readonly rehearsals: LastRehearsal;
   /** Copies the catalog back; undefined: this gateway has no source. */
   readonly exported: CatalogExportPart | undefined;
-  /** The gates of the report about a rule. */
-  readonly evidence: (of: MigrationKind, prefix: string) => Promise<readonly Gate[]>;
+  /** The gates of the report for a step. */
+  readonly evidence: (
+    of: MigrationKind,
+    prefix: string,
+    to: Phase,
+    evidenceMs?: number,
+  ) => Promise<readonly Gate[]>;
   /** Answers why the source cannot be asked; undefined: it can. */
   readonly askSource: () => Promise<string | undefined>;
   /** Asks the source about its ACLs; undefined: it does not answer. */
@@ -128,7 +133,19 @@ const lockedShown = 3;
 export async function gatherGateFacts(
   context: PartContext,
   parts: GateFactParts,
-  { of, prefix, to, without }: { of: MigrationKind; prefix: string; to: Phase; without: readonly string[] },
+  {
+    of,
+    prefix,
+    to,
+    without,
+    evidenceMs,
+  }: {
+    of: MigrationKind;
+    prefix: string;
+    to: Phase;
+    without: readonly string[];
+    evidenceMs?: number | undefined;
+  },
   before: RuleBefore,
   /** How old a comparison with Consul's verdicts may be. A step makes a new one. */
   verdictsAgeMsMax = 0,
@@ -137,8 +154,9 @@ export async function gatherGateFacts(
   const step = before.rule?.step ?? 0;
   const isForward = phases.indexOf(to) > phases.indexOf(before.phase);
   const startsServing = isForward && (to === 'local-reads' || to === 'cutover');
-  // It may take seconds, so it comes before the facts that change by the moment.
+  // These may take seconds, so they come before the facts that change by the moment.
   const verdicts = startsServing ? await parts.askVerdicts(verdictsAgeMsMax, without) : undefined;
+  const evidence = startsServing ? await parts.evidence(of, prefix, to, evidenceMs) : [];
   await parts.peers.ask();
   const peers = parts.peers.list();
   const told = new Map<string, OwnGateFacts>();
@@ -206,7 +224,7 @@ export async function gatherGateFacts(
     otherDatacenters: isLeavingConsul ? await readOtherDatacenters(context) : undefined,
     leftBehind: isLeavingConsul && of === 'catalog' ? await readLeftBehind(context) : undefined,
     dnsTokenless: [...told].filter(([, facts]) => facts.dnsTokenless === true).map(([name]) => name),
-    evidence: to === 'cutover' ? await parts.evidence(of, prefix) : [],
+    evidence,
   };
 }
 

@@ -240,7 +240,9 @@ export function gatesOf(facts: GateFacts): readonly Gate[] {
   const gates = gateRules
     .filter(({ forward, rollback = never }) => (isForward ? forward : rollback)(facts))
     .map(({ name, passedBy, judge }): Gate => ({ name, ...judge(facts), ...(passedBy && { passedBy }) }));
-  return isForward && facts.to === 'cutover' ? [...gates, ...evidenceGates(facts)] : gates;
+  if (!isForward) return gates;
+  if (facts.to === 'local-reads') return [...gates, ...facts.evidence];
+  return facts.to === 'cutover' ? [...gates, ...evidenceGates(facts)] : gates;
 }
 
 /** The names of gates that are not green. */

@@ -156,7 +156,12 @@ export class StepCoordinator {
     isPassedOver: (gate: Gate) => boolean,
   ): Promise<StepReport> {
     const { kind: of, prefix, phase: to, without } = order;
-    const facts = await gatherGateFacts(this.#context, this.#parts, { of, prefix, to, without }, before);
+    const facts = await gatherGateFacts(
+      this.#context,
+      this.#parts,
+      { of, prefix, to, without, evidenceMs: order.evidence },
+      before,
+    );
     const gates = gatesOf(facts);
     const open = gates.filter((gate) => gate.state !== 'green' && !isPassedOver(gate));
     const blocking = open.filter((gate) => !isSkipped(gate, order));

@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import { parseGoDuration } from '../../../compat/wire/go-duration.ts';
 import { phases } from '../../../src/state/migration/phases.ts';
+import { evidenceDuration } from '../../measure/report/query.ts';
 
 // An operator's order to make a step, and what its coordinator asks of the gateways that take part.
 
@@ -38,6 +39,8 @@ export const stepOrder = z.strictObject({
     .max(64)
     .refine((text) => holdMsOf(text) !== undefined, 'a hold takes 100ms to 10s')
     .optional(),
+  /** How much evidence a cutover needs, in place of `report_window`. The gateways then gather it actively. */
+  evidence: evidenceDuration.optional(),
   /** The rule's step as the operator saw it; left out: whatever it is. */
   expectStep: z.int().nonnegative().optional(),
 });

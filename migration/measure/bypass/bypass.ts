@@ -8,8 +8,8 @@ import type { OwnWrite, OwnWrites } from './own-writes.ts';
 import { WatchedRules } from './watched-rules.ts';
 
 export interface BypassControl {
-  /** Writes below a prefix that any gateway found in the last ten minutes, the newest first. */
-  bypass(prefix: string): { readonly count: number; readonly some: readonly BypassWrite[] };
+  /** Writes below a prefix that any gateway found in the last ten minutes, and not before `fromMs`, the newest first. */
+  bypass(prefix: string, fromMs?: number): { readonly count: number; readonly some: readonly BypassWrite[] };
 }
 
 export interface BypassPart extends MigrationPart, BypassControl {
@@ -204,8 +204,8 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
         lookAt({ key, index: stamp, deleted: value === null });
       }
     },
-    bypass: (prefix) => {
-      const below = recent().filter(({ key }) => key.startsWith(prefix));
+    bypass: (prefix, fromMs = 0) => {
+      const below = recent().filter(({ key, atMs }) => key.startsWith(prefix) && atMs >= fromMs);
       return { count: below.length, some: below.slice(-shownMax).toReversed() };
     },
     start: () => {

@@ -1,5 +1,6 @@
 import { wilson95 } from '../evidence/intervals.ts';
-import { distinctCount } from '../evidence/distinct.ts';
+import { distinctCount, shareOf } from '../evidence/distinct.ts';
+import { addHistogram, emptyHistogram } from '../evidence/histogram.ts';
 import type {
   Agreement,
   EvidenceCell,
@@ -13,6 +14,8 @@ import type {
 import { differenceInterval, type RateInterval } from '../evidence/statistics.ts';
 import { sumScopes, type ScopeSum } from '../evidence/sums.ts';
 import { countedOf, firstLookOf, groupBy, quantilesOf, rateOf, type CountedCells } from './counts.ts';
+import { decisionOf } from './decision.ts';
+import { listDifferences } from './differences.ts';
 import { evaluateGates } from './gates.ts';
 import { reportMinor, reportSchemaName, type Guarantee, type Report, type ReportRate } from './model.ts';
 import type { RunFacts } from './run-facts.ts';
@@ -37,17 +40,32 @@ export function buildReport(
   const counted = countedOf(cells);
   const scope = sumScopes(scopes);
   const { sum } = counted;
-  const startedMs = Math.min(facts.atMs, ...parts.map((part) => part.sinceMs));
+  const endedMs =
+    facts.window?.isPast === true ? Math.max(0, ...parts.map((part) => part.untilMs)) : facts.atMs;
+  const startedMs = Math.min(endedMs, ...parts.map((part) => part.sinceMs));
+  const compared = rules.filter(({ phase }) => phase === 'shadow' || phase === 'local-reads');
+  const differences = listDifferences(parts, facts);
+  const names = new Map(
+    differences.flatMap(({ key }) => (key.key === undefined ? [] : [[key.hmac, key.key]])),
+  );
+  const coverage = coverageOf(parts, scopes, scope, rules);
   const timeline = countsOverTime(parts);
   const report: Report = {
     schema: reportSchemaName,
     minor: reportMinor,
     verdict: { result: 'unknown', reasons: [] },
-    run: runOf(parts, facts, rules, startedMs, scope),
+    run: {
+      ...runOf(parts, facts, rules, { startedMs, endedMs }, scope, names.size > 0),
+      window: facts.window && windowOf(facts.window, thresholds),
+    },
     coverage: {
-      ...coverageOf(parts, scopes, scope, rules),
+      ...coverage,
+      shares: sharesOf(parts, coverage, facts.keys),
       absent: absentOf(evidence, facts),
-      continuousMs: continuousMs(timeline, rules, facts.atMs),
+      continuousMs: Math.min(
+        endedMs - startedMs,
+        continuousMs(timeline, compared.length > 0 ? compared : rules, endedMs),
+      ),
     },
     totals: totalsOf(counted),
     prefixes: prefixRows(cells, scopes),
@@ -85,9 +103,16 @@ export function buildReport(
       return { ageMs, n, open, consistent: n === 0 ? null : 1 - still.value, upper95: still.upper95 };
     }),
     timeline,
-    marks: marksOf(parts, facts.marks, facts.scope),
+    marks: marksOf(parts, facts.marks, facts.scope).filter(
+      ({ at }) => at >= iso(startedMs) && at <= iso(endedMs),
+    ),
     operations: facts.operations,
-    samples: samplesOf(parts),
+    probes: probesOf(parts),
+    differences,
+    samples: samplesOf(parts).map((sample) => {
+      const name = names.get(sample.key.hmac);
+      return name === undefined ? sample : { ...sample, key: { ...sample.key, key: name } };
+    }),
     gate: [],
     notes: [],
   };
@@ -96,7 +121,54 @@ export function buildReport(
     verdict: verdictOf(report, thresholds),
     notes: notesOf(report, parts, facts),
   };
-  return { ...judged, gate: evaluateGates(judged, thresholds, facts.atMs) };
+  const gated = { ...judged, gate: evaluateGates(judged, thresholds, facts.atMs) };
+  return { ...gated, decision: decisionOf(gated) };
+}
+
+function windowOf(
+  { kind, restarts }: NonNullable<RunFacts['window']>,
+  { gate }: Thresholds,
+): Report['run']['window'] {
+  return {
+    kind,
+    evidenceMs: gate.evidenceMs ?? undefined,
+    restarts: restarts.map(({ rule, atMs, by, reason }) => ({
+      rule: rule ?? undefined,
+      at: iso(atMs),
+      by,
+      reason,
+    })),
+  };
+}
+
+/** Which share of the distinct requests, clients and keys was compared. `keys`: how many there are, if that is known. */
+function sharesOf(
+  parts: readonly EvidencePart[],
+  coverage: Report['coverage'],
+  keys: number | undefined,
+): Report['coverage']['shares'] {
+  const distinct = parts.flatMap((part) => part.distinct ?? []);
+  const sweeps = (coverage.sweeps ?? []).filter(({ of, failure }) => of === 'kv' && failure === '');
+  const swept = sweeps.reduce((sum, sweep) => sum + sweep.compared, 0);
+  const seen = Math.max(keys ?? 0, swept);
+  return {
+    requests: distinct.length === 0 ? undefined : shareOf(distinct.map((each) => each.requests)),
+    clients: distinct.length === 0 ? undefined : shareOf(distinct.map((each) => each.clients)),
+    keys: seen === 0 ? undefined : { seen, compared: Math.min(seen, Math.max(swept, coverage.keys ?? 0)) },
+  };
+}
+
+function probesOf(parts: readonly EvidencePart[]): Report['probes'] {
+  const probes = parts.flatMap((part) => part.probes ?? []);
+  if (probes.length === 0) return undefined;
+  const writes = emptyHistogram();
+  for (const probe of probes) addHistogram(writes, probe.writes);
+  return {
+    finishedAt: iso(Math.max(...probes.map(({ finishedMs }) => finishedMs))),
+    repeated: probes.reduce((sum, { repeated }) => sum + repeated, 0),
+    differed: probes.reduce((sum, { differed }) => sum + differed, 0),
+    writes: quantilesOf(writes),
+  };
 }
 
 /** Names of the gateways that gave no evidence: they did not answer, or were not asked. */
@@ -122,6 +194,9 @@ function scoped(part: EvidencePart, scope: Rule | undefined): EvidencePart {
     timeline: part.timeline.filter(within),
     samples: part.samples.filter(within),
     sweeps: part.sweeps.filter(within),
+    ...(part.differences && { differences: part.differences.filter(within) }),
+    ...(part.probes && { probes: part.probes.filter(within) }),
+    ...(part.distinct && { distinct: part.distinct.filter(within) }),
   };
 }
 
@@ -129,26 +204,35 @@ function runOf(
   parts: readonly EvidencePart[],
   facts: RunFacts,
   rules: RunFacts['rules'],
-  startedMs: number,
+  { startedMs, endedMs }: { readonly startedMs: number; readonly endedMs: number },
   scope: ScopeSum,
+  namesKeys: boolean,
 ): Report['run'] {
   const newest = parts.toSorted((a, b) => b.untilMs - a.untilMs)[0];
   const same = (of: (part: EvidencePart) => string): boolean => new Set(parts.map(of)).size <= 1;
-  const revealed = parts.some((part) => part.redaction.mode === 'revealed');
+  const revealed = namesKeys || parts.some((part) => part.redaction.mode === 'revealed');
   const sameSecret = same((part) => part.redaction.secretId);
-  const seconds = Math.max(1, (facts.atMs - startedMs) / 1000);
+  const seconds = Math.max(1, (endedMs - startedMs) / 1000);
   return {
     id: facts.id,
     mode: 'shadow',
     startedAt: iso(startedMs),
-    finishedAt: iso(facts.atMs),
-    durationMs: Math.max(0, facts.atMs - startedMs),
+    finishedAt: iso(endedMs),
+    durationMs: endedMs - startedMs,
     tool: { name: 'grapevine', version: facts.toolVersion },
     source: facts.source,
     target: facts.target,
     sourceId: facts.sourceId,
     timeline: facts.timeline,
-    phases: rules.map(({ sinceMs, ...rule }) => ({ ...rule, since: iso(sinceMs) })),
+    phases: rules.map(({ of, prefix, phase, step, term, reason, sinceMs }) => ({
+      of,
+      prefix,
+      phase,
+      step,
+      term,
+      reason,
+      since: iso(sinceMs),
+    })),
     ...(facts.scope === undefined ? {} : { scope: facts.scope }),
     sampling: {
       kind: 'key-hash',

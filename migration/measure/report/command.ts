@@ -1,14 +1,14 @@
 import { readFile, stat, writeFile } from 'node:fs/promises';
 import { decodeText } from '../../../src/kernel/decode-text.ts';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
-import { compareReports } from './diff.ts';
+import { compareReports, windowsOf } from './diff.ts';
 import { evaluateGates, gatesState } from './gates.ts';
 import { diffHtml } from './html/diff-html.ts';
 import { reportHtml } from './html/report-html.ts';
 import { comparisonJunit, gatesJunit } from './junit.ts';
 import type { Report } from './model.ts';
 import { parseReport, parseThresholds, reportLengthMax } from './parse.ts';
-import { comparisonText, gatesText, nextFor, reportText } from './report-text.ts';
+import { comparisonText, gatesText, reportText } from './report-text.ts';
 import { samplesText } from './samples.ts';
 import { defaultThresholds, type Thresholds } from './thresholds.ts';
 
@@ -25,6 +25,7 @@ export type ReportHost = {
 
 export type ShowFlags = { readonly json?: boolean; readonly samples?: string };
 export type HtmlFlags = { readonly out?: string };
+export type FetchedFlags = { readonly json?: boolean; readonly html?: string };
 export type GateFlags = { readonly thresholds?: string; readonly junit?: string; readonly json?: boolean };
 export type DiffFlags = GateFlags & { readonly force?: boolean; readonly html?: string };
 
@@ -32,9 +33,19 @@ export function showCommand(path: string, flags: ShowFlags, host: ReportHost): P
   return guarded(host, async () => {
     const report = await open(path, host);
     if (flags.samples !== undefined) await write(flags.samples, samplesText(report), report);
-    host.print(
-      flags.json === true ? JSON.stringify(report, null, 2) : reportText(report, nextFor(report, path)),
-    );
+    host.print(flags.json === true ? JSON.stringify(report, null, 2) : reportText(report));
+    return 0;
+  });
+}
+
+/** Shows a report that a gateway responded with, as `migrate report` does. */
+export function fetchedCommand(text: string, flags: FetchedFlags, host: ReportHost): Promise<ReportExitCode> {
+  return guarded(host, async () => {
+    const report = parsed("the gateway's response", text, parseReport);
+    if (flags.html !== undefined) await write(flags.html, reportHtml(report), report);
+    // The text keeps the fields of a later release, which parsing drops.
+    host.print(flags.json === true ? text.trimEnd() : reportText(report));
+    if (flags.html !== undefined && flags.json !== true) host.print(`  The page is ${flags.html}`);
     return 0;
   });
 }
@@ -74,7 +85,7 @@ export function diffCommand(
     const comparison = compareReports(a, b, await thresholdsOf(flags), { force: flags.force === true });
     const revealed = a.run.redaction.mode === 'revealed' ? a : b;
     if (flags.junit !== undefined) await write(flags.junit, comparisonJunit(comparison), revealed);
-    if (flags.html !== undefined) await write(flags.html, diffHtml(comparison, a, b), revealed);
+    if (flags.html !== undefined) await write(flags.html, diffHtml(comparison, ...windowsOf(a, b)), revealed);
     host.print(flags.json === true ? JSON.stringify(comparison, null, 2) : comparisonText(comparison));
     return comparison.exitCode;
   });

@@ -1,10 +1,12 @@
 import { wilson95 } from '../evidence/intervals.ts';
 import { count, plural } from '../../terminal/format.ts';
+import { isSameRule, type RuleRef } from '../evidence/window.ts';
+import { lastingCount } from './differences.ts';
 import type { ReportGateName } from './gate-names.ts';
 import type { Gate, GateState, Report, ReportRate } from './model.ts';
 import { hitsText, msText, rateText } from './number-text.ts';
 import type { GateLimits, Thresholds } from './thresholds.ts';
-import { isWindowWhole, wantedRate } from './traffic.ts';
+import { isWindowWhole, wantedRate, windowMsMin } from './traffic.ts';
 
 /**
  * Checks whether a report allows a cutover. `nowMs`: wall clock, for the age of the report. A gate whose figure is not
@@ -37,22 +39,45 @@ export function gatesState(gates: readonly Gate[]): 'green' | 'red' | 'unknown' 
   return counted.length === 0 || counted.some((each) => each.state === 'unknown') ? 'unknown' : 'green';
 }
 
+/**
+ * The gates of the step to `local-reads`, which is easily undone: whatever makes the verdict DIFFERENT stops it, and too little
+ * evidence does not.
+ */
+export function localReadsGates(gates: readonly Gate[]): readonly Gate[] {
+  return gates
+    .filter(({ name }) => ['persistent', 'access', 'sessions'].includes(name))
+    .map((each) => (each.state === 'unknown' ? { ...each, state: 'green', why: '' } : each));
+}
+
+/** The rules of a report whose reads are being compared. */
+export function comparedRules({ run }: Report): NonNullable<Report['run']['phases']> {
+  return (run.phases ?? []).filter(({ phase }) => phase === 'shadow' || phase === 'local-reads');
+}
+
 /** How many comparisons without a difference show a rate below `bound` (rule of three, 95 %). */
 export function readsForBound(bound: number): number {
   return Math.ceil(3 / bound);
 }
 
-type Judged = { readonly state: GateState; readonly observed: string; readonly why?: string };
+const seeReport =
+  '`grapevine migrate report` names the keys and clients. Once the cause is fixed, its `-restart` begins a new window.';
+
+type Judged = {
+  readonly state: GateState;
+  readonly observed: string;
+  readonly why?: string;
+  readonly waitMs?: number;
+};
 
 function gate(name: ReportGateName, title: string, limit: string | null, judged: () => Judged): Gate {
   if (limit === null) {
     return { name, title, state: 'off', observed: '', limit: '', why: 'Left out by the thresholds.' };
   }
-  const { state, observed, why = '' } = judged();
-  return { name, title, state, observed, limit, why };
+  const { state, observed, why = '', waitMs } = judged();
+  return { name, title, state, observed, limit, why, ...(waitMs !== undefined && { waitMs }) };
 }
 
-/** Whether no client read anything in a whole window, while the gateways compared everything that is stored. */
+/** Whether no read of a client was compared in a whole window, while the gateways compared everything that is stored. */
 function isUnread(report: Report, limits: GateLimits): boolean {
   const { totals, coverage } = report;
   const isSwept = (coverage.sweeps ?? []).some(({ failure }) => failure === '');
@@ -62,22 +87,19 @@ function isUnread(report: Report, limits: GateLimits): boolean {
 function persistentGate(report: Report, limits: GateLimits): Gate {
   const { persistentMax } = limits;
   const limit = persistentMax === null ? null : `at most ${count(persistentMax)}`;
-  return gate('persistent', 'Differences that stayed', limit, () => {
+  return gate('persistent', 'Lasting differences', limit, () => {
     const { persistent, compared, open = 0, unchecked } = report.totals;
-    const swept = (report.coverage.sweeps ?? []).reduce((sum, sweep) => sum + sweep.persistent, 0);
-    const found = Math.max(persistent, swept);
-    const observed = `${count(found)} in ${count(compared)} comparisons`;
-    if (found > (persistentMax ?? 0))
-      return {
-        state: 'red',
-        observed,
-        why: 'See the samples; `grapevine migrate repair` mends what it can.',
-      };
+    const found = lastingCount(report);
+    const observed =
+      found > persistent
+        ? plural(found, 'entry differs', 'entries differ')
+        : `${count(found)} in ${plural(compared, 'comparison')}`;
+    if (found > (persistentMax ?? 0)) return { state: 'red', observed, why: seeReport };
     if (compared === 0 && !isUnread(report, limits))
       return { state: 'unknown', observed, why: 'Nothing was compared.' };
     if (open + unchecked > 0) {
       const why = `${count(open + unchecked)} differences are not settled: wait for the last re-check.`;
-      return { state: 'unknown', observed, why };
+      return { state: 'unknown', observed, why, waitMs: Math.max(0, ...report.run.recheck.delaysMs) };
     }
     return { state: 'green', observed };
   });
@@ -91,7 +113,7 @@ function accessGate(report: Report, limits: GateLimits): Gate {
     const hits = byKind['access'] ?? 0;
     const observed = hitsText(hits, compared, ...wilson95(Math.min(hits, compared), compared));
     if (hits > (max ?? 0)) {
-      const why = 'A client sees more at one side than at the other: the samples say where.';
+      const why = `A client sees more on one side than on the other. ${seeReport}`;
       return { state: 'red', observed, why };
     }
     return compared === 0 && !isUnread(report, limits)
@@ -101,8 +123,9 @@ function accessGate(report: Report, limits: GateLimits): Gate {
 }
 
 function nonTransientGate(report: Report, limits: GateLimits): Gate {
-  const { max: bound, perDay } = wantedRate(report, limits);
-  const ofTraffic = perDay === undefined ? '' : `, which is four of the ${count(perDay)} reads of a day here`;
+  const { max: bound, reads, spanMs } = wantedRate(report, limits);
+  const ofTraffic =
+    reads === undefined ? '' : `, which is four of the ${count(reads)} reads in ${msText(spanMs)}`;
   const limit =
     limits.nonTransientUpperMax === null ? null : `below ${rateText(bound)} with 95 % confidence${ofTraffic}`;
   return gate('non-transient', 'Share of reads whose difference did not clear', limit, () => {
@@ -112,17 +135,20 @@ function nonTransientGate(report: Report, limits: GateLimits): Gate {
     const low = lowerOf(rate);
     const observed = hitsText(hits, compared, low, upper);
     if (compared > 0 && upper <= bound) return { state: 'green', observed };
-    if (isUnread(report, limits)) return { state: 'green', observed, why: 'No client read anything of it.' };
+    if (isUnread(report, limits))
+      return { state: 'green', observed, why: 'No read of a client was compared.' };
     if (low > bound)
       return { state: 'red', observed, why: 'Even the lower end of the interval is above the limit.' };
     const missing = Math.max(0, readsForBound(bound) - compared);
-    const why =
-      hits === 0
-        ? `${count(missing)} more compared reads without a difference would show it${
-            perDay === undefined ? '' : `: about ${msText((missing / perDay) * 86_400_000)} more`
-          }.`
-        : 'The interval reaches over the limit: more reads, or fewer differences, are needed.';
-    return { state: 'unknown', observed, why };
+    if (hits > 0) {
+      const why = 'The interval reaches over the limit: more reads, or fewer differences, are needed.';
+      return { state: 'unknown', observed, why };
+    }
+    const more = `${count(missing)} more compared reads without a difference would show it`;
+    if (compared === 0 || !report.coverage.continuousMs)
+      return { state: 'unknown', observed, why: `${more}.` };
+    const waitMs = (missing / compared) * report.coverage.continuousMs;
+    return { state: 'unknown', observed, why: `${more}: about ${msText(waitMs)} more.`, waitMs };
   });
 }
 
@@ -151,9 +177,10 @@ function sweepGate(report: Report, limits: GateLimits): Gate {
     changedMax === null ? undefined : `at most ${plural(changedMax, 'key')} changed since`,
   ].filter((part) => part !== undefined);
   const limit = asked.length === 0 ? null : `every rule, both ways, ${asked.join(', ')}`;
-  return gate('sweep', 'Every key looked at', limit, () => {
+  return gate('sweep', 'Full comparison', limit, () => {
     const { sweeps = [] } = report.coverage;
-    const rules = report.run.mode === 'sweep' ? [] : (report.run.phases ?? []);
+    const compared = comparedRules(report);
+    const rules = compared.length > 0 ? compared : (report.run.phases ?? []);
     const why = '`grapevine migrate verify` makes one.';
     if (report.run.mode === 'sweep') {
       const { unchecked, indeterminate, persistent } = report.totals;
@@ -161,7 +188,7 @@ function sweepGate(report: Report, limits: GateLimits): Gate {
       if (persistent > 0) return { state: 'red', observed };
       return { state: unchecked + indeterminate > 0 ? 'unknown' : 'green', observed };
     }
-    const missing = rules.filter((rule) => !sweeps.some((each) => sameRule(each, rule)));
+    const missing = rules.filter((rule) => !sweeps.some((each) => isSameRule(each, rule)));
     if (sweeps.length === 0 || missing.length > 0) {
       const names = missing.map((rule) => ruleName(rule)).join(', ');
       return { state: 'unknown', observed: `no sweep of ${names === '' ? 'any rule' : names}`, why };
@@ -192,18 +219,20 @@ function sweepGate(report: Report, limits: GateLimits): Gate {
 function sessionsGate(report: Report, limits: GateLimits): Gate {
   const { violationsMax: max, sessionChecksMin } = limits;
   const limit = max === null ? null : `at most ${count(max)} of each`;
-  return gate('sessions', 'Clients read their own writes, and never go back', limit, () => {
+  return gate('sessions', 'Session guarantees', limit, () => {
     const { sessions } = report;
     if (sessions === undefined) return { state: 'unknown', observed: 'not measured' };
     const each = [sessions.readYourWrites, sessions.monotonicReads];
-    const observed = `${count(each[0]?.violations ?? 0)} and ${count(each[1]?.violations ?? 0)} in ${each
-      .map((guarantee) => count(guarantee.checked))
-      .join(' and ')} checks`;
-    if (each.some((guarantee) => guarantee.violations > (max ?? 0))) return { state: 'red', observed };
+    const [own, monotonic] = each.map(
+      ({ violations, checked }) => `${count(violations)} of ${count(checked)}`,
+    );
+    const observed = `${own} reads missed the client's own write, ${monotonic} saw an older value again`;
+    if (each.some((guarantee) => guarantee.violations > (max ?? 0)))
+      return { state: 'red', observed, why: seeReport };
     const least = Math.min(...each.map((guarantee) => guarantee.checked));
     const needed = sessionChecksMin ?? 1;
     if (least < needed && !isWindowWhole(report, limits)) {
-      const why = `Zero of few: ${count(needed - least)} more checks are needed.`;
+      const why = `Not enough data: ${count(least)} of ${count(needed)} checks.`;
       return { state: 'unknown', observed, why };
     }
     return { state: 'green', observed };
@@ -213,11 +242,16 @@ function sessionsGate(report: Report, limits: GateLimits): Gate {
 function stalenessGate(report: Report, limits: GateLimits): Gate {
   const { stalenessP99MsMax: max, stalenessReadsMin } = limits;
   const limit = max === null ? null : `p99 at most ${msText(max)}`;
-  return gate('staleness', 'How far answers here are behind', limit, () => {
+  return gate('staleness', 'How far the gateways are behind Consul', limit, () => {
     const { staleness } = report;
-    if (isUnread(report, limits)) return { state: 'green', observed: 'no reads', why: 'No client read it.' };
-    if (staleness === undefined || staleness.high.p99 === null || staleness.low.p99 === null)
-      return { state: 'unknown', observed: 'not measured' };
+    if (isUnread(report, limits))
+      return { state: 'green', observed: 'no reads', why: 'No read of a client was compared.' };
+    if (staleness === undefined || staleness.high.p99 === null || staleness.low.p99 === null) {
+      // Lists have no staleness. Where clients read nothing else, the test writes tell.
+      const p99 = isWindowWhole(report, limits) ? (report.probes?.writes.p99 ?? null) : null;
+      if (p99 === null) return { state: 'unknown', observed: 'not measured' };
+      return { state: p99 <= (max ?? 0) ? 'green' : 'red', observed: `p99 ${msText(p99)} over test writes` };
+    }
     const [low, high] = [staleness.low.p99, staleness.high.p99];
     const range = low === high ? msText(high) : `between ${msText(low)} and ${msText(high)}`;
     const observed = `p99 ${range} over ${count(staleness.high.n)} reads`;
@@ -230,13 +264,13 @@ function stalenessGate(report: Report, limits: GateLimits): Gate {
     return {
       state: 'unknown',
       observed,
-      why: 'Writes past the fleet give bounds only; they reach over the limit.',
+      why: 'Writes that bypass the gateways give only bounds, and these reach over the limit.',
     };
   });
 }
 
 function copyGate(troubles: readonly string[] | null | undefined): Gate {
-  return gate('copy-trouble', 'Trouble of copying from the source', 'none', () => {
+  return gate('copy-trouble', 'Problems of replication', 'none', () => {
     if (troubles === null || troubles === undefined) return { state: 'unknown', observed: 'not known' };
     const [first] = troubles;
     if (first === undefined) return { state: 'green', observed: 'none' };
@@ -264,19 +298,19 @@ function operationsGates(report: Report, limits: GateLimits): readonly Gate[] {
   return [
     most('repair-queue', 'Keys waiting for repair', queue?.length, limits.repairQueueMax),
     most('repair-oldest', 'Oldest key waiting for repair', queue?.oldestMs, limits.repairOldestMsMax, msText),
-    most('tail-lag', 'Lag of the tail, p99', operations?.tailLagP99Ms, limits.tailLagP99MsMax, msText),
+    most('tail-lag', 'Replication lag, p99', operations?.tailLagP99Ms, limits.tailLagP99MsMax, msText),
     copyGate(operations?.copyTroubles),
     most(
       'bypass-writes',
-      'Writes past the fleet',
+      'Writes that bypass the gateways',
       operations?.bypassWrites,
       limits.bypassWritesMax,
       count,
-      'Somebody still writes at the source: point them at a gateway, or deny it by ACL.',
+      'Some clients still write to Consul directly: point them at a gateway, or deny it by ACL.',
     ),
     most(
       'held-locks',
-      'Locks held at the source',
+      'Locks held at Consul',
       operations?.heldLocks,
       limits.heldLocksMax,
       count,
@@ -284,7 +318,7 @@ function operationsGates(report: Report, limits: GateLimits): readonly Gate[] {
     ),
     most(
       'unsupported-calls',
-      'Calls of endpoints that are refused here',
+      'Calls of endpoints that the gateways refuse',
       operations?.unsupportedCalls,
       limits.unsupportedCallsMax,
       count,
@@ -312,14 +346,18 @@ function droppedGate(report: Report, limits: GateLimits): Gate {
   });
 }
 
-function windowGate(report: Report, { windowMsMin: min }: GateLimits): Gate {
+function windowGate(report: Report, limits: GateLimits): Gate {
+  const min = windowMsMin(limits);
   const limit = min === null ? null : `at least ${msText(min)} without a gap`;
-  return gate('window', 'One continuous window', limit, () => {
+  return gate('window', 'Time compared', limit, () => {
     const { continuousMs } = report.coverage;
     if (continuousMs === undefined) return { state: 'unknown', observed: 'not measured' };
     const observed = msText(continuousMs);
     if (continuousMs >= (min ?? 0)) return { state: 'green', observed };
-    return { state: 'unknown', observed, why: `${msText((min ?? 0) - continuousMs)} more are needed.` };
+    const waitMs = (min ?? 0) - continuousMs;
+    const shorter =
+      limits.evidenceMs === null ? ' `-evidence 30m` asks for less, and gathers it actively.' : '';
+    return { state: 'unknown', observed, why: `${msText(waitMs)} more are needed.${shorter}`, waitMs };
   });
 }
 
@@ -339,7 +377,7 @@ function ageGate(report: Report, { reportAgeMsMax: max }: GateLimits, nowMs: num
 }
 
 function completeGate(report: Report): Gate {
-  return gate('complete', 'All gateways told what they saw', 'every live gateway', () => {
+  return gate('complete', 'Evidence of all gateways', 'every live gateway', () => {
     const { absent } = report.coverage;
     if (absent === undefined) return { state: 'unknown', observed: 'not known' };
     if (absent.length === 0) return { state: 'green', observed: count(report.coverage.gateways ?? 0) };
@@ -348,14 +386,14 @@ function completeGate(report: Report): Gate {
 }
 
 function rehearsedGate(report: Report, { rehearsed }: GateLimits): Gate {
-  return gate('rehearsed', 'The way back was rehearsed', rehearsed ? 'in this term, each rule' : null, () => {
+  return gate('rehearsed', 'Rehearsed rollback', rehearsed ? 'in this term, each rule' : null, () => {
     const { phases: rules } = report.run;
     const rehearsals = report.operations?.rehearsals;
     if (rules === undefined || rehearsals === null || rehearsals === undefined)
       return { state: 'unknown', observed: 'not known' };
     if (rules.length === 0) return { state: 'unknown', observed: 'no rule' };
     const missing = rules.filter(
-      (rule) => !rehearsals.some((each) => sameRule(each, rule) && each.term === rule.term),
+      (rule) => !rehearsals.some((each) => isSameRule(each, rule) && each.term === rule.term),
     );
     if (missing.length === 0)
       return { state: 'green', observed: `${count(rules.length)} of ${count(rules.length)}` };
@@ -365,27 +403,26 @@ function rehearsedGate(report: Report, { rehearsed }: GateLimits): Gate {
 }
 
 function sameTermGate(report: Report, { sameTerm }: GateLimits): Gate {
-  return gate('same-term', 'All gateways act on this term', sameTerm ? 'every live gateway' : null, () => {
-    const { phases: rules } = report.run;
-    const terms = report.operations?.terms;
-    if (rules === undefined || terms === null || terms === undefined || terms.length === 0)
-      return { state: 'unknown', observed: 'not known' };
-    const behind = rules.flatMap((rule) =>
-      terms.filter((each) => sameRule(each, rule) && each.term !== rule.term).map((each) => each.gateway),
-    );
-    const unheard = rules.filter((rule) => !terms.some((each) => sameRule(each, rule)));
-    const gateways = new Set(terms.map((each) => each.gateway)).size;
-    if (behind.length > 0) return { state: 'red', observed: `not ${[...new Set(behind)].join(', ')}` };
-    if (unheard.length > 0)
-      return { state: 'unknown', observed: `nobody told of ${unheard.map(ruleName).join(', ')}` };
-    return { state: 'green', observed: `${count(gateways)} of ${count(gateways)}` };
-  });
-}
-
-type RuleRef = { readonly of: string; readonly prefix: string };
-
-function sameRule(a: RuleRef, b: RuleRef): boolean {
-  return a.of === b.of && a.prefix === b.prefix;
+  return gate(
+    'same-term',
+    'Gateways that have applied this term',
+    sameTerm ? 'every live gateway' : null,
+    () => {
+      const { phases: rules } = report.run;
+      const terms = report.operations?.terms;
+      if (rules === undefined || terms === null || terms === undefined || terms.length === 0)
+        return { state: 'unknown', observed: 'not known' };
+      const behind = rules.flatMap((rule) =>
+        terms.filter((each) => isSameRule(each, rule) && each.term !== rule.term).map((each) => each.gateway),
+      );
+      const unheard = rules.filter((rule) => !terms.some((each) => isSameRule(each, rule)));
+      const gateways = new Set(terms.map((each) => each.gateway)).size;
+      if (behind.length > 0) return { state: 'red', observed: `not ${[...new Set(behind)].join(', ')}` };
+      if (unheard.length > 0)
+        return { state: 'unknown', observed: `nobody told of ${unheard.map(ruleName).join(', ')}` };
+      return { state: 'green', observed: `${count(gateways)} of ${count(gateways)}` };
+    },
+  );
 }
 
 export function ruleName(rule: RuleRef): string {

@@ -20,7 +20,7 @@ export type Metric = {
   readonly why: string;
   /** Neither report measured it. */
   readonly isAbsent: boolean;
-  /** It is a part of another metric, and has too little data on both sides to count by itself. */
+  /** It could not be judged, and that does not make the whole result unknown. */
   readonly isMinor: boolean;
 };
 
@@ -64,7 +64,7 @@ export function judgeRate(
   const short = Math.min(a.of, b.of);
   // The bound of zero hits falls with n, the width of an interval with its square root.
   const times = a.hits + b.hits === 0 ? reach / wanted : (reach / wanted) ** 2;
-  const why = `Too few: about ${count(Math.ceil(short * Math.min(1e6, times)))} are needed, not ${count(short)}.`;
+  const why = `Not enough data: ${count(short)} of about ${count(Math.ceil(short * Math.min(1e6, times)))} samples.`;
   return { ...judged, verdict: 'unknown', why };
 }
 

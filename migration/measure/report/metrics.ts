@@ -2,6 +2,7 @@ import { count } from '../../terminal/format.ts';
 import type { RateInterval } from '../evidence/statistics.ts';
 import { intervalOf } from './build.ts';
 import { rateOf } from './counts.ts';
+import { lastingCount } from './differences.ts';
 import { ruleName } from './gates.ts';
 import {
   agreeing,
@@ -23,7 +24,11 @@ export function metricsOf(a: Report, b: Report, limits: DiffLimits): readonly Me
   const widen = Math.sqrt(2 * Math.log(Math.max(1, planned.length) / 0.05)) / 1.96;
   const isOneReport = JSON.stringify(a) === JSON.stringify(b);
   return planned.map(({ name, title, judge }) => {
-    const judged = { name, title, isMinor: false, ...judge(limits, widen) };
+    const found = judge(limits, widen);
+    // Lasting differences decide. Few sites have the traffic to pin down every other metric, too.
+    const isMinor =
+      found.verdict === 'unknown' && !found.isAbsent && !isCensus(a, b) && !name.startsWith('persistent');
+    const judged = { name, title, isMinor, ...found };
     // A report is the same as itself, however little is known.
     return isOneReport && !judged.isAbsent ? { ...judged, verdict: 'same', why: '', isMinor: false } : judged;
   });
@@ -54,7 +59,7 @@ function ratesOf(a: Report, b: Report): readonly Plan[] {
   const prefixes = prefixPairs(a, b).map(([name, of]) => prefixPlan(name, a, b, of));
   if (isCensus(a, b)) return [...censusOf(a, b), ...prefixes];
   return [
-    plan('persistent', 'differences that did not clear', (report) => report.totals.rate),
+    lastingPlan(a, b),
     plan('first-look', 'differences at the first look', (report) => report.totals.firstLook),
     ...prefixes,
     plan('read-your-writes', 'own writes not read', (report) => report.sessions?.readYourWrites.rate),
@@ -85,6 +90,23 @@ function ratesOf(a: Report, b: Report): readonly Plan[] {
   ];
 }
 
+/** Reads whose difference is still being re-checked do not count here: nearly all of them clear. */
+function lastingPlan(a: Report, b: Report): Plan {
+  const rateOfLasting = ({ totals }: Report): RateInterval =>
+    intervalOf((totals.open ?? 0) === 0 ? totals.rate : rateOf(totals.persistent, totals.compared));
+  return {
+    name: 'persistent',
+    title: 'lasting differences',
+    judge: (limits, widen) => {
+      const [x, y] = [rateOfLasting(a), rateOfLasting(b)];
+      const judged = judgeRate(x, y, plain(limits.rateEffectMin), limits, widen, differing);
+      if (judged.verdict !== 'unknown' || lastingCount(b) > 0 || Math.min(x.of, y.of) < limits.comparisonsMin)
+        return judged;
+      return { ...judged, verdict: lastingCount(a) > 0 ? 'better' : 'same', why: '' };
+    },
+  };
+}
+
 function plain(effectMin: number): Effect {
   return { changeMin: effectMin, sameMax: effectMin };
 }
@@ -97,7 +119,7 @@ function plain(effectMin: number): Effect {
 function prefixPlan(name: string, a: Report, b: Report, of: (report: Report) => Report['prefixes']): Plan {
   return {
     name: `persistent:${name}`,
-    title: `differences that did not clear, ${name}`,
+    title: `lasting differences, ${name}`,
     judge: (limits, widen) => {
       const isExact = isCensus(a, b);
       const [x, y] = [prefixRate(of(a), isExact), prefixRate(of(b), isExact)];
@@ -111,6 +133,8 @@ function prefixPlan(name: string, a: Report, b: Report, of: (report: Report) => 
       const judged = judgeRate(x, y, effect, limits, widen, differing);
       const most = Math.max(x.of, y.of);
       if (isExact) return judged;
+      if (judged.verdict === 'unknown' && y.hits === 0 && least >= limits.comparisonsMin)
+        return { ...judged, verdict: x.hits > 0 ? 'better' : 'same', why: '' };
       if (judged.verdict === 'worse' || judged.verdict === 'better' || most >= limits.comparisonsMin)
         return judged;
       const why = `Fewer than ${count(limits.comparisonsMin)} comparisons on both sides.`;
@@ -122,11 +146,12 @@ function prefixPlan(name: string, a: Report, b: Report, of: (report: Report) => 
 /** The rate of differences below a prefix, in all of its phases. */
 function prefixRate(rows: Report['prefixes'], isExact: boolean): RateInterval {
   const [only] = rows;
-  if (!isExact && rows.length === 1 && only?.rate !== undefined) return intervalOf(only.rate);
+  if (!isExact && rows.length === 1 && only?.rate !== undefined && (only.open ?? 0) === 0)
+    return intervalOf(only.rate);
   const sum = (pick: (row: Row) => number): number => rows.reduce((total, row) => total + pick(row), 0);
   const compared = sum((row) => row.compared);
   const persistent = sum((row) => row.persistent);
-  if (!isExact) return intervalOf(rateOf(persistent + sum((row) => row.open ?? 0), compared));
+  if (!isExact) return intervalOf(rateOf(persistent, compared));
   const [indeterminate, unchecked] = [sum((row) => row.indeterminate), sum((row) => row.unchecked)];
   return exactRate({ compared, matched: 0, persistent, indeterminate, unchecked }, persistent);
 }
@@ -142,7 +167,7 @@ function censusOf(a: Report, b: Report): readonly Plan[] {
     };
   };
   return [
-    plan('persistent', 'differences that did not clear', (row) => row.persistent),
+    plan('persistent', 'lasting differences', (row) => row.persistent),
     plan(
       'first-look',
       'differences at the first look',

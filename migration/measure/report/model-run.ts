@@ -31,12 +31,32 @@ const rulePhase = z
   })
   .meta({ id: 'rulePhase' });
 
+const window = z
+  .object({
+    kind: z
+      .string()
+      .describe('current: since the last restart, as gates judge it; chosen: by -since or -from.'),
+    evidenceMs: ms.optional().describe('The evidence that the operator asked for, in place of the default.'),
+    restarts: z.array(
+      z.object({
+        rule: z.object({ of: z.string(), prefix: z.string() }).optional().describe('Left out: all rules.'),
+        at: time,
+        by: z.string(),
+        reason: z.string(),
+      }),
+    ),
+  })
+  .meta({ id: 'window' });
+
+const comparedShare = z.object({ seen: count, compared: count }).meta({ id: 'comparedShare' });
+
 export const run = z.object({
   id: z.string().min(1),
   mode: z.enum(['sweep', 'shadow']),
   startedAt: time,
   finishedAt: time,
   durationMs: ms,
+  window: window.optional(),
   tool: z.object({ name: z.string(), version: z.string() }),
   source: side,
   target: side,
@@ -105,6 +125,14 @@ export const coverage = z.object({
       'Reads of sampled keys that were not looked at because the gateway was busy: none of `sampled`.',
     ),
   keys: count.optional().describe('Distinct compared keys, estimated.'),
+  shares: z
+    .object({
+      requests: comparedShare.optional(),
+      clients: comparedShare.optional(),
+      keys: comparedShare.optional(),
+    })
+    .optional()
+    .describe('How many distinct ones there were, and were compared. Estimated above 128.'),
   gateways: count.optional(),
   absent: z
     .array(z.string())

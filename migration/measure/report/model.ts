@@ -21,7 +21,7 @@ import {
 
 export const reportSchemaName = 'readconsistency/1';
 /** The minor version of reports of shadow reads. Reports of `migrate compare` do not name theirs, which is 0. */
-export const reportMinor = 1;
+export const reportMinor = 2;
 
 const countedShape = {
   compared: count,
@@ -66,12 +66,14 @@ const shownEntry = z
   .nullable()
   .meta({ id: 'entry', description: 'null: not there.' });
 
+const shownKey = z.object({ prefix: z.string(), hmac, key: z.string().optional() });
+
 const sample = z
   .object({
     outcome: z.string(),
     entry: z.string(),
     mismatch: z.string(),
-    key: z.object({ prefix: z.string(), hmac, key: z.string().optional() }),
+    key: shownKey,
     source: shownEntry,
     target: shownEntry,
     fields: z.array(z.string()),
@@ -85,6 +87,53 @@ const sample = z
   })
   .meta({ id: 'sample' });
 
+const difference = z
+  .object({
+    entry: z.string(),
+    rule: z.string().optional(),
+    key: shownKey,
+    mismatch: z.string(),
+    foundBy: z
+      .string()
+      .describe("read: a client's; probe: a repeated read; sweep: a comparison of all entries."),
+    state: z.string().describe('ongoing, ended, or unknown where it is no longer looked at.'),
+    beganAt: time.optional().describe('When it was first seen.'),
+    lastSeenAt: time.optional(),
+    endedAt: time.optional().describe('When both sides were first found equal again.'),
+    reads: count.optional(),
+    clients: z.array(
+      z.object({ accessor: z.string(), address: z.string(), description: z.string().optional() }),
+    ),
+    gateways: z.array(z.string()),
+    cause: z.object({ name: z.string(), text: z.string() }).optional().describe('The likely one.'),
+  })
+  .meta({ id: 'difference', description: 'An entry that differed lastingly, or broke a session guarantee.' });
+
+const decision = z
+  .object({
+    answer: z.enum(['yes', 'no', 'not-yet']),
+    phase: z.string().describe('The next one.'),
+    gates: z.array(z.string()).describe('Those that stop the step.'),
+    waitMs: ms
+      .nullable()
+      .describe('How much longer evidence is needed; null: waiting does not help, or is not needed.'),
+  })
+  .meta({ id: 'decision', description: 'Whether the report allows the next step.' });
+
+const probes = z
+  .object({
+    finishedAt: time,
+    repeated: count.describe('Distinct reads of clients, made again with the migration token.'),
+    differed: count,
+    writes: quantiles.describe(
+      "From Consul's acknowledgement of a test write until every gateway had confirmed it.",
+    ),
+  })
+  .meta({
+    id: 'probes',
+    description: "What the gateways asked on their own behalf. Not among the clients' reads.",
+  });
+
 const gateStates = ['green', 'red', 'unknown', 'off'] as const;
 
 const gate = z
@@ -95,6 +144,7 @@ const gate = z
     observed: z.string(),
     limit: z.string(),
     why: z.string().describe('What makes it so, and what would change it.'),
+    waitMs: ms.optional().describe('In about how long it turns green if nothing goes wrong.'),
   })
   .meta({ id: 'gate' });
 
@@ -112,6 +162,7 @@ export const reportModel = z.object({
     result: z.enum(['equal', 'different', 'unknown']),
     reasons: z.array(z.string()),
   }),
+  decision: decision.optional(),
   run,
   coverage,
   totals: z.object({
@@ -238,6 +289,8 @@ export const reportModel = z.object({
     .array(z.object({ at: time, what: z.string(), detail: z.string(), gateway: z.string() }))
     .optional(),
   operations: operations.optional(),
+  probes: probes.optional(),
+  differences: z.array(difference).optional(),
   samples: z.array(sample),
   gate: z.array(gate).optional(),
   notes: z.array(z.string()),
@@ -256,6 +309,7 @@ export type ReportRate = Report['totals']['rate'];
 export type ReportQuantiles = NonNullable<Report['staleness']>['low'];
 export type ReportHistogram = NonNullable<Report['histograms']>['open'];
 export type ReportSample = Report['samples'][number];
+export type ReportDifference = NonNullable<Report['differences']>[number];
 export type Gate = NonNullable<Report['gate']>[number];
 export type GateState = Gate['state'];
 export type Guarantee = NonNullable<Report['sessions']>['readYourWrites'];

@@ -7,7 +7,7 @@ import type { DiffLimits } from './thresholds.ts';
 export type Obstacle = { readonly what: string; readonly a: string; readonly b: string };
 
 /** What was different when the reports were made. Empty: they can be compared. */
-export function obstaclesTo(a: Report, b: Report, limits: DiffLimits): readonly Obstacle[] {
+export function obstaclesTo(a: Report, b: Report): readonly Obstacle[] {
   const obstacles: Obstacle[] = [];
   const same = (what: string, of: (report: Report) => string): void => {
     const [x, y] = [of(a), of(b)];
@@ -21,21 +21,25 @@ export function obstaclesTo(a: Report, b: Report, limits: DiffLimits): readonly 
   );
   same('re-checks', ({ run }) => run.recheck.delaysMs.map((ms) => `${ms} ms`).join(', ') || 'none');
   same('gateways', (report) => (report.gateways === undefined ? 'none' : count(report.gateways.length)));
-  for (const name of ['readsPerSecond', 'writesPerSecond'] as const) {
-    const [x, y] = [a.run.load?.[name], b.run.load?.[name]];
-    if (x === undefined && y === undefined) continue;
-    const isNear =
-      x !== undefined && y !== undefined && Math.abs(y - x) <= limits.loadTolerance * Math.max(x, y, 0.1);
-    if (!isNear) {
-      const what = name === 'readsPerSecond' ? 'load, reads per second' : 'load, writes per second';
-      obstacles.push({ what, a: numberText(x), b: numberText(y) });
-    }
-  }
   return obstacles;
 }
 
-function numberText(value: number | undefined): string {
-  return value === undefined ? 'not known' : String(Number(value.toPrecision(3)));
+/** Whether two reports look at other things altogether. Other obstacles only make their rates hard to compare. */
+export function isFundamental({ what }: Obstacle): boolean {
+  return ['kind of report', 'ignore rules', 'what was compared'].includes(what);
+}
+
+/** Says where the request rates of two reports are further apart than the thresholds tolerate. */
+export function loadNotes(a: Report, b: Report, { loadTolerance }: DiffLimits): readonly string[] {
+  const shown = (value: number): number => Number(value.toPrecision(3));
+  return (['reads', 'writes'] as const).flatMap((what) => {
+    const [x, y] = [a, b].map(({ run }) => run.load?.[`${what}PerSecond`]);
+    if (x === undefined || y === undefined || Math.abs(y - x) <= loadTolerance * Math.max(x, y, 0.1))
+      return [];
+    return [
+      `Clients made ${shown(x)} ${what} a second before and ${shown(y)} after, which may affect times.`,
+    ];
+  });
 }
 
 function whatOf({ coverage, run }: Report): string {

@@ -46,12 +46,10 @@ const gapMsMax = 3_600_000;
 
 /** For how long, up to the end, every rule has been compared without a gap. */
 export function continuousMs(timeline: readonly Row[], rules: RunFacts['rules'], atMs: number): number {
-  const perRule = rules.map((rule) =>
-    continuousOf(
-      timeline.filter((row) => row.kind === rule.of && row.prefix === rule.prefix),
-      atMs,
-    ),
-  );
+  const perRule = rules.map((rule) => {
+    const rows = timeline.filter((row) => row.kind === rule.of && row.prefix === rule.prefix);
+    return Math.min(continuousOf(rows, atMs), Math.max(0, atMs - (rule.comparedSinceMs ?? 0)));
+  });
   return perRule.length === 0 ? 0 : Math.min(...perRule);
 }
 

@@ -1,162 +1,67 @@
-import { count, plural, shellWord, shownKey } from '../../terminal/format.ts';
-import type { Comparison } from './diff.ts';
-import { gatesState, ruleName, upperOf } from './gates.ts';
-import { headline, verdictWords } from './headline.ts';
+import { count, plural } from '../../terminal/format.ts';
+import { decisionReasons, decisionText, verdictWord } from './decision.ts';
+import type { Comparison, RunRef } from './diff.ts';
+import { differencesOf, keyText } from './differences.ts';
+import { findingsOf, isHashed, mismatchText, whenText, whoText, windowTexts } from './findings.ts';
+import { gatesState, ruleName } from './gates.ts';
 import { visible } from './html/markup.ts';
-import type { Gate, Report } from './model.ts';
-import { msText, probabilityText, rateText } from './number-text.ts';
+import type { Gate, Report, ReportDifference } from './model.ts';
+import { nextCommands } from './next-commands.ts';
 
 // What `grapevine report` prints. Names and reasons come from a file, so their control characters are escaped.
 
-/** A report in about ten lines: the verdict first, and a next command last. */
-export function reportText(report: Report, next: string): string {
-  const { run, totals, verdict } = report;
-  const reasons = verdict.reasons.filter((reason) => !headline(report).includes(reason));
-  const lines = [
-    `${verdictWords[verdict.result]}: ${headline(report)}`,
-    ...reasons.map((reason) => row('because', reason)),
-    row(
-      'run',
-      `${run.startedAt.slice(0, 16).replace('T', ' ')}, ${msText(run.durationMs)}; ${phasesText(report)}`,
+const differencesShown = 5;
+
+/** A report on one screen: whether the next step may be taken, what clients would notice, which keys, and what to do. */
+export function reportText(report: Report): string {
+  const { run, notes } = report;
+  const differences = differenceLines(differencesOf(report));
+  return [
+    ...block(`${verdictWord(report)}: ${decisionText(report)}`, decisionReasons(report), true),
+    ...block('What clients would notice', findingsOf(report)),
+    ...block(
+      `Which keys and clients, and why${isHashed(report) ? ' (-reveal names the keys)' : ''}`,
+      differences,
     ),
-    row(
-      'sides',
-      `${run.source.address} (${run.source.version || 'version unknown'}) against ${run.target.address || run.target.node}`,
+    ...block(
+      'What to do next',
+      nextCommands(report).map(({ command, why }) => `${command}   # ${why}`),
     ),
-    row('cleared', clearedText(report)),
-    ...optional('noise', noiseText(report)),
-    ...optional('stale', staleText(report)),
-    ...optional('clients', sessionsText(report)),
-    ...optional('worst', worstText(report)),
-    ...optional('gates', gatesLine(report.gate ?? [])),
-    ...(run.overrides ?? []).map((each) =>
-      row(
-        'OVERRIDE',
-        `${each.by} passed over ${each.gates.join(', ')} for ${each.phase} of ${ruleName(each)}: ${each.reason}`,
+    ...block('About this report', [
+      ...windowTexts(report),
+      `${run.source.address} (${run.source.version || 'version unknown'}) against ${run.target.address || run.target.node}; ${plural(notes.length, 'caveat')} in the HTML and JSON forms`,
+      ...(report.coverage.absent ?? []).map((name) => `MISSING: gateway ${name} gave no evidence`),
+      ...(run.overrides ?? []).map(
+        (each) =>
+          `OVERRIDE: ${each.by} skipped ${each.gates.join(', ')} for ${each.phase} of ${ruleName(each)}: ${each.reason}`,
       ),
-    ),
-    ...(run.redaction.mode === 'revealed'
-      ? [row('REVEALED', 'this report holds keys and values in clear')]
-      : []),
-    row(
-      'samples',
-      `${count(report.samples.length)} single differences; ${count(report.notes.length)} caveats (report html shows all)`,
-    ),
-    row(
-      'next',
-      totals.compared === 0 ? 'let clients read through the gateways, then make a new report' : next,
-    ),
-  ];
-  return lines.join('\n');
+      ...(run.redaction.mode === 'revealed' ? ['REVEALED: this report shows data in clear'] : []),
+    ]),
+  ].join('\n');
 }
 
-/** What to do next after a report, mostly a command. `path`: where the report is; `-` for standard input. */
-export function nextFor(report: Report, path: string): string {
-  const file = path === '-' ? 'report.json' : path;
-  const isSweep = report.run.mode === 'sweep';
-  switch (report.verdict.result) {
-    case 'different':
-      if (isSweep) return `${sweepCommand(report, 'copy')}   then compare again`;
-      // A repair needs the names of keys. Where the report only has hashes, `verify` finds the names anew.
-      return report.samples.some((sample) => sample.key.key !== undefined)
-        ? `grapevine migrate repair -from=${shellWord(file)}   then let it run and make a new report`
-        : 'grapevine migrate verify -json > verify.json, then grapevine migrate repair -from=verify.json';
-    case 'unknown':
-      return isSweep
-        ? `${sweepCommand(report, 'compare')}   with a token that sees all, or when less changes`
-        : 'let it run on, or sample more keys; then make a new report';
-    case 'equal':
-      if (isSweep) return 'grapevine migrate plan   says what the way on from here asks';
-      return stepCommand(report) ?? `grapevine report gate ${shellWord(file)}   says what is still missing`;
-  }
+/** A title with indented lines. Only the first block is printed without any. */
+function block(title: string, lines: readonly string[], isFirst = false): readonly string[] {
+  if (lines.length === 0 && !isFirst) return [];
+  return [...(isFirst ? [] : ['']), oneLine(title), ...lines.map((line) => `  ${oneLine(line)}`)];
 }
 
-/** The command for the next step of the first rule that has one, where all gates allow it. */
-function stepCommand({ run, gate = [] }: Report): string | undefined {
-  if (!gate.every(({ state }) => state === 'green' || state === 'off')) return undefined;
-  const after: Readonly<Record<string, string>> = { shadow: 'local-reads', 'local-reads': 'cutover' };
-  const rule = (run.phases ?? []).find(({ phase }) => after[phase] !== undefined);
-  if (rule === undefined) return undefined;
-  const kind = rule.of === 'kv' ? '' : ` -kind=${shellWord(rule.of)}`;
-  return `grapevine migrate phase${kind} ${shellWord(rule.prefix)} ${after[rule.phase]} -dry-run`;
+function oneLine(text: string): string {
+  return visible(text).replaceAll('\n', '\\n');
 }
 
-function sweepCommand({ run, coverage }: Report, what: 'copy' | 'compare'): string {
-  const prefixes = coverage.prefixes.filter((prefix) => prefix !== '').map((each) => `-prefix=${each}`);
-  const flags = [`-from=${run.source.address}`, `-to=${run.target.address}`, ...prefixes];
-  return `grapevine migrate ${what} ${flags.map(shellWord).join(' ')}`;
-}
-
-function optional(name: string, text: string | undefined): readonly string[] {
-  return text === undefined ? [] : [row(name, text)];
-}
-
-function row(name: string, text: string): string {
-  return `  ${name.padEnd(9)} ${visible(text)}`;
-}
-
-function phasesText({ run }: Report): string {
-  const phases = new Map<string, number>();
-  for (const rule of run.phases ?? []) phases.set(rule.phase, (phases.get(rule.phase) ?? 0) + 1);
-  if (phases.size === 0) return run.mode === 'sweep' ? 'one comparison of everything' : 'no rules';
-  return [...phases].map(([phase, many]) => `${count(many)} in ${phase}`).join(', ');
-}
-
-function clearedText({ totals }: Report): string {
-  const undecided = totals.indeterminate + totals.unchecked;
-  const parts = [
-    `${count(totals.transient)} differed and cleared (longest ${msText(totals.longestOpenMs ?? 0)})`,
-    `${count(undecided)} undecided`,
-    totals.open === undefined || totals.open === 0 ? undefined : `${count(totals.open)} still open`,
-    totals.dropped === undefined ? undefined : `${count(totals.dropped)} dropped`,
-  ];
-  return parts.filter((part) => part !== undefined).join(', ');
-}
-
-function noiseText({ totals: { noise, firstLook } }: Report): string | undefined {
-  if (noise === undefined) return undefined;
-  if (noise.compared === 0) return 'unknown: the source was not compared with itself';
-  const raw = firstLook === undefined ? '' : `; ${rateText(firstLook.value)} differed at the first look`;
-  return `the source differs from itself in ${rateText(noise.rate.value)} of ${count(noise.compared)}${raw}`;
-}
-
-function staleText(report: Report): string | undefined {
-  const { staleness, tvis } = report;
-  if (staleness === undefined) return undefined;
-  if (staleness.high.p99 === null) return 'unknown: nothing was measured';
-  const second = tvis?.find((bin) => bin.where === 'all' && bin.tMs === 1000);
-  const seen =
-    second === undefined || second.probability === null
-      ? 'seen everywhere after 1 s: unknown'
-      : `${probabilityText(second.probability)} seen everywhere 1 s after the acknowledgement (n ${count(second.n)})`;
-  return `p50 ${msText(staleness.high.p50 ?? 0)}, p99 ${msText(staleness.high.p99)}; ${seen}`;
-}
-
-function sessionsText({ sessions }: Report): string | undefined {
-  if (sessions === undefined) return undefined;
-  const one = (name: string, each: typeof sessions.readYourWrites): string =>
-    each.checked === 0
-      ? `${name} unknown`
-      : `${name} ${count(each.violations)} of ${count(each.checked)} (below ${rateText(upperOf(each.rate))})`;
-  return `${one('own writes not read', sessions.readYourWrites)}; ${one('went back', sessions.monotonicReads)}`;
-}
-
-function worstText(report: Report): string | undefined {
-  const bad = (each: Report['prefixes'][number]): number =>
-    each.persistent + each.unchecked + (each.open ?? 0);
-  const worst = report.prefixes.filter((each) => bad(each) > 0).slice(0, 4);
-  if (worst.length === 0) return undefined;
-  const nameOf = (each: (typeof worst)[number]): string =>
-    each.kind === 'kv' ? (each.prefix === '' ? '(top level)' : shownKey(each.prefix)) : each.kind;
-  return worst.map((each) => `${nameOf(each)} ${count(bad(each))} of ${count(each.compared)}`).join('; ');
-}
-
-function gatesLine(gates: readonly Gate[]): string | undefined {
-  const counted = gates.filter((gate) => gate.state !== 'off');
-  if (counted.length === 0) return undefined;
-  const bad = counted.filter((gate) => gate.state !== 'green').map((gate) => `${gate.name} ${gate.state}`);
-  const green = `${count(counted.length - bad.length)} of ${count(counted.length)} green`;
-  return bad.length === 0 ? green : `${green}; ${bad.join(', ')}`;
+function differenceLines(all: readonly ReportDifference[]): readonly string[] {
+  const lines = all.slice(0, differencesShown).flatMap((each) => {
+    const why = [whoText(each), each.cause === undefined ? '' : `likely cause: ${each.cause.text}`]
+      .filter(Boolean)
+      .join('; ');
+    return [
+      [`${keyText(each)}: ${mismatchText(each)}`, whenText(each)].filter(Boolean).join('; '),
+      ...(why === '' ? [] : [`  ${why}`]),
+    ];
+  });
+  const more = all.length - differencesShown;
+  return more > 0 ? [...lines, `and ${count(more)} more in the HTML and JSON forms`] : lines;
 }
 
 export function gatesText(gates: readonly Gate[]): string {
@@ -177,56 +82,63 @@ export function gatesText(gates: readonly Gate[]): string {
   return [first, ...lines].join('\n');
 }
 
+/** A comparison on one screen: what changed comes first, and all that could not be judged is one line. */
 export function comparisonText(comparison: Comparison): string {
-  const { result, obstacles, forced, metrics, keys, a, b } = comparison;
-  const lines = [comparisonHeadline(comparison)];
-  if (forced) lines.push('  FORCED: these reports are not comparable; what follows may mean nothing.');
-  for (const each of obstacles) lines.push(row('differs', `${each.what}: ${each.a} against ${each.b}`));
-  lines.push(row('before', `${a.id}, ${a.finishedAt}, ${count(a.compared)} comparisons, ${a.verdict}`));
-  lines.push(row('after', `${b.id}, ${b.finishedAt}, ${count(b.compared)} comparisons, ${b.verdict}`));
-  if (a.phases !== b.phases) lines.push(row('a step', `${a.phases} -> ${b.phases}`));
-  if (result === 'incomparable') {
-    lines.push(row('next', 'make both alike, or -force to compare all the same'));
-    return lines.join('\n');
-  }
-  const order = { worse: 0, unknown: 1, better: 2, same: 3 };
-  for (const metric of metrics.toSorted((x, y) => order[x.verdict] - order[y.verdict])) {
-    if (metric.isAbsent || metric.verdict === 'same') continue;
-    const change = metric.change === '' ? '' : `; ${metric.change}`;
-    const why = metric.why === '' ? '' : ` ${metric.why}`;
-    lines.push(
-      `  ${metric.verdict.toUpperCase().padEnd(9)} ${visible(`${metric.title}: ${metric.a} -> ${metric.b}${change}.${why}`)}`,
-    );
-  }
-  const same = metrics.filter((metric) => metric.verdict === 'same').map((metric) => metric.name);
-  if (same.length > 0) lines.push(row('SAME', same.join(', ')));
-  const absent = metrics.filter((metric) => metric.isAbsent).length;
-  if (absent > 0) lines.push(row('not shown', `${count(absent)} metrics that neither report measured`));
-  lines.push(
-    row(
-      'keys',
-      keys.known
-        ? `${count(keys.appeared.length)} new, ${count(keys.gone.length)} gone, ${count(keys.same.length)} the same among the samples`
-        : `unknown: ${keys.why}`,
-    ),
+  const { result, obstacles, forced, metrics, a, b } = comparison;
+  const changed = (['worse', 'better'] as const).flatMap((verdict) =>
+    metrics
+      .filter((each) => each.verdict === verdict)
+      .map((each) => `${verdict.toUpperCase().padEnd(7)} ${each.title}: ${each.a} -> ${each.b}`),
   );
-  return lines.join('\n');
+  const side = (name: string, run: RunRef): string =>
+    `${name} ${run.startedAt} to ${run.finishedAt}, ${plural(run.compared, 'comparison')}`;
+  const same = metrics.filter(({ verdict }) => verdict === 'same');
+  return [
+    ...block(
+      comparisonHeadline(comparison),
+      [
+        ...(forced ? ['FORCED: these reports are not comparable; what follows may mean nothing.'] : []),
+        ...obstacles.map((each) => `Not alike in ${each.what}: ${each.a} against ${each.b}`),
+        ...(result === 'incomparable' ? ['Make both alike, or compare them anyway with -force.'] : changed),
+      ],
+      true,
+    ),
+    ...block('New lasting differences', differenceLines(comparison.newDifferences)),
+    ...block('About this comparison', [
+      side('Before:', a),
+      side('After: ', b),
+      ...(a.phases === b.phases ? [] : [`Phases: ${a.phases} -> ${b.phases}`]),
+      ...comparison.notes,
+      ...(same.length === 0 ? [] : [`Unchanged: ${plural(same.length, 'metric')}.`]),
+      ...[notJudgedText(comparison)].filter(Boolean),
+    ]),
+  ].join('\n');
 }
 
-export function comparisonHeadline({ result, reasons, metrics }: Comparison): string {
-  const judged = metrics.filter((metric) => !metric.isAbsent && !metric.isMinor).length;
-  const minor = metrics.filter((metric) => metric.isMinor).length;
-  const but = minor === 0 ? '' : ` ${plural(minor, 'prefix', 'prefixes')} with too little data to tell.`;
+/** Empty: every measured metric was judged. */
+export function notJudgedText({ metrics }: Comparison): string {
+  const titles = metrics
+    .filter(({ verdict, isAbsent }) => verdict === 'unknown' && !isAbsent)
+    .map(({ title }) => title);
+  if (titles.length === 0) return '';
+  const more = titles.length > 3 ? `; and ${count(titles.length - 3)} more` : '';
+  return `Not enough data to judge: ${titles.slice(0, 3).join('; ')}${more}.`;
+}
+
+export function comparisonHeadline({ result, reasons, newDifferences }: Comparison): string {
+  const [first = '', ...others] = reasons;
+  const more = others.length === 0 ? '' : `, and ${plural(others.length, 'more metric')}`;
+  const cause = newDifferences.find((each) => each.cause !== undefined)?.cause;
   switch (result) {
     case 'incomparable':
       return 'NOT COMPARABLE: the reports were not made alike.';
     case 'worse':
-      return `WORSE: ${count(reasons.length)} of ${count(judged)} metrics regressed.`;
+      return `WORSE: ${first}${more}.${cause === undefined ? '' : ` Likely cause: ${cause.text}.`}`;
     case 'unknown':
-      return `UNKNOWN: too little data. ${visible(reasons[0] ?? '')}`.trimEnd();
+      return `UNKNOWN: too little data. ${first}`.trimEnd();
     case 'better':
-      return `BETTER: ${count(reasons.length)} of ${count(judged)} metrics improved, none regressed.${but}`;
+      return `BETTER: ${first}${more}. Nothing is worse.`;
     case 'same':
-      return `SAME: none of ${count(judged)} metrics changed.${but}`;
+      return 'SAME: no new lasting difference, and no metric changed measurably.';
   }
 }

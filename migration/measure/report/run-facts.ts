@@ -1,3 +1,4 @@
+import type { WindowRestart } from '../evidence/window.ts';
 import type { Report, RunFactsOperations } from './model.ts';
 
 /** What a report tells beside the evidence. Times are wall clock, in milliseconds since the epoch. */
@@ -14,6 +15,18 @@ export interface RunFacts {
   readonly rules: readonly RuleFacts[];
   /** The one rule that the report is about. Left out: all rules. */
   readonly scope?: { readonly of: string; readonly prefix: string };
+  /** Left out: all time. */
+  readonly window?: {
+    readonly kind: 'current' | 'chosen';
+    /** Whether it ends before `atMs`. */
+    readonly isPast: boolean;
+    /** Those that concern the report. */
+    readonly restarts: readonly WindowRestart[];
+  };
+  /** Whether the name of a key or catalog entry is shown in clear. Left out: none is. */
+  readonly mayReveal?: (of: string, name: string) => boolean;
+  /** How many keys the compared rules have. Left out: not known. */
+  readonly keys?: number;
   /** All gateways that have not left. */
   readonly gateways: readonly { id: string; name: string; region: string; version: string; alive: boolean }[];
   /** Null: not known. */
@@ -40,5 +53,7 @@ export interface RuleFacts {
   readonly step: number;
   readonly term: number;
   readonly sinceMs: number;
+  /** No time before this counts toward the length of its window. Left out: any may. */
+  readonly comparedSinceMs?: number;
   readonly reason: string;
 }

@@ -46,6 +46,12 @@ const gateLimits = z.strictObject({
   droppedShareMax: limit.default(0.001).describe('Comparisons that were to be made and were not.'),
   reportAgeMsMax: limit.default(600_000),
   windowMsMin: limit.default(dayMs).describe('One continuous span of comparing.'),
+  evidenceMs: z
+    .number()
+    .positive()
+    .nullable()
+    .default(null)
+    .describe('As -evidence: replaces `windowMsMin`, and the day of `followTraffic`.'),
   rehearsed: z.boolean().default(true).describe('The way back was rehearsed in this term.'),
   sameTerm: z.boolean().default(true).describe('All live gateways act on this term.'),
 });
@@ -78,7 +84,7 @@ const diffLimits = z.strictObject({
     .min(0)
     .default(0.25)
     .describe('Quantiles that changed by less are the same.'),
-  loadTolerance: z.number().min(0).default(0.2).describe('Loads further apart are not comparable.'),
+  loadTolerance: z.number().min(0).default(0.2).describe('Request rates further apart are noted.'),
   comparisonsMin: z
     .number()
     .min(0)

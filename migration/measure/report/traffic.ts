@@ -8,8 +8,10 @@ const possibleReads = 4;
 /** The rate that comparisons have to stay below. */
 export interface WantedRate {
   readonly max: number;
-  /** Compared reads in a day. Undefined: the limit is that of the thresholds, whatever the traffic. */
-  readonly perDay: number | undefined;
+  /** Compared reads in `spanMs`. Undefined: the limit is that of the thresholds, whatever the traffic. */
+  readonly reads: number | undefined;
+  /** A day, or the evidence that the operator asked for. */
+  readonly spanMs: number;
 }
 
 /**
@@ -19,13 +21,19 @@ export interface WantedRate {
 export function wantedRate({ totals, coverage }: Report, limits: GateLimits): WantedRate {
   const max = limits.nonTransientUpperMax ?? 1;
   const { continuousMs = 0 } = coverage;
-  if (!limits.followTraffic || continuousMs === 0 || totals.compared === 0) return { max, perDay: undefined };
-  const perDay = (totals.compared * dayMs) / continuousMs;
-  const ofTraffic = possibleReads / perDay;
-  return ofTraffic > max ? { max: Math.min(1, ofTraffic), perDay } : { max, perDay: undefined };
+  const spanMs = limits.evidenceMs ?? dayMs;
+  const fixed = { max, reads: undefined, spanMs };
+  if (!limits.followTraffic || continuousMs === 0 || totals.compared === 0) return fixed;
+  const reads = (totals.compared * spanMs) / continuousMs;
+  return possibleReads / reads > max ? { max: Math.min(1, possibleReads / reads), reads, spanMs } : fixed;
+}
+
+/** How long reads must have been compared; null: the thresholds do not ask. */
+export function windowMsMin(limits: GateLimits): number | null {
+  return limits.evidenceMs ?? limits.windowMsMin;
 }
 
 /** Whether a whole window was looked at: what its clients did not do in it they hardly do. */
 export function isWindowWhole({ coverage }: Report, limits: GateLimits): boolean {
-  return limits.followTraffic && (coverage.continuousMs ?? 0) >= Math.max(1, limits.windowMsMin ?? dayMs);
+  return limits.followTraffic && (coverage.continuousMs ?? 0) >= Math.max(1, windowMsMin(limits) ?? dayMs);
 }

@@ -1,5 +1,6 @@
 import type { EvidencePart } from '../evidence/snapshot.ts';
 import { count, plural } from '../../terminal/format.ts';
+import { lastingCount } from './differences.ts';
 import { readsForBound, ruleName, upperOf } from './gates.ts';
 import type { Report } from './model.ts';
 import { msText, rateText } from './number-text.ts';
@@ -22,13 +23,18 @@ function differences(report: Report): readonly string[] {
   const { totals, sessions, coverage } = report;
   const reasons: string[] = [];
   if (totals.persistent > 0)
-    reasons.push(`${count(totals.persistent)} of ${count(totals.compared)} compared reads differ for good`);
+    reasons.push(
+      `${count(totals.persistent)} of ${count(totals.compared)} compared reads met a lasting difference`,
+    );
   for (const sweep of coverage.sweeps ?? []) {
     if (sweep.persistent > 0)
       reasons.push(
         `the sweep found ${count(sweep.persistent)} of ${count(sweep.compared)} entries to differ`,
       );
   }
+  const lasting = lastingCount(report);
+  if (reasons.length === 0 && lasting > 0)
+    reasons.push(plural(lasting, 'entry still differs', 'entries still differ'));
   const [ryw, monotonic] = [sessions?.readYourWrites, sessions?.monotonicReads];
   if (ryw !== undefined && ryw.violations > 0)
     reasons.push(`${plural(ryw.violations, 'read')} did not see the client's own write`);
@@ -63,7 +69,7 @@ function doubts(report: Report, thresholds: Thresholds): readonly string[] {
 export function notesOf(report: Report, parts: readonly EvidencePart[], facts: RunFacts): readonly string[] {
   const notes: string[] = [...facts.notes];
   const { totals, coverage, run } = report;
-  if (run.redaction.mode === 'revealed') notes.push('REVEALED: this report holds keys and values in clear.');
+  if (run.redaction.mode === 'revealed') notes.push('REVEALED: this report shows data in clear.');
   for (const each of run.overrides ?? []) {
     notes.push(
       `OVERRIDDEN by ${each.by} at ${each.at}, for ${each.phase} of ${ruleName(each)}: ${each.gates.join(', ')}. Reason: ${each.reason}`,
@@ -86,8 +92,16 @@ export function notesOf(report: Report, parts: readonly EvidencePart[], facts: R
   if (run.clockSkewMsMax === null)
     notes.push('How far wall clocks differ is not known: times of different gateways compare roughly.');
   for (const name of coverage.absent ?? []) notes.push(`Gateway ${name} gave no evidence.`);
+  if (facts.window?.isPast === true)
+    notes.push('Phases, lag and the other operations are those of now, not of the window.');
   for (const part of parts) {
-    const ageMs = facts.atMs - part.untilMs;
+    if (part.differences === undefined && facts.window !== undefined)
+      notes.push(
+        `Gateway ${part.gateway.name} is of an earlier release, which keeps no windows: all that it ever counted is in here.`,
+      );
+    for (const { failure } of part.probes ?? [])
+      if (failure !== '') notes.push(`Probes at gateway ${part.gateway.name}: ${failure}.`);
+    const ageMs = Date.parse(run.finishedAt) - part.untilMs;
     if (ageMs > 60_000) notes.push(`What gateway ${part.gateway.name} counted is ${msText(ageMs)} old.`);
     if (part.restarts > 0)
       notes.push(

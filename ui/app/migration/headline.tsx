@@ -17,11 +17,19 @@ export function Headline({ view, checks, troubles }: Props) {
     <p class="headline">
       {rules.length === 0 ? 'Nothing is migrated yet.' : `Now: ${phasesText(rules)}.`}{' '}
       {troubles === 0
-        ? 'Nothing is wrong.'
+        ? quietText(rules, checks)
         : `${troubles === 1 ? 'One thing needs' : `${troubles} things need`} somebody, see below.`}{' '}
       {next(rules, checks)}
     </p>
   );
+}
+
+/** The gates tell of differences, so without them nothing is known of these. */
+function quietText(rules: readonly Rule[], checks: ReadonlyMap<string, RuleChecks>): string {
+  const compared = rules.filter(({ phase }) => phases[phase] === 'shadow' || phases[phase] === 'local-reads');
+  return compared.every((rule) => checks.has(ruleKey(rule)))
+    ? 'Nothing is wrong.'
+    : 'The comparison of reads is not known yet.';
 }
 
 /** How many keys are in which phase, the furthest first. Keys that are not copied were not counted. */

@@ -1,6 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { visible } from '../parts/text.ts';
 import { counted, ruleName } from './format.ts';
+import type { RuleChecks } from './rule-checks.ts';
 import type { Rule, View } from './status.ts';
 
 /** Something that is wrong, or that somebody has to decide. It is shown once, and as long as its cause lasts. */
@@ -12,7 +13,17 @@ export interface Notice {
   readonly asks?: Rule;
 }
 
-export function noticesOf({ rules, gateways, copying, copier, openGateways }: View): readonly Notice[] {
+/** The gates that are red when clients would notice something. */
+const reportTitles = new Map([
+  ['report-persistent', 'Lasting differences'],
+  ['report-access', 'Permissions differ'],
+  ['report-sessions', 'Clients read older values'],
+]);
+
+export function noticesOf(
+  { rules, gateways, copying, copier, openGateways }: View,
+  checks: ReadonlyMap<string, RuleChecks>,
+): readonly Notice[] {
   const notices: Notice[] = [];
   const add = (title: string, text: string, more: Partial<Notice> = {}): void => {
     // Several gateways or rules may say the same.
@@ -44,7 +55,14 @@ export function noticesOf({ rules, gateways, copying, copier, openGateways }: Vi
   if (copier === null && rules.length > 0)
     add('No gateway copies', 'No live gateway has the source configured.');
   if (copying.paused !== null) add('Copying is paused', `“${copying.paused}”`);
-  for (const rule of rules) addOfRule(rule, trouble, add);
+  for (const rule of rules) {
+    addOfRule(rule, trouble, add);
+    const found = checks.get(`${rule.kind} ${rule.prefix}`)?.ways.flatMap(({ gates }) => gates) ?? [];
+    for (const { name, state, detail } of found) {
+      const title = reportTitles.get(name);
+      if (state === 'red' && title !== undefined) add(`${title} in ${ruleName(rule)}`, detail);
+    }
+  }
   return notices;
 }
 

@@ -86,7 +86,7 @@ export function MigrationPage() {
       </div>
       <Loaded of={{ value: view, problem: status.problem }}>
         {(now) => {
-          const notices = noticesOf(now);
+          const notices = noticesOf(now, checks);
           const rules = now.rules.map((rule) => ({
             rule,
             checks: checks.get(ruleKey(rule)),

@@ -1,11 +1,12 @@
 import { count } from '../../../terminal/format.ts';
 import type { Comparison, KeySets } from '../diff.ts';
 import type { Report } from '../model.ts';
-import { comparisonHeadline } from '../report-text.ts';
+import { comparisonHeadline, notJudgedText } from '../report-text.ts';
 import { cdfPlot, visibilityPlot } from './charts.ts';
 import { html, type Child, type Markup } from './markup.ts';
 import { page } from './page.ts';
-import { section } from './section.ts';
+import { foldedSection, section } from './section.ts';
+import { differencesTable } from './summary-section.ts';
 import { chip, table } from './tables.ts';
 import { seriesOf } from './visibility-series.ts';
 
@@ -21,23 +22,25 @@ const meanings = {
 export function diffHtml(comparison: Comparison, a: Report, b: Report): string {
   const [word = '', rest = ''] = splitOnce(comparisonHeadline(comparison), ': ');
   const meaning = meanings[comparison.result];
+  const changed = comparison.metrics.filter(({ verdict }) => verdict === 'worse' || verdict === 'better');
   return page(`${word}: two reports compared`, [
     html`<h1>Grapevine · Two reports compared</h1>`,
     html`<div class="verdict ${comparison.result}" id="verdict">
       <div class="word">${word}</div>
       <p class="headline">${meaning}</p>
       <p>${rest}</p>
-      <ul>
-        ${comparison.reasons.slice(0, 20).map((reason) => html`<li>${reason}</li>`)}
-      </ul>
+      ${[...comparison.notes, notJudgedText(comparison)].map((note) => note !== '' && html`<p class="hint">${note}</p>`)}
     </div>`,
     comparison.forced &&
       html`<p class="stamp">FORCED: these reports are not comparable. What follows may mean nothing.</p>`,
-    runs(comparison),
     obstacles(comparison),
+    comparison.newDifferences.length > 0 &&
+      section('new', 'New lasting differences', differencesTable(comparison.newDifferences.slice(0, 20))),
+    changed.length > 0 && section('changed', 'What changed', metricsTable(changed)),
+    runs(comparison),
     comparison.metrics.length > 0 && metrics(comparison),
-    comparison.result !== 'incomparable' && curves(a, b),
     comparison.result !== 'incomparable' && keys(comparison.keys),
+    comparison.result !== 'incomparable' && curves(a, b),
     html`<footer>Schema ${comparison.schema}.</footer>`,
   ]);
 }
@@ -50,18 +53,18 @@ function splitOnce(text: string, at: string): readonly string[] {
 function runs(comparison: Comparison): Markup {
   return section(
     'runs',
-    'The reports',
+    'The windows',
     table(
       [
         { name: 'A, before', run: comparison.a },
         { name: 'B, after', run: comparison.b },
       ],
       [
-        { head: '', cell: ({ name }) => html`<b>${name}</b>` },
+        { head: 'window', cell: ({ name }) => html`<b>${name}</b>` },
         { head: 'run', className: 'name-cell', cell: ({ run }) => html`<span class="mono">${run.id}</span>` },
-        { head: 'finished', cell: ({ run }) => run.finishedAt },
+        { head: 'from', cell: ({ run }) => run.startedAt },
+        { head: 'to', cell: ({ run }) => run.finishedAt },
         { head: 'comparisons', isNumber: true, cell: ({ run }) => count(run.compared) },
-        { head: 'verdict', cell: ({ run }) => chip(run.verdict) },
       ],
     ),
   );
@@ -83,30 +86,35 @@ function obstacles({ obstacles: found }: Comparison): Child {
 }
 
 function metrics(comparison: Comparison): Markup {
-  const order = { worse: 0, unknown: 1, better: 2, same: 3 };
-  const symbols = { worse: '✕ worse', unknown: '? unknown', better: '↑ better', same: '= same' };
-  const shown = comparison.metrics
-    .filter((metric) => !metric.isAbsent)
-    .toSorted((x, y) => order[x.verdict] - order[y.verdict]);
+  const shown = comparison.metrics.filter((metric) => !metric.isAbsent);
   const absent = comparison.metrics.length - shown.length;
-  return section('metrics', 'Metrics', [
+  return foldedSection('metrics', 'All metrics', [
     html`<p class="hint">
-      Intervals are at 95 %. Worse and better hold for all metrics together: chance alone would else make one
-      in twenty look changed.
+      Intervals are at 95 %. Worse and better hold for all metrics together: chance alone would otherwise make
+      one in twenty look changed.
     </p>`,
-    table(shown, [
-      { head: 'B is', cell: (metric) => chip(metric.verdict, symbols[metric.verdict]) },
+    metricsTable(shown),
+    absent > 0 && html`<p class="hint">${absent} metrics were measured by neither.</p>`,
+  ]);
+}
+
+function metricsTable(rows: Comparison['metrics']): Markup {
+  const order = { worse: 0, better: 1, same: 2, unknown: 3 };
+  const symbols = { worse: '✕ worse', unknown: '? unknown', better: '↑ better', same: '= same' };
+  return table(
+    rows.toSorted((x, y) => order[x.verdict] - order[y.verdict]),
+    [
+      { head: 'result', cell: (metric) => chip(metric.verdict, symbols[metric.verdict]) },
       { head: 'metric', className: 'name-cell', cell: (metric) => metric.title },
-      { head: 'A', cell: (metric) => metric.a },
-      { head: 'B', cell: (metric) => metric.b },
+      { head: 'before', cell: (metric) => metric.a },
+      { head: 'after', cell: (metric) => metric.b },
       {
         head: 'change',
         cell: (metric) =>
           html`${metric.change}${metric.why !== '' && html` <span class="hint">${metric.why}</span>`}`,
       },
-    ]),
-    absent > 0 && html`<p class="hint">${absent} metrics were measured by neither.</p>`,
-  ]);
+    ],
+  );
 }
 
 function curves(a: Report, b: Report): Child {
@@ -125,8 +133,8 @@ function curves(a: Report, b: Report): Child {
     seriesOf(b.tvis ?? [], 'all', 'B, after: all gateways', 1),
   ];
   return [
-    section('visibility', 'How soon a write is seen', visibilityPlot('t-visibility of both', visible)),
-    section(
+    foldedSection('visibility', 'How soon a write is seen', visibilityPlot('t-visibility of both', visible)),
+    foldedSection(
       'curves',
       'Staleness and latency',
       html`<div class="columns">
@@ -153,15 +161,15 @@ function curves(a: Report, b: Report): Child {
 
 function keys(sets: KeySets): Markup {
   if (!sets.known)
-    return section('keys', 'Keys that differ', html`<p class="nothing">Unknown: ${sets.why}</p>`);
+    return foldedSection('keys', 'Keys that differ', html`<p class="nothing">Unknown: ${sets.why}</p>`);
   const rows = [
     ...sets.appeared.map((each) => ({ ...each, state: 'new', look: 'worse' })),
     ...sets.same.map((each) => ({ ...each, state: 'still', look: 'unknown' })),
     ...sets.gone.map((each) => ({ ...each, state: 'gone', look: 'better' })),
   ];
-  return section('keys', 'Keys that differ', [
+  return foldedSection('keys', 'Keys that differ', [
     html`<p class="hint">
-      Among the samples: ${sets.appeared.length} new, ${sets.gone.length} gone, ${sets.same.length} still.
+      Among those listed: ${sets.appeared.length} new, ${sets.gone.length} gone, ${sets.same.length} still.
     </p>`,
     rows.length > 0 &&
       table(rows, [

@@ -4,7 +4,7 @@ import { msText, probabilityText, rateText } from '../number-text.ts';
 import { cdfPlot, visibilityPlot } from './charts.ts';
 import { quantilesOf } from '../counts.ts';
 import { html, type Child } from './markup.ts';
-import { foldedSection, section } from './section.ts';
+import { foldedSection } from './section.ts';
 import { boundText, comparedColumn, kindColumns, latencyColumns, quantileText, table } from './tables.ts';
 import { visibilitySeries } from './visibility-series.ts';
 
@@ -14,7 +14,7 @@ export function visibility(report: Report): Child {
   const { tvis } = report;
   return (
     tvis !== undefined &&
-    section('visibility', 'How soon a write is seen', [
+    foldedSection('visibility', 'How soon a write is seen', [
       html`<p class="hint">
         Share of reads that saw a write, by time since it was acknowledged (t-visibility). Bands: 95 %. Bars:
         how many reads each point rests on.

@@ -1,5 +1,5 @@
 import { count, plural } from '../../../terminal/format.ts';
-import { verdictWords } from '../headline.ts';
+import { verdictWord } from '../decision.ts';
 import type { Report } from '../model.ts';
 import { rateText } from '../number-text.ts';
 import { ageOfAnswers, latency, visibility } from './freshness-section.ts';
@@ -8,8 +8,8 @@ import { html, type Child, type Markup } from './markup.ts';
 import { page } from './page.ts';
 import { aboutSection, runSection } from './run-section.ts';
 import { samplesSection } from './samples-section.ts';
-import { section } from './section.ts';
-import { banner, navigation, stamps, tiles } from './summary-section.ts';
+import { foldedSection, section } from './section.ts';
+import { banner, differences, findings, nextSteps, stamps } from './summary-section.ts';
 import {
   boundText,
   comparedColumn,
@@ -27,22 +27,25 @@ import { overTimePlot } from './over-time-plot.ts';
 export function reportHtml(report: Report): string {
   const { run } = report;
   const what = run.mode === 'sweep' ? 'Comparison' : 'Read consistency';
-  return page(`${verdictWords[report.verdict.result]}: ${what.toLowerCase()} of ${run.source.datacenter}`, [
+  return page(`${verdictWord(report)}: ${what.toLowerCase()} of ${run.source.datacenter}`, [
     html`<h1>Grapevine · ${what} · ${run.source.address} → ${run.target.address || run.target.node}</h1>`,
     banner(report),
     stamps(report),
-    navigation(report),
-    tiles(report),
-    gates(report),
-    visibility(report),
+    findings(report),
+    differences(report),
+    nextSteps(report),
     timeline(report),
+    html`<h2 class="part">Details</h2>`,
+    gates(report),
     prefixes(report),
+    samplesSection(report),
     notes(report),
+    runSection(report),
+    report.run.mode === 'shadow' && html`<h2 class="part">Appendix: research measures</h2>`,
+    visibility(report),
     ageOfAnswers(report),
     latency(report),
     guarantees(report),
-    samplesSection(report),
-    runSection(report),
     aboutSection(),
     html`<footer>
       Made by grapevine ${run.tool.version} of run <span class="mono">${run.id}</span> at ${run.finishedAt}.
@@ -57,9 +60,9 @@ function gates(report: Report): Child {
   const passed = gate.filter((each) => !stopping.includes(each));
   return (
     gate.length > 0 &&
-    section('gates', 'Gates', [
+    foldedSection('gates', 'Gates of a cutover', [
       html`<p class="hint">
-        What must hold before clients are answered by the gateways. Unknown is treated as red.
+        What the report must show before a cutover. An unknown gate stops it, as a red one does.
       </p>`,
       stopping.length === 0 ? html`<p>Nothing stops a cutover.</p>` : gatesTable(stopping),
       passed.length > 0 &&
@@ -77,10 +80,10 @@ function timeline(report: Report): Child {
 
 function prefixes(report: Report): Markup {
   const rows = report.prefixes;
-  return section('prefixes', 'Where it differs', [
+  return foldedSection('prefixes', 'By prefix and gateway', [
     html`<p class="hint">
-      Worst first. Of each kind: <b>stayed</b>, then cleared by itself. Colour: share of the comparisons. The
-      bound is that of what stayed, at 95 %.
+      Worst first. Of each kind: <b>lasting</b>, then cleared by itself. Colour: share of the comparisons. The
+      bound is that of lasting differences, at 95 %.
     </p>`,
     tools('prefix-table', 'prefixes'),
     table(
@@ -101,7 +104,7 @@ function prefixes(report: Report): Markup {
           cell: (row) => count(row.indeterminate + row.unchecked + (row.open ?? 0)),
         },
         {
-          head: 'stayed, 95 %',
+          head: 'lasting, 95 %',
           isNumber: true,
           cell: (row) =>
             row.rate === undefined ? `≤ ${rateText(row.upper95)}` : boundText(row.rate, row.compared),
@@ -135,14 +138,14 @@ function prefixes(report: Report): Markup {
             isNumber: true,
             cell: (row) => `${count(row.errors?.source ?? 0)} / ${count(row.errors?.target ?? 0)}`,
           },
-          { head: 'stayed, 95 %', isNumber: true, cell: (row) => boundText(row.rate, row.compared) },
+          { head: 'lasting, 95 %', isNumber: true, cell: (row) => boundText(row.rate, row.compared) },
           ...latencyColumns<NonNullable<Report['gateways']>[number]>(),
         ])}`,
   ]);
 }
 
 function notes(report: Report): Markup {
-  return section(
+  return foldedSection(
     'notes',
     'Caveats',
     html`<ul>

@@ -120,14 +120,14 @@ function sideText(side: Report['run']['source']): string {
 
 const about: readonly (readonly [name: string, what: string])[] = [
   [
-    'Differ for good',
-    'Read of the source, of the gateway, of the source again; different, and still so after all re-checks while nothing changed. A change in between makes a comparison undecided, never different.',
+    'Lasting difference',
+    'Consul and the gateway gave different answers, and still did after all re-checks while nothing changed. A change in between makes a comparison undecided, never different.',
   ],
   [
     'Bounds at 95 %',
     'Wilson intervals; where differences cluster by key, keys are resampled and the wider interval is printed. Zero of n is not zero: the bound is 3/n.',
   ],
-  ['Noise floor', 'How often the source differs from itself when it is asked twice.'],
+  ['Noise floor', 'How often Consul differs from itself when it is asked twice.'],
   [
     't-visibility, staleness',
     'After Probabilistically Bounded Staleness (PBS): how likely a read sees a write t after its acknowledgement, and how old answers are.',

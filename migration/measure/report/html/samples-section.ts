@@ -1,4 +1,5 @@
 import { count } from '../../../terminal/format.ts';
+import { keyText } from '../differences.ts';
 import type { Report, ReportSample } from '../model.ts';
 import { msText } from '../number-text.ts';
 import { html, type Child, type Markup } from './markup.ts';
@@ -27,8 +28,7 @@ export function samplesSection(report: Report): Markup {
 }
 
 function one(sample: ReportSample): Markup {
-  const { key } = sample;
-  const name = key.key ?? `${key.prefix}…${key.hmac.slice(0, 12)}`;
+  const name = keyText(sample);
   const where = [sample.endpoint, sample.gateway].filter((text) => text !== undefined).join(' · ');
   return html`<details class="sample" data-item="${sample.outcome}">
     <summary>

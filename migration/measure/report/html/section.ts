@@ -7,7 +7,7 @@ export function section(id: string, title: string, body: Child): Markup {
   </section>`;
 }
 
-/** A section for those who want to know more. Its title is shown, and the rest where it is asked for; never in print. */
+/** A section for those who want to know more. Its title is shown, and the rest where it is asked for. */
 export function foldedSection(id: string, title: string, body: Child): Markup {
   return html`<details class="more" id="${id}">
     <summary><h2>${title}</h2></summary>

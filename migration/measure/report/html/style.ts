@@ -10,13 +10,13 @@ export const style = `
 body{margin:0;background:var(--bg);color:var(--text);font:15px/1.5 system-ui,-apple-system,"Segoe UI",Roboto,"Helvetica Neue",Arial,sans-serif}
 main{max-width:1080px;margin:0 auto;padding:20px 16px 60px}
 h1{font-size:17px;font-weight:600;margin:0;color:var(--muted)}
-h2{font-size:18px;margin:0 0 4px}
+h2{font-size:16px;margin:0 0 4px}
 h3{font-size:14px;margin:18px 0 6px;color:var(--muted);font-weight:600}
 p{margin:6px 0}
 a{color:var(--c1)}
 code,.mono{font:13px/1.45 ui-monospace,"SF Mono",Menlo,Consolas,"DejaVu Sans Mono",monospace}
 .hint,.nothing{color:var(--muted);font-size:13px}
-section,.more,.verdict{background:var(--card);border:1px solid var(--line);border-radius:10px;padding:18px 20px;margin:14px 0}
+section,.more,.verdict{background:var(--card);border:1px solid var(--line);border-radius:10px;padding:12px 18px;margin:10px 0}
 section,.more{scroll-margin-top:8px}
 .more>summary{cursor:pointer}.more>summary h2{display:inline}
 .verdict{border-left:8px solid var(--unknown)}
@@ -26,11 +26,14 @@ section,.more{scroll-margin-top:8px}
 .verdict.equal .word,.verdict.same .word,.verdict.better .word{color:var(--good)}
 .verdict.different .word,.verdict.worse .word,.verdict.incomparable .word{color:var(--bad)}
 .verdict .headline{font-size:17px;margin:2px 0 8px}
+.verdict .word.headline{font-size:25px;line-height:1.25;margin:0 0 4px}
+section>ul{margin:4px 0;padding-left:20px}
+.part{margin:26px 2px 0;color:var(--muted);font-size:15px}
+.command{background:var(--soft);border-radius:6px;padding:3px 8px;overflow-wrap:anywhere}
 .verdict ul{margin:6px 0;padding-left:20px}
 .stamp{border:2px solid var(--bad);color:var(--bad);background:var(--bad-bg);border-radius:8px;padding:8px 14px;margin:14px 0;font-weight:600}
-nav{display:flex;flex-wrap:wrap;gap:4px 16px;margin:10px 2px;font-size:13px}
-.tiles{display:grid;grid-template-columns:repeat(auto-fit,minmax(215px,1fr));gap:10px;margin:14px 0}
-.tile{background:var(--card);border:1px solid var(--line);border-radius:10px;padding:12px 14px}
+.tiles{display:grid;grid-template-columns:repeat(auto-fit,minmax(150px,1fr));gap:8px;margin:10px 0 0}
+.tile{background:var(--bg);border-radius:8px;padding:8px 12px}
 .tile b{display:block;font-size:22px;line-height:1.25;font-weight:650}
 .tile span{display:block;font-size:13px;color:var(--muted);text-wrap:balance}
 .tile .name{color:var(--text);font-weight:600}
@@ -85,7 +88,7 @@ dt{color:var(--muted)}dd{margin:0;overflow-wrap:anywhere}
 [hidden]{display:none!important}
 footer{color:var(--muted);font-size:13px;margin-top:24px}
 @media print{:root{color-scheme:light;--bg:#fff;--card:#fff;--text:#000;--muted:#444;--line:#bbb}
-body{font-size:11pt}main{max-width:none;padding:0}nav,.tools,.more,details:not([open]){display:none!important}section,.verdict{border-radius:0;padding:10px 12px;margin:8px 0}
+body{font-size:11pt}main{max-width:none;padding:0}.part,.tools,.more:not([open]),details:not([open]){display:none!important}section,.verdict{border-radius:0;padding:10px 12px;margin:8px 0}
 section{break-inside:auto}h2,h3{break-after:avoid}tr,.plot,.tile,details{break-inside:avoid}.scroll{overflow:visible}
 *{-webkit-print-color-adjust:exact;print-color-adjust:exact}}
 `;

@@ -1,43 +1,43 @@
-import { count } from '../../../terminal/format.ts';
-import { upperOf } from '../gates.ts';
-import { headline, verdictWords } from '../headline.ts';
-import type { Report } from '../model.ts';
-import { msText, probabilityText, rateText } from '../number-text.ts';
+import { count, percent, plural } from '../../../terminal/format.ts';
+import { decisionOf, decisionReasons, decisionText, verdictWord } from '../decision.ts';
+import { differencesOf, keyText, lastingCount } from '../differences.ts';
+import {
+  boundText,
+  findingsOf,
+  isHashed,
+  mismatchText,
+  samplesMin,
+  spreadOf,
+  whenText,
+  whoText,
+  windowTexts,
+} from '../findings.ts';
+import { ruleName } from '../gates.ts';
+import type { Report, ReportDifference } from '../model.ts';
+import { nextCommands } from '../next-commands.ts';
+import { msText } from '../number-text.ts';
 import { html, type Child, type Markup } from './markup.ts';
-import { prose, quantileText } from './tables.ts';
+import { section } from './section.ts';
+import { prose, table } from './tables.ts';
 
-// The top of a page: the verdict, warnings, links to the sections, and the main figures.
+// The first screen of a page: whether the next step may be taken, what clients would notice, which keys, and what to do.
 
-/** The verdict for those who decide, in words that need no statistics. */
-const meanings = {
-  equal: 'Clients of the gateways would get the answers that the source gives.',
-  different:
-    'Some clients would get other answers from the gateways, for good. Look at the differences before the next step.',
-  unknown: 'Too little was compared to say what clients would notice. Compare for longer.',
-} as const;
+const rowsShown = 4;
 
 export function banner(report: Report): Markup {
-  const { result } = report.verdict;
-  const reasons = report.verdict.reasons.filter((reason) => !headline(report).includes(reason));
-  const symbol = { equal: '✓', different: '✕', unknown: '?' }[result];
-  const counted = (report.gate ?? []).filter((gate) => gate.state !== 'off');
-  const of = (state: string): number => counted.filter((gate) => gate.state === state).length;
-  return html`<div class="verdict ${result}" id="verdict">
-    <div class="word">${symbol} ${verdictWords[result]}</div>
-    <p class="headline">${meanings[result]}</p>
-    <p>${headline(report)}</p>
-    ${
-      reasons.length > 0 &&
-      html`<ul>
-        ${reasons.map((reason) => html`<li>${prose(reason)}</li>`)}
-      </ul>`
-    }${
-      counted.length > 0 &&
-      html`<p>
-        Gates for a cutover: <b>${of('green')} green</b>, <b>${of('red')} red</b>,
-        <b>${of('unknown')} unknown</b>. Unknown counts as red.
-      </p>`
-    }
+  const answer = decisionOf(report)?.answer;
+  const look =
+    answer === undefined
+      ? report.verdict.result
+      : ({ yes: 'equal', no: 'different', 'not-yet': 'unknown' } as const)[answer];
+  const reasons = decisionReasons(report);
+  const [window, ...restarts] = windowTexts(report);
+  return html`<div class="verdict ${look}" id="verdict">
+    <p class="word headline">${decisionText(report)}</p>
+    ${reasons.length > 0 && list(reasons)}
+    <p class="hint">
+      Verdict: <b>${verdictWord(report)}</b> · ${window}${restarts.map((text) => html`<br />${text}`)}
+    </p>
   </div>`;
 }
 
@@ -45,97 +45,111 @@ export function stamps(report: Report): Child {
   const { redaction, overrides = [] } = report.run;
   return [
     redaction.mode === 'revealed' &&
-      html`<p class="stamp">
-        REVEALED: this page holds keys and values in clear. Handle it as you handle the data.
-      </p>`,
+      html`<p class="stamp">REVEALED: this page shows data in clear. Handle it as you handle the data.</p>`,
     overrides.map(
       (each) =>
         html`<p class="stamp">
-          OVERRIDDEN by ${each.by} at ${each.at}: ${each.gates.join(', ')} passed over for ${each.phase} of
-          ${each.prefix === '' ? 'everything' : each.prefix}. Reason: ${each.reason}
+          OVERRIDDEN by ${each.by} at ${each.at}: ${each.gates.join(', ')} skipped for ${each.phase} of
+          ${ruleName(each)}. Reason: ${each.reason}
         </p>`,
     ),
   ];
 }
 
-export function navigation(report: Report): Markup {
-  const links = [
-    ['gates', 'Gates', (report.gate ?? []).length > 0],
-    ['visibility', 'Time to visibility', report.tvis !== undefined],
-    ['staleness', 'Staleness', report.histograms !== undefined],
-    ['timeline', 'Over time', report.timeline !== undefined],
-    ['prefixes', 'Prefixes', true],
-    ['latency', 'Latency', report.histograms !== undefined],
-    ['sessions', 'Guarantees', report.sessions !== undefined],
-    ['samples', 'Samples', true],
-    ['notes', 'Caveats', true],
-    ['run', 'Run', true],
-  ] as const;
-  return html`<nav aria-label="Sections">
-    ${links.filter(([, , there]) => there).map(([id, name]) => html`<a href="#${id}">${name}</a>`)}
-  </nav>`;
+export function findings(report: Report): Markup {
+  return section('findings', 'What clients would notice', [list(findingsOf(report)), tiles(report)]);
+}
+
+export function differences(report: Report): Child {
+  const rows = differencesOf(report);
+  return (
+    rows.length > 0 &&
+    section('differences', 'Which keys and clients, and why', [
+      differencesTable(rows.slice(0, rowsShown)),
+      rows.length > rowsShown &&
+        html`<details>
+          <summary>${count(rows.length - rowsShown)} more</summary>
+          ${differencesTable(rows.slice(rowsShown))}
+        </details>`,
+      isHashed(report) &&
+        html`<p class="hint">Keys are hashed. Make the report with <code>-reveal</code> to name them.</p>`,
+    ])
+  );
+}
+
+export function differencesTable(rows: readonly ReportDifference[]): Markup {
+  return table(rows, [
+    { head: 'Key', className: 'name-cell', cell: (row) => html`<bdi class="mono">${keyText(row)}</bdi>` },
+    { head: 'Difference', cell: mismatchText },
+    { head: 'Clients', cell: whoText },
+    { head: 'When (UTC)', cell: whenText },
+    { head: 'Likely cause', cell: (row) => row.cause?.text ?? html`<span class="hint">not known</span>` },
+  ]);
+}
+
+export function nextSteps(report: Report): Markup {
+  return section(
+    'next',
+    'What to do next',
+    nextCommands(report).map(
+      ({ command, why }) =>
+        html`<p><code class="command">${command}</code> <span class="hint">${why}</span></p>`,
+    ),
+  );
+}
+
+function list(sentences: readonly string[]): Markup {
+  return html`<ul>
+    ${sentences.map((sentence) => html`<li>${prose(sentence)}</li>`)}
+  </ul>`;
 }
 
 function tile(name: string, value: Child, hint: Child): Markup {
   return html`<div class="tile"><span class="name">${name}</span><b>${value}</b><span>${hint}</span></div>`;
 }
 
-export function tiles(report: Report): Markup {
-  const { totals, sessions, staleness, histograms } = report;
-  const hits = totals.rate.hits ?? totals.persistent;
-  const known = totals.compared > 0;
-  const second = report.tvis?.find((bin) => bin.where === 'all' && bin.tMs === 1000);
-  const [source, target] = [histograms?.latency.source, histograms?.latency.target];
-  const { endpoints } = report;
-  const p50 = (of: 'source' | 'target'): string =>
-    quantileText(endpoints?.toSorted((a, b) => b.compared - a.compared)[0]?.latency[of].p50);
-  const ryw = sessions?.readYourWrites;
+/** At most six figures. Counts are exact; a share or a time is left out unless enough samples support it. */
+function tiles(report: Report): Child {
+  if (report.run.mode === 'sweep') return null;
+  const { totals, coverage, staleness } = report;
+  const bound = boundText(report);
+  const spread = spreadOf(report);
+  const requests = coverage.shares?.requests;
+  const lasting = lastingCount(report);
   return html`<div class="tiles">
     ${[
+      (lasting > 0 || totals.compared >= samplesMin) &&
+        tile('Lasting differences', count(lasting), bound === undefined ? '' : `under ${bound}`),
       tile(
-        'Differ for good',
-        !known ? 'unknown' : hits === 0 ? `< ${rateText(upperOf(totals.rate))}` : rateText(totals.rate.value),
-        known
-          ? `${count(hits)} of ${count(totals.compared)}; at most ${rateText(upperOf(totals.rate))} (95 %)`
-          : 'nothing was compared',
+        'Reads compared',
+        count(totals.compared),
+        `of ${count(coverage.reads ?? totals.compared)} by clients`,
       ),
-      tile(
-        'Differed, then cleared',
-        known ? rateText(totals.transient / totals.compared) : 'unknown',
-        `${count(totals.transient)} reads; longest open ${msText(totals.longestOpenMs ?? 0)}`,
-      ),
+      totals.compared >= samplesMin &&
+        tile(
+          'Brief differences',
+          percent(totals.transient / totals.compared),
+          plural(totals.transient, 'read'),
+        ),
+      spread !== undefined &&
+        tile(
+          'Changes arrive within',
+          spread.withinMs === Infinity ? 'over 1 min' : msText(spread.withinMs),
+          `99 % of ${spread.of}`,
+        ),
       staleness !== undefined &&
+        staleness.high.n >= samplesMin &&
         tile(
-          'Staleness p99',
-          staleness.high.p99 === null
-            ? 'unknown'
-            : staleness.low.p99 === staleness.high.p99
-              ? msText(staleness.high.p99)
-              : `${quantileText(staleness.low.p99)} – ${quantileText(staleness.high.p99)}`,
-          `p50 ${quantileText(staleness.high.p50)}, p99.9 ${quantileText(staleness.high.p999)}, n ${count(staleness.high.n)}`,
+          'Behind Consul by',
+          msText(staleness.high.p99 ?? 0),
+          `at most, in 99 % of ${count(staleness.high.n)} reads`,
         ),
-      report.tvis !== undefined &&
+      requests !== undefined &&
+        requests.seen > 0 &&
         tile(
-          'Seen everywhere after 1 s',
-          second?.probability === null || second === undefined
-            ? 'unknown'
-            : probabilityText(second.probability),
-          second === undefined
-            ? 'not measured'
-            : `at least ${probabilityText(second.wilson95[0])} (95 %), n ${count(second.n)}`,
-        ),
-      ryw !== undefined &&
-        tile(
-          'Own writes not read',
-          ryw.checked === 0 ? 'unknown' : ryw.violations === 0 ? '0' : rateText(ryw.rate.value),
-          `of ${count(ryw.checked)} checked; at most ${rateText(upperOf(ryw.rate))}`,
-        ),
-      source !== undefined &&
-        target !== undefined &&
-        tile(
-          'Latency p50',
-          html`${p50('source')} → ${p50('target')}`,
-          'source → gateway, commonest endpoint',
+          'Requests covered',
+          `${count(requests.compared)} of ${count(requests.seen)}`,
+          'distinct requests',
         ),
     ]}
   </div>`;

@@ -65,7 +65,7 @@ describe('a report built from evidence', () => {
     expect(day.verdict).toEqual({ result: 'equal', reasons: [] });
     expect(day.gate?.find((gate) => gate.name === 'non-transient')).toMatchObject({
       state: 'green',
-      limit: expect.stringContaining('reads of a day here'),
+      limit: expect.stringContaining('reads in 24 h'),
     });
     const hour = buildReport(syntheticEvidence({ reads: 20, transient: 0, hours: 1 }), facts());
     expect(hour.gate?.find((gate) => gate.name === 'non-transient')).toMatchObject({

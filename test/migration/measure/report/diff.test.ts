@@ -6,7 +6,7 @@ import { diffHtml } from '../../../../migration/measure/report/html/diff-html.ts
 import { reportHtml } from '../../../../migration/measure/report/html/report-html.ts';
 import { comparisonJunit, gatesJunit } from '../../../../migration/measure/report/junit.ts';
 import type { Report } from '../../../../migration/measure/report/model.ts';
-import { comparisonHeadline, comparisonText } from '../../../../migration/measure/report/report-text.ts';
+import { comparisonText } from '../../../../migration/measure/report/report-text.ts';
 import { defaultThresholds } from '../../../../migration/measure/report/thresholds.ts';
 import { facts, healthy, syntheticEvidence, type Process } from './synthetic.ts';
 
@@ -35,16 +35,48 @@ describe('two reports compared', () => {
     expect(worse.keys.known && worse.keys.appeared.length).toBeGreaterThan(0);
   });
 
-  test('two reports of equal behaviour are the same in at least 19 of 20 pairs', () => {
-    const small = { gateways: 1, prefixes: ['app/'], reads: 400_000, timedThousands: 40, hours: 4 };
-    const results = Array.from({ length: 20 }, (_, pair) => {
-      const [a, b] = [
-        report({ ...small, seed: 1000 + pair }),
-        report({ ...small, seed: 2000 + pair }, 'run-2'),
-      ];
+  test('of 100 seeded pairs of clean windows at most 5 are called different, and none is unknown', () => {
+    const small = { gateways: 1, prefixes: ['app/'], transient: 2e-3, timedThousands: 1, hours: 1 };
+    const results = Array.from({ length: 100 }, (_, pair) => {
+      const a = report({ ...small, reads: 3_000, seed: 1000 + pair });
+      const b = report({ ...small, reads: 1_000 + pair * 200, seed: 2000 + pair }, 'run-2');
       return compareReports(a, b, defaultThresholds).result;
     });
-    expect(results.filter((result) => result === 'same').length).toBeGreaterThanOrEqual(19);
+    expect(results.filter((result) => result === 'same').length).toBeGreaterThanOrEqual(95);
+    expect(results).not.toContain('unknown');
+  });
+
+  test('different request rates are a note, not a refusal', () => {
+    const comparison = compareReports(base, report({ reads: 20_000, seed: 7 }, 'run-2'), defaultThresholds);
+    expect(comparison).toMatchObject({ exitCode: 0, obstacles: [] });
+    expect(comparison.notes.join()).toContain('reads a second before');
+  });
+
+  const [difference] = report({ persistent: 1e-3 }).differences ?? [];
+  const lasting = (of: Report, ...hashes: readonly string[]): Report => ({
+    ...of,
+    totals: { ...of.totals, persistent: hashes.length },
+    differences: hashes.flatMap((hash) =>
+      difference === undefined ? [] : [{ ...difference, key: { prefix: 'app/', hmac: hash.repeat(32) } }],
+    ),
+  });
+  const next = report({ seed: 8 }, 'run-2');
+  const swept = (next.coverage.sweeps ?? []).map((sweep) => ({ ...sweep, persistent: 1 }));
+
+  test.each<readonly [what: string, before: Report, after: Report]>([
+    ['one in a million reads', base, lasting(next, 'a')],
+    ['after a handful of reads', report({ reads: 5, seed: 9 }), lasting(next, 'a')],
+    ['of another key than before', lasting(base, 'a', 'b'), lasting(next, 'c')],
+    ['that a sweep found', base, { ...next, coverage: { ...next.coverage, sweeps: swept } }],
+    ['while a gateway is missing', base, lasting(report({ gateways: 2, seed: 3 }, 'run-2'), 'a')],
+  ])('a new lasting difference is worse: %s', (_, before, after) => {
+    expect(compareReports(before, after, defaultThresholds)).toMatchObject({ result: 'worse', exitCode: 1 });
+  });
+
+  test('a lasting difference that both reports have is not new', () => {
+    expect(compareReports(lasting(base, 'a'), lasting(next, 'a'), defaultThresholds).result).not.toBe(
+      'worse',
+    );
   });
 
   test('reports of two phases are compared, since what a step changes is what is asked', () => {
@@ -52,7 +84,7 @@ describe('two reports compared', () => {
     const after: Report = { ...base, run: { ...base.run, phases, id: 'run-2' } };
     const comparison = compareReports(base, after, defaultThresholds);
     expect(comparison).toMatchObject({ result: 'same', exitCode: 0, obstacles: [] });
-    expect(comparisonText(comparison)).toMatch(/a step .*shadow.* -> .*local-reads/);
+    expect(comparisonText(comparison)).toMatch(/Phases: .*shadow.* -> .*local-reads/);
   });
 
   test('reports that were made differently are refused, and marked where the comparison is forced', () => {
@@ -107,8 +139,7 @@ describe('two reports compared', () => {
     ] as const;
     const comparison = compareReports(a, b, defaultThresholds);
     expect(comparison).toMatchObject({ result: 'same', exitCode: 0 });
-    expect(comparisonHeadline(comparison)).toContain('1 prefix with too little data to tell');
-    expect(comparisonText(comparison)).toMatch(/UNKNOWN +differences that did not clear, rare\//);
+    expect(comparisonText(comparison)).toMatch(/Not enough data to judge: lasting differences, rare\//);
   });
 
   test('a prefix with too few reads in one report only makes the result unknown', () => {
@@ -152,6 +183,12 @@ describe('markup and scripts in a report', () => {
     run: { ...hostile.run, id: evil, source: { ...hostile.run.source, address: evil } },
     prefixes: hostile.prefixes.map((row) => ({ ...row, prefix: evil, phase: evil, byKind: { [evil]: 3 } })),
     timeline: (hostile.timeline ?? []).map((row) => ({ ...row, prefix: evil, phase: evil })),
+    differences: hostile.differences?.map((each) => ({
+      ...each,
+      key: { ...each.key, key: evil },
+      clients: [{ accessor: evil, address: evil, description: evil }],
+      cause: { name: evil, text: evil },
+    })),
     gate: [{ name: evil, title: evil, state: 'red', observed: evil, limit: evil, why: evil }],
     samples:
       sample === undefined

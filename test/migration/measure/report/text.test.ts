@@ -9,18 +9,14 @@ import { htmlCommand, showCommand, type ReportHost } from '../../../../migration
 import { compareReports } from '../../../../migration/measure/report/diff.ts';
 import type { Report } from '../../../../migration/measure/report/model.ts';
 import { reportHtml } from '../../../../migration/measure/report/html/report-html.ts';
+import { nextCommands } from '../../../../migration/measure/report/next-commands.ts';
 import { parseReport } from '../../../../migration/measure/report/parse.ts';
-import {
-  comparisonText,
-  gatesText,
-  nextFor,
-  reportText,
-} from '../../../../migration/measure/report/report-text.ts';
+import { comparisonText, gatesText, reportText } from '../../../../migration/measure/report/report-text.ts';
 import { defaultThresholds } from '../../../../migration/measure/report/thresholds.ts';
 import { Redactor } from '../../../../migration/measure/rules/redactor.ts';
 import { FakeConsul } from '../../fake-consul.ts';
 import { jumpingClock } from '../../support.ts';
-import { endMs, facts, syntheticEvidence } from './synthetic.ts';
+import { endMs, facts, healthy, syntheticEvidence } from './synthetic.ts';
 
 const good = buildReport(syntheticEvidence(), facts());
 const bad = buildReport(syntheticEvidence({ reads: 9000, persistent: 2e-3 }), facts());
@@ -66,50 +62,68 @@ async function writtenReport(differ: number, reveal = false): Promise<Report> {
 }
 
 describe('a report as text', () => {
-  test('begins with the verdict, and takes about ten lines', () => {
-    const lines = reportText(good, 'go on').split('\n');
-    expect(lines[0]).toMatch(/^EQUAL: None of 990,000 compared reads .*below 3 ppm.*95 % confidence/);
-    expect(lines.length).toBeLessThanOrEqual(12);
-    expect(lines.at(-1)).toContain('go on');
-  });
-
-  test('names the worst prefix and the red gates', () => {
-    const text = reportText(bad, '');
-    expect(text).toMatch(/^DIFFERENT: [\d,]+ of [\d,]+ compared reads differ for good/);
-    expect(text).toMatch(new RegExp(`worst +${bad.prefixes[0]?.prefix ?? 'none'}`));
-    expect(text).toContain('persistent red');
-  });
-
-  test('tells open differences from persistent ones', () => {
-    const { totals } = bad;
-    const rate = { ...totals.rate, hits: totals.persistent + 2 };
-    const text = reportText({ ...bad, totals: { ...totals, rate } }, '');
+  test('answers four questions in order, on one screen', () => {
+    const text = reportText(bad);
     expect(text).toMatch(
-      /^DIFFERENT: [\d,]+ of [\d,]+ compared reads differ, 2 of them still to be looked at again:/,
+      /^DIFFERENT: No, .* may not go to local-reads\.\n[^]*^What clients would notice[^]*^Which keys and clients[^]*^What to do next/m,
     );
+    expect(text.split('\n').length).toBeLessThanOrEqual(30);
+    expect(text).toContain('gate report-persistent');
+  });
+
+  test('states a bound in plain words', () => {
+    expect(reportText(good)).toMatch(/^EQUAL: Yes, .* may go to local-reads\./);
+    expect(reportText(good)).toContain(
+      'No lasting difference in 990,000 reads. With 95 % confidence fewer than 1 read in 330,000 would differ.',
+    );
+  });
+
+  test('says for how long a cutover has to wait, and that too little evidence does not stop local-reads', () => {
+    const process = { ...healthy, hours: 4, reads: 500, dropped: 0 };
+    const known = facts({}, process);
+    expect(reportText(buildReport(syntheticEvidence(process), known))).toMatch(
+      /^NO LASTING DIFFERENCE SO FAR: Yes/,
+    );
+    const rules = known.rules.map((rule) => ({ ...rule, phase: 'local-reads' }));
+    const report = buildReport(syntheticEvidence(process), { ...known, rules });
+    expect(reportText(report)).toMatch(/^UNKNOWN: Not yet: .* may go to cutover in about 20 h/);
+    expect(commandsOf(report)).toEqual(['grapevine migrate report -evidence 30m']);
+  });
+
+  test('never calls a difference lasting that is still being re-checked', () => {
+    const report = { ...good, totals: { ...good.totals, open: 1, rate: { ...good.totals.rate, hits: 1 } } };
+    expect(reportText(report)).toContain(
+      'No lasting difference in 990,000 reads. 1 difference is still being re-checked.',
+    );
+    expect(reportHtml(report)).toContain('Lasting differences</span><b>0</b>');
+  });
+
+  test('states no figure that rests on a handful of samples', () => {
+    const tvis = good.tvis?.map((bin) => ({ ...bin, n: 1, fresh: 1, unknown: 0, probability: 1 }));
+    expect(reportText({ ...good, tvis })).toContain('Too few writes were seen');
+    expect(reportHtml({ ...good, tvis })).not.toContain('Changes arrive within');
+    expect(reportHtml(good)).toContain('Changes arrive within');
+    expect(reportHtml(good).match(/class="tile"/g)?.length).toBeLessThanOrEqual(6);
   });
 
   test('says that keys are in clear, and who overrode which gate', () => {
     const override = { of: 'kv', prefix: 'app/', phase: 'cutover', at: good.run.finishedAt };
     const { run } = good;
-    const text = reportText(
-      {
-        ...good,
-        run: {
-          ...run,
-          redaction: { ...run.redaction, mode: 'revealed' },
-          overrides: [{ ...override, by: 'ann', reason: 'it is late', gates: ['sweep'] }],
-        },
+    const text = reportText({
+      ...good,
+      run: {
+        ...run,
+        redaction: { ...run.redaction, mode: 'revealed' },
+        overrides: [{ ...override, by: 'ann', reason: 'it is late', gates: ['sweep'] }],
       },
-      '',
-    );
-    expect(text).toMatch(/OVERRIDE +ann passed over sweep for cutover of app\/: it is late/);
+    });
+    expect(text).toMatch(/OVERRIDE: ann skipped sweep for cutover of app\/: it is late/);
     expect(text).toContain('REVEALED');
   });
 
   test('escapes control characters of the file', () => {
     const evil = '\u001b[2Jgone\u202e';
-    const text = reportText({ ...good, verdict: { result: 'different', reasons: [evil] } }, '');
+    const text = reportText({ ...good, coverage: { ...good.coverage, absent: [evil] } });
     expect(text).not.toContain('\u001b');
     expect(text).toContain('\\u001b[2Jgone\\u202e');
   });
@@ -125,8 +139,9 @@ describe('a report as text', () => {
 
   test('begins a comparison with its result, and lists worse metrics first', () => {
     const text = comparisonText(compareReports(good, bad, defaultThresholds, { force: true }));
-    expect(text).toMatch(/^WORSE: \d+ of \d+ metrics regressed/);
-    expect(text).toContain('WORSE     differences that did not clear');
+    expect(text).toMatch(/^WORSE: lasting differences: 0 before, \d+ after/);
+    expect(text.split('\n')[1]).toContain('WORSE   lasting differences');
+    expect(text.match(/Not enough data/g)).toHaveLength(1);
     const refused = comparisonText(
       compareReports(good, { ...bad, run: { ...bad.run, mode: 'sweep' } }, defaultThresholds),
     );
@@ -135,25 +150,28 @@ describe('a report as text', () => {
   });
 });
 
+function commandsOf(report: Report): readonly string[] {
+  return nextCommands(report).map(({ command }) => command);
+}
+
 describe('the next command', () => {
-  test('repairs keys by the report where it names them, and else finds their names first', () => {
-    expect(nextFor(bad, 'r.json')).toContain('migrate verify -json > verify.json');
-    const samples = bad.samples.map((sample) => ({ ...sample, key: { ...sample.key, key: 'app/1' } }));
-    expect(nextFor({ ...bad, samples }, 'my report.json')).toContain("migrate repair -from='my report.json'");
+  test.each([
+    ['ongoing', /-reveal -json > differences\.json.*migrate repair -from=differences\.json.*-restart/],
+    ['unknown', /^grapevine migrate verify \S+,grapevine migrate report -restart/],
+    ['ended', /^grapevine migrate report -restart/],
+  ])('fits differences whose state is %s', (state, commands) => {
+    const differences = bad.differences?.map((each) => ({ ...each, state }));
+    expect(commandsOf({ ...bad, differences }).join()).toMatch(commands);
   });
 
-  test('is a dry run of the next phase where all gates are green, and else shows the gates', () => {
-    expect(nextFor(good, 'r.json')).toContain('migrate phase app/ local-reads -dry-run');
-    const [first, ...others] = good.gate ?? [];
-    if (first === undefined) throw new Error('no gates');
-    const gate = [{ ...first, state: 'unknown' as const }, ...others];
-    expect(nextFor({ ...good, gate }, 'r.json')).toContain('grapevine report gate r.json');
+  test('is a dry run of the next phase where the report allows it', () => {
+    expect(commandsOf(good)).toContain('grapevine migrate phase app/ local-reads -dry-run');
   });
 
   test('quotes words of the file for the shell', () => {
     const { run } = good;
     const phases = (run.phases ?? []).map((rule) => ({ ...rule, prefix: "$(reboot)'; reboot" }));
-    expect(nextFor({ ...good, run: { ...run, phases } }, 'r.json')).toContain(`'$(reboot)'\\''; reboot'`);
+    expect(commandsOf({ ...good, run: { ...run, phases } })[0]).toContain(`'$(reboot)'\\''; reboot'`);
   });
 });
 
@@ -168,7 +186,7 @@ test('an override of the catalog is named so, in the text and among the caveats'
     gates: ['sweep'],
   };
   const report = buildReport(syntheticEvidence(), facts({ overrides: [override] }));
-  expect(reportText(report, '')).toMatch(/OVERRIDE +ann passed over sweep for cutover of the catalog: late/);
+  expect(reportText(report)).toMatch(/OVERRIDE: ann skipped sweep for cutover of the catalog: late/);
   expect(report.notes?.join(' ')).toContain('for cutover of the catalog: sweep.');
 });
 
@@ -191,7 +209,7 @@ describe('a report as a page', () => {
     const target = { address: '', datacenter: 'dc1', node: 'gw-1', version: '0.1.0' };
     const report = buildReport(syntheticEvidence(), facts({ target }));
     expect(reportHtml(report)).toContain('http://10.0.0.1:8500 → gw-1</h1>');
-    expect(reportText(report, '')).toContain('http://10.0.0.1:8500 (1.20.1) against gw-1');
+    expect(reportText(report)).toContain('http://10.0.0.1:8500 (1.20.1) against gw-1');
   });
 });
 
@@ -207,7 +225,7 @@ describe('a report of `migrate compare`', () => {
     const printed: string[] = [];
     const host = hostOf(printed);
     expect(await showCommand(path, {}, host)).toBe(0);
-    expect(printed.join('\n')).toMatch(/^DIFFERENT: 2 of 60 entries differ for good/);
+    expect(printed.join('\n')).toMatch(/^DIFFERENT: [^]*2 of 60 entries differ/);
     expect(printed.join('\n')).toContain('migrate copy -from=http://10.0.0.1:8500 -to=http://10.0.0.2:8500');
     expect(await htmlCommand(path, {}, host)).toBe(0);
     expect(await readFile(join(directory, 'sweep.html'), 'utf8')).toContain('DIFFERENT');

@@ -10,6 +10,7 @@ import { defaultThresholds } from '../../../../migration/measure/report/threshol
 import { kvRecord } from '../../../../migration/source/rules/kv-record.ts';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
 import { facts } from '../report/synthetic.ts';
+import { FakeTime } from './fake-time.ts';
 import { Rig, type RigOptions } from './rig.ts';
 
 const rates: Readonly<Partial<Record<DifferenceKind, number>>> = {
@@ -153,7 +154,10 @@ describe.each(['shadow', 'local-reads'] as const)(
 
 /** A run in which every difference clears. `delayed`: the share of keys that are copied late. */
 async function calm(seed: number, delayed: number): Promise<Report> {
-  const rig = await new Rig({ phases: new FakePhases(ruleOf('kv', 'app/', 'local-reads')) }).start();
+  // Each run has an hour of its own: of two with one beginning, the longer would contain the other.
+  const time = new FakeTime();
+  time.nowMs += seed * 3_600_000;
+  const rig = await new Rig({ time, phases: new FakePhases(ruleOf('kv', 'app/', 'local-reads')) }).start();
   const chance = seededChance(seed);
   const keys = Array.from({ length: 700 }, (_, at) => `app/key-${at}`);
   rig.copy(...keys.map((key) => rig.source.put(key, key)));
@@ -398,7 +402,7 @@ describe('a difference that is not persistent', () => {
     await rig.stop();
   });
 
-  test('evidence shows keys and values only where an operator asked for it', async () => {
+  test('a report shows keys and values only where an operator asked for it', async () => {
     for (const reveal of [false, true]) {
       const rig = await new Rig({ reveal, noisePercent: 100 }).start();
       rig.put('passwords/alice-account', 'hunter2-hunter2', { flags: 5n });
@@ -411,7 +415,7 @@ describe('a difference that is not persistent', () => {
         '/v1/kv/bob?raw',
       );
       await rig.time.advance(40_000);
-      const text = JSON.stringify(rig.snapshot);
+      const text = JSON.stringify(buildReport(rig.snapshot, facts()));
       expect(rig.shadow.ownEvidence().samples.length).toBeGreaterThan(2);
       const secrets = ['alice-account', 'bob', 'hunter2-hunter2', 'correct-horse', 'battery-staple'];
       const shown = secrets.filter((each) =>

@@ -1,0 +1,139 @@
+import type { Command } from 'commander';
+import type { FetchedFlags } from '../../../migration/measure/report/command.ts';
+import { err, type Result } from '../../../src/kernel/result.ts';
+import { askJson, askShownJson, jsonFlag } from '../fleet/fleet-client.ts';
+import { addClientFlags } from '../shared/client-flags.ts';
+import { boolFlag, textFlag } from '../shared/flags.ts';
+import { openClient } from '../shared/http-client.ts';
+import type { MigrateFlags } from './live-request.ts';
+import { reportHost } from './report.ts';
+
+interface ReportFlags extends MigrateFlags, FetchedFlags {
+  readonly kind?: string;
+  readonly since?: string;
+  readonly from?: string;
+  readonly to?: string;
+  readonly evidence?: string;
+  readonly settle?: string;
+  readonly reveal?: boolean;
+  readonly restart?: boolean;
+  readonly reason?: string;
+}
+
+const path = '/v1/grapevine/migration/report';
+
+export function registerLiveReport(migrate: Command): void {
+  addClientFlags(
+    migrate
+      .command('report')
+      .summary('May the next step be taken, and what would clients notice')
+      .description(
+        'Fetches the read-consistency report on PREFIX, or on everything. By default it covers the window that the gates\n' +
+          'judge: all evidence since the last -restart.',
+      )
+      .argument('[prefix]', "the prefix of a rule; '' is the rule of all keys")
+      .addOption(textFlag('kind', 'kv|catalog', 'Report on keys, or on the catalog. Default: kv.'))
+      .addOption(textFlag('since', 'duration', 'Cover this much time up to now, such as 90m, 24h or 7d.'))
+      .addOption(
+        textFlag(
+          'from',
+          'time',
+          'Begin here, such as 2026-03-01 or 2026-03-01T14:00. UTC, unless a zone is given.',
+        ),
+      )
+      .addOption(textFlag('to', 'time', 'End here. Default: now.'))
+      .addOption(
+        textFlag(
+          'evidence',
+          'duration',
+          'Gather evidence actively, and accept this much of it for a cutover.',
+        ),
+      )
+      .addOption(
+        textFlag(
+          'settle',
+          'duration',
+          'How long to wait for the re-checks of differences, 1m at most. Default: 6s.',
+        ),
+      )
+      .addOption(boolFlag('reveal', 'Name the keys that differ, as far as the token may read them.'))
+      .addOption(
+        boolFlag(
+          'restart',
+          'Begin a new window, once a cause is fixed. Needs -reason; later reports say so.',
+        ),
+      )
+      .addOption(textFlag('reason', 'text', 'What was fixed.'))
+      .addOption(textFlag('html', 'file', 'Also write the report there as a page.'))
+      .addOption(jsonFlag()),
+  )
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ grapevine migrate report app/ -html report.html
+  $ grapevine migrate report app/ -since 24h -json > today.json
+  $ grapevine migrate report app/ -evidence 30m
+  $ grapevine migrate report app/ -restart -reason "copying was resumed"
+
+Exit codes: 0 shown, whatever it says ("grapevine report gate" judges it); 1 refused, or no gateway; 2 usage or I/O.`,
+    )
+    .action(async (prefix: string | undefined, flags: ReportFlags) => {
+      process.exitCode = await run(prefix, flags);
+    });
+}
+
+async function run(prefix: string | undefined, flags: ReportFlags): Promise<number> {
+  const wrong = usageProblem(flags);
+  const fetched = wrong === undefined ? await fetchReport(prefix, flags) : err(wrong);
+  if (!fetched.ok) {
+    reportHost.complain(
+      `Error ${flags.restart === true ? 'restarting the window' : 'fetching the report'}: ${fetched.error}`,
+    );
+    return wrong === undefined ? 1 : 2;
+  }
+  const { fetchedCommand } = await import('../../../migration/measure/report/command.ts');
+  return fetchedCommand(fetched.value, flags, reportHost);
+}
+
+function usageProblem({ restart, reason, since, from, to }: ReportFlags): string | undefined {
+  if (restart !== true) return reason === undefined ? undefined : '-reason goes with -restart';
+  if ((reason ?? '').trim() === '')
+    return '-restart needs -reason: say what was fixed, since later reports print it';
+  return (since ?? from ?? to) === undefined
+    ? undefined
+    : '-restart begins a window now, so it takes no -since, -from or -to';
+}
+
+/** Sends the commands that the flags ask for, and returns the report as JSON text. */
+async function fetchReport(prefix: string | undefined, flags: ReportFlags): Promise<Result<string, string>> {
+  const client = openClient(flags);
+  if (!client.ok) return client;
+  const { kind, since, from, to, evidence, reason, settle = '6s' } = flags;
+  const commands = [
+    flags.restart === true && (['restart', { prefix, kind, reason }] as const),
+    evidence !== undefined && to === undefined && (['probe', { prefix, kind, evidence }] as const),
+  ].filter((each) => each !== false);
+  for (const [name, body] of commands) {
+    // oxlint-disable-next-line no-await-in-loop -- probes belong to the new window
+    const done = await askJson<{ readonly problems: readonly string[] }>(
+      client.value,
+      'PUT',
+      `${path}/${name}`,
+      body,
+    );
+    if (!done.ok) return done;
+    for (const problem of done.value.problems) reportHost.complain(problem);
+  }
+  const asked = { since, from, to, evidence, reveal: flags.reveal === true ? 'true' : undefined };
+  const given = (values: object): [string, string][] =>
+    Object.entries(values).filter(([, value]) => value !== undefined);
+  const text = await askShownJson(
+    client.value,
+    `${path}?${new URLSearchParams(given({ prefix, kind, settle, ...asked })).toString()}`,
+  );
+  if (!text.ok || given(asked).length === 0 || text.value.includes('"window": {')) return text;
+  return err(
+    `this gateway is of an earlier release, which does not know -${given(asked)[0]?.[0]}: ask an upgraded one`,
+  );
+}
