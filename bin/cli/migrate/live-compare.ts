@@ -25,7 +25,7 @@ function registerVerify(migrate: Command): void {
       .command('verify')
       .summary('Compare every key of both sides, and the catalog')
       .description(
-        'Reads every key below PREFIX (all by default) at the source and here, and what differs twice more.\n' +
+        'Reads every key below PREFIX (all by default) in Consul and in the gateways, and rereads what differs for up to 30 s.\n' +
           'Without PREFIX the catalog as well, while it is moved: nodes, services and checks as clients see them.',
       )
       .argument('[prefix]', 'keys that begin so')

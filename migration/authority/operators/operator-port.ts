@@ -146,7 +146,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
       if (order.kind === 'catalog' && order.prefix !== '')
         return { status: 400, body: 'the catalog has one rule, and its prefix is empty' };
       return doAt(copier.nodeName, 'verify', asked, async () =>
-        reader === undefined ? noSource : done(await verify(context, reader, parts.sweep, order)),
+        reader === undefined ? noSource : done(await verify(context, parts.sweep, order)),
       );
     }),
     repair: checked(repairOrder, async ({ keys }) => {

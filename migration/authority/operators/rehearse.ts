@@ -1,4 +1,8 @@
+import { getKv } from '../../../src/state/kv/kv.ts';
 import { rehearsalPrefix, type Phase } from '../../../src/state/migration/phases.ts';
+import type { ReadView } from '../../../src/state/store.ts';
+import { decodeKv } from '../../../src/state/values.ts';
+import { keyPairs } from '../../copy-back/keys/key-pairs.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
 import type { ConsulReader } from '../../source/read/consul-reader.ts';
 import { encodeKeyPath } from '../../source/rules/key-rules.ts';
@@ -6,7 +10,6 @@ import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import type { StepCoordinator, StepResult } from '../steps/step-coordinator.ts';
 import type { StepOrder } from '../steps/step-messages.ts';
-import { verifyKv } from './verify.ts';
 
 export interface RehearsalReport {
   readonly ok: boolean;
@@ -136,10 +139,9 @@ async function makeStep(
 /** Resolves once both sides have the same keys, and `expected` of them. */
 async function untilEqual({ gateway }: PartContext, reader: ConsulReader, expected: number): Promise<void> {
   const dueMs = gateway.monoMs() + equalMsMax;
-  const impatient = { ...gateway.clock, sleep: () => Promise.resolve() };
   for (;;) {
     // oxlint-disable-next-line no-await-in-loop -- until it is so
-    const { equal, compared } = await verifyKv(reader, gateway.view, impatient, rehearsalPrefix);
+    const { equal, compared } = await compareKeys(reader, gateway.view);
     if (equal === compared && compared === expected) return;
     if (gateway.monoMs() > dueMs) {
       throw new Error(`${compared - equal} of ${compared} keys differ, and ${expected} were expected`);
@@ -147,6 +149,22 @@ async function untilEqual({ gateway }: PartContext, reader: ConsulReader, expect
     // oxlint-disable-next-line no-await-in-loop -- as above
     await gateway.clock.sleep(100);
   }
+}
+
+/** One look at the rehearsal's keys. A sweep would wait for its later looks, and leave evidence in the report. */
+async function compareKeys(
+  reader: ConsulReader,
+  view: ReadView,
+): Promise<{ equal: number; compared: number }> {
+  let [equal, compared] = [0, 0];
+  for await (const pairs of keyPairs(reader, view, rehearsalPrefix)) {
+    for (const { key, there } of pairs) {
+      const value = getKv(view, key)?.value;
+      compared += 1;
+      if (value && there && Buffer.compare(decodeKv(value).value, there.value) === 0) equal += 1;
+    }
+  }
+  return { equal, compared };
 }
 
 /** Writes a key, or deletes it or all keys below a prefix. */

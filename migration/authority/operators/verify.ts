@@ -1,49 +1,37 @@
-import { Kind } from '../../../src/state/kinds.ts';
-import { decodeKv } from '../../../src/state/values.ts';
-import type { ReadView } from '../../../src/state/store.ts';
-import type { ConsulReader, KvEntry } from '../../source/read/consul-reader.ts';
 import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 import type { CatalogKind } from '../../source/rules/canonical.ts';
-import type { Clock } from '../../ports/clock.ts';
 import { namesOfDifference } from '../../measure/compare/entries.ts';
 import type { SweepResult } from '../../measure/compare/sweep.ts';
 import type { Row as TallyRow } from '../../measure/compare/tally.ts';
 import type { SweepEvidence } from '../../measure/evidence/snapshot.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import type { VerifyOrder } from './orders.ts';
-import { ruleAt } from '../fleet/replica-phases.ts';
 import {
   catalogKinds,
   type CatalogVerification,
   type DifferenceCounts,
   type Verification,
 } from './verification.ts';
-import { keyPairs } from '../../copy-back/keys/key-pairs.ts';
-import { isGatewayKey } from '../../source/rules/gateway-keys.ts';
 
-/** After which waits a difference is looked at again, milliseconds: what was on its way has arrived by then. */
-const againMs = [1000, 5000];
 const shownMax = 100;
 
-/** Compares everything under a rule, and adds the result to the evidence. Never rejects. */
+/** Compares everything below a prefix. If that is a rule's prefix, the result counts for its gate. Never rejects. */
 export type SweepRule = (
   of: MigrationKind,
   prefix: string,
   onDone?: (result: SweepResult) => void,
 ) => Promise<SweepEvidence>;
 
-/** Compares keys, the catalog, or both, as an operator ordered. */
+/** Compares keys, the catalog, or both, with the same sweep that the gate `report-sweep` judges. */
 export async function verify(
-  { gateway, phases }: PartContext,
-  reader: ConsulReader,
+  { phases }: PartContext,
   sweep: SweepRule,
   { prefix, kind }: VerifyOrder,
 ): Promise<Verification> {
   const isMoved = phases.catalog !== undefined && !['passthrough', 'final'].includes(phases.catalog.phase);
   const wantsKeys = kind !== 'catalog';
   const wantsCatalog = kind === 'catalog' || (kind === undefined && prefix === '' && isMoved);
-  const keys = wantsKeys ? await verifyKv(reader, gateway.view, gateway.clock, prefix) : noKeys;
-  if (wantsKeys && ruleAt(phases, 'kv', prefix) !== undefined) await sweep('kv', prefix);
+  const keys = wantsKeys ? await verifyKeys(sweep, prefix) : noKeys;
   const catalog = wantsCatalog ? await verifyCatalog(sweep) : null;
   const of: MigrationKind[] = [
     ...(wantsKeys ? ['kv' as const] : []),
@@ -63,6 +51,20 @@ const noKeys: KeyVerification = {
   keys: [],
   tookMs: 0,
 };
+
+/** Rejects if not all keys could be read: a result has no place to say so, and its counts would pass for equal. */
+async function verifyKeys(sweep: SweepRule, prefix: string): Promise<KeyVerification> {
+  let result: SweepResult | undefined;
+  const { failure, filtered, startedMs, finishedMs } = await sweep('kv', prefix, (found) => (result = found));
+  if (result === undefined) throw new Error(failure);
+  if (filtered) throw new Error('the token may not see all keys below the prefix');
+  const differing = result.tally.samples().filter(({ outcome }) => outcome !== 'transient');
+  return {
+    ...countedOf(result.tally.rows()),
+    keys: differing.slice(0, shownMax).map(({ key }) => key),
+    tookMs: finishedMs - startedMs,
+  };
+}
 
 /**
  * Compares all nodes, services and checks of both sides, as clients see them. Not compared are the source's servers (the
@@ -104,61 +106,4 @@ function countedOf(rows: readonly TallyRow[]): DifferenceCounts {
     different: sum(({ byKind }) => Object.values(byKind).reduce((a, b) => a + b, 0)) - missing - extra,
     unsettled: sum(({ indeterminate, unchecked }) => indeterminate + unchecked),
   };
-}
-
-/** Compares every key that either side has below a prefix. */
-export async function verifyKv(
-  reader: ConsulReader,
-  view: ReadView,
-  clock: Clock,
-  prefix: string,
-): Promise<KeyVerification> {
-  const startMs = clock.now();
-  let compared = 0;
-  let suspects: string[] = [];
-  for await (const leaf of keyPairs(reader, view, prefix)) {
-    for (const { key, there } of leaf) {
-      if (isGatewayKey(key)) continue;
-      compared += 1;
-      if (verdictOf(view, key, there) !== 'equal') suspects.push(key);
-    }
-  }
-  const found = new Map<string, string>();
-  for (const ms of againMs) {
-    if (suspects.length === 0) break;
-    // oxlint-disable-next-line no-await-in-loop -- the point is to wait
-    await clock.sleep(ms);
-    const still: string[] = [];
-    for (const key of suspects) {
-      // oxlint-disable-next-line no-await-in-loop -- few
-      const answer = await reader.get(key);
-      const verdict = answer.kind === 'denied' ? 'equal' : verdictOf(view, key, answer.entry ?? undefined);
-      if (verdict === 'equal') continue;
-      still.push(key);
-      found.set(key, verdict);
-    }
-    suspects = still;
-  }
-  const count = (what: string): number => suspects.filter((key) => found.get(key) === what).length;
-  return {
-    compared,
-    equal: compared - suspects.length,
-    missing: count('missing'),
-    extra: count('extra'),
-    different: count('different'),
-    keys: suspects.slice(0, shownMax),
-    tookMs: clock.now() - startMs,
-  };
-}
-
-function verdictOf(
-  view: ReadView,
-  key: string,
-  there: KvEntry | undefined,
-): 'equal' | 'missing' | 'extra' | 'different' {
-  const row = view.get(Kind.kv, key);
-  const here = row === undefined || row.value === null ? undefined : decodeKv(row.value);
-  if (here === undefined) return there === undefined ? 'equal' : 'missing';
-  if (there === undefined) return 'extra';
-  return here.flags === there.flags && Buffer.compare(here.value, there.value) === 0 ? 'equal' : 'different';
 }

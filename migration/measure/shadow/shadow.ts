@@ -458,7 +458,8 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
         of,
         prefix,
       );
-      evidence.sweep(result);
+      // A comparison of some other prefix tells no gate whether a rule's keys are equal.
+      if (of === 'catalog' || phases.ofKey(prefix)?.prefix === prefix) evidence.sweep(result);
       return result;
     },
     ramp: (to) => {

@@ -120,7 +120,6 @@ describeRealConsul('operators of a migration with three gateways', () => {
       if ((await rule('app/')).phase !== 'mirror') await step('app/', 'mirror');
       await there.putKey('app/some/changed', 'before');
       await there.putKey('app/some/gone', 'before');
-      // Not the prefix of the rule itself: of that one `verify` makes a sweep too, which looks at differences for half a minute.
       const untilEqual = (): Promise<void> =>
         fleet.until('what is here is as at the source', async () => {
           return (await g2.cli('migrate', 'verify', 'app/some/')).code === 0;

@@ -1,4 +1,4 @@
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
 import { renderVerification } from '../../../../bin/cli/migrate/live-text.ts';
 import { catalogSide } from '../../../../migration/measure/compare/entries.ts';
 import { Tally } from '../../../../migration/measure/compare/tally.ts';
@@ -6,7 +6,6 @@ import type { SweepResult } from '../../../../migration/measure/compare/sweep.ts
 import { startRecheck } from '../../../../migration/measure/rules/recheck.ts';
 import { isEqual } from '../../../../migration/authority/operators/verification.ts';
 import { verify, type SweepRule } from '../../../../migration/authority/operators/verify.ts';
-import type { ConsulReader } from '../../../../migration/source/read/consul-reader.ts';
 import {
   FakePhases,
   LiveGateway,
@@ -86,10 +85,9 @@ const context = partContext(
   new FakePhases(ruleOf('catalog', '', 'local-reads')),
   sourceSettings('http://127.0.0.1:1'),
 );
-const reader = {} as ConsulReader;
 
 test('a comparison of the catalog counts differences by kind, and names entries and fields', async () => {
-  const found = await verify(context, reader, sweep(), { prefix: '', kind: 'catalog' });
+  const found = await verify(context, sweep(), { prefix: '', kind: 'catalog' });
   expect(found).toMatchObject({ of: ['catalog'], compared: 0, keys: [] });
   expect(found.catalog).toMatchObject({
     compared: 4,
@@ -118,8 +116,29 @@ test('a comparison of the catalog counts differences by kind, and names entries 
 });
 
 test('a comparison of the catalog that ended early is not taken for equal', async () => {
-  const found = await verify(context, reader, sweep('no answer'), { prefix: '', kind: 'catalog' });
+  const found = await verify(context, sweep('no answer'), { prefix: '', kind: 'catalog' });
   expect(found.catalog).toMatchObject({ compared: 0, equal: 0, failure: 'no answer' });
   expect(isEqual(found)).toBe(false);
   expect(renderVerification(found)).toContain('not to be found out: no answer');
+});
+
+test('keys are compared by one sweep, whose differences are the result', async () => {
+  const counted = jest.fn(sweep());
+  const found = await verify(context, counted, { prefix: 'app/' });
+  expect(counted.mock.calls.map(([of, prefix]) => [of, prefix])).toEqual([['kv', 'app/']]);
+  expect(found).toMatchObject({
+    of: ['kv'],
+    compared: 4,
+    equal: 2,
+    missing: 1,
+    different: 1,
+    keys: ['n/web', 'm'],
+  });
+  expect(isEqual(found)).toBe(false);
+});
+
+test('a comparison of keys that ended early, or from which ACLs hid some, fails', async () => {
+  const filtered: SweepRule = async (...args) => ({ ...(await sweep()(...args)), filtered: true });
+  await expect(verify(context, sweep('no answer'), { prefix: 'app/' })).rejects.toThrow('no answer');
+  await expect(verify(context, filtered, { prefix: 'app/' })).rejects.toThrow('may not see all keys');
 });

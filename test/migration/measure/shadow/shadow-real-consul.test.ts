@@ -338,7 +338,8 @@ describeRealConsul('shadow reads beside a real Consul', () => {
     expect(await shadow.verify('kv', '')).toMatchObject({ persistent: 2, kinds: { missing: 1, extra: 1 } });
     expect(await shadow.verify('kv', 'app/')).toMatchObject({ persistent: 1, kinds: { missing: 1 } });
     expect((await shadow.verify('catalog', '')).persistent).toBeGreaterThan(0);
-    expect(shadow.ownEvidence().sweeps).toHaveLength(5);
+    // That of `app/`, which is no rule, is not among them.
+    expect(shadow.ownEvidence().sweeps).toHaveLength(4);
   });
 
   test('hear of what clients are answered: keys, the catalog and reads that wait, with the index and type of Consul', async () => {
