@@ -1,3 +1,4 @@
+import { backoffMs } from '../../../src/kernel/backoff.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { Zones } from '../../../src/state/zones/zones.ts';
@@ -27,7 +28,7 @@ const keysPerBatch = 60;
 /** In base64, and with its names, a transaction must stay below `txn_max_req_len`, 512 KiB. */
 const batchBytesMax = 300 * 1024;
 const readsAtOnce = 8;
-const retryMs = { first: 200, max: 5000 };
+const backoff = { firstMs: 200, ceilingMs: 5000 };
 /** How often the source is searched for writes past the gateways. Guess. */
 const sweepEveryMs = 30_000;
 
@@ -223,13 +224,13 @@ export class RuleCopyBack {
 
   async #run(): Promise<void> {
     const { gateway, rule } = this.#options;
-    let waitMs = retryMs.first;
+    let failures = 0;
     while (!this.#abort.signal.aborted) {
       try {
         // oxlint-disable-next-line no-await-in-loop -- one round after the other
         await this.#round();
         this.#problem = undefined;
-        waitMs = retryMs.first;
+        failures = 0;
       } catch (error) {
         const why = error instanceof Error ? error.message : String(error);
         if (this.#abort.signal.aborted) return;
@@ -238,8 +239,8 @@ export class RuleCopyBack {
         }
         this.#problem = why;
         // oxlint-disable-next-line no-await-in-loop -- one round after the other
-        await gateway.clock.sleep(waitMs, this.#abort.signal);
-        waitMs = Math.min(waitMs * 2, retryMs.max);
+        await gateway.clock.sleep(backoffMs(failures, backoff), this.#abort.signal);
+        failures += 1;
       }
     }
   }

@@ -1,8 +1,7 @@
 import { backoffMs } from '../../../src/kernel/backoff.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { ConnectionError } from '../../source/http/connection.ts';
-
-const backoff = { firstMs: 100, ceilingMs: 5000 };
+import { backoffs } from '../../source/http/retry-policy.ts';
 
 /** Waits before the next attempt: longer after each one that failed. `tries`: how many failed before this one. */
 export function pauseAfterFailure(
@@ -10,7 +9,7 @@ export function pauseAfterFailure(
   { clock, random }: Pick<GatewayPort, 'clock' | 'random'>,
   signal: AbortSignal,
 ): Promise<void> {
-  return clock.sleep(backoffMs(tries, backoff, random()), signal);
+  return clock.sleep(backoffMs(tries, backoffs.background, random()), signal);
 }
 
 /** An error in words for status. The source's address is left out, since status has it beside. */

@@ -2,6 +2,7 @@ import { backoffMs } from '../../../src/kernel/backoff.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { mirrorState } from '../../../src/state/migration/mirror.ts';
 import type { MigrationSource } from '../../../src/state/migration/phases.ts';
+import { backoffs } from '../../source/http/retry-policy.ts';
 import type { ForkEvidence } from '../rules/leaf-decision.ts';
 import { sourceIdentity } from '../../source/cluster/cluster-id.ts';
 import { isKnownCluster, serverIds } from '../../source/cluster/same-cluster.ts';
@@ -11,8 +12,6 @@ import type { EvidenceSink, Phases } from '../../ports/parts.ts';
 import type { SourceFacts } from './deps.ts';
 import type { Throttles } from './throttles.ts';
 import { describe } from './errors.ts';
-
-const backoff = { firstMs: 100, ceilingMs: 5000 };
 
 export interface SourceAgreementOptions {
   readonly gateway: GatewayPort;
@@ -116,7 +115,8 @@ export class SourceAgreement {
         this.problem = describe(error);
         tries += 1;
       }
-      const span = this.#facts === undefined || tries > 0 ? backoffMs(tries, backoff) : identityMs;
+      const span =
+        this.#facts === undefined || tries > 0 ? backoffMs(tries, backoffs.background) : identityMs;
       await gateway.clock.sleep(span * (0.75 + gateway.random() / 2), AbortSignal.any([signal, wake.signal]));
     }
     for (const resolve of this.#waiting.splice(0)) resolve();
@@ -148,7 +148,7 @@ export class SourceAgreement {
       const failed = await this.#set({ id: this.facts.id, timeline });
       if (failed === undefined) break;
       throttles.note(`a fork of the source is to be agreed on: ${failed}`, 5000);
-      await gateway.clock.sleep(backoffMs(tries, backoff), signal);
+      await gateway.clock.sleep(backoffMs(tries, backoffs.background), signal);
     }
     if (signal.aborted || this.#timeline >= timeline) return;
     this.#timeline = timeline;

@@ -1,3 +1,4 @@
+import { must } from '../../../src/kernel/assert.ts';
 import { bytes, count, duration } from '../../terminal/format.ts';
 import { RateMeter } from '../../terminal/rate-meter.ts';
 import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
@@ -289,9 +290,10 @@ class LiveTail implements Tail {
   }
 
   #begin(source: SourceSettings): void {
+    const { gateway, proxy } = this.#context;
     const open =
       this.#options.openReader ??
-      ((limits, throttles) => openReader(source, this.#context.gateway, limits, throttles));
+      ((limits, throttles) => openReader(source, must(proxy).health, gateway, limits, throttles));
     this.#run = new TailRun({
       context: this.#context,
       reader: open(this.#limits, this.#throttles),

@@ -8,7 +8,7 @@ import { TokenBucket } from '../../../src/kernel/token-bucket.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { parseAddress, type TlsSettings } from './address.ts';
 import { tooLarge, wholeBody } from './bodies.ts';
-import { judgeAttempt, limitedAttempts, type Attempt } from './retry-policy.ts';
+import { backoffs, judgeAttempt, limitedAttempts, type Attempt } from './retry-policy.ts';
 
 /** A request got no answer, or none that the caller can use. `message` is one line for people. */
 export class ConnectionError extends Error {
@@ -87,7 +87,6 @@ export function isUnnameable(error: unknown): boolean {
 
 /** Requests that may follow each other at once. Consul's documentation asks the same of clients that poll. */
 const burst = 2;
-const backoff = { firstMs: 100, ceilingMs: 5000 };
 
 /**
  * Requests to one address, for this gateway's or a command's own questions: a bounded number in flight and per second, and
@@ -148,7 +147,10 @@ export class Connection implements Requester {
         if (answer.kind !== 'none') return answer;
         throw this.#failure(request, answer.code, attempt + 1);
       }
-      const waitMs = Math.max(verdict.notBeforeMs, backoffMs(attempt, backoff, this.#options.chance()));
+      const waitMs = Math.max(
+        verdict.notBeforeMs,
+        backoffMs(attempt, backoffs.background, this.#options.chance()),
+      );
       this.#options.onRetry?.({ reason: verdict.reason, waitMs, attempt: attempt + 1 });
       await this.#options.clock.sleep(waitMs, this.#signalOf(request));
     }

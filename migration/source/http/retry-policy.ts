@@ -28,6 +28,28 @@ export function isRateLimit(status: number, text: string): boolean {
   return status === 429 || (status === 503 && /rate limit/i.test(text));
 }
 
+/** How long to wait before the next attempt. It is shorter where a client of the gateway waits for the answer. */
+export const backoffs = {
+  background: { firstMs: 100, ceilingMs: 5000 },
+  forClient: { firstMs: 50, ceilingMs: 2000 },
+} as const;
+
+const connectErrors: ReadonlySet<string> = new Set([
+  'ECONNREFUSED',
+  'EHOSTUNREACH',
+  'ENETUNREACH',
+  'ENOTFOUND',
+  'EAI_AGAIN',
+  'EADDRNOTAVAIL',
+  'ENOENT',
+  'EACCES',
+]);
+
+/** Whether a request that failed with this code cannot have reached Consul. Even a write may then be sent again. */
+export function neverConnected(code: string): boolean {
+  return connectErrors.has(code);
+}
+
 const fatalCodes: ReadonlySet<string> = new Set([
   'ERR_CANCELED',
   'ERR_INVALID_URL',

@@ -5,7 +5,8 @@ import { failure, type Method } from '../../../compat/wire/http.ts';
 import { backoffMs } from '../../../src/kernel/backoff.ts';
 import { Slots, type Release } from '../../../src/kernel/slots.ts';
 import type { GatewayPort, SourceSettings } from '../../ports/gateway-port.ts';
-import { isRateLimit, limitedAttempts } from '../http/retry-policy.ts';
+import type { AddressHealth } from '../http/address-health.ts';
+import { backoffs, isRateLimit, limitedAttempts } from '../http/retry-policy.ts';
 import { beginning, wholeBody } from '../http/bodies.ts';
 import { ownReply, passedHeaders, unreachable } from './replies.ts';
 import { SharedWaits, type PollOutcome } from './shared-waits.ts';
@@ -69,9 +70,6 @@ const ownShare = 1 / 8;
 /** How many requests may wait for a connection, and for how long. */
 const queue = { lengthMax: 4096, waitMsMax: 5000 };
 
-/** Pauses of requests that were refused for their rate. */
-const limitedBackoff = { firstMs: 50, ceilingMs: 2000 };
-
 type Sending =
   | { readonly kind: 'response'; readonly response: Response; readonly release: () => void }
   | { readonly kind: 'failed'; readonly unsent: boolean; readonly code: string }
@@ -121,6 +119,10 @@ export class SourceProxy {
 
   get #underWay(): number {
     return this.#short.taken + this.#blocking.taken + this.#waits.polling;
+  }
+
+  get health(): AddressHealth {
+    return this.#transport.health;
   }
 
   /** The highest X-Consul-Index or ModifyIndex that the source has shown. */
@@ -234,7 +236,7 @@ export class SourceProxy {
         return answer;
       }
       // oxlint-disable-next-line no-await-in-loop -- a pause
-      await this.#gateway.clock.sleep(backoffMs(attempt, limitedBackoff, this.#gateway.random()), signal);
+      await this.#gateway.clock.sleep(backoffMs(attempt, backoffs.forClient, this.#gateway.random()), signal);
     }
   }
 

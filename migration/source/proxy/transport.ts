@@ -8,22 +8,11 @@ import { ConnectionError } from '../http/connection.ts';
 import { isServing, AddressHealth, probePath } from '../http/address-health.ts';
 import type { GatewayPort, SourceSettings } from '../../ports/gateway-port.ts';
 import { wholeBody } from '../http/bodies.ts';
+import { neverConnected } from '../http/retry-policy.ts';
 import type { UpstreamRequest } from './upstream-request.ts';
 
 /** How long after the end of its wait a blocking query may still be answered. Guess. */
 const blockSlackMs = 15_000;
-
-/** After one of these errors the source cannot have seen the request. */
-const neverConnected: ReadonlySet<string> = new Set([
-  'ECONNREFUSED',
-  'EHOSTUNREACH',
-  'ENETUNREACH',
-  'ENOTFOUND',
-  'EAI_AGAIN',
-  'EADDRNOTAVAIL',
-  'ENOENT',
-  'EACCES',
-]);
 
 /** The most that an answer to a probe may have. */
 const probeBytesMax = 4096;
@@ -55,10 +44,11 @@ export interface Response {
 
 /** Sends requests to the address of the source that answers, over kept connections. Callers bound how many. */
 export class Transport {
+  /** Which addresses respond. The copying of this gateway goes by the same judgement. */
+  readonly health: AddressHealth;
   readonly #gateway: GatewayPort;
   readonly #settings: SourceSettings;
   readonly #targets: readonly Target[];
-  readonly #health: AddressHealth;
   readonly #stopping: AbortSignal;
   readonly #onIndex: (header: string | string[] | undefined) => void;
   readonly #countUnreachable: (by?: number) => void;
@@ -81,7 +71,7 @@ export class Transport {
     this.#tookMs = gateway.metrics.histogram('proxy.time');
     this.#countMoved = gateway.metrics.counter('proxy.moved_on');
     this.#targets = settings.addresses.map((address) => targetOf(address, settings));
-    this.#health = new AddressHealth({
+    this.health = new AddressHealth({
       count: this.#targets.length,
       monoMs: gateway.monoMs,
       noticeMs: settings.noticeMs,
@@ -91,12 +81,12 @@ export class Transport {
   }
 
   get address(): string | undefined {
-    return this.#targets[this.#health.current]?.shown;
+    return this.#targets[this.health.current]?.shown;
   }
 
   /** Addresses that do not answer, while others do. */
   get inTrouble(): readonly string[] {
-    return this.#targets.flatMap(({ shown }, at) => (this.#health.isInTrouble(at) ? [shown] : []));
+    return this.#targets.flatMap(({ shown }, at) => (this.health.isInTrouble(at) ? [shown] : []));
   }
 
   /** Why the last request had no answer. Undefined: it had one. */
@@ -105,7 +95,7 @@ export class Transport {
   }
 
   close(): void {
-    this.#health.close();
+    this.health.close();
     for (const { agent } of this.#targets) agent.destroy();
   }
 
@@ -116,11 +106,11 @@ export class Transport {
     const isRead = request.method === 'GET';
     const streamed = request.body !== undefined && !(request.body instanceof Uint8Array);
     let last: Extract<Sent, { kind: 'failed' }> = { kind: 'failed', unsent: true, code: 'no address' };
-    const { order } = this.#health;
+    const { order } = this.health;
     // The source may have closed a kept connection just now. So a read tries the first address twice.
     let open = isRead ? [...order.slice(0, 1), ...order] : order;
     while (open.length > 0) {
-      const at = open.find((each) => !this.#health.isInTrouble(each)) ?? open[0] ?? 0;
+      const at = open.find((each) => !this.health.isInTrouble(each)) ?? open[0] ?? 0;
       const turn = open.indexOf(at);
       open = open.filter((_, i) => i !== turn);
       const startedMs = this.#gateway.monoMs();
@@ -134,8 +124,8 @@ export class Transport {
       last = outcome;
       if (signal.aborted || this.#stopping.aborted) return last;
       if (outcome.code === tooLate || streamed || (!isRead && !outcome.unsent)) break;
-      if (neverConnected.has(outcome.code)) this.#health.failed(at);
-      if (this.#health.isInTrouble(at)) open = open.filter((each) => each !== at);
+      if (neverConnected(outcome.code)) this.health.failed(at);
+      if (this.health.isInTrouble(at)) open = open.filter((each) => each !== at);
       if (open.length > 0) this.#countMoved();
     }
     this.#failed(last.code);
@@ -156,7 +146,7 @@ export class Transport {
       underWay?.destroy();
     };
     const timer = setTimeout(() => endWith(tooLate), limitMs);
-    const watched = this.#health.watch(at, blocksMs !== undefined);
+    const watched = this.health.watch(at, blocksMs !== undefined);
     // A write is given up only while the source cannot have seen it.
     const giveUp = (): void => {
       if (request.method === 'GET' || !isSent) endWith(movedOn);
@@ -173,13 +163,13 @@ export class Transport {
       const sent = (underWay = begin(target, request));
       const stream = await answered(sent, request.body, () => (isSent = true));
       underWay = stream.once('close', done);
-      this.#health.heard(at);
+      this.health.heard(at);
       this.#onIndex(stream.headers['x-consul-index']);
       return { kind: 'response', response: { status: stream.statusCode ?? 0, stream } };
     } catch (error) {
       done();
       const code = why ?? codeOf(error);
-      return { kind: 'failed', unsent: !isSent || neverConnected.has(code), code };
+      return { kind: 'failed', unsent: !isSent || neverConnected(code), code };
     } finally {
       clearTimeout(timer);
       watched.end();

@@ -1,4 +1,4 @@
-import { AddressHealth, isServing, probePath } from '../../../source/http/address-health.ts';
+import type { AddressHealth } from '../../../source/http/address-health.ts';
 import {
   ConnectionError,
   type Connection,
@@ -11,12 +11,7 @@ import {
 export interface AddressConnections {
   readonly waiting: Connection;
   readonly short: Connection;
-  /** Asks whether the address answers while the other two are full. */
-  readonly probe: Connection;
 }
-
-/** An answer to a probe. */
-const probeBytesMax = 4096;
 
 /**
  * The addresses of one source as one requester: the address that answers is used. A request to an address that stops
@@ -26,19 +21,10 @@ export class FailoverConnections implements Requester {
   readonly #addresses: readonly AddressConnections[];
   readonly #health: AddressHealth;
 
-  /** `noticeMs`: how long an address may be silent before it is probed. */
-  constructor(addresses: readonly AddressConnections[], noticeMs?: number) {
+  /** `health` knows the addresses in the same order. */
+  constructor(addresses: readonly AddressConnections[], health: AddressHealth) {
     this.#addresses = addresses;
-    this.#health = new AddressHealth({
-      count: addresses.length,
-      monoMs: () => performance.now(),
-      noticeMs,
-      probe: async (at, signal) => {
-        const request = { method: 'GET', path: probePath, bytesMax: probeBytesMax, signal } as const;
-        const answer = await this.#address(at).probe.request(request);
-        return answer.kind === 'answer' && isServing(answer.status, answer.body.toString());
-      },
-    });
+    this.#health = health;
   }
 
   get address(): string {
@@ -46,11 +32,9 @@ export class FailoverConnections implements Requester {
   }
 
   close(): void {
-    this.#health.close();
-    for (const { waiting, short, probe } of this.#addresses) {
+    for (const { waiting, short } of this.#addresses) {
       waiting.close();
       short.close();
-      probe.close();
     }
   }
 

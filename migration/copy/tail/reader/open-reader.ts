@@ -1,3 +1,4 @@
+import type { AddressHealth } from '../../../source/http/address-health.ts';
 import { Connection, type ConnectionOptions } from '../../../source/http/connection.ts';
 import { FailoverConnections } from './failover-connections.ts';
 import { HttpTailReader } from './http-tail-reader.ts';
@@ -14,6 +15,7 @@ const noticedWaitMs = 100;
 
 export function openReader(
   source: SourceSettings,
+  health: AddressHealth,
   gateway: GatewayPort,
   limits: TailLimits,
   throttles: Throttles,
@@ -41,7 +43,7 @@ export function openReader(
   const addresses = source.addresses.map((address) => {
     const waiting = open(address, limits.waitingMax);
     const short = open(address, limits.shortMax, { borrowsFrom: waiting });
-    return { waiting, short, probe: open(address, 1, { attemptsMax: 1 }) };
+    return { waiting, short };
   });
-  return new HttpTailReader(new FailoverConnections(addresses, source.noticeMs));
+  return new HttpTailReader(new FailoverConnections(addresses, health));
 }

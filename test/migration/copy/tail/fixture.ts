@@ -6,6 +6,7 @@ import type { MigrationSettings, PartContext } from '../../../../migration/ports
 import { openTail, type Tail } from '../../../../migration/copy/tail/tail.ts';
 import type { TailLimits } from '../../../../migration/copy/tail/limits.ts';
 import type { TailReader } from '../../../../migration/copy/tail/reader/tail-reader.ts';
+import { SourceProxy } from '../../../../migration/source/proxy/source-proxy.ts';
 import type { Command, CommandOutcome } from '../../../../src/state/command.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import { migrationSource, phaseRules } from '../../../../src/state/migration/rules.ts';
@@ -79,8 +80,10 @@ export class TailFixture {
       shadowRequestsPerSecondMax: 1,
       reportWindowMs: 1,
     };
+    const gateway = this.#gateway();
     const context: Partial<PartContext> = {
-      gateway: this.#gateway(),
+      gateway,
+      proxy: reader === undefined ? new SourceProxy(gateway, source) : undefined,
       phases: this.phases,
       settings,
       copier: {

@@ -4,6 +4,7 @@ import { limitsOf } from '../../../../../migration/copy/tail/limits.ts';
 import { openReader } from '../../../../../migration/copy/tail/reader/open-reader.ts';
 import type { TailReader } from '../../../../../migration/copy/tail/reader/tail-reader.ts';
 import { Throttles } from '../../../../../migration/copy/tail/throttles.ts';
+import { SourceProxy } from '../../../../../migration/source/proxy/source-proxy.ts';
 import { LiveGateway, sourceSettings } from '../../../../support/live-gateway.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../../../support/real-consul.ts';
 import { deregister, register } from '../../../support.ts';
@@ -23,7 +24,13 @@ describeRealConsul('the instances of a real Consul', () => {
   beforeAll(async () => {
     consul = await startRealConsul();
     const [settings, gateway] = [sourceSettings(consul.url), new LiveGateway()];
-    reader = openReader(settings, gateway, limitsOf(settings), new Throttles(gateway.monoMs));
+    reader = openReader(
+      settings,
+      new SourceProxy(gateway, settings).health,
+      gateway,
+      limitsOf(settings),
+      new Throttles(gateway.monoMs),
+    );
     instances = new Instances(reader);
     for (let at = 0; at < 24; at++) for (const node of [`host-${at}`, 'Shared']) await put(node, `s${at}`);
     await instances.read(signal);

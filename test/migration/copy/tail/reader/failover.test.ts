@@ -3,6 +3,7 @@ import { defaultTailLimits } from '../../../../../migration/copy/tail/limits.ts'
 import { openReader } from '../../../../../migration/copy/tail/reader/open-reader.ts';
 import { Throttles } from '../../../../../migration/copy/tail/throttles.ts';
 import type { TailReader } from '../../../../../migration/copy/tail/reader/tail-reader.ts';
+import { SourceProxy } from '../../../../../migration/source/proxy/source-proxy.ts';
 import { LiveGateway, sourceSettings } from '../../../../support/live-gateway.ts';
 import { openTcpGate, type TcpGate } from '../../../../support/tcp-gates.ts';
 import { FakeSource } from '../../../authority/fake-source.ts';
@@ -15,6 +16,7 @@ const timeoutMs = 600_000;
 
 let source: FakeSource;
 let gates: readonly TcpGate[];
+let proxy: SourceProxy;
 let reader: TailReader;
 
 beforeEach(async () => {
@@ -25,11 +27,13 @@ beforeEach(async () => {
   const settings = sourceSettings(source.address, { addresses, timeoutMs, noticeMs: 100 });
   const gateway = new LiveGateway();
   const limits = { ...defaultTailLimits, timeoutMs };
-  reader = openReader(settings, gateway, limits, new Throttles(gateway.monoMs));
+  proxy = new SourceProxy(gateway, settings);
+  reader = openReader(settings, proxy.health, gateway, limits, new Throttles(gateway.monoMs));
   source.set('a', 'one');
 });
 afterEach(async () => {
   reader.close();
+  proxy.close();
   await Promise.all(gates.map((gate) => gate.close()));
   await source.close();
 });
@@ -69,4 +73,11 @@ test('a request that its caller aborts does not count against the address', asyn
   const before = reader.address;
   await value();
   expect(reader.address).toBe(before);
+});
+
+test('requests of clients avoid an address that the copying has found cut', async () => {
+  const cut = reader.address;
+  gates[0]?.cut();
+  await expect(value()).rejects.toMatchObject({ kind: 'unreachable' });
+  expect(proxy.status).toMatchObject({ address: reader.address, inTrouble: [cut] });
 });
