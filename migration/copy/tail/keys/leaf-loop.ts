@@ -290,7 +290,8 @@ async function compare(
   if (isNews) leaf.score += allowed.upserts.length + allowed.deletes.length;
   const costMs = comparedMs - arrivedMs + answer.bytes / (isDecoded ? comparedPerMs : decodedPerMs);
   leaf.answerBytes = answer.bytes;
-  leaf.rows = rows;
+  // They were counted before the commit, when a new leaf had none.
+  leaf.rows = Math.max(rows, allowed.items);
   leaf.costMs = leaf.costMs === 0 ? costMs : leaf.costMs * 0.8 + costMs * 0.2;
   if (isNews) leaf.changedAtMs = doneMs;
   host.planner.learn(allowed.items, answer.bytes);

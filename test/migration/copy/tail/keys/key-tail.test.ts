@@ -1,6 +1,6 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { kvRoutes } from '../../../../../compat/routes/kv/kv.ts';
+import { Discovery } from '../../../../../migration/copy/tail/keys/discovery.ts';
 import { Kind } from '../../../../../src/state/kinds.ts';
 import { mirrorState } from '../../../../../src/state/migration/mirror.ts';
 import type { FakeSource } from '../fake-source.ts';
@@ -93,7 +93,9 @@ describe('the tail of keys', () => {
     const fixture = await mirrored(keys, { limits: { leafNamesMax: 40, joinedRowsMax: 20, tickMs: 10 } });
     source.delete(...Object.keys(keys).slice(0, 36));
     await caughtUp(fixture);
-    await sleep(300);
+    const attempts = jest.spyOn(Discovery.prototype, 'join');
+    await until(() => attempts.mock.calls.length >= 10);
+    attempts.mockRestore();
     expect(fixture.tail.status()).toMatchObject({ rules: [{ leaves: 3 }] });
   });
 
