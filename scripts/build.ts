@@ -1,6 +1,7 @@
-import { chmodSync, cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { chmodSync, cpSync, existsSync, readdirSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { rolldown } from 'rolldown';
+import { bundledPackages, cycloneDx, licenceTexts } from './bundled-packages.ts';
 
 // `npm run build`: puts the program and all packages that it uses into `dist`, which runs without node_modules. A command loads
 // only the files that it needs. They are CommonJS, because Node loads many more of its own modules for an ES module that
@@ -70,33 +71,13 @@ const pagesOutput = await pagesBundle.write({
 });
 await pagesBundle.close();
 
-writeFileSync(
-  join(out, 'third-party-licences.txt'),
-  licences([...output, ...pagesOutput.output].flatMap(modulesOf)),
-);
+const packages = bundledPackages([
+  ...[...output, ...pagesOutput.output].flatMap(modulesOf),
+  ...(existsSync(koffi) ? [resolve(koffi)] : []),
+]);
+writeFileSync(join(out, 'third-party-licences.txt'), licenceTexts(packages));
+writeFileSync(join(out, 'sbom.cdx.json'), `${JSON.stringify(cycloneDx(packages), null, 2)}\n`);
 
 function modulesOf(file: (typeof output)[number]): readonly string[] {
   return file.type === 'chunk' ? file.moduleIds : [];
-}
-
-/** The licence texts of all packages whose code is in these modules. */
-function licences(modules: readonly string[]): string {
-  const packages = new Set<string>();
-  for (const module of modules) {
-    const directory = /^.*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(module.replaceAll('\\', '/'))?.[0];
-    if (directory !== undefined) packages.add(directory);
-  }
-  return [...packages]
-    .toSorted()
-    .map(licenceOf)
-    .join(`\n${'-'.repeat(80)}\n\n`);
-}
-
-function licenceOf(directory: string): string {
-  const { name, version, license } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8')) as {
-    readonly [key: string]: string;
-  };
-  const file = readdirSync(directory).find((each) => /^licen[cs]e/i.test(each));
-  const text = file === undefined ? '' : `\n${readFileSync(join(directory, file), 'utf8').trim()}\n`;
-  return `${name} ${version} (${license})\n${text}`;
 }

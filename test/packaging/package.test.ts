@@ -87,6 +87,7 @@ describe('the program, installed from a package', () => {
     expect([...named].filter((path) => !existsSync(join(installed, path)))).toEqual([]);
     const licences = readFileSync(join(installed, 'dist/third-party-licences.txt'), 'utf8');
     for (const name of ['better-sqlite3', 'express', 'zod']) expect(licences).toMatch(`\n${name} `);
+    expect(readFileSync(join(installed, 'dist/sbom.cdx.json'), 'utf8')).toContain('"pkg:npm/express@');
   });
 
   test('has SQLite for every platform', () => {
