@@ -18,6 +18,19 @@ const outOfScope = {
   "files of Consul's repository, and no server": 'SetupTLSConfig',
 };
 
+/**
+ * Tests that fail on a busy machine whatever the server does, by the time limit in their code. Each may run once more, alone. No
+ * other failure is retried, so that a race in the gateway cannot pass.
+ */
+const unsteady: Readonly<Record<string, string>> = {
+  TestAPI_LockOneShot: 'a wait of 250 ms must end within 500 ms',
+  TestAPI_LockMonitorRetry: 'it sleeps 1.25 s for retries that come every 250 ms',
+  TestAPI_SemaphoreMonitorRetry: 'it sleeps 1.25 s for retries that come every 250 ms',
+};
+
+/** Every test gives its server two seconds to start. One that fails for that has not sent a request yet. */
+const slowStart = 'api unavailable';
+
 const api = 'github.com/hashicorp/consul/api';
 
 describeBuiltBy('go', "Consul's Go client", (directory) => {
@@ -53,19 +66,27 @@ describeBuiltBy('go', "Consul's Go client", (directory) => {
         const output = await run(suite, ...flags, `-test.run=^(${wanted.join('|')})$`);
         return { output, failed: wanted.filter((name) => !output.includes(`--- PASS: ${name} (`)) };
       };
-      let { failed, output } = await attempt(names, 4);
-      // These tests measure time, so those that failed beside others run again alone. They get further tries only while the
-      // machine is too busy to start a server within the two seconds that they allow.
-      for (let tries = 0; tries < 5 && failed.length > 0; tries++) {
-        console.warn(`Run again, one at a time: ${failed.join(', ')}`);
-        ({ failed, output } = await attempt(failed, 1));
-        if (!output.includes('api unavailable')) break;
-      }
-      if (failed.length > 0) throw new Error(`Failed: ${failed.join(', ')}\n${output}`);
+      const { failed, output } = await attempt(names, 4);
+      const causeOf = (name: string): string | undefined =>
+        unsteady[name] ??
+        (outputOf(name, output).includes(slowStart) ? 'its server started late' : undefined);
+      const wrong = failed.filter((name) => causeOf(name) === undefined);
+      if (wrong.length > 0) throw new Error(`Failed: ${wrong.join(', ')}\n${output}`);
+      if (failed.length === 0) return;
+      console.warn(`Run again, alone:\n${failed.map((name) => `${name}: ${causeOf(name)}`).join('\n')}`);
+      const again = await attempt(failed, 1);
+      if (again.failed.length > 0)
+        throw new Error(`Failed twice: ${again.failed.join(', ')}\n${again.output}`);
     },
     1_800_000,
   );
 });
+
+/** What one test and its subtests printed. Go names the test whenever the output changes to another. */
+function outputOf(name: string, output: string): string {
+  const parts = output.split(/^=== (?:RUN|CONT|NAME) +/m);
+  return parts.filter((part) => part.split(/[/\s]/, 1)[0] === name).join('');
+}
 
 /** The tests of HTTPS read certificates of Consul's repository, which the module does not have. */
 function writeCertificates(directory: string): void {
