@@ -1,13 +1,14 @@
+import assert from 'node:assert/strict';
 import { createServer, connect, type Server } from 'node:net';
 import { request } from 'node:http';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { source as accessibilityChecker } from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
 import { describeBrowser, startBrowser } from '../support/browser.ts';
 import { startGateway, type GatewayProcess } from '../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../support/real-consul.ts';
+import { until } from '../support/until.ts';
 
-const testMsMax = 180_000;
 const base = '/v1/grapevine/migration';
 /** What the checker finds, as text. */
 const violations =
@@ -59,6 +60,7 @@ function askWith(
   });
 }
 
+// The tests share a gateway and a browser. Each has a page of its own, and prefixes of its own for what it changes.
 describeBrowser('the live page of a migration', describeRealConsul, () => {
   let consul: RealConsul;
   let gateway: GatewayProcess;
@@ -72,6 +74,31 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
     const answer = await fetch(at, { method: 'PUT', body: 'value' });
     if (!answer.ok) throw new Error(`${key}: ${answer.status}`);
   };
+  const order = async (what: string, body: object): Promise<{ readonly result?: string }> => {
+    const answer = await fetch(`${gateway.url}${base}/${what}`, {
+      method: 'PUT',
+      body: JSON.stringify(body),
+    });
+    return answer.ok ? ((await answer.json()) as { result?: string }) : {};
+  };
+  const fill = (prefix: string, count: number) =>
+    Promise.all(Array.from({ length: count }, (_, i) => put(`${prefix}${hostile}${i}`)));
+  /** Gives a new prefix so many keys, and waits until the page shows that they are copied. */
+  const mirror = async (prefix: string, count = 3): Promise<void> => {
+    await fill(prefix, count);
+    await until(async () => (await order('step', { prefix, phase: 'mirror' })).result === 'done');
+    await card(prefix).getByText(String(count), { exact: true }).first().waitFor();
+    await card(prefix).locator('progress').waitFor({ state: 'detached' });
+  };
+  /** A dialog makes one dry run. On a busy machine a gate may not be green just then, and the operator looks again. */
+  const untilPossible = async (): Promise<void> => {
+    const dialog = page.locator('dialog[aria-busy=false]');
+    await until(async () => {
+      if ((await dialog.textContent())?.includes('the step could be made') === true) return true;
+      await button('Look again').click();
+      return false;
+    });
+  };
   const card = (of: string) => page.getByRole('article', { name: `Rule of ${of}`, exact: true });
   const phaseOf = (of: string) => card(of).locator('[aria-current=step]');
   const button = (name: string | RegExp) =>
@@ -84,15 +111,15 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
       migration: { source: consul.url },
       http_config: { allow_write_http_from: ['127.0.0.1/32'] },
     };
-    const keys = Array.from({ length: 120 }, (_, i) => `app/${hostile}${i}`);
-    [gateway] = await Promise.all([startGateway({ config }), ...[...keys, 'other/key'].map(put)]);
+    [gateway] = await Promise.all([startGateway({ config }), fill('largest/', 130)]);
     // Steps are possible once a gateway copies and has reached the source.
-    for (let runner: unknown = null; runner === null;) {
-      const answer = await fetch(`${gateway.url}/v1/grapevine/migration/status`);
-      const status = (await answer.json()) as { runner: unknown; source: unknown };
-      runner = status.source === null ? null : status.runner;
-    }
+    await until(async () => {
+      const status = (await (await fetch(`${gateway.url}${base}/status`)).json()) as Record<string, unknown>;
+      return status['source'] !== null && status['runner'] !== null;
+    });
     relay = await relayFrom('127.0.0.2', Number(new URL(gateway.url).port));
+  });
+  beforeEach(async () => {
     page = await browser.newPage({ viewport: { width: 1000, height: 900 } });
     // Long, since the machine may be busy. No test here is about time.
     page.setDefaultTimeout(60_000);
@@ -102,276 +129,234 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
     });
     page.on('dialog', (dialog) => complaints.push(dialog.message()));
     await page.goto(`${gateway.url}/ui/`);
-  }, testMsMax);
+    await page.locator('#new-prefix:enabled').waitFor();
+  });
+  afterEach(async () => {
+    const left = await page.locator('dialog[open]').allTextContents();
+    const wasPwned = await pwned();
+    await Promise.all([page.close(), order('resume', {})]);
+    // After a timeout this shows what the dialog said instead.
+    assert.deepEqual(
+      { left, wasPwned, complaints: complaints.splice(0) },
+      { left: [], wasPwned: undefined, complaints: [] },
+    );
+  });
   afterAll(async () => {
     relay?.server.close();
     await Promise.all([browser?.close(), gateway?.stop(), consul?.stop()]);
-  }, testMsMax);
+  });
 
-  test(
-    'shows the source, and that all rules are in phase passthrough',
-    async () => {
-      expect(page.url()).toBe(`${gateway.url}/ui/migration`);
-      await phaseOf('all keys').waitFor();
-      expect(await phaseOf('all keys').textContent()).toBe('passthrough');
-      expect(await phaseOf('the catalog').textContent()).toBe('passthrough');
-      await page.getByText(consul.url).waitFor();
-      await page.getByText('live', { exact: true }).waitFor();
-      expect(await page.locator('#read-only').isHidden()).toBe(true);
-    },
-    testMsMax,
-  );
+  test('shows the source, and that the first rules are in phase passthrough', async () => {
+    expect(page.url()).toBe(`${gateway.url}/ui/migration`);
+    await phaseOf('all keys').waitFor();
+    expect(await phaseOf('all keys').textContent()).toBe('passthrough');
+    expect(await phaseOf('the catalog').textContent()).toBe('passthrough');
+    await page.getByText(consul.url).waitFor();
+    await page.getByText('live', { exact: true }).waitFor();
+    expect(await page.locator('#read-only').isHidden()).toBe(true);
+  });
 
-  test(
-    'makes a step after a dry run and with a reason, by keyboard alone',
-    async () => {
-      await page.locator('#new-prefix').focus();
-      await page.keyboard.type('app/');
-      await page.keyboard.press('Enter');
-      const dialog = page.getByRole('dialog', { name: 'app/: to mirror' });
-      await dialog.getByText('2 green gates').waitFor();
-      await dialog.getByText('begin to copy everything from the source').waitFor();
-      expect(await button('Step to mirror').isDisabled()).toBe(true);
-      // The focus is in the field for the reason.
-      await page.keyboard.type(`why ${hostileReason}`);
-      for (let i = 0; i < 4; i++) await page.keyboard.press('Tab');
-      expect(await page.evaluate('document.activeElement.textContent')).toBe('Step to mirror');
-      await page.keyboard.press('Enter');
-      await dialog.getByText('every gateway acts on it').waitFor();
-      await page.keyboard.press('Escape');
-      expect(await page.evaluate('document.activeElement.id')).toBe('new-prefix');
-      await phaseOf('app/').getByText('mirror').waitFor();
-      await page.getByRole('log').getByText('app/: mirror').waitFor();
-    },
-    testMsMax,
-  );
+  test('makes a step after a dry run and with a reason, by keyboard alone', async () => {
+    await page.locator('#new-prefix').focus();
+    await page.keyboard.type('keyboard/');
+    await page.keyboard.press('Enter');
+    const dialog = page.getByRole('dialog', { name: 'keyboard/: to mirror' });
+    await page.locator('#step-reason:focus').waitFor();
+    await untilPossible();
+    await dialog.getByText(/\d green gates/).waitFor();
+    await dialog.getByText('begin to copy everything from the source').waitFor();
+    expect(await button('Step to mirror').isDisabled()).toBe(true);
+    await page.locator('#step-reason').focus();
+    await page.keyboard.type(`why ${hostileReason}`);
+    for (let i = 0; i < 4; i++) await page.keyboard.press('Tab');
+    expect(await page.evaluate('document.activeElement.textContent')).toBe('Step to mirror');
+    await page.keyboard.press('Enter');
+    await page.getByRole('dialog').getByText('The step is made.').waitFor();
+    await page.keyboard.press('Escape');
+    expect(await page.evaluate('document.activeElement.id')).toBe('new-prefix');
+    await phaseOf('keyboard/').getByText('mirror').waitFor();
+    await page.getByRole('log').getByText('keyboard/: mirror').waitFor();
+  });
 
-  test(
-    'shows how much is copied, and its lag',
-    async () => {
-      await card('app/').getByText('120', { exact: true }).waitFor();
-      await page.getByRole('log').getByText('app/: everything is copied').waitFor();
-      await card('app/').getByRole('img', { name: 'Lag over the last minutes' }).waitFor();
-      await card('app/').locator('path.spark-line').first().waitFor({ state: 'attached' });
-      expect(await card('app/').locator('progress').count()).toBe(0);
-    },
-    testMsMax,
-  );
+  test('shows how much is copied, and its lag', async () => {
+    await mirror('copied/', 17);
+    await page.getByRole('log').getByText('copied/: everything is copied').waitFor();
+    await card('copied/').getByRole('img', { name: 'Lag over the last minutes' }).waitFor();
+    await card('copied/').locator('path.spark-line').first().waitFor({ state: 'attached' });
+    expect(await card('copied/').locator('progress').count()).toBe(0);
+  });
 
-  test(
-    'shows the gates of the next step on the card of each rule',
-    async () => {
-      const gates = (of: string, to: string) =>
-        card(of).getByRole('region', { name: `Gates of ${of} to ${to}`, exact: true });
-      await gates('app/', 'dual').getByText('all 6 gates are green').waitFor();
-      const names = card('app/').locator('[aria-label="Green gates of app/ before dual"]');
-      expect(await names.locator('li').count()).toBe(6);
-      expect(await names.isVisible()).toBe(false);
-    },
-    testMsMax,
-  );
+  test('shows the gates of the next step on the card of each rule', async () => {
+    await mirror('gates/');
+    const gates = (of: string, to: string) =>
+      card(of).getByRole('region', { name: `Gates of ${of} to ${to}`, exact: true });
+    await gates('gates/', 'dual').getByText('all 6 gates are green').waitFor();
+    const names = card('gates/').locator('[aria-label="Green gates of gates/ before dual"]');
+    expect(await names.locator('li').count()).toBe(6);
+    expect(await names.isVisible()).toBe(false);
+  });
 
-  test(
-    'shows what there is to be moved',
-    async () => {
-      await button('Plan…').click();
-      const dialog = page.getByRole('dialog', { name: 'What there is to be moved' });
-      await dialog.getByText('Biggest prefixes').waitFor();
-      expect(await dialog.locator('.bars li').first().textContent()).toBe('app/120');
-      expect(await dialog.locator('.figures').textContent()).toMatch(/Keys12\dabout .*Services1on 1 node/);
-      await button('Close').click();
-    },
-    testMsMax,
-  );
+  test('shows what there is to be moved', async () => {
+    await button('Plan…').click();
+    const dialog = page.getByRole('dialog', { name: 'What there is to be moved' });
+    await dialog.getByText('Biggest prefixes').waitFor();
+    expect(await dialog.locator('.bars li').first().textContent()).toBe('largest/130');
+    expect(await dialog.locator('.figures').textContent()).toMatch(/Keys\d{3}about .*Services1on 1 node/);
+    await button('Close').click();
+  });
 
-  test(
-    'compares all entries of a rule, and shows the result on its card',
-    async () => {
-      await button('Verify app/').click();
-      await button('Compare everything').click();
-      const dialog = page.getByRole('dialog', { name: 'Verify app/' });
-      await dialog.getByText('120 keys, the same on both sides').waitFor();
-      await button('Close').click();
-      await card('app/').getByText('120 entries, all equal').waitFor();
-      expect(await dialog.isVisible()).toBe(false);
-    },
-    testMsMax,
-  );
+  test('compares all entries of a rule, and shows the result on its card', async () => {
+    await mirror('verified/', 12);
+    await button('Verify verified/').click();
+    await button('Compare everything').click();
+    const dialog = page.getByRole('dialog', { name: 'Verify verified/' });
+    await dialog.getByText('12 keys, the same on both sides').waitFor();
+    await button('Close').click();
+    await card('verified/').getByText('12 entries, all equal').waitFor();
+    expect(await dialog.isVisible()).toBe(false);
+  });
 
-  test(
-    'shows markup in names and reasons as text',
-    async () => {
-      await page.locator('#new-prefix').fill(hostilePrefix);
-      await button('Look at the first step…').click();
-      await page.getByRole('dialog').getByText('the step could be made').waitFor();
-      await page.locator('#step-reason').fill(hostileReason);
-      await button('Step to mirror').click();
-      await page.getByRole('dialog').getByText('every gateway acts on it').waitFor();
-      await button('Close').click();
-      await page.locator('.rule').getByText('onerror="window.pwned=1">\\u{202e}').first().waitFor();
-      await page.getByText(hostileReason).first().waitFor();
-      expect(await page.locator('img').count()).toBe(0);
-      expect(await pwned()).toBeUndefined();
-    },
-    testMsMax,
-  );
+  test('shows markup in names and reasons as text', async () => {
+    await page.locator('#new-prefix').fill(hostilePrefix);
+    await button('Look at the first step…').click();
+    await untilPossible();
+    await page.locator('#step-reason').fill(hostileReason);
+    await button('Step to mirror').click();
+    await page.getByRole('dialog').getByText('The step is made.').waitFor();
+    await button('Close').click();
+    await page.locator('.rule').getByText('onerror="window.pwned=1">\\u{202e}').first().waitFor();
+    await page.getByText(hostileReason).first().waitFor();
+    expect(await page.locator('img').count()).toBe(0);
+  });
 
-  test(
-    'asks whether held-back deletes are to be applied, and applies them',
-    async () => {
-      await fetch(`${consul.url}/v1/kv/app/?recurse`, { method: 'DELETE' });
-      const question = page.getByRole('alert').filter({ hasText: 'Many deletes, held back' });
-      await question.waitFor();
-      expect(await question.textContent()).toContain('120');
-      await button('Remove them here too: app/').click();
-      await page.getByRole('dialog', { name: 'Remove them here too: app/' }).waitFor();
-      await button('Remove them').click();
-      await page.getByRole('dialog').getByText('They are removed.').waitFor();
-      await button('Close').click();
-      await question.waitFor({ state: 'detached' });
-      expect(await pwned()).toBeUndefined();
-    },
-    testMsMax,
-  );
+  test('asks whether held-back deletes are to be applied, and applies them', async () => {
+    await mirror('deleted/', 120);
+    await fetch(`${consul.url}/v1/kv/deleted/?recurse`, { method: 'DELETE' });
+    const question = page.getByRole('alert').filter({ hasText: 'Many deletes, held back' });
+    await question.waitFor();
+    expect(await question.textContent()).toContain('120');
+    await button('Remove them here too: deleted/').click();
+    await page.getByRole('dialog', { name: 'Remove them here too: deleted/' }).waitFor();
+    await button('Remove them').click();
+    await page.getByRole('dialog').getByText('They are removed.').waitFor();
+    await button('Close').click();
+    await question.waitFor({ state: 'detached' });
+  });
 
-  test(
-    'pauses and resumes copying, and shows the reason, also at the gate that it turns red',
-    async () => {
-      await button('Pause copying…').click();
-      await page.locator('#pause-reason').fill('<b>lunch');
-      await button('Pause').click();
-      await page.getByRole('dialog').getByText('Copying is paused.').waitFor();
-      await button('Close').click();
-      await page.getByText('“<b>lunch”').first().waitFor();
-      const stopping = card('app/').getByRole('list', { name: 'Gates that stop app/ before dual' });
-      const red = stopping.locator('[data-state=red]').filter({ hasText: 'copying-runs' });
-      await red.getByText('paused: <b>lunch').waitFor();
-      await button('Resume copying').click();
-      await button('Pause copying…').waitFor();
-      await red.waitFor({ state: 'detached' });
-      expect(await page.locator('#overview').textContent()).not.toContain('lunch');
-    },
-    testMsMax,
-  );
+  test('pauses and resumes copying, and shows the reason, also at the gate that it turns red', async () => {
+    await mirror('paused/');
+    await button('Pause copying…').click();
+    await page.locator('#pause-reason').fill('<b>lunch');
+    await button('Pause').click();
+    await page.getByRole('dialog').getByText('Copying is paused.').waitFor();
+    await button('Close').click();
+    await page.getByText('“<b>lunch”').first().waitFor();
+    const stopping = card('paused/').getByRole('list', { name: 'Gates that stop paused/ before dual' });
+    const red = stopping.locator('[data-state=red]').filter({ hasText: 'copying-runs' });
+    await red.getByText('paused: <b>lunch').waitFor();
+    await button('Resume copying').click();
+    await button('Pause copying…').waitFor();
+    await red.waitFor({ state: 'detached' });
+    expect(await page.locator('#overview').textContent()).not.toContain('lunch');
+  });
 
-  test(
-    'is read-only for an address that may not write, and says why',
-    async () => {
-      const other = await browser.newPage();
-      await other.goto(`${relay.url}/ui/migration`);
-      const note = other.getByRole('status');
-      await note.getByText('Read-only: 127.0.0.2 may not write here').waitFor();
-      await other.locator('.rule').first().waitFor();
-      const enabled = await other.locator('main button:enabled, #panic:enabled').count();
-      expect(enabled).toBe(0);
-      const refused = await other.evaluate(
-        `fetch('${base}/panic', { method: 'PUT', headers: { 'Content-Type': 'application/json' }, body: '{}' }).then((r) => r.status)`,
-      );
-      expect(refused).toBe(403);
-      await other.close();
-    },
-    testMsMax,
-  );
+  test('is read-only for an address that may not write, and says why', async () => {
+    await mirror('read-only/');
+    const other = await browser.newPage();
+    await other.goto(`${relay.url}/ui/migration`);
+    const note = other.getByRole('status');
+    await note.getByText('Read-only: 127.0.0.2 may not write here').waitFor();
+    await other.locator('.rule').first().waitFor();
+    const enabled = await other.locator('main button:enabled, #panic:enabled').count();
+    expect(enabled).toBe(0);
+    const refused = await other.evaluate(
+      `fetch('${base}/panic', { method: 'PUT', headers: { 'Content-Type': 'application/json' }, body: '{}' }).then((r) => r.status)`,
+    );
+    expect(refused).toBe(403);
+    await other.close();
+  });
 
-  test(
-    'has a strict content security policy, and orders from other pages are refused',
-    async () => {
-      const shown = await askWith(`${gateway.url}/ui/migration`, 'GET', {});
-      expect(shown.headers['content-security-policy']).toMatch(/default-src 'none'; script-src 'self'/);
-      expect(shown.headers['content-security-policy']).toMatch(/frame-ancestors 'none'/);
-      expect(shown.headers['x-content-type-options']).toBe('nosniff');
-      expect(shown.text).not.toMatch(/<script>|style=|onclick=/);
-      expect((await askWith(`${gateway.url}/ui/migration`, 'POST', {})).status).toBe(405);
-      for (const path of [
-        '/ui/../package.json',
-        '/ui/%2e%2e/package.json',
-        '/ui/tsconfig.json',
-        '/ui/nothing',
-      ]) {
-        expect((await askWith(gateway.url + path, 'GET', {})).text).not.toMatch(/grapevine|compilerOptions/);
-      }
-      const body = JSON.stringify({ reason: 'evil' });
-      const type = { 'Content-Type': 'application/json' };
-      for (const headers of [
-        { Origin: 'http://evil.example', ...type },
-        { Origin: 'http://evil.example', Host: 'evil.example', ...type },
-        { 'Sec-Fetch-Site': 'cross-site', ...type },
-        { Origin: gateway.url, 'Content-Type': 'text/plain' },
-      ]) {
-        const answer = await askWith(`${gateway.url}${base}/panic`, 'PUT', headers, body);
-        expect([answer.status, answer.text]).toEqual([403, expect.stringMatching(/^Orders /)]);
-      }
-      const foreign = await browser.newPage();
-      await foreign.goto(relay.url);
-      const outcome = await foreign.evaluate(
-        `fetch('${gateway.url}${base}/panic', { method: 'PUT', headers: { 'Content-Type': 'application/json' }, body: '{}' }).then((r) => r.status, () => 'refused')`,
-      );
-      expect(outcome).toBe('refused');
-      await foreign.close();
-      expect(await phaseOf('app/').textContent()).toBe('mirror');
-    },
-    testMsMax,
-  );
+  test('has a strict content security policy, and orders from other pages are refused', async () => {
+    await mirror('guarded/');
+    const shown = await askWith(`${gateway.url}/ui/migration`, 'GET', {});
+    expect(shown.headers['content-security-policy']).toMatch(/default-src 'none'; script-src 'self'/);
+    expect(shown.headers['content-security-policy']).toMatch(/frame-ancestors 'none'/);
+    expect(shown.headers['x-content-type-options']).toBe('nosniff');
+    expect(shown.text).not.toMatch(/<script>|style=|onclick=/);
+    expect((await askWith(`${gateway.url}/ui/migration`, 'POST', {})).status).toBe(405);
+    for (const path of [
+      '/ui/../package.json',
+      '/ui/%2e%2e/package.json',
+      '/ui/tsconfig.json',
+      '/ui/nothing',
+    ]) {
+      expect((await askWith(gateway.url + path, 'GET', {})).text).not.toMatch(/grapevine|compilerOptions/);
+    }
+    const body = JSON.stringify({ reason: 'evil' });
+    const type = { 'Content-Type': 'application/json' };
+    for (const headers of [
+      { Origin: 'http://evil.example', ...type },
+      { Origin: 'http://evil.example', Host: 'evil.example', ...type },
+      { 'Sec-Fetch-Site': 'cross-site', ...type },
+      { Origin: gateway.url, 'Content-Type': 'text/plain' },
+    ]) {
+      const answer = await askWith(`${gateway.url}${base}/panic`, 'PUT', headers, body);
+      expect([answer.status, answer.text]).toEqual([403, expect.stringMatching(/^Orders /)]);
+    }
+    const foreign = await browser.newPage();
+    await foreign.goto(relay.url);
+    const outcome = await foreign.evaluate(
+      `fetch('${gateway.url}${base}/panic', { method: 'PUT', headers: { 'Content-Type': 'application/json' }, body: '{}' }).then((r) => r.status, () => 'refused')`,
+    );
+    expect(outcome).toBe('refused');
+    await foreign.close();
+    expect(await phaseOf('guarded/').textContent()).toBe('mirror');
+  });
 
-  test(
-    'has a name for every control, shows the focus, and fits a phone',
-    async () => {
-      await page.setViewportSize({ width: 400, height: 800 });
-      await button('Panic').focus();
-      await page.keyboard.press('Shift+Tab');
-      await page.keyboard.press('Tab');
-      const outline = await page.evaluate('getComputedStyle(document.activeElement).outlineStyle');
-      expect(outline).toBe('solid');
-      expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(400);
-      const unnamed = await page.evaluate(
-        `[...document.querySelectorAll('button, input, a')].filter((e) => !(e.getAttribute('aria-label') ?? e.textContent + (e.labels?.[0]?.textContent ?? '')).trim()).map((e) => e.outerHTML)`,
-      );
-      expect(unnamed).toEqual([]);
-      const names = await page.evaluate(
-        `[...document.querySelectorAll('button:not([hidden])')].map((e) => e.getAttribute('aria-label') ?? e.textContent)`,
-      );
-      expect(new Set(names as string[]).size).toBe((names as string[]).length);
-      await page.evaluate(accessibilityChecker);
-      expect(await page.evaluate(violations)).toEqual([]);
-    },
-    testMsMax,
-  );
+  test('has a name for every control, shows the focus, and fits a phone', async () => {
+    await mirror('phone/');
+    await page.setViewportSize({ width: 400, height: 800 });
+    await button('Panic').focus();
+    await page.keyboard.press('Shift+Tab');
+    await page.keyboard.press('Tab');
+    const outline = await page.evaluate('getComputedStyle(document.activeElement).outlineStyle');
+    expect(outline).toBe('solid');
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(400);
+    const unnamed = await page.evaluate(
+      `[...document.querySelectorAll('button, input, a')].filter((e) => !(e.getAttribute('aria-label') ?? e.textContent + (e.labels?.[0]?.textContent ?? '')).trim()).map((e) => e.outerHTML)`,
+    );
+    expect(unnamed).toEqual([]);
+    const names = await page.evaluate(
+      `[...document.querySelectorAll('button:not([hidden])')].map((e) => e.getAttribute('aria-label') ?? e.textContent)`,
+    );
+    expect(new Set(names as string[]).size).toBe((names as string[]).length);
+    await page.evaluate(accessibilityChecker);
+    expect(await page.evaluate(violations)).toEqual([]);
+  });
 
-  test(
-    'shows the present report',
-    async () => {
-      const { status, text, headers } = await askWith(`${gateway.url}/ui/report`, 'GET', {});
-      expect([status, headers['x-frame-options']]).toEqual([200, 'DENY']);
-      expect(text).toMatch(/readconsistency\/1/);
-    },
-    testMsMax,
-  );
+  test('shows the present report', async () => {
+    const { status, text, headers } = await askWith(`${gateway.url}/ui/report`, 'GET', {});
+    expect([status, headers['x-frame-options']]).toEqual([200, 'DENY']);
+    expect(text).toMatch(/readconsistency\/1/);
+  });
 
-  test(
-    'sends everything to the source once “panic” is typed',
-    async () => {
-      await button('Panic').click();
-      await page.locator('#panic-reason').fill('smoke');
-      expect(await button('Everything to the source').isDisabled()).toBe(true);
-      await page.locator('#panic-word').fill('panic');
-      await button('Everything to the source').click();
-      await page.getByRole('dialog').getByText('rules are passthrough now').waitFor();
-      await button('Close').click();
-      await phaseOf('app/').getByText('passthrough').waitFor();
-    },
-    testMsMax,
-  );
+  test('sends everything to the source once “panic” is typed', async () => {
+    await mirror('panic/');
+    await button('Panic').click();
+    await page.locator('#panic-reason').fill('smoke');
+    expect(await button('Everything to the source').isDisabled()).toBe(true);
+    await page.locator('#panic-word').fill('panic');
+    await button('Everything to the source').click();
+    await page.getByRole('dialog').getByText('rules are passthrough now').waitFor();
+    await button('Close').click();
+    await phaseOf('panic/').getByText('passthrough').waitFor();
+  });
 
-  test(
-    'says when the gateway does not answer, and goes on when it does; no script failed until then',
-    async () => {
-      expect(complaints).toEqual([]);
-      await page.context().setOffline(true);
-      await page.getByText('the gateway cannot be reached').waitFor();
-      await page.context().setOffline(false);
-      await page.getByText('live', { exact: true }).waitFor();
-      expect(await pwned()).toBeUndefined();
-    },
-    testMsMax,
-  );
+  test('says when the gateway does not answer, and goes on when it does', async () => {
+    await page.context().setOffline(true);
+    await page.getByText('the gateway cannot be reached').waitFor();
+    await page.context().setOffline(false);
+    await page.getByText('live', { exact: true }).waitFor();
+    expect(complaints.splice(0).filter((text) => !text.includes('ERR_INTERNET_DISCONNECTED'))).toEqual([]);
+  });
 });
