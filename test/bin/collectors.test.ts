@@ -6,6 +6,7 @@ import packet from 'dns-packet';
 import type { AgentProcess } from '../support/agent-process.ts';
 import { startGateway } from '../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul } from '../support/real-consul.ts';
+import { until } from '../support/until.ts';
 
 /** What three collectors got from one agent: lines of `name:value|type`. */
 interface Received {
@@ -13,6 +14,8 @@ interface Received {
   statsite: string;
   dogstatsd: string;
 }
+
+const collectors = ['statsd', 'statsite', 'dogstatsd'] as const;
 
 const closers: (() => void)[] = [];
 afterAll(() => {
@@ -33,8 +36,11 @@ async function tcpCollector(onText: (text: string) => void): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-/** Runs an agent for a few seconds, with requests of every kind that Consul measures. */
-async function collect(start: typeof startGateway): Promise<Received> {
+/** Sends an agent requests of every kind that Consul measures, and runs it until each collector has what is `awaited`. */
+async function collect(
+  start: typeof startGateway,
+  awaited: (lines: string, kind: keyof Received) => boolean,
+): Promise<Received> {
   const received: Received = { statsd: '', statsite: '', dogstatsd: '' };
   const ports = {
     statsd: await udpCollector((text) => (received.statsd += text)),
@@ -54,7 +60,10 @@ async function collect(start: typeof startGateway): Promise<Received> {
   });
   try {
     await use(agent);
-    await new Promise((resolve) => setTimeout(resolve, 2500));
+    // The tests say what is missing.
+    await until(() => collectors.every((kind) => awaited(received[kind], kind)), 30_000).catch(
+      () => undefined,
+    );
   } finally {
     await agent.stop();
   }
@@ -115,17 +124,19 @@ describeRealConsul('collectors of metrics', () => {
   let gateway: Received;
 
   beforeAll(async () => {
-    [consul, gateway] = await Promise.all([collect(startRealConsul), collect(startGateway)]);
-  }, 60_000);
+    // The metric of the last request, and after it a gauge that comes every second.
+    consul = await collect(startRealConsul, (lines) => /dns\.ptr_query.*runtime\.alloc_bytes/s.test(lines));
+    gateway = await collect(startGateway, (lines, kind) => {
+      const here = new Set(shared(lines));
+      return shared(consul[kind]).every((each) => here.has(each));
+    });
+  });
 
-  test.each(['statsd', 'statsite', 'dogstatsd'] as const)(
-    '%s gets the names and types of a real Consul',
-    (kind) => {
-      expect(shared(consul[kind]).length).toBeGreaterThan(20);
-      const here = shared(gateway[kind]);
-      expect(shared(consul[kind]).filter((each) => !here.includes(each))).toEqual([]);
-    },
-  );
+  test.each(collectors)('%s gets the names and types of a real Consul', (kind) => {
+    expect(shared(consul[kind]).length).toBeGreaterThan(20);
+    const here = shared(gateway[kind]);
+    expect(shared(consul[kind]).filter((each) => !here.includes(each))).toEqual([]);
+  });
 
   test('newer versions of Consul name requests after their endpoint', () => {
     expect([...kinds(gateway.statsd)]).toContain('con.sul.api.http.GET.v1_kv_|ms');

@@ -1,18 +1,17 @@
 import { expect, test } from '@jest/globals';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { takePortBlock } from '../support/port-block.ts';
+import { until } from '../support/until.ts';
 import { spawnGateway, untilServing } from './spawned.ts';
 
 /** Steps the wall clock of the process that loads it by what a file says, in milliseconds. */
 const steppedClock = (file: string): string => `
   const { readFileSync } = require('node:fs');
   const now = Date.now;
-  let step = 0;
-  setInterval(() => { step = Number(readFileSync(${JSON.stringify(file)}, 'utf8')); }, 20).unref();
-  Date.now = () => now() + step;
+  Date.now = () => now() + Number(readFileSync(${JSON.stringify(file)}, 'utf8'));
 `;
 
 const hourMs = 3_600_000;
@@ -21,7 +20,11 @@ test('a wall clock that steps by an hour neither holds a lock back nor ends a se
   const ports = await takePortBlock();
   const place = mkdtempSync(join(tmpdir(), 'grapevine-test-clock-'));
   const step = join(place, 'step');
-  writeFileSync(step, '0');
+  const setStep = (ms: number): void => {
+    writeFileSync(`${step}.new`, String(ms));
+    renameSync(`${step}.new`, step);
+  };
+  setStep(0);
   writeFileSync(join(place, 'clock.cjs'), steppedClock(step));
   const wrapper = ['env', `NODE_OPTIONS=--require ${join(place, 'clock.cjs')}`];
   const gateway = spawnGateway({ dataDir: join(place, 'data'), ports, wrapper });
@@ -34,18 +37,16 @@ test('a wall clock that steps by an hour neither holds a lock back nor ends a se
   try {
     await untilServing(gateway);
     const first = await session({ LockDelay: '2s' });
-    const second = await session({ TTL: '10s' });
+    const second = await session({ TTL: '10m' });
     expect(await put(`kv/lock?acquire=${first}`)).toBe(true);
+    const destroyedMs = performance.now();
     await put(`session/destroy/${first}`);
-    writeFileSync(step, String(-hourMs));
-    await delay(100);
-    expect(await put(`kv/lock?acquire=${second}`)).toBe(false);
-    await delay(2500);
-    expect(await put(`kv/lock?acquire=${second}`)).toBe(true);
-    writeFileSync(step, String(hourMs));
-    await delay(100);
+    setStep(-hourMs);
+    await until(async () => (await put(`kv/lock?acquire=${second}`)) === true);
+    expect(performance.now() - destroyedMs).toBeGreaterThan(1900);
+    setStep(hourMs);
     // A commit makes the gateway look at the ends of its sessions.
-    await session({ TTL: '10s' });
+    await session({ TTL: '10m' });
     await delay(1000);
     expect(await (await fetch(`${gateway.url}/v1/session/info/${second}`)).json()).toHaveLength(1);
   } finally {

@@ -7,6 +7,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import type { AgentProcess } from '../../support/agent-process.ts';
 import { startGateway } from '../../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul } from '../../support/real-consul.ts';
+import { until } from '../../support/until.ts';
 
 let dir: string;
 beforeEach(() => {
@@ -26,6 +27,19 @@ const watches: Readonly<Record<string, object>> = {
   agent_service: { type: 'agent_service', service_id: 'web' },
 };
 
+/** What each handler is told once it has seen the last change. */
+const lastChange: Readonly<Record<string, string>> = {
+  key: 'eA==',
+  keyprefix: 'eA==',
+  services: '"y"',
+  nodes: '"lan"',
+  service: '"y"',
+  checks: '"y"',
+  state: '[]',
+  event: 'deploy',
+  agent_service: '"y"',
+};
+
 /** Changes what every watch looks at, one thing after the other, and collects what the handlers were told last. */
 async function told(start: typeof startGateway, name: string): Promise<Readonly<Record<string, unknown>>> {
   const file = (watch: string): string => join(dir, `${name}-${watch}`);
@@ -41,15 +55,9 @@ async function told(start: typeof startGateway, name: string): Promise<Readonly<
     await change(agent);
     const last = (watch: string): unknown =>
       existsSync(file(watch)) ? JSON.parse(readFileSync(file(watch), 'utf8')) : undefined;
-    const expected = ['eA==', 'deploy', '"y"'];
-    const isDone = (): boolean => {
-      const all = JSON.stringify(Object.keys(watches).map(last));
-      return (
-        expected.every((text) => all.includes(text)) && JSON.stringify([last('service')]).includes('"y"')
-      );
-    };
-    while (!isDone()) await new Promise((resolve) => setTimeout(resolve, 50));
-    await new Promise((resolve) => setTimeout(resolve, 500));
+    await until(() =>
+      Object.entries(lastChange).every(([watch, text]) => JSON.stringify(last(watch) ?? '').includes(text)),
+    );
     return Object.fromEntries(Object.keys(watches).map((watch) => [watch, last(watch)]));
   } finally {
     await agent.stop();

@@ -8,6 +8,7 @@ import { needsOperator } from '../../../compat/routes/rights.ts';
 import type { Route } from '../../../compat/routes/route.ts';
 import { routeTable } from '../../../compat/routes/table.ts';
 import { failure } from '../../../compat/wire/http.ts';
+import { until } from '../../support/until.ts';
 import { HttpFixture, type Response } from './http-fixture.ts';
 
 /** What each token may do. A test changes it as an operator does at the source. */
@@ -132,6 +133,7 @@ test('the recovery token may order a pause and a panic, and nothing else', async
 test('an answer without an end ends with the right to it', async () => {
   jest.useFakeTimers({ doNotFake: notFaked });
   try {
+    let hasBegun = false;
     const endless: Route = {
       path: '/v1/endless',
       common: 'none',
@@ -143,6 +145,7 @@ test('an answer without an end ends with the right to it', async () => {
           contentType: 'text/plain',
           start: (sink) => {
             sink('begun');
+            hasBegun = true;
             return () => undefined;
           },
         }),
@@ -152,7 +155,7 @@ test('an answer without an end ends with the right to it', async () => {
     tokens.set('client', withRules('operator = "read"'));
     const answer = get('/v1/endless', 'client');
     const isOver = answer.then(() => true);
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    await until(() => hasBegun);
     jest.advanceTimersByTime(20_000);
     expect(await Promise.race([isOver, new Promise((resolve) => setTimeout(resolve, 50, false))])).toBe(
       false,

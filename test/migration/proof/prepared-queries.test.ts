@@ -5,6 +5,7 @@ import { ask } from '../../compat/dns/dns-client.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { type FleetGateway, FleetProcess } from '../../support/fleet-process.ts';
 import { describeRealConsul, type RealConsul, startRealConsul } from '../../support/real-consul.ts';
+import { until } from '../../support/until.ts';
 
 const testMsMax = 180_000;
 const short = { override: true, reason: 'a test is short' };
@@ -55,6 +56,11 @@ class QueryClients {
     const spread = `p50 ${at(0.5)} ms, p99 ${at(0.99)} ms, longest ${at(1)} ms`;
     console.log(`${what}: ${times.length} answers by DNS, ${spread}`);
     return new Set(answers.map(({ address }) => address));
+  }
+
+  /** Resolves when a client has got this address since the last report. */
+  untilAnswered(address: string): Promise<void> {
+    return until(() => this.#answers.some((answer) => answer.address === address));
   }
 
   async stop(): Promise<void> {
@@ -198,11 +204,11 @@ describeRealConsul('the prepared queries of a Consul that is moved', () => {
       clients.report('during its cutover');
       const [, next] = consuls as [RealConsul, RealConsul];
       process.kill(next.pid, 'SIGSTOP');
-      await delay(3000);
+      await Promise.all([delay(3000), clients.untilAnswered('10.0.0.3')]);
       expect(clients.report('the next datacenter is silent')).toContain('10.0.0.3');
       process.kill(next.pid, 'SIGCONT');
       await next.kill();
-      await delay(2000);
+      await Promise.all([delay(2000), clients.untilAnswered('10.0.0.3')]);
       await judge();
       expect(clients.report('the next datacenter is killed')).toContain('10.0.0.3');
       await step('local-reads');

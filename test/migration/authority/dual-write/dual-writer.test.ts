@@ -3,6 +3,7 @@ import { leaseMs } from '../../../../migration/authority/dual-write/leased-write
 import { Kind } from '../../../../src/state/kinds.ts';
 import { decodeKv, encodeValue } from '../../../../src/state/values.ts';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
+import { until } from '../../../support/until.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
 import { FakeSource } from '../fake-source.ts';
 
@@ -39,10 +40,6 @@ const putStored = async (key: string, body: string): ReturnType<typeof put> => {
 };
 const put = (key: string, body: string): ReturnType<typeof migrating.http.request> =>
   migrating.http.request(`/v1/kv/${key}`, { method: 'PUT', body });
-/** Local registers touch no topic: there is no event to wait for. */
-const until = async (holds: () => boolean): Promise<void> => {
-  while (!holds()) await new Promise((resolve) => setTimeout(resolve, 2));
-};
 const count = (name: string): number => migrating.gateway.counts.get(name) ?? 0;
 
 /** Holds back what this gateway is to store, until the answer is called. */
@@ -91,15 +88,15 @@ test('an acknowledged write that is not stored here yet is read at the source af
 });
 
 test('in dual an intent goes to disk if the source takes long', async () => {
-  let go: () => void = () => {};
+  let go: (() => void) | undefined;
   source.bend = ({ body }, res) => {
     if (!body.includes('"app/a"')) return undefined;
     go = () => res.writeHead(500).end('too late');
     return 'handled';
   };
   const write = put('app/a', 'one');
-  await until(() => open().includes('k/app/a'));
-  go();
+  await until(() => go !== undefined && open().includes('k/app/a'));
+  go?.();
   expect((await write).text).toBe('too late');
   await until(() => open().length === 0);
 });
@@ -329,9 +326,15 @@ test('a held write is routed by the new phase when the hold is over', async () =
     release = resolve;
   });
   let isHeld = true;
-  migrating.holds = { held: () => (isHeld ? held : undefined) };
+  let hasArrived = false;
+  migrating.holds = {
+    held: () => {
+      hasArrived = true;
+      return isHeld ? held : undefined;
+    },
+  };
   const write = put('app/a', 'mine now');
-  await new Promise((resolve) => setTimeout(resolve, 20));
+  await until(() => hasArrived);
   expect(source.seen.length).toBe(0);
   isHeld = false;
   phases.set(ruleOf('kv', 'app/', 'cutover', { step: 2 }));

@@ -15,11 +15,15 @@ let storeAll: () => Promise<void>;
 beforeEach(async () => {
   source = await new FakeSource().open();
   migrating = await new MigratingGateway(source.address, new FakePhases(ruleOf('kv', 'app/', 'dual'))).open();
-  const { sleep } = systemClock;
-  jest
-    .spyOn(systemClock, 'sleep')
-    .mockImplementation((ms, signal) => (ms === 50 ? new Promise(() => {}) : sleep(ms, signal)));
-  const next = jest.spyOn(SharedCommits.prototype, 'next');
+  // oxlint-disable-next-line typescript/unbound-method -- it is called on its object below
+  const { next: original } = SharedCommits.prototype;
+  const next = jest.spyOn(SharedCommits.prototype, 'next').mockImplementation(function (this: SharedCommits) {
+    // Only the timer that this call starts never fires, however long it is.
+    const sleep = jest.spyOn(systemClock, 'sleep').mockReturnValue(new Promise(() => {}));
+    const stored = original.call(this);
+    sleep.mockRestore();
+    return stored;
+  });
   storeAll = () => {
     (next.mock.contexts[0] as SharedCommits).now();
     return migrating.settled();

@@ -20,6 +20,7 @@ import { describeRealConsul, type RealConsul, startRealConsul } from '../../../s
 import { apiRequest } from '../../../support/state.ts';
 import { untilSettled } from '../../../support/until-settled.ts';
 import type { ObservedRead } from '../../../../migration/ports/parts.ts';
+import { until } from '../../../support/until.ts';
 import { MigratingGateway } from '../../authority/migrating-gateway.ts';
 import { putCatalog } from '../../copy-back/catalog/put-catalog.ts';
 import { facts } from '../report/synthetic.ts';
@@ -140,9 +141,7 @@ describeRealConsul('shadow reads beside a real Consul', () => {
   const counted = (): CellSum => sumCells(shadow.ownEvidence().cells);
   const settled = async (): Promise<CellSum> => {
     await shadow.idle();
-    for (let turn = 0; turn < 400 && counted().counts.open > 0; turn += 1) {
-      await new Promise((resolve) => setTimeout(resolve, 10));
-    }
+    await until(() => counted().counts.open === 0);
     return counted();
   };
   const shownDifferences = (): unknown =>

@@ -168,7 +168,7 @@ test('with more watches than connections, the watches take turns, and no change 
   // The gateway learns the source's highest index.
   await get('/v1/kv/?keys');
   const seen = new Map<string, number>();
-  const rounds = 1;
+  const rounds = 3;
   let most = 0;
   source.bend = () => {
     most = Math.max(most, source.connections);
@@ -192,7 +192,7 @@ test('with more watches than connections, the watches take turns, and no change 
   await all;
   expect(most).toBeLessThanOrEqual(8);
   expect(migrating.gateway.counts.get('proxy.watch_turns')).toBeGreaterThan(0);
-}, 30_000);
+});
 
 test('a list that is merged of both sides shares the request at the source', async () => {
   await open();
