@@ -1,4 +1,5 @@
 import { accessSync, closeSync, constants, existsSync, fdatasyncSync, openSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import Database from 'better-sqlite3';
 
@@ -111,6 +112,8 @@ export function openDatabase(options: SqliteOptions): OpenDatabase {
       lock = new Database(`${file}-lock`, { timeout: 0 });
       lock.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE');
       flushLog(file);
+      // Savepoints spill into temporary files, and no other directory may be writable. This counts for the whole process.
+      db.pragma(`temp_store_directory = '${dirname(resolve(file)).replaceAll("'", "''")}'`);
     }
     db.pragma('journal_mode = WAL');
     db.pragma(options.isArchive === true ? 'synchronous = OFF' : 'synchronous = FULL');
