@@ -10,6 +10,7 @@ import type { Log } from '../../src/io/host/logging.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
+import { logDefect } from './log-defect.ts';
 
 export interface DnsParts {
   readonly config: AgentConfig;
@@ -57,7 +58,7 @@ export async function openDns(parts: DnsParts): Promise<DnsServer | undefined> {
     nowMs: Date.now,
     monoMs: () => performance.now(),
     ...(metrics.isPushed ? { onAnswered: sampleQuestion(metrics, config.nodeName) } : {}),
-    onDefect: (error) => log.error({ err: error }, 'defect in DNS'),
+    onDefect: (error) => logDefect(log, 'in DNS', error),
   });
   const addresses = config.dnsListeners.map((listener) =>
     'host' in listener ? listener.host : listener.path,

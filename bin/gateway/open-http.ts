@@ -21,7 +21,7 @@ import type { LoopHolds } from '../../src/runtime/loop-holds.ts';
 import type { Replica } from '../../src/node/replica.ts';
 import { openUi } from './open-ui.ts';
 import { otherDatacenter } from '../../compat/fleet/other-datacenter.ts';
-import { sourceStack } from './source-stack.ts';
+import { logDefect } from './log-defect.ts';
 
 export interface HttpParts {
   readonly config: AgentConfig;
@@ -43,7 +43,7 @@ export function openHttp(parts: HttpParts): HttpServer {
   const requests = logging.log.child({ name: 'agent.http' });
   const mayWrite = writeAccess(config.http.allowWriteHttpFrom);
   const onDefect = (error: unknown, path: string): void =>
-    log.error({ err: error, path: shownUrl(path), stack: sourceStack(error) }, 'defect in a route');
+    logDefect(log, 'in a route', error, { path: shownUrl(path) });
   const router = new Router(routeTable);
   let hasPeers = fleet.members('lan').length > 1;
   fleet.onMembersChanged(() => (hasPeers = fleet.members('lan').length > 1));
