@@ -27,8 +27,8 @@ RUN timeout --preserve-status 5 grapevine agent -dev > /dev/null
 VOLUME /var/lib/grapevine
 # HTTP, DNS, gossip inside the datacenter and between datacenters
 EXPOSE 8500 8600/tcp 8600/udp 8301/tcp 8301/udp 8302/tcp 8302/udp
-HEALTHCHECK --interval=10s --timeout=3s \
-  CMD ["node", "-e", "require('http').get('http://127.0.0.1:8500/v1/status/leader', (r) => process.exit(r.statusCode === 200 ? 0 : 1)).on('error', () => process.exit(1))"]
+HEALTHCHECK --interval=10s --timeout=3s --start-period=60s \
+  CMD ["node", "-e", "require('http').get('http://127.0.0.1:8500/v1/grapevine/ready', (r) => process.exit(r.statusCode === 200 ? 0 : 1)).on('error', () => process.exit(1))"]
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["grapevine"]
 CMD ["agent", "-server", "-bootstrap", "-data-dir=/var/lib/grapevine", "-client=0.0.0.0"]

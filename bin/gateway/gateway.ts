@@ -44,7 +44,7 @@ import { askDatacenter } from '../../compat/fleet/other-datacenter.ts';
 import { openPreparedQueries } from './prepared-queries.ts';
 import { openFleet, type Fleet } from './open-fleet.ts';
 import { migrationSettings, openMigration } from './open-migration.ts';
-import { sourceStack } from './source-stack.ts';
+import { logDefect } from './log-defect.ts';
 import { SessionRenewals } from '../../compat/fleet/session-renewals.ts';
 
 export interface GatewayOptions {
@@ -90,8 +90,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   const settingsOfMigration = migrationSettings(config);
   const { store, replica, nodeId, databaseProblem } = openState(config);
   const gateway = gatewayFacts(() => config, nodeId, options.version);
-  const defect = (error: unknown): void =>
-    log.error({ err: error, stack: sourceStack(error) }, 'defect after a commit');
+  const defect = (error: unknown): void => logDefect(log, 'after a commit', error);
   const holds = new LoopHolds({
     nowMs: monoMs,
     longMs: longHoldMs,
@@ -270,8 +269,11 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     monoMs,
     newId: randomUUID,
     freshness: (scope) => fleet.port.freshness(scope),
+    isComplete: () => fleet.port.isComplete,
+    untilComplete: () => fleet.port.untilComplete(config.rpcHoldMs),
     keyChanges,
     sessions: {
+      search: sessionRenewals,
       renew: (id) => {
         renewals.add();
         return sessionRenewals.renew(id);
@@ -353,7 +355,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   }
   fleet.serve({
     onEvent: (event) => events.receive(event),
-    renewSession: (id) => sessionRenewals.renewOwn(id),
+    renewSession: (id) => sessionRenewals.renewForPeer(id),
     http: async (body) =>
       (await import('../../compat/http/datacenter-forwarding.ts')).serveForwarded(body, http.serveForwarded),
     sealingKey: acl.sealingKey,

@@ -163,7 +163,7 @@ export function openAcl(parts: AclParts): Acl {
     ...resetFile(config),
   };
   const run = async (): Promise<void> => {
-    await untilComplete(store, catchUp, stopped.signal);
+    await untilComplete(store, catchUp, untilFounded(parts), stopped.signal);
     await staleLimit?.renew();
     own.becameComplete();
     // As in Consul, only servers take this setting.
@@ -237,11 +237,30 @@ function countsHere({ store, config }: AclParts): boolean {
   return phaseRules(store).length === 0 || migrationSource(store)?.acl === 'off';
 }
 
+/** Resolves if this gateway founds the datacenter after its start: no ACL can be missing then, whoever else answers. */
+function untilFounded({ fleet, loop, gateway }: AclParts): Promise<undefined> {
+  return new Promise((resolve) => {
+    if (fleet.isComplete) return;
+    const stop = loop.onCommit(() => {
+      if (!fleet.isComplete) return;
+      stop();
+      const [root, ...others] = fleet.zones();
+      if (root?.ownerId === gateway.nodeId && root.cause === 'founded' && others.length === 0)
+        resolve(undefined);
+    });
+  });
+}
+
 /** Resolves once this replica has all ACLs that there were. */
-async function untilComplete(store: Store, catchUp: CatchUp, stopped: AbortSignal): Promise<void> {
+async function untilComplete(
+  store: Store,
+  catchUp: CatchUp,
+  founded: Promise<undefined>,
+  stopped: AbortSignal,
+): Promise<void> {
   const hadAll = store.getMeta(completeName) !== undefined;
   const startedMs = performance.now();
-  while ((await catchUp.round()) !== undefined) {
+  while ((await Promise.race([founded, catchUp.round()])) !== undefined) {
     if (hadAll && performance.now() - startedMs > aloneMsMax) return;
     await sleep(retryMs);
     stopped.throwIfAborted();

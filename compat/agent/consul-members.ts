@@ -108,7 +108,7 @@ async function forceLeave(
 
 function leader(fleet: FleetPort): string {
   const root = fleet.zones().find(({ prefix }) => prefix === '');
-  if (root === undefined || !root.reachable || !root.ready) return '';
+  if (!fleet.isComplete || root === undefined || !root.reachable || !root.ready) return '';
   const owner = fleet.members('lan').find(({ facts }) => facts.id === root.ownerId);
   return owner === undefined ? '' : serverAddressOf(owner);
 }

@@ -1,6 +1,7 @@
 import type { Scheduler } from '../../src/kernel/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { Caller } from '../acl/access-control.ts';
+import type { Freshness } from '../fleet/fleet-port.ts';
 import type { DnsConfig } from '../config/agent-config.ts';
 import { dnsCatalog, visibleCatalog } from './dns-catalog.ts';
 import type { DnsCounters } from './counters.ts';
@@ -21,7 +22,7 @@ export interface QueryHandlerOptions {
   readonly view: ReadView;
   readonly scheduler: Scheduler;
   /** How up to date this replica is. */
-  readonly freshness: () => { readonly knownLeader: boolean; readonly lastContactMs: number };
+  readonly freshness: () => Freshness;
   /** From 0 up to 1, exclusive. */
   readonly random: () => number;
   /** The wall clock, for serials of zones, and the monotonic one, for durations. */
@@ -232,7 +233,8 @@ export class QueryHandler {
 
   /** Whether this replica may answer: the owners can be reached, or its state is recent enough. */
   #mayAnswer(): boolean {
-    const { knownLeader, lastContactMs } = this.#options.freshness();
+    const { knownLeader, lastContactMs, incomplete } = this.#options.freshness();
+    if (incomplete === true) return false;
     return knownLeader || (this.#config.allowStale && lastContactMs <= this.#config.staleMsMax);
   }
 

@@ -210,6 +210,7 @@ const kindNames: Readonly<Partial<Record<number, string>>> = {
   [Kind.rehearsal]: 'rehearsal',
   [Kind.registrationToken]: 'registration token',
   [Kind.sealingKey]: 'sealing key',
+  [Kind.lockIntent]: 'lock intent',
 };
 
 /** The name of a kind, or its number if only a newer version knows it. */

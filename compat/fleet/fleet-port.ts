@@ -91,6 +91,8 @@ export interface Freshness {
   readonly lastContactMs: number;
   /** Set if another gateway owns a part of the scope, so that newer writes may exist there. */
   readonly remote?: true;
+  /** Set until this gateway has had all data once. Nothing may be answered from its replica. */
+  readonly incomplete?: true;
 }
 
 /** A zone whose owner did not confirm that this replica is up to date. `owner`: its node name, or id if unknown. */
@@ -213,6 +215,10 @@ export interface FleetCounters {
 export interface FleetPort {
   /** 16 hex digits; '' while this gateway belongs to no cluster. */
   readonly clusterId: string;
+  /** Whether this gateway has ever had all the data of its datacenter. */
+  readonly isComplete: boolean;
+  /** What this gateway waits for since its start, as a text for people; '' once it works normally. */
+  readonly waiting: string;
   /** This gateway, which `members` also contains. */
   self(pool: Pool): MemberView;
   /** All members that were not removed, in no order. */

@@ -1,6 +1,8 @@
 import { contiguousHead, countSeqs, headOf, missingRanges } from '../../src/crdt/seq-ranges.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import type { Instant } from '../../src/kernel/instant.ts';
+import { incompleteText } from '../../src/node/completeness.ts';
+import { startingText } from '../../src/node/startup-check.ts';
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import type { Replica } from '../../src/node/replica.ts';
 import { Kind } from '../../src/state/kinds.ts';
@@ -30,7 +32,7 @@ export function zoneViews(machine: GatewayMachine): readonly ZoneView[] {
       reason: zone.reason ?? '',
       reachable,
       ready,
-      problem: zoneProblem(owner, reachable, ready),
+      problem: (isOwn && waitingText(machine)) || zoneProblem(owner, reachable, ready),
     };
   });
 }
@@ -148,6 +150,12 @@ export function nodeNameOf(machine: GatewayMachine, nodeId: string): string {
 function writerName(machine: GatewayMachine, origin: OriginId): string {
   const log = machine.replica.originLog(origin);
   return log === undefined ? origin : nodeNameOf(machine, log.nodeId);
+}
+
+/** See `FleetPort.waiting`. */
+export function waitingText({ isComplete, isStarting }: GatewayMachine): string {
+  if (!isComplete) return incompleteText;
+  return isStarting ? startingText : '';
 }
 
 function zoneProblem(owner: Member | undefined, reachable: boolean, ready: boolean): string {

@@ -37,11 +37,12 @@ import {
   nodeNameOf,
   originViews,
   quarantineViews,
+  waitingText,
   writerView,
   zoneViews,
 } from './fleet-views.ts';
 import { isOfEveryGateway, zonesInScope } from './zones-in-scope.ts';
-import { ZoneFreshness } from './zone-freshness.ts';
+import { neverProvedMs, ZoneFreshness } from './zone-freshness.ts';
 
 export interface GossipFleetOptions {
   readonly machine: GatewayMachine;
@@ -66,6 +67,7 @@ const keyringMsMax = 5000;
 /** Time limit for the delivery of a user event. */
 const eventMsMax = 5000;
 const confirmed: Confirmation = { kind: 'confirmed' };
+const unproved: Freshness = { knownLeader: false, lastContactMs: neverProvedMs, remote: true };
 
 /** The fleet as this gateway knows it by gossip. */
 export class GossipFleet implements FleetPort {
@@ -76,6 +78,8 @@ export class GossipFleet implements FleetPort {
   readonly #startedMs: number;
   #live: readonly string[] | undefined;
   #leaving = false;
+  #isComplete = false;
+  readonly #awaitingData = new Set<() => void>();
   readonly zone: ZonePort;
   readonly keyring: FleetPort['keyring'];
 
@@ -111,6 +115,31 @@ export class GossipFleet implements FleetPort {
     return this.#options.machine.cluster;
   }
 
+  get isComplete(): boolean {
+    const { machine, loop } = this.#options;
+    // The last rows may be in a commit that readers do not see yet.
+    this.#isComplete ||= machine.isComplete && !loop.isFlushing;
+    return this.#isComplete;
+  }
+
+  /** Resolves when this gateway is complete, or after `msMax`. Undefined while there is no gateway to fetch from. */
+  untilComplete(msMax: number): Promise<void> | undefined {
+    if (this.isComplete || this.#liveIds().length < 2) return undefined;
+    return new Promise((resolve) => {
+      const end = (): void => {
+        clearTimeout(timer);
+        this.#awaitingData.delete(end);
+        resolve();
+      };
+      const timer = setTimeout(end, msMax).unref();
+      this.#awaitingData.add(end);
+    });
+  }
+
+  get waiting(): string {
+    return waitingText(this.#options.machine);
+  }
+
   /** Call this when the machine reports a change of a member. */
   membersChanged(nodeId: string): void {
     this.#since.set(nodeId, wallMs(this.#options));
@@ -120,6 +149,7 @@ export class GossipFleet implements FleetPort {
 
   /** Call this after each commit, when it is on disk. */
   committed(): void {
+    if (this.isComplete) for (const end of this.#awaitingData) end();
     this.#freshness.keepProofs();
   }
 
@@ -157,7 +187,9 @@ export class GossipFleet implements FleetPort {
   }
 
   freshness(scope: ReadScope): Freshness {
-    return this.#freshness.of(scope);
+    if (!this.isComplete) return { ...unproved, incomplete: true };
+    // A restored backup may lack even this gateway's own writes.
+    return this.#options.machine.isStarting ? unproved : this.#freshness.of(scope);
   }
 
   confirm(scope: ReadScope): Promise<Confirmation> {
@@ -172,8 +204,8 @@ export class GossipFleet implements FleetPort {
 
   /** Whether this gateway alone decides all of the scope now, so that no other has to confirm. */
   #decides(scope: ReadScope): boolean {
-    const { replica, nodeId } = this.#options.machine;
-    if (isOfEveryGateway(scope) && this.#liveIds().length > 1) return false;
+    const { replica, nodeId, isStarting } = this.#options.machine;
+    if (isStarting || (isOfEveryGateway(scope) && this.#liveIds().length > 1)) return false;
     const zones = zonesInScope(replica.zones, scope);
     return zones.length > 0 && zones.every((zone) => zone.ownerId === nodeId && replica.zoneReady(zone));
   }

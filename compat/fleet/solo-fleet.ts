@@ -47,6 +47,8 @@ export function soloFleet(options: SoloFleetOptions): FleetPort {
     }));
   return {
     clusterId: '',
+    isComplete: true,
+    waiting: '',
     self,
     members: (pool) => [self(pool)],
     onMembersChanged: () => () => undefined,

@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { unrestricted, type Caller } from '../acl/access-control.ts';
 import { answerHere } from '../routes/answer-here.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../routes/datacenter.ts';
+import { untilComplete } from '../routes/readiness.ts';
 import { callerOf, renewed, withCaller } from '../routes/rights.ts';
 import type { Route } from '../routes/route.ts';
 import { failure, type ApiRequest, type Method, type Read, type Reply } from '../wire/http.ts';
@@ -123,7 +124,8 @@ export class Dispatcher {
     }
     const answer = (body: Uint8Array): void => {
       const token = tokenOf(req, query) || this.#options.access.defaultToken;
-      this.#with(exchange, this.#callerOf(token), (caller) => {
+      const held = untilComplete(method, path, context);
+      this.#with(exchange, held?.then(() => this.#callerOf(token)) ?? this.#callerOf(token), (caller) => {
         const request = new IncomingRequest(
           ...([req, method as Method, path, rest, query, body, token, caller] as const),
           this.#callerOf,

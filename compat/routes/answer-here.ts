@@ -1,5 +1,6 @@
 import { failure, type ApiRequest, type RouteResult } from '../wire/http.ts';
 import type { RouteContext } from './context.ts';
+import { incompleteRefusal } from './readiness.ts';
 import { refusalOf } from './rights.ts';
 import type { Route } from './route.ts';
 
@@ -17,5 +18,10 @@ export function answerHere({ request, route, context }: Asked): RouteResult {
   if (route.takesRecoveryToken === true && request.caller.mayRecover === true)
     return handler(request, context);
   const refusal = route.ignoresToken === true ? undefined : refusalOf(request.caller);
-  return refusal ?? route.guard?.(request, context) ?? handler(request, context);
+  return (
+    refusal ??
+    route.guard?.(request, context) ??
+    incompleteRefusal(request, context) ??
+    handler(request, context)
+  );
 }

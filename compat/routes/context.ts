@@ -60,6 +60,10 @@ export interface RouteContext {
   /** For answers whose body also tells the freshness. The dispatcher sets the headers. */
   readonly freshness?: (scope: ReadScope) => Freshness;
   readonly scheduler: Scheduler;
+  /** Whether this gateway has ever had all the data of its datacenter. Left out: it has. */
+  readonly isComplete?: () => boolean;
+  /** Resolves when it has, or after a time limit. Undefined while there is no gateway to fetch from. */
+  readonly untilComplete?: () => Promise<void> | undefined;
   readonly keyChanges: KeyChanges;
   readonly sessions: SessionRenewals;
   readonly preparedQueries: Pick<PreparedQueries, 'execute'>;

@@ -34,6 +34,7 @@ import { snapshotRoutes } from './operator/snapshot.ts';
 import { statusRoutes } from './operator/status.ts';
 import { txnRoutes } from './txn/txn.ts';
 import { zoneRoutes } from './grapevine/zones.ts';
+import { readinessRoutes } from './readiness.ts';
 import type { Route } from './route.ts';
 
 /** Every endpoint, once: the router serves it, and docs/compatibility.md is generated from it. */
@@ -61,6 +62,7 @@ export const routeTable: readonly Route[] = [
   ...coordinateRoutes,
   ...eventRoutes,
   ...fleetStatusRoutes,
+  ...readinessRoutes,
   ...healthRoutes,
   ...keyringRoutes,
   ...migrationRoutes,

@@ -119,7 +119,7 @@ spec:
             - { name: gossip, containerPort: 8301, protocol: TCP }
             - { name: gossip-udp, containerPort: 8301, protocol: UDP }
           readinessProbe:
-            httpGet: { path: /v1/status/leader, port: http }
+            httpGet: { path: /v1/grapevine/ready, port: http }
             periodSeconds: 5
           livenessProbe:
             httpGet: { path: /v1/status/leader, port: http }

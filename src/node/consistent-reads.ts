@@ -61,10 +61,14 @@ interface Asked {
   readonly round: Round;
   readonly owner: string;
   readonly zones: readonly string[];
+  /** When the question is repeated. */
+  againMs: number;
 }
 
 /** How many questions may wait for answers. Further reads are refused. */
 const askedMax = 50_000;
+/** A question can be lost with its connection, or dropped by a gateway that is just joining the cluster. */
+const askAgainMs = 1000;
 /** Delay between two attempts while a zone changes hands: at first, and at most. */
 const backoff = { firstMs: 10, ceilingMs: 200 };
 
@@ -97,7 +101,7 @@ export class ConsistentReads {
 
   get nextTickMs(): number {
     let next = Infinity;
-    for (const { round } of this.#asked.values()) next = Math.min(next, round.read.dueMs);
+    for (const { round, againMs } of this.#asked.values()) next = Math.min(next, round.read.dueMs, againMs);
     for (const { read } of this.#awaitingGrants) next = Math.min(next, read.dueMs);
     for (const { atMs } of this.#retries) next = Math.min(next, atMs);
     return next;
@@ -113,7 +117,7 @@ export class ConsistentReads {
   receive(from: Endpoint, message: Confirm | ConfirmReply, now: Instant): void {
     this.#nowMs = now.monoMs;
     if (message.kind === 'confirm') this.#answer(from, message);
-    else this.#receiveReply(message);
+    else this.#receiveReply(from, message, now);
   }
 
   /** Continues rounds whose grants have come. To be called after each batch. */
@@ -127,8 +131,12 @@ export class ConsistentReads {
 
   tick(now: Instant): void {
     this.check(now);
-    for (const [id, { round, owner, zones }] of this.#asked) {
-      if (now.monoMs < round.read.dueMs) continue;
+    for (const [id, asked] of this.#asked) {
+      const { round, owner, zones } = asked;
+      if (now.monoMs < round.read.dueMs) {
+        if (now.monoMs >= asked.againMs) this.#askAgain(id, asked);
+        continue;
+      }
       this.#asked.delete(id);
       this.#fail(round.read, this.#unconfirmed(zones[0] ?? '', owner, 'it did not answer in time'));
     }
@@ -163,7 +171,7 @@ export class ConsistentReads {
     round.open = byOwner.size;
     if (round.open === 0) return this.#finishRound(round);
     for (const [owner, prefixes] of byOwner) {
-      if (!read.isDone) this.#askOwner({ round, owner, zones: prefixes });
+      if (!read.isDone) this.#askOwner({ round, owner, zones: prefixes, againMs: this.#nowMs + askAgainMs });
     }
   }
 
@@ -185,6 +193,13 @@ export class ConsistentReads {
     return send(to.endpoint, { kind: 'confirm', id, from: nodeId, zones: asked.zones });
   }
 
+  #askAgain(id: number, asked: Asked): void {
+    const { owner, send, nodeId } = this.#options;
+    const to = owner(asked.owner);
+    asked.againMs = this.#nowMs + 2 * askAgainMs;
+    if (to?.reachable === true) send(to.endpoint, { kind: 'confirm', id, from: nodeId, zones: asked.zones });
+  }
+
   #answer(from: Endpoint, { id, from: asker, zones }: Confirm): void {
     const { send, position, ownProblem, termOf } = this.#options;
     this.counts.served += 1;
@@ -202,7 +217,7 @@ export class ConsistentReads {
     send(from, { kind: 'confirm-reply', id, refused, terms, position: position() });
   }
 
-  #receiveReply({ id, refused, terms, position }: ConfirmReply): void {
+  #receiveReply(from: Endpoint, { id, refused, terms, position }: ConfirmReply, now: Instant): void {
     const asked = this.#asked.get(id);
     if (asked === undefined) return;
     this.#asked.delete(id);
@@ -214,7 +229,7 @@ export class ConsistentReads {
       return;
     }
     zones.forEach((zone, i) => round.terms.set(zone, terms[i] ?? 0));
-    this.#options.waiters.add(position, read.dueMs, (reached) => {
+    this.#options.waiters.add(position, from, read.dueMs, now, (reached) => {
       if (!reached) {
         this.#fail(read, this.#unconfirmed(zones[0] ?? '', owner, lateText));
         return;

@@ -3,16 +3,18 @@ import type { Instant } from '../kernel/instant.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import { isFreshIndex } from '../kernel/stamp.ts';
 import { getKv, matchesIndex } from '../state/kv/kv.ts';
-import type { Refusal } from '../state/refusal.ts';
+import { refused as refusedWith, type Refusal } from '../state/refusal.ts';
 import type { ReadView, Row } from '../state/store.ts';
 import { rowOfOp } from '../state/kv/txn.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import type { AppliedWaiters } from './applied-waiters.ts';
 import { isForwardable, type ForwardedCommand } from './command-schema.ts';
 import type { Decided, LargeCommands } from './large-commands.ts';
+import { sessionsOf, type LockIntents } from './lock-intents.ts';
 import { ownerProblem, type Owner } from './owner.ts';
 import { protocolOf } from './protocol.ts';
 import type { Forward, ForwardReply, LogPosition, RpcMessage } from './rpc-messages.ts';
+import type { SessionSearch } from './session-search.ts';
 
 type NotOwned = Extract<Refusal, { kind: 'not-owned' }>;
 
@@ -21,6 +23,10 @@ export interface ForwardingOptions {
   readonly nodeId: string;
   readonly view: ReadView;
   readonly waiters: AppliedWaiters;
+  readonly intents: LockIntents;
+  readonly sessions: SessionSearch;
+  /** See `Replica.refusal`. */
+  readonly refusal: (command: Command) => CommandOutcome | undefined;
   /** How far this gateway has logged. */
   readonly position: () => LogPosition;
   /** Decides a command here and now. */
@@ -51,6 +57,15 @@ interface Pending {
   readonly retries: number;
   /** Names the owner to forward to. */
   readonly refusal: NotOwned;
+  /** Gateways that get the command before its owner: see `LockIntents`. */
+  readonly witnesses: readonly string[];
+}
+
+interface Sent {
+  readonly pending: Pending;
+  /** Node id of the receiver. */
+  readonly to: string;
+  readonly closeIntents: ReturnType<LockIntents['open']>;
 }
 
 interface Retry {
@@ -75,7 +90,7 @@ interface Held {
  */
 export class Forwarding {
   readonly #options: ForwardingOptions;
-  readonly #pending = new Map<number, Pending>();
+  readonly #pending = new Map<number, Sent>();
   #held: Held[] = [];
   /** Commands for a zone whose new owner does not know of its grant yet. */
   #retries: Retry[] = [];
@@ -88,20 +103,56 @@ export class Forwarding {
 
   get nextTickMs(): number {
     let next = Infinity;
-    for (const { dueMs } of this.#pending.values()) next = Math.min(next, dueMs);
+    for (const { pending } of this.#pending.values()) next = Math.min(next, pending.dueMs);
     for (const { dueMs } of this.#held) next = Math.min(next, dueMs);
     for (const { atMs } of this.#retries) next = Math.min(next, atMs);
     return next;
   }
 
-  /** Takes a client's command that this gateway refused because it does not own the zone, or not yet. */
-  forward(token: number, command: Command, refusal: NotOwned, now: Instant): void {
-    const { nodeId, answer, holdMs, view } = this.#options;
+  /** Takes a client's command: decides it here, or has it decided by its owner. */
+  command(token: number, command: Command, now: Instant): void {
+    const { nodeId, answer, intents, refusal, owner } = this.#options;
+    const decided: Decided = (outcome, at) =>
+      outcome.kind === 'not-owned' ? this.#forward(token, command, outcome, at) : answer(token, outcome);
+    this.#withSessions(
+      command,
+      now,
+      (outcome) => answer(token, outcome),
+      (at) => {
+        const witnesses = intents.witnesses(command);
+        if (witnesses.length === 0) return this.#decide(command, at, decided);
+        const refused = refusal(command);
+        if (witnesses.every((witness) => owner(witness)?.reachable === true))
+          return decided(refused ?? { kind: 'not-owned', zone: '', owner: nodeId, reason: '' }, at);
+        // The session of a failed gateway takes no new lock. At this text clients create another session.
+        const isAcquire = command.kind === 'kv-put' && command.mode.kind === 'acquire';
+        if (refused?.kind !== 'not-owned' || !isAcquire) return this.#decide(command, at, decided);
+        return answer(token, refusedWith(`invalid session ${JSON.stringify(sessionsOf(command)[0])}`));
+      },
+    );
+  }
+
+  /** Calls `work` once this replica knows whether the sessions of a command exist, or `refuse` if it cannot find out. */
+  #withSessions(command: Command, now: Instant, refuse: Decided, work: (now: Instant) => void): void {
+    const { sessions } = this.#options;
+    const id = sessionsOf(command).find((each) => !sessions.knows(each));
+    if (id === undefined) return work(now);
+    return sessions.find(id, now, (result, at) => {
+      if (result.kind === 'unconfirmed') return refuse({ ...result, kind: 'not-owned' }, at);
+      // If this one does not exist, the command fails whatever its other sessions are.
+      return sessions.knows(id) ? this.#withSessions(command, at, refuse, work) : work(at);
+    });
+  }
+
+  /** Takes a command that this gateway may not decide, or not yet. */
+  #forward(token: number, command: Command, refusal: NotOwned, now: Instant): void {
+    const { nodeId, answer, holdMs, view, intents } = this.#options;
     const dueMs = now.monoMs + holdMs;
     if (refusal.owner === '') return answer(token, refusal);
     if (isForwardable(command)) {
+      const witnesses = intents.witnesses(command).filter((witness) => witness !== refusal.owner);
       const first = { token, command: withStamps(view, command), dueMs, asked: [], retries: 0, refusal };
-      return this.#toOwner(first, now);
+      return this.#toOwner({ ...first, witnesses }, now);
     }
     if (refusal.owner !== nodeId) return answer(token, refusal);
     return this.#hold({ command, dueMs, done: (outcome) => answer(token, outcome) }, refusal, now);
@@ -109,7 +160,7 @@ export class Forwarding {
 
   receive(from: Endpoint, message: Forward | ForwardReply, now: Instant): void {
     if (message.kind === 'forward') this.#serve(from, message, now);
-    else this.#receiveReply(message, now);
+    else this.#receiveReply(from, message, now);
   }
 
   /** Tries the held commands again. To be called after each batch. */
@@ -126,13 +177,14 @@ export class Forwarding {
   }
 
   tick(now: Instant): void {
-    for (const [id, pending] of this.#pending) {
+    for (const [id, { pending, to, closeIntents }] of this.#pending) {
       if (now.monoMs < pending.dueMs) continue;
       this.#pending.delete(id);
+      closeIntents(false, now);
       this.counts.expired += 1;
       this.#options.answer(pending.token, {
         ...pending.refusal,
-        reason: `${this.#name(pending.refusal.owner)} did not answer in time; whether it took the write is not known`,
+        reason: `${this.#name(to)} did not answer in time; whether it took the write is not known`,
       });
     }
     const retries = this.#retries;
@@ -145,10 +197,16 @@ export class Forwarding {
   }
 
   #send(pending: Pending, now: Instant): void {
-    const { owner, send, answer, position, nodeId } = this.#options;
-    const to = owner(pending.refusal.owner);
+    const { owner, send, answer, position, nodeId, intents } = this.#options;
+    const ownerId = pending.refusal.owner;
+    const [toId = ownerId] = pending.witnesses;
+    const to = owner(toId);
+    const problem = ownerProblem(to);
     const reason =
-      ownerProblem(to) ??
+      (toId === ownerId
+        ? problem
+        : (ownerProblem(owner(ownerId)) ??
+          (problem && `the gateway that created the session must be told first: ${problem}`))) ??
       versionProblem(to, pending.command) ??
       (this.#pending.size >= pendingMax ? 'too many writes wait for other gateways' : undefined);
     if (to === undefined || reason !== undefined) {
@@ -156,7 +214,7 @@ export class Forwarding {
       return answer(pending.token, { ...pending.refusal, reason: reason ?? '' });
     }
     const id = this.#nextId++;
-    this.#pending.set(id, pending);
+    this.#pending.set(id, { pending, to: toId, closeIntents: intents.open(pending.command, now) });
     this.counts.sent += 1;
     const { command } = pending;
     send(to.endpoint, {
@@ -171,35 +229,44 @@ export class Forwarding {
 
   /** Carries out a command that another gateway forwarded. */
   #serve(from: Endpoint, { id, after, waitMs, command }: Forward, now: Instant): void {
-    const { waiters, send, position, holdMs, nodeId } = this.#options;
+    const { waiters, send, position, holdMs, nodeId, intents } = this.#options;
     this.counts.received += 1;
     const dueMs = now.monoMs + Math.min(waitMs, holdMs);
-    const reply = (outcome: CommandOutcome): void =>
+    const reply: Decided = (outcome, at) => {
+      // The sender goes on to the owner, and this gateway will not learn the outcome.
+      if (outcome.kind === 'not-owned' && outcome.owner !== nodeId) intents.open(command, at)(false, at);
       send(from, { kind: 'forward-reply', id, outcome, position: position() });
-    waiters.add(after, dueMs, (reached) => {
+    };
+    waiters.add(after, from, dueMs, now, (reached, at) => {
       if (!reached) {
         const reason = 'the owner has not seen all that the asking gateway wrote before';
-        return reply({ kind: 'not-owned', zone: '', owner: nodeId, reason });
+        return reply({ kind: 'not-owned', zone: '', owner: nodeId, reason }, at);
       }
-      return this.#decideOrHold({ command, dueMs, done: reply }, now);
+      return this.#withSessions(command, at, reply, (found) =>
+        this.#decideOrHold({ command, dueMs, done: reply }, found),
+      );
     });
   }
 
-  #receiveReply({ id, outcome, position }: ForwardReply, now: Instant): void {
-    const pending = this.#pending.get(id);
+  #receiveReply(from: Endpoint, { id, outcome, position }: ForwardReply, now: Instant): void {
+    const sent = this.#pending.get(id);
     // The reply is too late, or came twice.
-    if (pending === undefined) return;
+    if (sent === undefined) return;
     this.#pending.delete(id);
+    const { pending, to, closeIntents } = sent;
     const { answer, waiters } = this.#options;
-    const moved =
-      outcome.kind === 'not-owned' && outcome.owner !== '' && outcome.owner !== pending.refusal.owner;
-    if (moved && now.monoMs < pending.dueMs) {
-      return this.#toNamedOwner(pending, outcome, now);
+    if (outcome.kind === 'not-owned') {
+      closeIntents(true, now);
+      const isElsewhere = outcome.owner !== '' && outcome.owner !== to && now.monoMs < pending.dueMs;
+      if (!isElsewhere) return answer(pending.token, outcome);
+      if (pending.witnesses.length === 0) return this.#toNamedOwner(pending, outcome, now);
+      return this.#toOwner({ ...pending, witnesses: pending.witnesses.slice(1) }, now);
     }
-    waiters.add(position, pending.dueMs, (reached) => {
+    waiters.add(position, from, pending.dueMs, now, (reached, at) => {
+      closeIntents(reached, at);
       if (reached) return answer(pending.token, withLocalRows(this.#options.view, outcome));
       this.counts.expired += 1;
-      const owner = this.#name(pending.refusal.owner);
+      const owner = this.#name(to);
       const reason = `${owner} took the write, and it did not arrive here in time: do not repeat it`;
       return answer(pending.token, { ...pending.refusal, reason });
     });
@@ -223,7 +290,7 @@ export class Forwarding {
   /** Sends the command to its owner, or carries it out where that is this gateway. */
   #toOwner(pending: Pending, now: Instant): void {
     const { nodeId, answer } = this.#options;
-    if (pending.refusal.owner !== nodeId) return this.#send(pending, now);
+    if (pending.refusal.owner !== nodeId || pending.witnesses.length > 0) return this.#send(pending, now);
     const { token, command, dueMs } = pending;
     const done = (outcome: CommandOutcome, at: Instant): void => {
       if (outcome.kind !== 'not-owned' || outcome.owner === nodeId) return answer(token, outcome);

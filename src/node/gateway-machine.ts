@@ -4,12 +4,13 @@ import type { ReplicationEffect } from '../replication/outbox.ts';
 import { Replication } from '../replication/replication.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import { topic, withTopics } from '../state/topics.ts';
-import { isLive, type Member } from '../swim/member.ts';
+import type { Member } from '../swim/member.ts';
 import type { SwimEffect } from '../swim/effects.ts';
 import { crossesClusters, type SwimMessage } from '../swim/messages.ts';
 import { Swim } from '../swim/swim.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import type { Calls } from './calls.ts';
+import { Completeness } from './completeness.ts';
 import { LargeCommands } from './large-commands.ts';
 import { LogRemoval } from './log-removal.ts';
 import { beginInPool } from './pool-requests.ts';
@@ -56,6 +57,7 @@ export class GatewayMachine {
   #foreign = 0;
   readonly #safeStamp: SafeStamp;
   readonly #startupCheck: StartupCheck;
+  readonly #completeness: Completeness;
   readonly #lostSessions: LostSessions;
   readonly #originRenewal: OriginRenewal;
   readonly #logRemoval: LogRemoval;
@@ -68,12 +70,16 @@ export class GatewayMachine {
     this.#now = now;
     this.#broadcastTo = replica.headSeq;
     this.#startupCheck = new StartupCheck({
-      alone: !known.some(isLive),
       startMs: now.monoMs,
-      isHeadKnown: () => this.replication.isOwnHeadKnown((id) => this.#isAlive(id)),
-      isHeadAwaited: () => this.replication.isOwnHeadAwaited((id) => this.#isAlive(id)),
+      known,
+      rejoins: options.rejoins === true,
+      member: (nodeId) => this.swim.memberById(nodeId),
+      reports: () => this.replication.ownHeadReports,
+      isHeadKnown: (counts) => this.replication.isOwnHeadKnown(counts),
+      isHeadAwaited: (counts) => this.replication.isOwnHeadAwaited(counts),
     });
     replica.followUpsPaused = !this.#startupCheck.isOver;
+    this.#completeness = new Completeness(replica);
     this.#lostSessions = new LostSessions(replica, options.ttlMsOf);
     this.#safeStamp = new SafeStamp(replica, now);
     this.swim = new Swim({
@@ -93,6 +99,7 @@ export class GatewayMachine {
       nowMs: now.monoMs,
       safeStamp: this.#safeStamp.stored,
       startStamp: replica.stampNow(now),
+      isComplete: () => this.isComplete,
     });
     this.#logRemoval = new LogRemoval({
       replica,
@@ -114,8 +121,12 @@ export class GatewayMachine {
       replica,
       holdMs,
       owner: (nodeId) => ownerOf(this.swim.memberById(nodeId)),
-      live: () => this.swim.members().flatMap((member) => (isLive(member) ? [member.facts.id] : [])),
-      isStarting: () => !this.#startupCheck.isOver,
+      nowMs: now.monoMs,
+      members: () => this.swim.members(),
+      isStarting: () => this.isStarting,
+      isComplete: () => this.isComplete,
+      ageMs: (nodeId, at) => this.ageMs(nodeId, at),
+      fetch: ({ origin, seq }, from) => this.replication.fetch(origin, seq, from, this.#now),
       decide: (command) => this.#decide(command),
       postpone: (command, done) => this.large?.postpone(command, done) === true,
       send: (to, body) => this.#send(to, 'stream', { family: 'rpc', body }),
@@ -150,6 +161,16 @@ export class GatewayMachine {
     return this.#options.self.id;
   }
 
+  /** See `Completeness`. */
+  get isComplete(): boolean {
+    return this.#completeness.isComplete;
+  }
+
+  /** See `StartupCheck`. */
+  get isStarting(): boolean {
+    return !this.#startupCheck.isOver;
+  }
+
   /** How many messages of other clusters were ignored since the start. */
   get foreign(): number {
     return this.#foreign;
@@ -170,7 +191,7 @@ export class GatewayMachine {
   /** Founds a cluster of this gateway alone, if it belongs to none. */
   found(cluster: string, now: Instant): void {
     this.#now = now;
-    this.replica.found(now, cluster);
+    this.#completeness.update(this.replica.found(now, cluster) !== undefined, now);
     this.swim.found(this.replica.cluster);
     if (this.#cluster === '') this.#joinCluster(this.replica.cluster);
     this.#zonesChanged();
@@ -226,8 +247,11 @@ export class GatewayMachine {
       const touched = this.replica.takeTouched();
       this.#touched = withTopics(this.#touched, touched);
       if (touched.has(topic.zones)) this.#zonesChanged();
+      if (!this.isComplete) busy = this.#completeness.update(this.replication.takeCaughtUp(), now) || busy;
       busy = this.#updateStartupCheck() || busy;
+      const { headSeq } = this.replica;
       this.rpc.check(now);
+      busy ||= this.replica.headSeq !== headSeq;
       if (!busy && touched.size === 0) break;
     }
     this.#safeStamp.storeIfDue(this.replication, now);
@@ -242,14 +266,11 @@ export class GatewayMachine {
       this.#originRenewal.unconfirmed(this.#now);
       this.#broadcastTo = 0;
     }
+    if (result === 'unanswered') this.#originRenewal.unanswered();
     if (result === 'caught-up') this.replica.vouchForEarlierLogs();
     this.replica.followUpsPaused = false;
     this.replica.runFollowUps(this.#now);
     return true;
-  }
-
-  #isAlive(nodeId: string): boolean {
-    return this.swim.memberById(nodeId)?.state === 'alive';
   }
 
   /** Every member that is not forgotten has seen everything up to this stamp. Undefined without other members. */
@@ -283,17 +304,17 @@ export class GatewayMachine {
   }
 
   #command(token: number, command: Command): void {
-    const decided = (outcome: CommandOutcome): void => {
-      if (outcome.kind === 'not-owned') this.rpc.forwarding.forward(token, command, outcome, this.#now);
-      else this.#effects.push({ kind: 'answer', token, outcome });
-    };
-    if (this.large?.postpone(command, decided) !== true) decided(this.#decide(command));
+    this.rpc.forwarding.command(token, command, this.#now);
     if (command.kind === 'collect-tombstones' && this.#startupCheck.isOver)
       this.#logRemoval.advance(this.#now);
   }
 
   #decide(command: Command): CommandOutcome {
-    return this.#refusal(command) ?? this.replica.step(command, this.#now).outcome;
+    const outcome = this.#refusal(command) ?? this.replica.step(command, this.#now).outcome;
+    // No complete gateway may be left to fetch from. The operator has chosen to go on with what is here.
+    if (command.kind === 'zone-takeover' && outcome.kind === 'zone')
+      this.#completeness.update(!this.replication.isFetching(), this.#now);
+    return outcome;
   }
 
   readonly #refusal = (command: Command): CommandOutcome | undefined =>
@@ -302,7 +323,6 @@ export class GatewayMachine {
       : { kind: 'not-owned', zone: '', owner: this.nodeId, reason: startingText };
 
   #received({ pool, from, cluster, messages }: Extract<Input, { kind: 'received' }>): void {
-    if (pool === 'lan') this.#startupCheck.heard();
     const foreign = pool === 'lan' && cluster !== this.#cluster;
     for (const message of messages) {
       if (pool === 'wan') this.wan?.receive(from, message, this.#now);

@@ -48,7 +48,7 @@ export class LargeCommands {
     const trees = deletedTrees(command);
     const isRestore = command.kind === 'restore';
     if (!isRestore && trees.length === 0) return false;
-    if (refusal(command) !== undefined || !replica.owns(command)) return false;
+    if (refusal(command) !== undefined || replica.refusal(command) !== undefined) return false;
     if (!isRestore && !haveManyKeys(replica.view, trees)) return false;
     this.#waiting.push({ command, done });
     return true;

@@ -1,5 +1,6 @@
 import type { Instant } from '../kernel/instant.ts';
 import { sessionTtlMultiplier } from '../state/sessions/timers.ts';
+import type { ZoneValue } from '../state/values.ts';
 import { isLive, type Member } from '../swim/member.ts';
 import type { Replica } from './replica.ts';
 
@@ -8,6 +9,9 @@ import type { Replica } from './replica.ts';
  * must know the same number, so it cannot be configured. Guess: a restart of an owner is bridged.
  */
 export const renewalMsMax = 10_000;
+
+/** How often a zone whose handoff is in progress is looked at: its locks may be still to come. */
+const handoffPollMs = 1000;
 
 /**
  * Frees the locks of sessions whose gateway has failed, so that a lock never has two holders.
@@ -21,6 +25,8 @@ export class LostSessions {
   readonly #ttlMsOf: (ttl: string) => number;
   /** Since when gateways count as failed, by node id. -Infinity: it left, and serves no client. */
   readonly #failedMs = new Map<string, number>();
+  /** By grant: since when this gateway has owned the keys of each of its zones. */
+  #ownedMs = new Map<string, number>();
   #nextMs = Infinity;
 
   constructor(replica: Replica, ttlMsOf: (ttl: string) => number) {
@@ -40,19 +46,40 @@ export class LostSessions {
     if (this.#failedMs.has(id)) this.#nextMs = Math.min(this.#nextMs, monoMs);
   }
 
-  /** A new owner does not know when the one before it last answered a failed gateway: the whole time begins again. */
+  /**
+   * A new owner does not know when the one before it last answered a failed gateway: in its new zones the whole time begins
+   * again. A zone that it has granted to itself is not new.
+   */
   zonesChanged({ monoMs }: Instant): void {
-    for (const [id, sinceMs] of this.#failedMs) if (sinceMs > -Infinity) this.#failedMs.set(id, monoMs);
+    const before = this.#ownedMs;
+    const own = this.#ownZones.map((zone) => {
+      const sinceMs = before.get(grantName(zone)) ?? (zone.basis && before.get(grantName(zone.basis)));
+      return [grantName(zone), sinceMs ?? monoMs] as const;
+    });
+    this.#ownedMs = new Map(own);
     if (this.#failedMs.size > 0) this.#nextMs = monoMs;
   }
 
   tick(now: Instant): void {
     if (now.monoMs < this.#nextMs) return;
-    this.#nextMs = this.#replica.releaseLostLocks(now, (nodeId, ttl) => {
-      const sinceMs = this.#failedMs.get(nodeId);
-      return sinceMs === undefined
-        ? Infinity
-        : sinceMs + renewalMsMax + sessionTtlMultiplier * this.#ttlMsOf(ttl);
+    this.#nextMs = this.#replica.releaseLostLocks(now, (nodeId, ttl, zones) => {
+      const failedMs = this.#failedMs.get(nodeId) ?? Infinity;
+      if (!Number.isFinite(failedMs)) return failedMs;
+      const sinceMs = Math.max(
+        failedMs,
+        ...zones.map((zone) => this.#ownedMs.get(grantName(zone)) ?? now.monoMs),
+      );
+      return sinceMs + renewalMsMax + sessionTtlMultiplier * this.#ttlMsOf(ttl);
     });
+    if (!this.#ownZones.every((zone) => this.#replica.zoneReady(zone)))
+      this.#nextMs = Math.min(this.#nextMs, now.monoMs + handoffPollMs);
   }
+
+  get #ownZones(): readonly ZoneValue[] {
+    return this.#replica.zones.filter(({ ownerId }) => ownerId === this.#replica.nodeId);
+  }
+}
+
+function grantName({ prefix, term }: Pick<ZoneValue, 'prefix' | 'term'>): string {
+  return `${term} ${prefix}`;
 }

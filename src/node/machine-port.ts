@@ -31,6 +31,8 @@ export interface MachineOptions {
   readonly incarnation: number;
   /** The members as last stored. They are contacted first. */
   readonly known: readonly PersistedMember[];
+  /** The gateway has left its fleet, so `known` is empty, and is configured to join again. */
+  readonly rejoins?: boolean;
   readonly profile: SwimProfile;
   /** Left out where this gateway takes no part in the WAN pool. */
   readonly wan?: { readonly name: string; readonly endpoint: Endpoint; readonly profile: SwimProfile };
@@ -98,7 +100,9 @@ export type ConfirmScope =
   | { readonly kind: 'key'; readonly key: string }
   | { readonly kind: 'prefix'; readonly prefix: string }
   | { readonly kind: 'catalog' }
-  | { readonly kind: 'sessions' };
+  | { readonly kind: 'sessions' }
+  /** Whether one session exists: see `SessionSearch`. */
+  | { readonly kind: 'session'; readonly id: string };
 
 /** What a machine wants done once the transaction of its inputs is on disk. */
 export type Effect =

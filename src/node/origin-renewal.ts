@@ -3,7 +3,7 @@ import type { Instant } from '../kernel/instant.ts';
 import type { Replication } from '../replication/replication.ts';
 import type { Swim } from '../swim/swim.ts';
 import type { Replica } from './replica.ts';
-import type { StartupCheck } from './startup-check.ts';
+import { startupMsMax, type StartupCheck } from './startup-check.ts';
 
 export interface OriginRenewalOptions {
   readonly replica: Replica;
@@ -35,7 +35,10 @@ export class OriginRenewal {
     const text =
       'this database is older than what it wrote before: a restored backup. Going on under a new origin';
     this.#renew(text, known, now);
-    startupCheck.catchUp(now, () => replication.seenUpTo(origin, replication.headKnown(origin)));
+    startupCheck.catchUp(now, {
+      areBack: () => replication.seenUpTo(origin, replication.headKnown(origin)),
+      areComing: () => replication.isFetching(origin),
+    });
     replica.followUpsPaused = true;
   }
 
@@ -47,6 +50,15 @@ export class OriginRenewal {
       'a live gateway has not reported how far it has the log of this one: going on under a new origin, ' +
       'as if this database were a restored backup';
     this.#renew(text, this.#options.replica.headSeq, now);
+  }
+
+  /** Too few gateways have reported in time, and nothing shows whether the database is a restored backup. */
+  unanswered(): void {
+    this.#options.warn(
+      'too few other gateways have answered since the start: accepting writes without them. If this database is a ' +
+        'restored backup, locks and compare-and-set writes since that backup may be granted a second time',
+      { waited_s: startupMsMax / 1000 },
+    );
   }
 
   #renew(text: string, known: number, now: Instant): void {

@@ -47,6 +47,7 @@ export class ReplicaCore {
   readonly #ready = new Set<Zone>();
   /** This gateway's other zones. */
   readonly #awaitingLogs = new Set<Zone>();
+  #zonesPaused = false;
   #touched = new Set<string>();
   #collectedBelow: number;
   /** There are malformed records in quarantine. */
@@ -192,13 +193,19 @@ export class ReplicaCore {
     return this.#ready.has(zone);
   }
 
+  /** See `Replica.zonesPaused`. */
+  set zonesPaused(on: boolean) {
+    this.#zonesPaused = on;
+    if (on) this.#sortZones();
+  }
+
   readyZones(): readonly Zone[] {
     return [...this.#ready];
   }
 
   /** Marks and answers the zones that are ready now and were not before. */
   markReady(): readonly Zone[] {
-    if (this.#awaitingLogs.size === 0) return none;
+    if (this.#awaitingLogs.size === 0 || this.#zonesPaused) return none;
     const complete = [...this.#awaitingLogs].filter((zone) => this.missing(zone).length === 0);
     for (const zone of complete) {
       this.#awaitingLogs.delete(zone);
@@ -271,7 +278,7 @@ export class ReplicaCore {
       const zone = this.#zones.get(prefix);
       if (zone?.value.ownerId !== this.nodeId) continue;
       const isReady = before.has(`${zone.value.term} ${prefix}`) || zone.value.fences === undefined;
-      (isReady ? this.#ready : this.#awaitingLogs).add(zone);
+      (isReady && !this.#zonesPaused ? this.#ready : this.#awaitingLogs).add(zone);
     }
   }
 }

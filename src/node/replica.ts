@@ -122,9 +122,9 @@ export class Replica implements ReplicatedLog {
     return { outcome, touched: scope.touched, index: scope.index };
   }
 
-  /** Whether this gateway may write all that the command writes, now. */
-  owns(command: Command): boolean {
-    return ownershipRefusal(this.#core, command) === undefined;
+  /** The outcome of a command that this gateway may not carry out now; undefined where it may. Changes nothing. */
+  refusal(command: Command): CommandOutcome | undefined {
+    return ownershipRefusal(this.#core, command);
   }
 
   /** As `step`, for `LargeCommands`. Nothing else may change the replica in a pause. */
@@ -144,25 +144,32 @@ export class Replica implements ReplicatedLog {
 
   /**
    * Frees what sessions that ended with their gateway hold in this gateway's zones. `endMs`: when a session with this
-   * TTL of this gateway ends for good, monotonic; Infinity while the gateway lives. Answers when to call it again.
+   * TTL of this gateway ends for good as a holder in these zones, monotonic; Infinity while the gateway lives. Answers when to call it again.
    */
-  releaseLostLocks(now: Instant, endMs: (nodeId: string, ttl: string) => number): number {
+  releaseLostLocks(
+    now: Instant,
+    endMs: (nodeId: string, ttl: string, zones: readonly ZoneValue[]) => number,
+  ): number {
     const core = this.#core;
     const scope = core.scope(now);
-    const holders = new Set<string>();
+    const holders = new Map<string, ZoneValue[]>();
     for (const kind of [Kind.kv, Kind.preparedQuery]) {
-      for (const { value, ix } of this.#store.indexed(kind))
-        if (value !== null && ix !== null) holders.add(ix);
+      for (const { key, value, ix } of this.#store.indexed(kind)) {
+        const zone = core.zones.ofRegister(kind, key);
+        if (value === null || ix === null || zone === undefined || !core.isReady(zone)) continue;
+        const zones = holders.get(ix) ?? [];
+        if (!zones.includes(zone.value)) holders.set(ix, [...zones, zone.value]);
+      }
     }
     let next = Infinity;
-    for (const id of holders) {
+    for (const [id, zones] of holders) {
       const row = this.#store.get(Kind.session, id);
       const maker = row?.value ? core.writerOf(row) : undefined;
       if (row === undefined || maker === undefined || maker === this.nodeId) continue;
       const session = sessionValue(row);
       // Its client renews it at the source Consul, through any gateway.
       if (session.paired === true) continue;
-      const end = endMs(maker, session.ttl);
+      const end = endMs(maker, session.ttl, zones);
       if (end <= now.monoMs) releaseHoldings(scope, id, session);
       else next = Math.min(next, end);
     }
@@ -190,6 +197,11 @@ export class Replica implements ReplicatedLog {
    */
   set followUpsPaused(on: boolean) {
     this.#merging.followUpsPaused = on;
+  }
+
+  /** While set, none of this gateway's zones is ready: see `Completeness`. Call `runFollowUps` after unsetting it. */
+  set zonesPaused(on: boolean) {
+    this.#core.zonesPaused = on;
   }
 
   runFollowUps(now: Instant): void {

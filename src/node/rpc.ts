@@ -3,25 +3,33 @@ import type { Instant } from '../kernel/instant.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import type { ZoneValue } from '../state/values.ts';
 import { externalNodes, zoneOfKey, zonesUnder } from '../state/zones/zones.ts';
+import { isLive, type Member } from '../swim/member.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
-import { AppliedWaiters } from './applied-waiters.ts';
+import { AppliedWaiters, type Fetch } from './applied-waiters.ts';
 import { Calls } from './calls.ts';
-import { ConsistentReads, type ConfirmedZone } from './consistent-reads.ts';
+import { incompleteText } from './completeness.ts';
+import { ConsistentReads, type Confirmation, type ConfirmedZone } from './consistent-reads.ts';
 import { Forwarding, type ForwardingOptions } from './forwarding.ts';
+import { LockIntents, type LockIntentsOptions } from './lock-intents.ts';
 import type { Owner } from './owner.ts';
 import type { ConfirmScope, Effect } from './machine-port.ts';
 import type { Replica } from './replica.ts';
 import type { LogPosition, RpcMessage } from './rpc-messages.ts';
+import { SessionSearch } from './session-search.ts';
 import { startingText } from './startup-check.ts';
 
-export interface RpcOptions extends Pick<ForwardingOptions, 'postpone'> {
+export interface RpcOptions
+  extends Pick<ForwardingOptions, 'postpone'>, Pick<LockIntentsOptions, 'nowMs' | 'ageMs'> {
   readonly nodeId: string;
   readonly replica: Replica;
   /** How long a request waits for the owner of a zone. */
   readonly holdMs: number;
   readonly owner: (nodeId: string) => Owner | undefined;
-  /** Node ids of the live members, this gateway included. */
-  readonly live: () => readonly string[];
+  /** All members, this gateway included. */
+  readonly members: () => readonly Member[];
+  readonly fetch: Fetch;
+  /** See `Completeness`. */
+  readonly isComplete: () => boolean;
   /** Whether other gateways may have more of this one's log than its database: see `StartupCheck`. */
   readonly isStarting: () => boolean;
   readonly decide: (command: Command) => CommandOutcome;
@@ -38,17 +46,28 @@ export class Rpc {
   readonly calls: Calls;
   readonly #options: RpcOptions;
   readonly #waiters: AppliedWaiters;
+  readonly #intents: LockIntents;
+  readonly #sessions: SessionSearch;
 
   constructor(options: RpcOptions) {
     this.#options = options;
     const { nodeId, replica, holdMs, owner, send, emit } = options;
-    this.#waiters = new AppliedWaiters((position) => this.hasUpTo(position));
+    this.#waiters = new AppliedWaiters((position) => this.hasUpTo(position), options.fetch);
+    this.#intents = new LockIntents(options);
+    this.#sessions = new SessionSearch({
+      ...options,
+      view: replica.view,
+      catchUp: (now, done) => this.#catchUpWithAll(now, done),
+    });
     const position = (): LogPosition => ({ origin: replica.origin, seq: replica.headSeq });
     const shared = { nodeId, holdMs, owner, send, position, waiters: this.#waiters };
     this.forwarding = new Forwarding({
       ...options,
       ...shared,
       view: replica.view,
+      intents: this.#intents,
+      sessions: this.#sessions,
+      refusal: (command) => replica.refusal(command),
       answer: (token, outcome) => emit({ kind: 'answer', token, outcome }),
     });
     this.consistentReads = new ConsistentReads({
@@ -74,6 +93,8 @@ export class Rpc {
       consistentReads.nextTickMs,
       calls.nextTickMs,
       this.#waiters.nextMs,
+      this.#intents.nextMs,
+      this.#sessions.nextMs,
     );
   }
 
@@ -104,28 +125,45 @@ export class Rpc {
 
   confirm(token: number, scope: ConfirmScope, now: Instant): void {
     const { emit } = this.#options;
-    this.consistentReads.confirm(
-      () => this.#zonesOf(scope),
+    const done = (confirmation: Confirmation): void => emit({ kind: 'confirmed', token, confirmation });
+    if (scope.kind === 'session') this.#sessions.find(scope.id, now, done);
+    else this.consistentReads.confirm(() => this.#zonesOf(scope), now, done);
+  }
+
+  /** Confirms that this replica has all that any gateway had logged. That is not known while one of them has failed. */
+  #catchUpWithAll(now: Instant, done: (result: Confirmation) => void): void {
+    const { members, isComplete } = this.#options;
+    const unconfirmed = (owner: string, reason: string): void =>
+      done({ kind: 'unconfirmed', zone: '', owner, reason });
+    if (!isComplete()) return unconfirmed('', incompleteText);
+    return this.consistentReads.confirm(
+      () => this.#ownLogs(),
       now,
-      (confirmation) => emit({ kind: 'confirmed', token, confirmation }),
+      (result) => {
+        const failed = members().find(({ state }) => state === 'failed');
+        if (failed === undefined) done(result);
+        else unconfirmed(failed.facts.name, 'it is not reachable, and may have created it');
+      },
     );
   }
 
   /** Continues the requests whose conditions hold by now. To be called after each batch. */
   check(now: Instant): void {
-    this.#waiters.check(now.monoMs);
+    this.#waiters.check(now);
     this.forwarding.check(now);
     this.consistentReads.check(now);
+    this.#sessions.check(now);
   }
 
   tick(now: Instant): void {
     this.forwarding.tick(now);
     this.consistentReads.tick(now);
     this.calls.tick(now);
+    this.#intents.tick(now);
   }
 
   /** The zones whose owners must be asked for a consistent read of this scope. */
-  #zonesOf(scope: ConfirmScope): readonly ConfirmedZone[] {
+  #zonesOf(scope: Exclude<ConfirmScope, { kind: 'session' }>): readonly ConfirmedZone[] {
     const { zones } = this.#options.replica;
     switch (scope.kind) {
       case 'key': {
@@ -136,12 +174,16 @@ export class Rpc {
         return zonesUnder(zones, scope.prefix);
       case 'catalog':
       case 'sessions': {
-        // Every live gateway writes its own node and sessions, which belong to no zone.
         const external = this.#zone(externalNodes) ?? this.#zone('');
-        const own = this.#options.live().map((ownerId) => ({ prefix: noZone, ownerId, term: 0 }));
-        return external === undefined ? [] : [external, ...own];
+        return external === undefined ? [] : [external, ...this.#ownLogs()];
       }
     }
+  }
+
+  /** Every live gateway writes its own node and sessions, which belong to no zone. */
+  #ownLogs(): readonly ConfirmedZone[] {
+    const live = this.#options.members().filter(isLive);
+    return live.map(({ facts }) => ({ prefix: noZone, ownerId: facts.id, term: 0 }));
   }
 
   #zone(prefix: string): ZoneValue | undefined {

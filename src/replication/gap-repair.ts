@@ -32,6 +32,8 @@ interface Gap {
 
 /** How long a missing entry may merely be late, because packets overtook each other. */
 const reorderMs = 10;
+/** How long entries that a request waits for may take down the tree, after the message that named them. */
+const awaitedMs = 25;
 /** How long entries up to a head that was heard of may still come down the tree, retransmissions included. */
 const broadcastMs = 150;
 /** How much longer members wait than their region's root: it asks over the WAN once for all of them. */
@@ -127,6 +129,17 @@ export class GapRepair {
     if (source === undefined) return;
     gap.source = source;
     if (gap.attempts === 0 && gap.dueMs > nowMs + reorderMs) this.#arm(gap, nowMs + reorderMs);
+  }
+
+  /** A request waits for the known head of an origin, which `source` has: asks there soon, whatever was tried before. */
+  hurry(row: number, source: Endpoint, nowMs: number): void {
+    this.check(row, contiguousHead(this.#options.origins.seen(row)), undefined, nowMs);
+    const gap = this.#gaps.get(row);
+    // Many missing entries are left to the sync that fetches them.
+    if (gap === undefined || countSeqs(gap.asked) > wantSeqsMax) return;
+    gap.source = source;
+    gap.attempts = 0;
+    if (gap.dueMs > nowMs + awaitedMs) this.#arm(gap, nowMs + awaitedMs);
   }
 
   /** Regions can reach each other again: for a moment, their bridges fetch what is missing, and others wait. */

@@ -27,4 +27,6 @@ export interface ReplicationOptions {
    * A clock reading above every stamp of earlier runs on this database. Left out: no entries lost since are looked for.
    */
   readonly startStamp?: number;
+  /** Whether this replica has ever had everything. Until then it syncs often, and serves no sync. Left out: it has. */
+  readonly isComplete?: () => boolean;
 }

@@ -46,6 +46,11 @@ export class OwnHeadQuery {
     return this.#nextMs;
   }
 
+  /** How many members have answered. */
+  get answers(): number {
+    return this.#answered.size;
+  }
+
   /** A member came back to life, or is heard of for the first time (`isNew`). */
   memberLives(id: string, isNew: boolean, nowMs: number): void {
     if (this.#answered.has(id) || (isNew && nowMs > this.#startMs + newcomersAfterMs)) return;
@@ -79,8 +84,7 @@ export class OwnHeadQuery {
     if (nowMs < this.#nextMs) return;
     const { atStart } = this.#ownLog;
     if (!this.#hasChosen) this.#choose(nowMs);
-    if (atStart === undefined || this.#asked.size === 0) {
-      this.#asked.clear();
+    if (this.#asked.size === 0) {
       this.#nextMs = Number.POSITIVE_INFINITY;
       return;
     }
@@ -104,7 +108,7 @@ export class OwnHeadQuery {
   #choose(nowMs: number): void {
     this.#hasChosen = true;
     const { peers, self } = this.#topology;
-    const origin = this.#ownLog.atStart?.origin ?? '';
+    const origin = this.#ownLog.atStart.origin;
     const chosen = new Set<string>();
     if (peers.size > askedMax) {
       for (const id of this.#topology.childrenOf(origin, self.id, self.id, true)) chosen.add(id);

@@ -38,12 +38,8 @@ export class OwnLog {
     this.#startStamp = startStamp;
   }
 
-  /**
-   * Origin, head and clock as this run began. Undefined once the run writes under another origin: no earlier run can
-   * have used that one.
-   */
-  get atStart(): { readonly origin: OriginId; readonly head: number; readonly stamp: number } | undefined {
-    if (this.#log.origin !== this.#startOrigin) return undefined;
+  /** Origin, head and clock as this run began. */
+  get atStart(): { readonly origin: OriginId; readonly head: number; readonly stamp: number } {
     return { origin: this.#startOrigin, head: this.#startHead, stamp: this.#startStamp };
   }
 

@@ -74,7 +74,7 @@ export class Replication {
   #syncedOnDifferenceMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ReplicationOptions) {
-    const { log, self, random, nowMs } = options;
+    const { log, self, random, nowMs, isComplete = () => true } = options;
     const timing = { ...defaultTiming, ...options.timing };
     const stats = this.#stats;
     const links = this.#links;
@@ -94,7 +94,7 @@ export class Replication {
     const stability = (this.#stability = new Stability(log, regionFreshness, options.safeStamp ?? 0, nowMs));
     this.#heads = new Heads({ log, origins, topology, regionFreshness, stability, random, nowMs });
     this.#heartbeats = new Heartbeats(topology, random, nowMs);
-    this.#syncServer = new SyncServer(log, origins, outbox, stability);
+    this.#syncServer = new SyncServer(log, origins, outbox, stability, isComplete);
     this.#sync = new Sync({
       log,
       origins,
@@ -106,6 +106,7 @@ export class Replication {
       stats,
       random,
       nowMs,
+      isComplete,
       everyMs: timing.syncEveryMs,
       onApplied: (applied, now) => this.#applied(applied, undefined, now),
       onFewApplied: (origin, writerId, few, atMs) => broadcast.forward(origin, writerId, few, false, atMs),
@@ -362,6 +363,32 @@ export class Replication {
   /** Whether a member that `counts` was asked how far it knows this gateway's log, and has not answered. */
   isOwnHeadAwaited(counts: (nodeId: string) => boolean): boolean {
     return this.#ownHeadQuery.isAwaiting(counts);
+  }
+
+  /** How many members have told how far they know this gateway's log. */
+  get ownHeadReports(): number {
+    return this.#ownHeadQuery.answers;
+  }
+
+  /** See `Sync.takeCaughtUp`. */
+  takeCaughtUp(): boolean {
+    return this.#sync.takeCaughtUp();
+  }
+
+  /** Whether a sync is fetching entries of this origin or, without one, of any. */
+  isFetching(origin?: OriginId): boolean {
+    return this.#sync.isFetching(origin);
+  }
+
+  /**
+   * A request waits for a log up to `seq`, which the gateway at `from` has. If the broadcast does not bring it in a moment, that
+   * gateway is asked: a link of the tree may be cut.
+   */
+  fetch(origin: OriginId, seq: number, from: Endpoint, now: Instant): void {
+    if (origin === this.#log.origin) return;
+    const row = this.#origins.row(origin);
+    this.#origins.learnHead(row, seq);
+    this.#gapRepair.hurry(row, from, now.monoMs);
   }
 
   /** A digest of which entries were seen: equal on two gateways that have seen the same. */

@@ -28,6 +28,9 @@ const pageBytesMax = 48 * 1024;
 const queuedBytesMax = 512 * 1024;
 const busyRetryMs = 80;
 
+/** When a peer may try again while this gateway lacks the state itself. */
+const incompleteRetryMs = 100;
+
 /**
  * Answers the syncs and state transfers of peers. The peers keep their progress; this side only limits how many there
  * are.
@@ -37,14 +40,22 @@ export class SyncServer {
   readonly #origins: OriginTable;
   readonly #outbox: Outbox;
   readonly #stability: Stability;
+  readonly #isComplete: () => boolean;
   /** The peers that are served (node ids), and when each asked last. */
   readonly #served = new Map<string, { readonly atMs: number; readonly pages: StatePages }>();
 
-  constructor(log: ReplicatedLog, origins: OriginTable, outbox: Outbox, stability: Stability) {
+  constructor(
+    log: ReplicatedLog,
+    origins: OriginTable,
+    outbox: Outbox,
+    stability: Stability,
+    isComplete: () => boolean,
+  ) {
     this.#log = log;
     this.#origins = origins;
     this.#outbox = outbox;
     this.#stability = stability;
+    this.#isComplete = isComplete;
   }
 
   get serving(): number {
@@ -53,6 +64,9 @@ export class SyncServer {
 
   open(message: SyncOpenMessage, from: Endpoint, now: Instant): void {
     const { id } = message;
+    // A newcomer would take what is here for everything.
+    if (!this.#isComplete())
+      return this.#outbox.sendNow(from, 'packet', { kind: 'sync-busy', id, retryMs: incompleteRetryMs });
     const buckets = this.#origins.differingBuckets(message.digests);
     if (buckets.length === 0) {
       this.#outbox.sendNow(from, 'packet', { kind: 'sync-same', id });

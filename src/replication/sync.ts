@@ -36,6 +36,8 @@ export interface SyncOptions {
   /** About how often a sync is opened when none is planned. Where nothing differs it costs two packets. */
   readonly everyMs: number;
   readonly nowMs: number;
+  /** See `ReplicationOptions`. */
+  readonly isComplete: () => boolean;
   /** Called after entries of an origin were merged or counted as seen. */
   readonly onApplied: (applied: Pick<Applied, 'row' | 'seenUpTo'>, now: Instant) => void;
   /**
@@ -55,6 +57,8 @@ export interface SyncOptions {
 /** The next page of whole state is asked for while no more than so many wait to be joined. */
 const backlogMax = 18;
 const triesMax = 3;
+/** About how often a gateway that has never had everything opens a sync. */
+const incompleteEveryMs = 500;
 /**
  * Where nearly nothing is here and more entries than this are missing, whole state is cheaper than its history. Guess.
  */
@@ -78,12 +82,14 @@ export class Sync {
   #periodicMs: number;
   #nextMs: number;
   #hasCompared = false;
+  /** While this gateway is incomplete: what the peer of the last sync had seen. */
+  #target: SyncVectorMessage['seen'] | undefined;
 
   constructor(options: SyncOptions) {
     this.#options = options;
     this.#vectorDiff = new VectorDiff(options.origins, options.applier);
     this.#nextId = Math.floor(options.random() * 0x7fff_ffff);
-    this.#periodicMs = options.nowMs + options.everyMs * (0.5 + options.random());
+    this.#periodicMs = options.nowMs + this.#pauseMs();
     this.#nextMs = this.#periodicMs;
   }
 
@@ -101,9 +107,22 @@ export class Sync {
     return this.#hasCompared;
   }
 
-  /** Whether the present session fetches entries of this origin. */
-  isFetching(origin: OriginId): boolean {
-    return this.#session?.stage === 'transferring' || this.#session?.origins.has(origin) === true;
+  /** Whether the present session fetches entries of this origin or, without one, of any. */
+  isFetching(origin?: OriginId): boolean {
+    const session = this.#session;
+    if (session === undefined || session.stage === 'opening') return false;
+    return session.stage === 'transferring' || origin === undefined || session.origins.has(origin);
+  }
+
+  /** Whether everything is here that the peer of the last sync had. It is true once for that sync. */
+  takeCaughtUp(): boolean {
+    const { log } = this.#options;
+    const isHere = this.#target?.every(
+      ({ origin, seen }) =>
+        origin === log.origin || missingRanges(seen, log.originLog(origin)?.seen ?? []).length === 0,
+    );
+    if (isHere === true) this.#target = undefined;
+    return isHere === true;
   }
 
   /** Plans a sync with a peer, at that time or sooner. Without a peer: with a random one, mostly of this region. */
@@ -130,8 +149,9 @@ export class Sync {
     if (session?.transfer?.backlog) this.#joinSlice(session, session.transfer, now);
     else if (session !== undefined) this.#repeatRequests(session, now);
     if (nowMs >= this.#periodicMs) {
-      this.#periodicMs = nowMs + this.#options.everyMs * (0.5 + this.#options.random());
-      if (this.#schedule.size === 0) this.plan(undefined, nowMs);
+      this.#periodicMs = nowMs + this.#pauseMs();
+      if (this.#schedule.size === 0 && (this.#session === undefined || this.#options.isComplete()))
+        this.plan(undefined, nowMs);
     }
     if (this.#session === undefined) this.#startDue(nowMs);
     this.#updateNextMs();
@@ -141,7 +161,7 @@ export class Sync {
   equal(id: number, nowMs: number): void {
     const session = this.#session;
     if (session?.id !== id || session.stage !== 'opening') return;
-    this.#hasCompared = true;
+    this.#compared([]);
     this.#end(nowMs);
   }
 
@@ -154,7 +174,10 @@ export class Sync {
     if (pull !== undefined) pull.dueMs = retryAtMs;
     else if (session.id === id && session.stage === 'opening') {
       this.#session = undefined;
-      this.plan(session.peerId, retryAtMs, session.root);
+      // A gateway that waits for its first sync takes any peer.
+      const { topology, random, isComplete } = this.#options;
+      const peerId = this.#hasCompared && isComplete() ? session.peerId : topology.randomPeer(random);
+      this.plan(peerId, retryAtMs, session.root);
     } else if (session.stage === 'transferring') session.dueMs = retryAtMs;
     this.#updateNextMs();
   }
@@ -163,7 +186,7 @@ export class Sync {
   receiveVector(message: SyncVectorMessage, now: Instant): void {
     const session = this.#session;
     if (session === undefined || session.id !== message.id || session.stage !== 'opening') return;
-    this.#hasCompared = true;
+    this.#compared(message.seen);
     const { log, origins, stability } = this.#options;
     // The peer has collected tombstones that may be missing here, so single entries from it are not enough.
     const isBehind = stability.safeS(now) * secondUs < message.collectedBelow;
@@ -246,6 +269,16 @@ export class Sync {
     this.#joinSlice(session, transfer, now);
     this.#updateNextMs();
     return true;
+  }
+
+  #compared(seen: SyncVectorMessage['seen']): void {
+    this.#hasCompared = true;
+    if (!this.#options.isComplete()) this.#target = seen;
+  }
+
+  #pauseMs(): number {
+    const { everyMs, isComplete, random } = this.#options;
+    return (isComplete() ? everyMs : incompleteEveryMs) * (0.5 + random());
   }
 
   #joinSlice(session: Session, transfer: StateTransfer, now: Instant): void {

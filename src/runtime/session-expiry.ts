@@ -12,6 +12,8 @@ export interface SessionExpiryOptions {
 /** Longest delay of a timer. A later time is reached in several steps. */
 const delayMsMax = 60 * 60 * 1000;
 
+const retryMs = 1000;
+
 /** Destroys sessions whose TTL has passed: runs `SessionTimers` on a real timer. */
 export class SessionExpiry {
   readonly #options: SessionExpiryOptions;
@@ -47,9 +49,16 @@ export class SessionExpiry {
   }
 
   #fire(): void {
-    const { timers, loop, nowMs } = this.#options;
+    const { timers, nowMs } = this.#options;
     this.#armedForMs = Infinity;
-    for (const id of timers.due(nowMs())) loop.propose({ kind: 'session-destroy', id }, () => undefined);
+    for (const id of timers.due(nowMs())) this.#destroy(id);
     this.#arm();
+  }
+
+  /** A gateway that has just started holds the command for a while, and may then refuse it. */
+  #destroy(id: string): void {
+    this.#options.loop.propose({ kind: 'session-destroy', id }, ({ kind }) => {
+      if (kind === 'not-owned') setTimeout(() => this.#destroy(id), retryMs).unref();
+    });
   }
 }

@@ -47,6 +47,8 @@ export const Kind = {
   registrationToken: 73,
   /** Keys that open the secrets in access control lists. Servers alone have them: see `acl/secrets.ts`. */
   sealingKey: 74,
+  /** Locks that a session of this gateway may hold in other gateways' zones: see `src/node/lock-intents.ts`. */
+  lockIntent: 75,
 } as const;
 
 export type Kind = (typeof Kind)[keyof typeof Kind];

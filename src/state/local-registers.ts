@@ -19,6 +19,7 @@ export type LocalKind =
   | typeof Kind.agentCheck
   | typeof Kind.registrationToken
   | typeof Kind.sealingKey
+  | typeof Kind.lockIntent
   | typeof Kind.openDualWrite
   | typeof Kind.copiedBack
   | typeof Kind.rehearsal;

@@ -117,6 +117,7 @@ export function touchedTopics(before: Row | undefined, after: Row, into: Set<str
     case Kind.openDualWrite:
     case Kind.copiedBack:
     case Kind.rehearsal:
+    case Kind.lockIntent:
     case Kind.registrationToken:
       return;
   }

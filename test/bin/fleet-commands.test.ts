@@ -273,6 +273,18 @@ describe('status', () => {
     expect(ran.out).toMatch(/^c +eu +10 +- +never proved +-$/m);
   });
 
+  test.each([
+    ['a writer that was met a moment ago and has no proof yet', 1000, '', 0],
+    ['a writer that has had no proof for a minute', 60_000, '', 3],
+    ['a gateway that still waits for the others', 1000, 'it has just started', 3],
+  ])('exits for %s', async (_, sinceMs, waiting, code) => {
+    fleet.zoneList = [zoneView('', 'a')];
+    fleet.lan = [memberView('a'), memberView('b', { sinceMs: Date.now() - sinceMs })];
+    fleet.originList = [originView('a'), originView('b', { ageMs: undefined })];
+    fleet.waiting = waiting;
+    expect((await grapevine('status')).code).toBe(code);
+  });
+
   test('as JSON is what the gateway answers', async () => {
     expect(JSON.parse((await grapevine('status', '-json')).out)).toMatchObject({
       ClusterID: '0123456789abcdef',

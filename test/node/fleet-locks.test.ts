@@ -150,6 +150,7 @@ describe('locks of a session of another gateway', () => {
       acquire(a, 'k');
       converge([a, b, c]);
       const lost = new LostSessions(a.replica, sessionTtlMs);
+      lost.zonesChanged(a.now);
       const failed = { ...memberOf(b), state: 'failed' } as const;
       const passS = (seconds: number): void => {
         a.nowUs += seconds * 1e6;

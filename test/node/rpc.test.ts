@@ -6,6 +6,7 @@ import type { RpcMessage } from '../../src/node/rpc-messages.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { TxnOp } from '../../src/state/kv/txn.ts';
+import type { Member } from '../../src/swim/member.ts';
 import type { Endpoint } from '../../src/wire/endpoint.ts';
 import { converge, Gateway } from './fleet.ts';
 import { check, put, register, serviceOf } from './machine.ts';
@@ -59,7 +60,7 @@ class Fleet {
   hand(name: string, command: Command): void {
     const outcome = this.at(name).do(command);
     if (outcome.kind !== 'not-owned') throw new Error('it is owned here');
-    this.#questions.get(name)?.forwarding.forward(1, command, outcome, this.#now);
+    this.#questions.get(name)?.forwarding.command(1, command, this.#now);
     this.deliver();
   }
 
@@ -98,7 +99,11 @@ class Fleet {
         const protocolMax = this.older.has(nodeId) ? 1 : 2;
         return found && { name: found.name, endpoint: endpointOf(found.name), reachable: true, protocolMax };
       },
-      live: () => this.gateways.map(({ nodeId }) => nodeId),
+      nowMs: this.nowMs,
+      members: () => this.gateways.map(({ nodeId }) => ({ facts: { id: nodeId }, state: 'alive' }) as Member),
+      fetch: () => {},
+      ageMs: () => undefined,
+      isComplete: () => true,
       isStarting: () => false,
       decide: (command) => gateway.do(command),
       send: (to, message) => this.#mail.push({ to: to.address, from: gateway.name, message }),

@@ -3,6 +3,7 @@ import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import type { Effect, Input } from '../../src/node/machine-port.ts';
 import { Replica } from '../../src/node/replica.ts';
+import { startupMsMax } from '../../src/node/startup-check.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import type { PersistedMember } from '../../src/swim/member.ts';
 import { lanProfile } from '../../src/swim/profile.ts';
@@ -202,12 +203,16 @@ describe('a gateway that starts again', () => {
     expect(b.notices).toEqual([]);
   });
 
-  test('writes after a while when no other gateway is left', () => {
+  test('writes after the stated wait when no other gateway is left, and warns', () => {
     a.isUp = false;
     b.start(net);
+    net.run(startupMsMax - 3000);
     const token = net.command(b, put('given/x', '1'));
-    net.run(3000);
+    net.run(2900);
+    expect(b.answers.get(token)).toBeUndefined();
+    net.run(200);
     expect(b.answers.get(token)).toMatchObject({ kind: 'kv', applied: true });
+    expect(b.notices).toEqual([expect.stringMatching(/^too few other gateways have answered/)]);
   });
 });
 
@@ -227,7 +232,7 @@ describe('a gateway that goes on under a new origin because a live one does not 
     // Log entries do not reach a, nor does c answer.
     net.isLost = (from, to, { family, body }) =>
       (from === 'cc' && family === 'replication') ||
-      (to === 'aa' && family === 'replication' && body.kind !== 'heads');
+      (to === 'aa' && family === 'replication' && body.kind !== 'heads' && body.kind !== 'log-ask');
     net.run(7000);
     expect(b.machine.replica.origin).not.toBe(origin);
   });
@@ -377,14 +382,14 @@ describe('a gateway restored from a backup', () => {
     b.start(net);
     // It hears of no other gateway for longer than it waits.
     a.isUp = false;
-    net.run(3000);
+    net.run(startupMsMax + 1000);
     net.command(b, put('given/alone', 'alone'));
     a.isUp = true;
-    net.run(20_000);
+    net.run(40_000);
     for (const node of [a, b]) {
       expect(node.text('given/alone')).toBe('alone');
       for (let n = 0; n < 5; n++) expect(node.text(`given/${n}`)).toBe('after the backup');
     }
-    expect(b.notices).toEqual([expect.stringMatching(/restored backup/)]);
+    expect(b.notices).toEqual([expect.stringMatching(/^too few/), expect.stringMatching(/restored backup/)]);
   });
 });

@@ -134,6 +134,30 @@ export const plantedFaults: readonly PlantedFault[] = [
     caughtBy: ['fleet/lock-partition', ''],
   },
   {
+    name: 'a lock is granted before the gateway of its session knows of it',
+    file: 'src/node/lock-intents.ts',
+    change: ['return [...new Set(creators)]', 'return creators.slice(0, 0)'],
+    caughtBy: ['sim/sessions', 'is not renewed'],
+  },
+  {
+    name: 'silence ends the startup check',
+    file: 'src/node/startup-check.ts',
+    change: ['if (!isEnough && nowMs < this.#dueMs) return undefined;', ''],
+    caughtBy: ['sim/starts', 'restored from a copy'],
+  },
+  {
+    name: 'an owner with an empty disk decides before it has its keys',
+    file: 'src/node/completeness.ts',
+    change: ['replica.zonesPaused = !this.#isComplete;', ''],
+    caughtBy: ['sim/starts', 'owned before'],
+  },
+  {
+    name: 'a forwarded write waits for the broadcast alone',
+    file: 'src/node/applied-waiters.ts',
+    change: ['this.#fetch(position, from);', ''],
+    caughtBy: ['sim/starts', 'a cut link'],
+  },
+  {
     name: 'a grant carries no lock-delays',
     file: 'src/state/kv/lock-delays.ts',
     change: ['of lockDelays)', 'of [])'],
@@ -244,7 +268,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   {
     name: 'a restarted gateway writes before it has asked for its log',
     file: 'src/node/startup-check.ts',
-    change: ['this.#isOver = options.alone;', 'this.#isOver = true;'],
+    change: ['this.#isOver = !options.rejoins &&', 'this.#isOver = true ||'],
     caughtBy: [scenarios, 'a backup'],
   },
   {

@@ -28,6 +28,8 @@ const commands: Readonly<Record<string, (stage: Stage, ...words: string[]) => vo
     fleet.gateway(name).pausedUntilMs = fleet.queue.nowMs + Number(ms);
   },
   'crash {}': ({ fleet }, name = '') => fleet.gateway(name).crash('by the scenario'),
+  'back up {}': ({ fleet }, name = '') => fleet.backUp(name),
+  'restore {}': ({ fleet }, name = '') => fleet.restore(name),
   'cut {} from {}': ({ fleet }, a = '', b = '') => fleet.cut(a, b),
   heal: ({ fleet }) => fleet.heal(),
   'put {} = {} at {}': ({ fleet, migration }, key = '', value = '', name = '') => {
@@ -50,6 +52,19 @@ const commands: Readonly<Record<string, (stage: Stage, ...words: string[]) => vo
     const toNodeId = fleet.gateway(to).nodeId;
     fleet.command(fleet.gateway(name), { kind: 'zone-delegate', prefix, toNodeId }, () => {});
   },
+  'create {} = {} at {}': ({ fleet }, key = '', value = '', name = '') => {
+    const bytes = new TextEncoder().encode(value);
+    fleet.command(
+      fleet.gateway(name),
+      { kind: 'kv-put', key, flags: 0n, value: bytes, mode: { kind: 'cas', index: 0n } },
+      (outcome) =>
+        fleet.note(
+          `${name} answers its client: ${outcome.kind === 'kv' ? `200 ${outcome.applied}` : outcome.kind}`,
+        ),
+    );
+  },
+  'take over {} at {}': ({ fleet }, prefix = '', name = '') =>
+    fleet.command(fleet.gateway(name), { kind: 'zone-takeover', prefix, reason: 'scenario' }, () => {}),
   'source put {} = {}': (stage, key = '', value = '') => {
     stage.migration ??= new Migration(stage.fleet);
     stage.migration.source.put(key, value);

@@ -61,6 +61,8 @@ function ofReplication(names: Names, message: ReplicationMessage): string {
     });
     return entries.join('; ');
   }
+  if (message.kind === 'log-ask') return `I have ${names.dot(message.origin, message.head)}`;
+  if (message.kind === 'log-tell') return `I know of ${names.dot(message.origin, message.head)}`;
   return message.kind === 'want' ? names.dots(message.origin, message.ranges) : '';
 }
 

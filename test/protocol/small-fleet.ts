@@ -1,3 +1,5 @@
+import type { OriginId } from '../../src/crdt/log-entry.ts';
+import { must } from '../../src/kernel/assert.ts';
 import type { Effect, Input } from '../../src/node/machine-port.ts';
 import type { Message } from '../../src/node/message.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
@@ -8,7 +10,7 @@ import { NodeClock } from '../sim/lib/clock.ts';
 import { Disk } from '../sim/lib/disk.ts';
 import { EventQueue } from '../sim/lib/event-queue.ts';
 import { SimGateway } from '../sim/lib/gateway.ts';
-import { noMutation } from '../sim/lib/mutation.ts';
+import { noMutation, type Mutation } from '../sim/lib/mutation.ts';
 import { Network } from '../sim/lib/network.ts';
 import { Rng } from '../sim/lib/rng.ts';
 import { messageText } from './message-text.ts';
@@ -33,6 +35,7 @@ const topics = {
     registers: [],
   },
   replication: { messages: ['dots', 'ack', 'want'], registers: [Kind.kv, Kind.zone] },
+  starts: { messages: ['log-ask', 'log-tell'], registers: [] },
   forwarding: { messages: ['forward', 'forward-reply'], registers: [] },
   migration: { messages: ['call', 'call-reply'], registers: [Kind.migration] },
 } as const;
@@ -69,6 +72,9 @@ export class SmallFleet {
   /** Numbers of probes that were answered. */
   readonly #answered = new Set<number>();
   readonly #shown = new Set<Topic>();
+  /** How many conflicts each gateway had when it was last looked at. */
+  readonly #conflicts = new Map<SimGateway, number>();
+  readonly #backups = new Map<SimGateway, Disk>();
   #lines: Line[] = [];
   #linesFromMs = 0;
   #token = 0;
@@ -132,6 +138,28 @@ export class SmallFleet {
       (token) => ({ kind: 'join', pool: 'lan', token, endpoints: [first.endpoint] }),
       () => {},
     );
+  }
+
+  backUp(name: string): void {
+    const gateway = this.gateway(name);
+    this.#backups.set(gateway, gateway.store.restoredTo(gateway.store.mark));
+  }
+
+  /** Starts a crashed gateway from its backup. */
+  restore(name: string): void {
+    const gateway = this.gateway(name);
+    gateway.store = must(this.#backups.get(gateway));
+    for (const place of this.#registers.keys())
+      if (place.startsWith(`${name} ${Kind.kv} `)) this.#registers.delete(place);
+    const region = must(regions[gateway.region]);
+    const rng = this.#rng.split(`${name} ${gateway.run}`);
+    const newOrigin = 'f'.repeat(32) as OriginId;
+    this.names.add(`${name}'`, newOrigin);
+    const mutation: Mutation = {
+      name: 'a known origin',
+      options: (options) => ({ ...options, newOrigin: () => newOrigin }),
+    };
+    gateway.start(bootMachine(gateway, { region, rng, founds: false, mutation }));
   }
 
   ask(gateway: SimGateway, input: (token: number) => Input, done: (effect: Effect) => void): void {
@@ -241,6 +269,7 @@ export class SmallFleet {
       const { event, member } = effect.change;
       this.noteOf('membership', `${gateway.name}: ${member.facts.name} ${event}`);
     }
+    if (effect.kind === 'notice') this.noteOf('starts', `${gateway.name} logs: ${effect.text}`);
     if (!('token' in effect)) return;
     this.#waiting.get(effect.token)?.(effect);
     this.#waiting.delete(effect.token);
@@ -248,6 +277,10 @@ export class SmallFleet {
 
   /** Notes which registers of the shown topics have changed. */
   #noteChanges(gateway: SimGateway): void {
+    for (const conflict of gateway.store.setAside('conflicts', this.#conflicts.get(gateway) ?? 0, Infinity)) {
+      this.#conflicts.set(gateway, conflict.id);
+      this.noteOf('replication', `${gateway.name}: conflict ${this.names.register(conflict)}`);
+    }
     for (const kind of [Kind.kv, Kind.zone, Kind.migration]) {
       for (const row of gateway.store.range(kind, '', undefined)) {
         const place = `${gateway.name} ${kind} ${row.key}`;
@@ -267,6 +300,7 @@ function linkOf(a: number, b: number): string {
 
 function isOf(topic: Topic, { family, body }: Message): boolean {
   const isFamily =
-    family === (topic === 'membership' ? 'swim' : topic === 'replication' ? 'replication' : 'rpc');
+    family ===
+    (topic === 'membership' ? 'swim' : topic === 'replication' || topic === 'starts' ? 'replication' : 'rpc');
   return isFamily && (topics[topic].messages as readonly string[]).includes(body.kind);
 }

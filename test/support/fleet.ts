@@ -94,6 +94,8 @@ export function originView(node: string, over: Partial<OriginView> = {}): Origin
 
 /** A fleet that is what tests say it is, and keeps what was asked of it. The first member is the gateway itself. */
 export class FakeFleet implements FleetPort {
+  isComplete = true;
+  waiting = '';
   clusterId = '0123456789abcdef';
   lan: MemberView[];
   wan: MemberView[] = [];

@@ -8,6 +8,8 @@ export interface StatusView {
   readonly ClusterID: string;
   readonly Gateway: MemberRow & { readonly Version: string };
   readonly Leader: string;
+  /** Earlier releases leave it out. */
+  readonly Waiting?: string;
   readonly Members: readonly MemberRow[];
   readonly Zones: readonly ZoneRow[];
   readonly Origins: readonly OriginRow[];
@@ -38,7 +40,7 @@ export function renderStatus(
   /** What of a migration needs a person. */
   migrationTroubles: readonly string[] = [],
 ): { readonly text: string; readonly attention: boolean } {
-  const problems = [...problemsOf(status), ...migrationTroubles];
+  const problems = [...problemsOf(status, nowMs), ...migrationTroubles];
   const parts = [
     gateway(status),
     regions(status.Members),
@@ -137,12 +139,21 @@ function rest(length: number, noun: string): string {
   return length <= rowsMax ? '' : `\n  … and ${count(length - rowsMax, `more ${noun}`)}`;
 }
 
-function problemsOf(status: StatusView): readonly string[] {
+function problemsOf(status: StatusView, nowMs: number): readonly string[] {
   const { Members, Zones, Origins, Conflicts, Quarantined, Divergence } = status;
   const failed = Members.filter(({ State }) => State === 'failed').map(({ Name }) => Name);
   const behind = Origins.filter(({ Missing }) => Missing > 0).length;
-  const old = Origins.filter(({ Active, AgeMs }) => Active && (AgeMs ?? Infinity) > ageMsWorrying).length;
+  // After either side has started or returned, the first proof takes an exchange of heartbeats.
+  const justMet = new Set(
+    Members.filter(({ State, Since }) => State === 'alive' && nowMs - Date.parse(Since) < ageMsWorrying).map(
+      ({ ID }) => ID,
+    ),
+  );
+  const old = Origins.filter(
+    ({ Active, AgeMs, NodeID }) => Active && (AgeMs ?? Infinity) > ageMsWorrying && !justMet.has(NodeID),
+  ).length;
   return [
+    ...(status.Waiting && Zones.length > 0 ? [`${status.Gateway.Name} waits: ${status.Waiting}`] : []),
     ...(Zones.length === 0
       ? ['no zone is known: this datacenter was not founded, or this gateway joined nobody']
       : []),

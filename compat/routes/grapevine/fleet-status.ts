@@ -35,6 +35,7 @@ function statusRoute({ query }: ApiRequest, context: RouteContext): RouteResult 
     ClusterID: fleet.clusterId,
     Gateway: { ...memberRow(self, self.facts.id), Version: gateway.version },
     Leader: agent.cluster.leader(),
+    Waiting: fleet.waiting,
     Members: fleet.members('lan').map((member) => memberRow(member, self.facts.id)),
     Zones: sortedZones(fleet).map(zoneRow),
     Origins: fleet.origins().map(originRow),

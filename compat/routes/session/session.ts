@@ -20,6 +20,7 @@ import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
 import { lacks, Visible } from '../rights.ts';
 import type { Route } from '../route.ts';
 import { decodeSession, sessionTtlMs } from './decode.ts';
+import { onceFound } from './renewals.ts';
 
 /** The node by which rights on a session go: of one that came from the source of a migration, its node there. */
 function nodeOfRights(row: ScannedRow): string {
@@ -87,7 +88,8 @@ function renewRoute(request: ApiRequest, context: RouteContext): RouteResult {
   if (sessionTtlMs(sessionValue(row).ttl) === 0) return deferredReply(done);
   const renewed = context.sessions.renew(canonicalSessionId(id));
   if (typeof renewed === 'boolean') return deferredReply(renewed ? done : gone);
-  return { kind: 'deferred', reply: renewed.then((is) => (is ? done : gone)) };
+  const reply = renewed.then((is) => (is === true ? done : is === false ? gone : failure(500, is.problem)));
+  return { kind: 'deferred', reply };
 }
 
 function infoRoute({ rest: id, query, caller }: ApiRequest): RouteResult {
@@ -180,14 +182,14 @@ export const sessionRoutes: readonly Route[] = [
   { path: '/v1/session/create', methods: { PUT: createRoute }, common: 'dc', short: true, state: 'same' },
   {
     path: '/v1/session/destroy/',
-    methods: { PUT: destroyRoute },
+    methods: { PUT: onceFound(destroyRoute) },
     common: 'dc',
     short: true,
     state: 'same',
   },
   {
     path: '/v1/session/renew/',
-    methods: { PUT: renewRoute },
+    methods: { PUT: onceFound(renewRoute) },
     common: 'dc',
     short: true,
     state: 'same',

@@ -10,6 +10,8 @@ interface PersistedMembers {
   /** This gateway's own, 0 when nothing was stored. */
   readonly incarnation: number;
   readonly members: readonly PersistedMember[];
+  /** Members were left out, since the gateway had left them. */
+  readonly hasLeft?: boolean;
 }
 
 type Stored = Required<PersistedMember>;
@@ -42,7 +44,12 @@ export function loadMembers(store: Store, rejoinAfterLeave: boolean): PersistedM
   try {
     const kept = fromBytes(stored, Buffer.from(text, 'base64'), metaName);
     const hasLeft = store.getMeta('left') === '1' && !rejoinAfterLeave;
-    return { incarnation: kept.incarnation, members: hasLeft ? [] : kept.members.map(asPersisted) };
+    if (!hasLeft) return { incarnation: kept.incarnation, members: kept.members.map(asPersisted) };
+    return {
+      incarnation: kept.incarnation,
+      members: [],
+      hasLeft: kept.members.some(({ state }) => state !== 'left'),
+    };
   } catch (error) {
     // Written by a newer version, for instance. Any member can tell what was in it.
     if (error instanceof MalformedError) return { incarnation: 0, members: [] };

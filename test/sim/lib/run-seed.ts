@@ -128,7 +128,7 @@ async function live(fleet: Fleet, nemesis: Nemesis, script?: Script): Promise<nu
 }
 
 /** Without a migration nothing waits for a turn of the real event loop, which is slower. */
-function afterPromises(): Promise<void> {
+export function afterPromises(): Promise<void> {
   return new Promise((resolve) => process.nextTick(resolve));
 }
 

@@ -1,0 +1,56 @@
+import { incompleteText } from '../../src/node/completeness.ts';
+import { incompleteText as aclsIncompleteText } from '../acl/fleet-access.ts';
+import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../wire/http.ts';
+import type { RouteContext } from './context.ts';
+import { isOtherDatacenter } from './datacenter.ts';
+import type { Route } from './route.ts';
+
+/** Endpoints whose GET shows replicated data. Those about the agent and the fleet work from the start. */
+const dataPaths =
+  /^\/v1\/(kv|health|session|query|snapshot|catalog\/(?!datacenters)|coordinate\/node|internal\/ui|operator\/usage|grapevine\/(snapshot|locks|mirror))/;
+
+/** A gateway writes its own node, so it can always show that one. */
+const nodePaths = /^\/v1\/(health|catalog)\/node\//;
+
+/** Refuses a read of replicated data until this gateway has had all of it once: a 404 or a short list would be wrong. */
+export function incompleteRefusal(request: ApiRequest, context: RouteContext): Reply | undefined {
+  if (context.isComplete?.() !== false || isOtherDatacenter(request, context)) return undefined;
+  const isOwnNode = nodePaths.test(request.path) && request.rest === context.gateway.nodeName;
+  if (isOwnNode) return undefined;
+  return readsData(request.method, request.path)
+    ? failure(500, `No cluster leader: ${incompleteText}`)
+    : undefined;
+}
+
+/**
+ * Holds a read while the gateway is fetching its data, as Consul holds requests during an election. Undefined: it is answered or
+ * refused now.
+ */
+export function untilComplete(
+  method: string,
+  path: string,
+  context: RouteContext,
+): Promise<void> | undefined {
+  return context.isComplete?.() === false && readsData(method, path) ? context.untilComplete?.() : undefined;
+}
+
+function readsData(method: string, path: string): boolean {
+  return method === 'GET' ? dataPaths.test(path) : path === '/v1/txn';
+}
+
+/** GET /v1/grapevine/ready — for load balancers and probes. A gateway that is cut off later stays ready: it serves reads. */
+function readyRoute(_request: ApiRequest, { isComplete, acl }: RouteContext): RouteResult {
+  if (isComplete?.() === false) return failure(503, incompleteText);
+  return acl?.isOn === true && !acl.isComplete ? failure(503, aclsIncompleteText) : json(true, false);
+}
+
+export const readinessRoutes: readonly Route[] = [
+  {
+    path: '/v1/grapevine/ready',
+    ignoresToken: true,
+    methods: { GET: readyRoute },
+    common: 'none',
+    state: 'differs',
+    note: "Grapevine's own, not Consul's: 200 once this gateway has the data of its datacenter, 503 with the reason before.",
+  },
+];

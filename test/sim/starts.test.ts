@@ -1,0 +1,149 @@
+import { describe, expect, test } from '@jest/globals';
+import { startupMsMax } from '../../src/node/startup-check.ts';
+import type { Command } from '../../src/state/command.ts';
+import { Kind } from '../../src/state/kinds.ts';
+import { put } from '../node/machine.ts';
+import { Disk } from './lib/disk.ts';
+import { QuietFleet } from './lib/quiet-fleet.ts';
+
+const once = (key: string): Command => ({
+  kind: 'kv-put',
+  key,
+  flags: 0n,
+  value: new Uint8Array(),
+  mode: { kind: 'cas', index: 0n },
+});
+const scope = { kind: 'key', key: 'once' } as const;
+
+describe('an owner that is restored from a copy without its last write', () => {
+  async function restored(count: number, silent: readonly number[]): Promise<QuietFleet> {
+    const world = await QuietFleet.start(count, 2);
+    const owner = world.at(0);
+    const copy = owner.store.restoredTo(owner.store.mark);
+    // The others miss the write.
+    const others = world.fleet.gateways.filter(({ index }) => index > 0 && !silent.includes(index));
+    for (const other of others) world.cut(other, ...silent.map((index) => world.at(index)));
+    const repair = world.cut(owner, ...others);
+    await world.do(owner, once('once'));
+    await world.pass(400);
+    owner.crash('to be restored');
+    await world.pass(400);
+    repair();
+    owner.store = copy;
+    for (const index of silent) world.at(index).pausedUntilMs = world.fleet.nowMs + 25_000;
+    world.fleet.restart(owner);
+    return world;
+  }
+
+  test.each([
+    ['its only peer is', 2, [1]],
+    ['both peers are', 3, [1, 2]],
+    ['three of four peers are', 5, [1, 2, 3]],
+  ])('decides nothing and claims no freshness while %s silent', async (_, count, silent) => {
+    const world = await restored(count, silent);
+    const { port } = world.at(0).process;
+    for (let i = 0; i < 3; i++) {
+      const asked = Promise.all([port.confirm(scope), world.send(world.at(0), once('once'))]);
+      expect(await world.result(asked)).toMatchObject([{ kind: 'unconfirmed' }, { kind: 'not-owned' }]);
+      expect(port.freshness(scope).knownLeader).toBe(false);
+    }
+    await world.pass(6000);
+    expect(await world.do(world.at(0), once('once'))).toMatchObject({ kind: 'kv', applied: false });
+  });
+});
+
+describe('a restarted owner', () => {
+  async function restarted(count: number, dead: readonly number[]): Promise<QuietFleet> {
+    const world = await QuietFleet.start(count, 2);
+    for (const index of [0, ...dead]) world.at(index).crash('power cut');
+    world.fleet.restart(world.at(0));
+    return world;
+  }
+
+  test.each([
+    ['that is the only gateway', 1, [], 0, 0],
+    ['whose peers answer', 3, [], 1, 1500],
+    ['with a majority', 3, [2], 1, 5100],
+    ['without any peer', 3, [1, 2], startupMsMax - 100, startupMsMax + 100],
+  ])('%s waits as long as is stated', async (_, count, dead, msMin, msMax) => {
+    const world = await restarted(count, dead);
+    const ms = await world.until(() => !world.at(0).process.machine.isStarting);
+    expect(ms).toBeGreaterThanOrEqual(msMin);
+    expect(ms).toBeLessThanOrEqual(msMax);
+    expect(await world.do(world.at(0), once('once'))).toMatchObject({ kind: 'kv', applied: true });
+  });
+
+  test('stops waiting for a peer that an operator has removed', async () => {
+    const world = await restarted(2, [1]);
+    await world.until(() => !world.at(0).process.machine.isReachable(world.at(1).nodeId));
+    expect(world.at(0).process.machine.isStarting).toBe(true);
+    await world.result(world.at(0).process.port.forceLeave('g1', false));
+    expect(world.at(0).process.machine.isStarting).toBe(false);
+  });
+});
+
+describe('a gateway with an empty disk', () => {
+  const keys = Array.from({ length: 600 }, (_, i) => `key-${i}`);
+
+  async function filled(): Promise<QuietFleet> {
+    const world = await QuietFleet.start(2, 2);
+    for (const key of keys) {
+      void world.send(world.at(0), put(key, 'x'.repeat(1000)));
+      await world.pass(2);
+    }
+    await world.pass(1000);
+    return world;
+  }
+
+  test('is complete only when readers see all keys, also beside other newcomers and without the owner', async () => {
+    const world = await filled();
+    const newcomers = [world.fleet.addGateway(), world.fleet.addGateway(), world.fleet.addGateway()];
+    world.at(0).crash('killed');
+    const keysWhenComplete = new Map<string, number>();
+    await world.until(() => {
+      for (const { name, process, store } of newcomers) {
+        if (!process.port.isComplete || keysWhenComplete.has(name)) continue;
+        keysWhenComplete.set(name, [...store.range(Kind.kv, '', undefined)].length);
+      }
+      return keysWhenComplete.size === newcomers.length;
+    });
+    expect([...keysWhenComplete.values()]).toEqual(newcomers.map(() => keys.length));
+  });
+
+  test('decides nothing in the zones that it owned before it has their keys', async () => {
+    const world = await filled();
+    const owner = world.at(0);
+    owner.crash('disk lost');
+    // A new origin, as a real process makes one.
+    owner.store = new Disk(true);
+    owner.store.transact(() => owner.store.setMeta('origin', 'f'.repeat(32)));
+    world.fleet.restart(owner);
+    await world.until(() => owner.process.machine.replica.zones.length > 0);
+    const outcomes = await world.result(Promise.all(keys.map((key) => world.send(owner, once(key)))));
+    expect(outcomes.filter((outcome) => outcome.kind !== 'kv' || outcome.applied)).toEqual([]);
+  });
+});
+
+test.each(['1', '2', '3'])(
+  'a cut link between two gateways that own nothing delays no write: seed %s',
+  async (seed) => {
+    const world = await QuietFleet.start(4, 2, seed);
+    const askers = [world.at(1), world.at(3)] as const;
+    const timed = async (): Promise<number> => {
+      const fromMs = world.fleet.nowMs;
+      const outcomes = await world.result(
+        Promise.all(askers.map((each) => world.send(each, put(each.name, `${fromMs}`)))),
+      );
+      expect(outcomes.map(({ kind }) => kind)).toEqual(['kv', 'kv']);
+      return world.fleet.nowMs - fromMs;
+    };
+    await timed();
+    const usualMs = await timed();
+    world.cut(...askers);
+    for (let i = 0; i < 30; i++) {
+      // One more round trip, for the entry.
+      expect(await timed()).toBeLessThan(2 * usualMs + 50);
+      await world.pass(200);
+    }
+  },
+);
