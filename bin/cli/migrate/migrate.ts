@@ -1,14 +1,11 @@
-import { createInterface } from 'node:readline/promises';
 import type { Command } from 'commander';
 import type { CompareFlags } from '../../../migration/measure/compare/compare-command.ts';
 import type { AclFlags } from '../../../migration/copy/once/acl-command.ts';
 import type { CopyFlags } from '../../../migration/copy/once/copy-command.ts';
-import { terminalText } from '../../../migration/terminal/format.ts';
-import type { Host } from '../../../migration/terminal/host.ts';
 import { boolFlag, intFlag, listFlag, textFlag } from '../shared/flags.ts';
+import { registerFinish } from './finish.ts';
 import { registerMigrateLive } from './live.ts';
-import { packageVersion } from '../shared/package-version.ts';
-import { allowSlowAddresses } from '../shared/slow-addresses.ts';
+import { runOn } from './run-on.ts';
 
 export function registerMigrate(program: Command): void {
   const migrate = program
@@ -24,6 +21,7 @@ export function registerMigrate(program: Command): void {
   registerCompare(migrate);
   registerAcl(migrate);
   registerMigrateLive(migrate);
+  registerFinish(migrate);
 }
 
 function registerCopy(migrate: Command): void {
@@ -34,7 +32,7 @@ function registerCopy(migrate: Command): void {
       .description(
         'Copies keys with their flags, nodes, services and checks. The source is only read. Run again, it copies\n' +
           'what changed; interrupted, it goes on where it was. What is gone at the source is deleted here only when\n' +
-          'the source proves it. Held locks, sessions, values above 512 KiB and odd keys are listed.',
+          'the source proves it. Held locks, sessions, values above 5 MiB and odd keys are listed.',
       )
       .addOption(boolFlag('dry-run', 'Read and decide everything, write nothing.'))
       .addOption(
@@ -168,49 +166,4 @@ function addCommonFlags(command: Command): Command {
   for (const flag of gateway) command.addOption(flag.helpGroup('The gateway:'));
   for (const flag of selection) command.addOption(flag.helpGroup('What:'));
   return command;
-}
-
-/** Gives a command the process: its streams, its signals, its exit code. */
-async function runOn(command: (host: Host) => Promise<number>): Promise<void> {
-  const [{ systemClock }, { progressDisplay }, { trustMachineAuthorities }] = await Promise.all([
-    import('../../../migration/ports/clock.ts'),
-    import('./progress-display.ts'),
-    import('../../../src/io/host/machine-authorities.ts'),
-  ]);
-  allowSlowAddresses();
-  trustMachineAuthorities();
-  const abort = new AbortController();
-  const interrupt = (): void => {
-    // The second time the user means it.
-    if (abort.signal.aborted) process.exit(130);
-    abort.abort();
-  };
-  process.on('SIGINT', interrupt);
-  process.on('SIGTERM', interrupt);
-  const interactive = process.stdin.isTTY && process.stderr.isTTY;
-  try {
-    process.exitCode = await command({
-      env: process.env,
-      clock: systemClock,
-      signal: abort.signal,
-      print: (text) => console.log(terminalText(text)),
-      complain: (text) => console.error(terminalText(text)),
-      progress: progressDisplay({ isTTY: process.stderr.isTTY, stream: process.stderr }, systemClock),
-      ...(interactive ? { confirm } : {}),
-      args: process.argv.slice(2),
-      version: packageVersion(),
-    });
-  } finally {
-    process.off('SIGINT', interrupt);
-    process.off('SIGTERM', interrupt);
-  }
-}
-
-async function confirm(question: string): Promise<boolean> {
-  const lines = createInterface({ input: process.stdin, output: process.stderr });
-  try {
-    return /^y(es)?$/i.test((await lines.question(`${question} [y/N] `)).trim());
-  } finally {
-    lines.close();
-  }
 }

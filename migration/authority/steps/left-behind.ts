@@ -96,8 +96,8 @@ export function clientAgentsVerdict(left: LeftBehind | undefined): Verdict {
 export function serversVerdict(left: LeftBehind | undefined): Verdict {
   const known = left?.agents.ok === true ? ` ${listed(left.agents.value.servers)}` : '';
   return warning(
-    `Consul's servers${known} stay in the catalog as passing nodes. After you stop them, remove each with ` +
-      'PUT /v1/catalog/deregister',
+    `Consul's servers${known} stay in the catalog as passing nodes until they are deregistered. ` +
+      '`grapevine migrate finish` does that',
   );
 }
 

@@ -1,5 +1,5 @@
 import { findCheck } from '../../../src/state/catalog/find-check.ts';
-import { getNode, getService } from '../../../src/state/catalog/catalog.ts';
+import { getNode, nodeValue } from '../../../src/state/catalog/catalog.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import type { SessionValue } from '../../../src/state/values.ts';
 import { gatewayHealthCheck, gatewayNodePrefix, gatewayOfNode } from '../../source/rules/gateway-nodes.ts';
@@ -9,6 +9,8 @@ export interface MovingFacts {
   readonly gateways: readonly { readonly nodeName: string }[];
   /** The gateway that moves the sessions that are on no gateway's node. */
   readonly copier: string;
+  /** Node ids of Consul's servers. */
+  readonly servers: readonly string[];
   /** Whether the gateways are authoritative for the catalog, so that checks of other nodes are updated here. */
   readonly ownsCatalog: boolean;
 }
@@ -19,14 +21,14 @@ export interface MovingFacts {
  */
 export function movedSession(
   paired: SessionValue,
-  { view, gateways, copier, ownsCatalog }: MovingFacts,
+  { view, gateways, copier, servers, ownsCatalog }: MovingFacts,
 ): { readonly writer: string; readonly session: SessionValue } | undefined {
   const { paired: _, atSource, sourceNode = '', ...twin } = paired;
   if (atSource === undefined) return undefined;
   const { ttl, serviceChecks } = atSource;
-  const session = (node: string, nodeChecks: readonly string[]): SessionValue => ({
+  const session = (name: string, nodeChecks: readonly string[]): SessionValue => ({
     ...twin,
-    node,
+    node: name,
     ttl,
     nodeChecks,
     serviceChecks: serviceChecks.length === 0 ? null : serviceChecks.map((id) => ({ id, namespace: '' })),
@@ -37,10 +39,11 @@ export function movedSession(
     return { writer: gateway, session: session(gateway, nodeChecks) };
   }
   // Consul's servers will be turned off, and a session must not end with them.
-  const isOnServer = getService(view, sourceNode, 'consul') !== undefined;
+  const node = getNode(view, sourceNode);
+  const isOnServer = node !== undefined && servers.includes(nodeValue(node).id);
   const nodeChecks = atSource.nodeChecks.filter((id) => !isOnServer || id !== 'serfHealth');
   const checks = [...nodeChecks, ...serviceChecks];
-  const isNodeHere = ownsCatalog && getNode(view, sourceNode) !== undefined;
+  const isNodeHere = ownsCatalog && node !== undefined;
   if (checks.length === 0) {
     return {
       writer: copier,

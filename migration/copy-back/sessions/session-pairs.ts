@@ -208,6 +208,7 @@ class Pairs implements SessionPairs {
       view: gateway.view,
       gateways: gateway.gateways(),
       copier: copier.nodeName ?? '',
+      servers: phases.source?.servers ?? [],
       ownsCatalog: authorityOf(phases.catalog?.phase ?? 'passthrough') === 'here',
     };
     for (const id of [...this.#twins.ids]) {

@@ -3,6 +3,7 @@ import { movedSession } from '../../../../migration/copy-back/rules/moved-sessio
 import { LiveGateway } from '../../../support/live-gateway.ts';
 import { putCatalog } from '../catalog/put-catalog.ts';
 
+const serverId = '11111111-2222-3333-4444-555555555555';
 const twin = {
   id: 'id',
   name: '',
@@ -46,7 +47,7 @@ test.each([
     const gateway = new LiveGateway();
     const node = (Node: string, more: object) =>
       putCatalog(gateway, '/v1/catalog/register', { Node, Address: '127.0.0.9', ...more });
-    await node('server', { Service: { Service: 'consul' } });
+    await node('server', { ID: serverId });
     await node('db1', { Check: { CheckID: 'alive', Name: 'alive', Status: 'passing' } });
     const moved = movedSession(
       { ...twin, sourceNode, atSource: { ttl: '15s', nodeChecks, serviceChecks: [] } },
@@ -54,6 +55,7 @@ test.each([
         view: gateway.view,
         gateways: [{ nodeName: 'copier' }, { nodeName: 'g2' }],
         copier: 'copier',
+        servers: [serverId],
         ownsCatalog,
       },
     );
