@@ -65,8 +65,8 @@ function isGone(member: MemberView | undefined): boolean {
 /** Lower-case names of all nodes with a serfHealth from membership. */
 function judgedNodes(view: ReadView): readonly string[] {
   const names: string[] = [];
-  for (const { key, live } of view.rangeKeys(Kind.memberHealth, '', undefined)) {
-    if (live) names.push(key.split(keySeparator, 1)[0] as string);
+  for (const { key, value } of view.range(Kind.memberHealth, '', undefined)) {
+    if (value !== null) names.push(key.split(keySeparator, 1)[0] as string);
   }
   return names;
 }

@@ -4,7 +4,6 @@ import { dirname, join } from 'node:path';
 import { damage, openArchiveDatabase } from '../../src/io/store/sqlite/archive-database.ts';
 import { schemaVersion } from '../../src/io/store/sqlite/open.ts';
 import { encode } from '../../src/kernel/codec.ts';
-import type { Steps } from '../../src/kernel/steps.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import { ArchiveDiff } from '../../src/state/restore/archive-diff.ts';
 import type { ReadView } from '../../src/state/store.ts';
@@ -112,7 +111,7 @@ export class Snapshots implements SnapshotPort {
     let diff: ArchiveDiff | undefined;
     try {
       diff = new ArchiveDiff(opened.value, view);
-      await scheduler.run('comparing an archive', allSteps(diff));
+      await scheduler.run('comparing an archive', diff.compare());
       const command: Command = {
         kind: 'restore',
         archive: opened.value,
@@ -130,10 +129,6 @@ export class Snapshots implements SnapshotPort {
       opened.value.close();
     }
   }
-}
-
-function* allSteps(diff: ArchiveDiff): Steps<void> {
-  while (diff.step()) yield;
 }
 
 function resultOf(outcome: CommandOutcome): RestoreResult {

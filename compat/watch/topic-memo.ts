@@ -1,6 +1,5 @@
 import type { Scheduler } from '../../src/kernel/scheduler.ts';
 import type { Steps } from '../../src/kernel/steps.ts';
-import { catalogKinds } from '../../src/state/catalog/reads.ts';
 import type { ReadView, RowView } from '../../src/state/store.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import { FoundTopics } from './found-topics.ts';
@@ -67,7 +66,7 @@ export class TopicMemo {
   }
 
   *#read<T extends Rows>(key: string, read: ReadRows<T>, found: FoundTopics): Steps<T> {
-    const view = this.#view.freeze(catalogKinds);
+    const view = this.#view.snapshot();
     try {
       const value = yield* read(view, found);
       const { topics, isOutdated } = found.take();

@@ -1,7 +1,6 @@
 import type { Steps } from '../../src/kernel/steps.ts';
 import type { Kind } from '../../src/state/kinds.ts';
-import { rowsOf } from '../../src/state/scan-rows.ts';
-import type { ReadView, RowView, ScannedRow } from '../../src/state/store.ts';
+import type { ReadView, RowView, ScannedRow, Snapshot } from '../../src/state/store.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import { JsonIndenter } from './go-indent.ts';
 import { jsonType, type Answer, type LongAnswer, type Read } from './http.ts';
@@ -118,7 +117,7 @@ export function* collected<T>(items: Iterable<T | undefined>): Steps<T[]> {
 class SteppedAnswer implements LongAnswer {
   readonly kind = 'long';
   isFrozen = false;
-  readonly #opened: { close(): void }[] = [];
+  readonly #snapshot: Snapshot;
   readonly #steps: AnswerSteps;
   readonly #indenter: JsonIndenter | undefined;
   /** The pieces that `begin` has made. */
@@ -128,11 +127,14 @@ class SteppedAnswer implements LongAnswer {
 
   constructor(view: ReadView, pretty: boolean, make: Make) {
     this.#indenter = pretty ? new JsonIndenter() : undefined;
-    const open: OpenRows = (kind, from = '', to) => rowsOf(this.#closedAtEnd(view.scan(kind, from, to)));
-    this.#steps = make(open, (kinds) => {
-      this.isFrozen = true;
-      return this.#closedAtEnd(view.freeze(kinds));
-    });
+    const snapshot = (this.#snapshot = view.snapshot());
+    this.#steps = make(
+      (...range) => snapshot.scan(...range),
+      () => {
+        this.isFrozen = true;
+        return snapshot;
+      },
+    );
   }
 
   /** The whole answer, if it is short. */
@@ -151,12 +153,7 @@ class SteppedAnswer implements LongAnswer {
   }
 
   close(): void {
-    for (const opened of this.#opened) opened.close();
-  }
-
-  #closedAtEnd<T extends { close(): void }>(opened: T): T {
-    this.#opened.push(opened);
-    return opened;
+    this.#snapshot.close();
   }
 
   #piece(): string {

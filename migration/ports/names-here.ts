@@ -2,18 +2,16 @@ import { must } from '../../src/kernel/assert.ts';
 import { prefixEnd } from '../../src/kernel/utf8-order.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import type { KeyScan, ReadView } from '../../src/state/store.ts';
+import { keysBelow } from '../../src/state/scan-rows.ts';
+import type { ReadView } from '../../src/state/store.ts';
 
 export function isLiveHere(view: ReadView, key: string): boolean {
   return (view.get(Kind.kv, key)?.value ?? null) !== null;
 }
 
-/** A scan keeps all that is written ahead of it, which is much during a copy. So a new one takes over after so many pages. */
-const pagesOfScan = 16;
-
 /**
  * The names of the live keys that a replica has below a prefix, in bytewise order. With a separator they are cut behind it, as by
- * `?keys&separator`. They are read page by page: a key that comes or goes meanwhile may be among them or not.
+ * `?keys&separator`.
  */
 export async function namesHere(
   view: ReadView,
@@ -23,10 +21,11 @@ export async function namesHere(
   withTombstones = false,
 ): Promise<readonly string[]> {
   const names: string[] = [];
-  const open = (from: string): KeyScan => view.scanKeys(Kind.kv, from, prefixEnd(prefix));
-  let scan = open(prefix);
+  const range = keysBelow(prefix);
+  const snapshot = view.snapshot(range);
   try {
-    for (let page = scan.next(), pages = 1; page !== undefined; page = scan.next(), pages++) {
+    const scan = snapshot.scanKeys(range.kind, range.from, range.to);
+    for (let page = scan.nextPage(); page !== undefined; page = scan.nextPage()) {
       let directory: string | undefined;
       for (const { key, live } of page) {
         const counts = live || withTombstones;
@@ -35,15 +34,12 @@ export async function namesHere(
         const name = directory ?? key;
         if (counts && name !== names.at(-1) && isWanted(name)) names.push(name);
       }
-      if (pages % pagesOfScan === 0) {
-        scan.close();
-        scan = open(`${must(page.at(-1)).key}\0`);
-      }
+      snapshot.forgetBefore(must(page.at(-1)).key);
       if (directory !== undefined) scan.skipTo(prefixEnd(directory));
       await scheduler.pause();
     }
     return names;
   } finally {
-    scan.close();
+    snapshot.close();
   }
 }

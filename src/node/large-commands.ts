@@ -1,10 +1,9 @@
 import { must } from '../kernel/assert.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { Steps } from '../kernel/steps.ts';
-import { prefixEnd } from '../kernel/utf8-order.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
-import { Kind } from '../state/kinds.ts';
 import type { ManyKeys } from '../state/kv/many-keys.ts';
+import { keysBelow, scanKeys } from '../state/scan-rows.ts';
 import type { ReadView } from '../state/store.ts';
 import type { Effect, Input, Pool } from './machine-port.ts';
 import type { Replica } from './replica.ts';
@@ -87,13 +86,11 @@ function deletedTrees(command: Command): readonly string[] {
 function haveManyKeys(view: ReadView, prefixes: readonly string[]): boolean {
   let keys = 0;
   return prefixes.some((prefix) => {
-    const scan = view.scanKeys(Kind.kv, prefix, prefixEnd(prefix));
-    for (let pages = 0; keys < largeTreeKeys && pages < largeTreePages; pages++) {
-      const page = scan.next();
-      if (page === undefined) return false;
+    let pages = 0;
+    for (const page of scanKeys(view, keysBelow(prefix))) {
       keys += page.length;
+      if (keys >= largeTreeKeys || ++pages >= largeTreePages) return true;
     }
-    scan.close();
-    return true;
+    return false;
   });
 }

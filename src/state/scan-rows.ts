@@ -1,18 +1,43 @@
-import type { Kind } from './kinds.ts';
-import type { ReadView, Row, Scan } from './store.ts';
+import { must } from '../kernel/assert.ts';
+import { prefixEnd } from '../kernel/utf8-order.ts';
+import { Kind } from './kinds.ts';
+import type { KeyRange, KeyRow, ReadView, Row, Scan, ScannedRow, Snapshot } from './store.ts';
 
-/** The pages of a scan, which is closed when the loop over them ends. */
-export function* scannedPages<T>(scan: Scan<T>): Generator<readonly T[], void, void> {
+/** The KV keys below a prefix. */
+export function keysBelow(prefix: string): KeyRange {
+  return { kind: Kind.kv, from: prefix, to: prefixEnd(prefix) };
+}
+
+/** The pages of a range as it is when the first one is read. Its snapshot is closed when the loop over them ends. */
+export function scanRows(view: ReadView, range: KeyRange): Generator<readonly ScannedRow[], void, void> {
+  return scanOnce(view, range, (snapshot) => snapshot.scan(range.kind, range.from, range.to));
+}
+
+/** As `scanRows`, without values. */
+export function scanKeys(view: ReadView, range: KeyRange): Generator<readonly KeyRow[], void, void> {
+  return scanOnce(view, range, (snapshot) => snapshot.scanKeys(range.kind, range.from, range.to));
+}
+
+function* scanOnce<T extends { readonly key: string }>(
+  view: ReadView,
+  range: KeyRange,
+  open: (snapshot: Snapshot) => Scan<T>,
+): Generator<readonly T[], void, void> {
+  const snapshot = view.snapshot(range);
   try {
-    for (let page = scan.next(); page !== undefined; page = scan.next()) yield page;
+    const scan = open(snapshot);
+    for (let page = scan.nextPage(); page !== undefined; page = scan.nextPage()) {
+      snapshot.forgetBefore(`${must(page.at(-1)).key}\0`);
+      yield page;
+    }
   } finally {
-    scan.close();
+    snapshot.close();
   }
 }
 
-/** The rows of a scan. A page is read when its first row is needed. */
-export function* rowsOf<T>(scan: Scan<T>): Generator<T, void, void> {
-  for (const page of scannedPages(scan)) yield* page;
+/** The rows of these pages. */
+export function* rowsOf<T>(pages: Iterable<readonly T[]>): Generator<T, void, void> {
+  for (const page of pages) yield* page;
 }
 
 /** SQLite reads the values of all rows that it passes, also where nobody asks for them: so many bytes at once. */

@@ -27,47 +27,63 @@ export interface Row extends Version {
   readonly modifyIndex: number;
 }
 
-/** Synchronous reads of one consistent state. Keys are ordered by their UTF-8 bytes. */
-export interface ReadView {
+/** Synchronous reads of one consistent state. Keys are ordered by their UTF-8 bytes, and all reads include tombstones. */
+export interface RowView {
   get(kind: Kind, key: string): Row | undefined;
-  /**
-   * Rows with `from <= key < to`, tombstones included; without `to`, up to the end of the kind. Pass a limit where
-   * the range may be large: an implementation may hold all of its rows in memory at once.
-   */
+  /** Rows with `from <= key < to`; without `to`, up to the end of the kind. */
   range(kind: Kind, from: string, to: string | undefined, limit?: number): Iterable<Row>;
-  /** As `range`, without values: for listing keys whose values are large. */
-  rangeKeys(kind: Kind, from: string, to: string | undefined): Iterable<KeyRow>;
-  /**
-   * As `range`, page by page: every page shows the range as it is now, also those that are read after later writes. Call it
-   * outside of transactions. `at`: shows the keys as they were at a kept moment.
-   */
-  scan(kind: Kind, from: string, to: string | undefined, at?: number): Scan<ScannedRow>;
+  /** Rows whose secondary key is `ix`, ordered by key. */
+  byIndex(kind: Kind, ix: string): Iterable<Row>;
+  /** Highest modify index that a kind ever had, 0 when it never had a row. It does not fall when tombstones are removed. */
+  tableIndex(kind: Kind): number;
+}
+
+/**
+ * The state at one time, whatever is written later: for reads that pause. It reads a page of rows when an iteration needs the
+ * first of them. It costs a copy of each row that is overwritten while it is open.
+ */
+export interface Snapshot extends RowView {
+  /** As `range`, with fewer fields and several times as fast. Default: all of the kind. */
+  scan(kind: Kind, from?: string, to?: string): Scan<ScannedRow>;
   /** As `scan`, without values. */
-  scanKeys(kind: Kind, from: string, to: string | undefined, at?: number): KeyScan;
+  scanKeys(kind: Kind, from?: string, to?: string): Scan<KeyRow>;
+  /** For the snapshot of a range: keys before this one will not be read again, so their old rows need not be kept. */
+  forgetBefore(key: string): void;
+  close(): void;
+}
+
+export interface KeyRange {
+  readonly kind: Kind;
+  readonly from: string;
+  /** Exclusive. Undefined: the end of the kind. */
+  readonly to: string | undefined;
+}
+
+/** A range of a snapshot, which is read once: row by row, or page by page. */
+export interface Scan<T> extends Iterable<T> {
+  /** As many rows as can be read in about a millisecond, or about `limit`, and at least one. Undefined: that was all. */
+  nextPage(limit?: number): readonly T[] | undefined;
+  /** Leaves out all keys before this one. Undefined: all that follow. */
+  skipTo(key: string | undefined): void;
+}
+
+/** The state that is on disk now. `range` and `byIndex` may load all their rows at once: read large ranges from a snapshot. */
+export interface ReadView extends RowView {
+  /** The present state, or only one range of it. Call it outside of transactions. */
+  snapshot(range?: KeyRange): Snapshot;
   /**
-   * These kinds as they are now, whatever is written later: for a long read that looks rows up as it goes. Call it outside of
-   * transactions.
+   * A range of KV keys as it was when their table index was `index`. A call with the present index retains that state for later
+   * calls, for as long as there is room. Undefined: the state is not retained.
    */
-  freeze(kinds: readonly Kind[]): FrozenView;
-  /** Keeps all keys readable as they are now, for as long as there is room. Answers the highest index of them. */
-  keepMoment(): number;
-  /** Whether the keys are still readable as they were when they had this highest index. */
-  hasMoment(index: number): boolean;
+  snapshotAt(index: number, from: string, to: string | undefined): Snapshot | undefined;
   /** Notes the keys that are written from now on. */
   recordKeys(kind: Kind): KeyRecorder;
-  /** Rows whose secondary key is `ix`, tombstones included, ordered by key. */
-  byIndex(kind: Kind, ix: string): Iterable<Row>;
   /** Up to `limit` tombstones whose modify index is below `belowIndex`, oldest first. */
   tombstones(belowIndex: number, limit: number): readonly { readonly kind: Kind; readonly key: string }[];
   /**
    * All rows of a kind that have a secondary key (all locked keys, for example), tombstones included, in no order.
    */
   indexed(kind: Kind): Iterable<Row>;
-  /**
-   * Highest modify index that a kind ever had, 0 when it never had a row. It does not fall when tombstones are
-   * removed.
-   */
-  tableIndex(kind: Kind): number;
   /** The highest table index of all kinds, including kinds that only a newer version knows. */
   highestIndex(): number;
   /** Highest seq ever stored for an origin, 0 when none. It does not fall when rows are removed. */
@@ -140,32 +156,6 @@ export const quarantineBytesMax = 32 * 1024 * 1024;
  */
 export const conflictsMax = 100_000;
 
-/** What a store and a frozen view of it have in common. */
-export interface RowView extends Pick<ReadView, 'get' | 'byIndex' | 'tableIndex'> {
-  range(kind: Kind, from: string, to: string | undefined): Iterable<Row>;
-}
-
-/** It reads a page of rows when an iteration needs the first of them. */
-export interface FrozenView extends RowView {
-  /** Until then the store keeps the rows that writes replace. */
-  close(): void;
-}
-
-/** A range that is read page by page. */
-export interface Scan<T> {
-  /** The next rows in order: as many as can be read in about a millisecond, and at least one. Undefined: that was all. */
-  next(): readonly T[] | undefined;
-  /** Ends a scan that is not read to its end. Until then the store keeps rows for it that are overwritten. */
-  close(): void;
-}
-
-export interface KeyScan extends Scan<KeyRow> {
-  /** As `Scan.next`, with so many rows at most. */
-  next(limit?: number): readonly KeyRow[] | undefined;
-  /** Leaves out all keys before this one. Undefined: all that follow. */
-  skipTo(key: string | undefined): void;
-}
-
 export interface KeyRecorder {
   readonly keys: ReadonlySet<string>;
   close(): void;
@@ -209,8 +199,8 @@ export interface Store extends ReadView {
   /** Undefined: the state is in memory. */
   readonly disk?: Disk | undefined;
   /**
-   * Begins a transaction that is done in slices. Between them the store shows the state before it, as do all scans that begin
-   * before its end. Kept moments end with it. `hurry` has to run all remaining slices: something cannot wait for them.
+   * Begins a transaction that is done in slices. Between them the store shows the state before it, as do all snapshots that are
+   * taken before its end. Retained states end with it. `hurry` has to run all remaining slices: something cannot wait for them.
    * Undefined: the store cannot do that now.
    */
   beginSliced?(hurry: () => void): SlicedTransaction | undefined;

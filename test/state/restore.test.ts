@@ -1,5 +1,6 @@
 import { describe, expect, jest, test } from '@jest/globals';
 import fc from 'fast-check';
+import { atOnce } from '../../src/kernel/steps.ts';
 import { ArchiveDiff } from '../../src/state/restore/archive-diff.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { kvEntry } from '../../src/state/kv/kv.ts';
@@ -114,7 +115,7 @@ describe('restoring an archive', () => {
         for (const each of [fixture, other]) write(each, held);
         const diff = new ArchiveDiff(archive.store, fixture.store);
         for (const each of [fixture, other]) write(each, early);
-        while (diff.step());
+        atOnce(diff.compare());
         for (const each of [fixture, other]) write(each, late);
         expect(restore(fixture, archive, 'gateway', diff)).toEqual(restore(other, archive));
         diff.close();
@@ -125,7 +126,7 @@ describe('restoring an archive', () => {
 
   test('a damaged archive leaves no recording of written keys behind', () => {
     const [archive, fixture] = [new StateFixture(), new StateFixture()];
-    jest.spyOn(archive.store, 'scan').mockImplementation(() => {
+    jest.spyOn(archive.store, 'snapshot').mockImplementation(() => {
       throw new Error('damaged');
     });
     const recordKeys = jest.spyOn(fixture.store, 'recordKeys');

@@ -1,26 +1,27 @@
 import { assert } from '../../src/kernel/assert.ts';
 import { compareUtf8 } from '../../src/kernel/utf8-order.ts';
-import { Kind } from '../../src/state/kinds.ts';
+import type { Kind } from '../../src/state/kinds.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import {
   conflictsMax,
   quarantineBytesMax,
   quarantineRowsMax,
-  type FrozenView,
+  type KeyRange,
   type KeyRecorder,
-  type KeyRow,
-  type KeyScan,
   type OriginRow,
   type Row,
-  type Scan,
-  type ScannedRow,
   type SetAside,
   type SetAsideTable,
+  type Snapshot,
   type Store,
 } from '../../src/state/store.ts';
 import { KeyRecorders } from '../../src/io/store/key-recorders.ts';
-import { keyRowOf, Scans } from '../../src/io/store/range-scan.ts';
+import { keyRowOf } from '../../src/io/store/snapshot.ts';
+import { Snapshots } from '../../src/io/store/snapshots.ts';
 import { SortedMap } from '../../src/io/store/sorted-map.ts';
+
+/** As in SQLite. */
+const pageBytesMax = 256 * 1024;
 
 interface Table {
   readonly rows: SortedMap<string, Row>;
@@ -40,14 +41,35 @@ export class MemoryStore implements Store {
     quarantine: { rows: new Map<number, SetAside>(), ever: 0, bytes: 0 },
     conflicts: { rows: new Map<number, SetAside>(), ever: 0, bytes: 0 },
   };
-  readonly #scans = new Scans();
+  readonly #snapshots: Snapshots;
   readonly #recorders = new KeyRecorders();
-  readonly #rowsPerPage: number;
   #undo: (() => void)[] | undefined;
 
   /** `rowsPerPage`: of a scan. */
   constructor(rowsPerPage = 250) {
-    this.#rowsPerPage = rowsPerPage;
+    const tables = this.#tables;
+    this.#snapshots = new Snapshots({
+      get tableIndexes() {
+        const indexes: number[] = [];
+        for (const [kind, { tableIndex }] of tables) indexes[kind] = tableIndex;
+        return indexes;
+      },
+      get: (kind, key) => this.get(kind, key),
+      range: (...range) => [...this.range(...range)],
+      byIndex: (...range) => [...this.byIndex(...range)],
+      rowPages: (kind, to) => (from) => {
+        const rows = [...this.range(kind, from, to, rowsPerPage)];
+        let bytes = 0;
+        const end = rows.findIndex(
+          ({ value }, nth) => (bytes += value?.length ?? 0) > pageBytesMax && nth > 0,
+        );
+        return end < 0 ? rows : rows.slice(0, end);
+      },
+      keyPages:
+        (kind, to) =>
+        (from, limit = Infinity) =>
+          [...this.range(kind, from, to, Math.min(limit, rowsPerPage))].map(keyRowOf),
+    });
   }
 
   get(kind: Kind, key: string): Row | undefined {
@@ -65,40 +87,12 @@ export class MemoryStore implements Store {
     }
   }
 
-  *rangeKeys(kind: Kind, from: string, to: string | undefined): Iterable<KeyRow> {
-    for (const row of this.range(kind, from, to)) {
-      yield keyRowOf(row);
-    }
+  snapshot(range?: KeyRange): Snapshot {
+    return this.#snapshots.take(range);
   }
 
-  scan(kind: Kind, from: string, to: string | undefined, at?: number): Scan<ScannedRow> {
-    const page = (key: string, bytesMax: number): readonly Row[] => {
-      const rows = [...this.range(kind, key, to, this.#rowsPerPage)];
-      let bytes = 0;
-      const end = rows.findIndex(({ value }, nth) => (bytes += value?.length ?? 0) > bytesMax && nth > 0);
-      return end < 0 ? rows : rows.slice(0, end);
-    };
-    return this.#scans.open({ kind, from, to }, { page, of: (row) => row }, at);
-  }
-
-  scanKeys(kind: Kind, from: string, to: string | undefined, at?: number): KeyScan {
-    const page = (key: string, _bytesMax: number, limit = Infinity): readonly KeyRow[] =>
-      [...this.range(kind, key, to, Math.min(limit, this.#rowsPerPage))].map(keyRowOf);
-    return this.#scans.open({ kind, from, to }, { page, of: keyRowOf }, at);
-  }
-
-  freeze(kinds: readonly Kind[]): FrozenView {
-    return this.#scans.freeze(kinds, this);
-  }
-
-  keepMoment(): number {
-    const index = this.tableIndex(Kind.kv);
-    this.#scans.moments.add(index);
-    return index;
-  }
-
-  hasMoment(index: number): boolean {
-    return this.#scans.moments.has(index);
+  snapshotAt(index: number, from: string, to: string | undefined): Snapshot | undefined {
+    return this.#snapshots.takeAt(index, from, to);
   }
 
   recordKeys(kind: Kind): KeyRecorder {
@@ -206,7 +200,7 @@ export class MemoryStore implements Store {
   put(row: Row): void {
     assert(this.#undo !== undefined, 'writes need a transaction');
     this.#recorders.written(row.kind, row.key);
-    this.#scans.keep(row.kind, row.key, () => this.get(row.kind, row.key));
+    this.#snapshots.beforeWrite(row.kind, row.key, () => this.get(row.kind, row.key));
     const table = this.#table(row.kind);
     const before = table.rows.get(row.key);
     const tableIndex = table.tableIndex;
@@ -224,7 +218,7 @@ export class MemoryStore implements Store {
   remove(kind: Kind, key: string): void {
     assert(this.#undo !== undefined, 'writes need a transaction');
     this.#recorders.written(kind, key);
-    this.#scans.keep(kind, key, () => this.get(kind, key));
+    this.#snapshots.beforeWrite(kind, key, () => this.get(kind, key));
     const table = this.#table(kind);
     const before = table.rows.get(key);
     this.#place(table, key, before, undefined);

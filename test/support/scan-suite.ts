@@ -1,6 +1,9 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
+import { keyRowOf } from '../../src/io/store/snapshot.ts';
+import { must } from '../../src/kernel/assert.ts';
 import { Kind } from '../../src/state/kinds.ts';
+import { scanRows } from '../../src/state/scan-rows.ts';
 import type { Row, ScannedRow, Store } from '../../src/state/store.ts';
 import { applyTo, keysOf, rowOf, transaction, withRisingIndexes } from './store-model.ts';
 import type { StoreUnderTest } from './store-suite.ts';
@@ -42,56 +45,44 @@ export function describeScans(title: string, open: () => StoreUnderTest): void {
             };
             for (const one of all.slice(0, before.length)) write(one);
             const expected = [...store.range(Kind.kv, start, end)].map(scanned);
-            const expectedKeys = [...store.rangeKeys(Kind.kv, start, end)];
+            const expectedKeys = [...store.range(Kind.kv, start, end)].map(keyRowOf);
             const later = all.slice(before.length);
-            const scans = [store.scan(Kind.kv, start, end), store.scanKeys(Kind.kv, start, end)] as const;
-            const abandoned = store.scan(Kind.kv, start, end);
-            abandoned.next();
+            const range = { kind: Kind.kv, from: start, to: end };
+            // One snapshot forgets the rows that it has passed, and the other keeps all.
+            const [pages, snapshot] = [scanRows(store, range), store.snapshot()];
+            const scan = snapshot.scanKeys(Kind.kv, start, end);
             const rows: unknown[] = [];
             const keys: unknown[] = [];
-            write(later.shift());
-            for (
-              let [page, names] = [scans[0].next(), scans[1].next()];
-              page !== undefined || names !== undefined;
-            ) {
+            for (let isDone = false; !isDone; write(later.shift())) {
+              const [page, names] = [pages.next().value, scan.nextPage()];
               rows.push(...(page ?? []).map(scanned));
               keys.push(...(names ?? []));
-              write(later.shift());
-              [page, names] = [scans[0].next(), scans[1].next()];
-              abandoned.close();
+              isDone = page === undefined && names === undefined;
             }
             expect(rows).toEqual(expected);
             expect(keys).toEqual(expectedKeys);
-            expect(abandoned.next()).toBeUndefined();
           });
         }),
         { numRuns: 60 },
       );
     });
 
-    test('all kept moments stay readable, whatever is written and rolled back since', () => {
+    test('all retained states stay readable, whatever is written and rolled back since', () => {
       fc.assert(
         fc.property(fc.array(transaction, { maxLength: 20 }), (writes) => {
           withStore((store) => {
             const moments = new Map<number, readonly unknown[]>();
             for (const one of withRisingIndexes(writes)) {
-              const index = store.keepMoment();
+              const index = store.tableIndex(Kind.kv);
+              must(store.snapshotAt(index, 'a', undefined)).close();
               if (!moments.has(index))
                 moments.set(index, [...store.range(Kind.kv, 'a', undefined)].map(scanned));
               applyTo(store, one);
             }
             for (const [index, expected] of moments) {
-              const [scan, names] = [
-                store.scan(Kind.kv, 'a', undefined, index),
-                store.scanKeys(Kind.kv, 'a', undefined, index),
-              ];
-              const rows: unknown[] = [];
-              for (let page = scan.next(); page !== undefined; page = scan.next())
-                rows.push(...page.map(scanned));
-              const keys: string[] = [];
-              for (let page = names.next(); page !== undefined; page = names.next())
-                keys.push(...keysOf(page));
-              expect(store.hasMoment(index)).toBe(true);
+              const snapshot = must(store.snapshotAt(index, 'a', undefined));
+              const rows = Array.from(snapshot.scan(Kind.kv, 'a'), scanned);
+              const keys = keysOf(snapshot.scanKeys(Kind.kv, 'a'));
               expect(rows).toEqual(expected);
               expect(keys).toEqual((expected as { key: string }[]).map(({ key }) => key));
             }
@@ -101,6 +92,19 @@ export function describeScans(title: string, open: () => StoreUnderTest): void {
       );
     });
 
+    test('the oldest retained states are dropped when their rows take too much memory', () => {
+      withStore((store) => {
+        const value = new Uint8Array(500_000);
+        for (let modifyIndex = 1; modifyIndex <= 30; modifyIndex++) {
+          putAll(store, [rowOf({ key: 'a', value, modifyIndex })]);
+          must(store.snapshotAt(modifyIndex, '', undefined)).close();
+        }
+        const seenAt = (index: number) =>
+          store.snapshotAt(index, '', undefined)?.get(Kind.kv, 'a')?.modifyIndex;
+        expect([1, 20, 30, 31].map(seenAt)).toEqual([undefined, 20, 30, undefined]);
+      });
+    });
+
     test('a scan of keys skips what it is told to, also where writes changed it meanwhile', () => {
       withStore((store) => {
         const keys = Array.from({ length: 40 }, (_, at) => `k${String(at).padStart(2, '0')}`);
@@ -108,8 +112,8 @@ export function describeScans(title: string, open: () => StoreUnderTest): void {
           store,
           keys.map((key) => rowOf({ key })),
         );
-        const scan = store.scanKeys(Kind.kv, 'k', undefined);
-        expect(keysOf(scan.next(2) ?? [])).toEqual(['k00', 'k01']);
+        const scan = store.snapshot().scanKeys(Kind.kv, 'k');
+        expect(keysOf(scan.nextPage(2) ?? [])).toEqual(['k00', 'k01']);
         store.transact(() => {
           for (const key of ['k05', 'k20', 'k30']) store.remove(Kind.kv, key);
           store.put(rowOf({ key: 'k205' }));
@@ -117,11 +121,11 @@ export function describeScans(title: string, open: () => StoreUnderTest): void {
         scan.skipTo('k20');
         // Never back.
         scan.skipTo('k01');
-        expect(keysOf(scan.next(2) ?? [])).toEqual(['k20', 'k21']);
+        expect(keysOf(scan.nextPage(2) ?? [])).toEqual(['k20', 'k21']);
         scan.skipTo('k295');
-        expect(keysOf(scan.next(1) ?? [])).toEqual(['k30', 'k31']);
+        expect(keysOf(scan.nextPage(1) ?? [])).toEqual(['k30', 'k31']);
         scan.skipTo(undefined);
-        expect(scan.next()).toBeUndefined();
+        expect(scan.nextPage()).toBeUndefined();
       });
     });
 
@@ -132,9 +136,9 @@ export function describeScans(title: string, open: () => StoreUnderTest): void {
           store,
           sizes.map((size, at) => rowOf({ key: `k${at}`, value: new Uint8Array(size).fill(at) })),
         );
-        const scan = store.scan(Kind.kv, '', undefined);
+        const scan = store.snapshot().scan(Kind.kv);
         const got: (readonly [string, number, boolean])[] = [];
-        for (let page = scan.next(); page !== undefined; page = scan.next()) {
+        for (let page = scan.nextPage(); page !== undefined; page = scan.nextPage()) {
           expect(page.filter(({ value }) => (value?.length ?? 0) > 500_000).length).toBeLessThan(2);
           for (const { key, value } of page) {
             got.push([key, value?.length ?? -1, value?.every((byte) => key === `k${byte}`) === true]);

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { Kind } from '../../src/state/kinds.ts';
+import { scanKeys } from '../../src/state/scan-rows.ts';
 import type { Row, Store } from '../../src/state/store.ts';
 
 /** A row with believable defaults. */
@@ -201,7 +202,7 @@ export class ModelStore {
 export function snapshotOf(store: Store): unknown {
   return kinds.map((kind) => ({
     rows: [...store.range(kind, '', undefined)].map(plainRow),
-    keys: [...store.rangeKeys(kind, '', undefined)],
+    keys: [...scanKeys(store, { kind, from: '', to: undefined })].flat(),
     byIx: ['s1', 's2', ''].map((ix) => keysOf(store.byIndex(kind, ix))),
     tableIndex: store.tableIndex(kind),
     meta: ['a', 'b'].map((name) => store.getMeta(name)),

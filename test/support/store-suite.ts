@@ -103,7 +103,7 @@ export function describeStore(title: string, open: () => StoreUnderTest): void {
           awkwardKeys.toReversed().map((key) => rowOf({ key })),
         );
         expect(keysOf(store.range(Kind.kv, '', undefined))).toEqual(bytewise(awkwardKeys));
-        expect(keysOf(store.rangeKeys(Kind.kv, '', undefined))).toEqual(bytewise(awkwardKeys));
+        expect(keysOf(store.snapshot().scanKeys(Kind.kv))).toEqual(bytewise(awkwardKeys));
         for (const key of awkwardKeys) expect(store.get(Kind.kv, key)?.key).toBe(key);
       });
     });
@@ -119,7 +119,7 @@ export function describeStore(title: string, open: () => StoreUnderTest): void {
         expect(keysOf(store.range(Kind.kv, 'a', 'c'))).toEqual(['a', 'b']);
         expect(keysOf(store.range(Kind.kv, 'b', undefined))).toEqual(['b', 'c']);
         expect(keysOf(store.range(Kind.kv, 'c', 'b'))).toEqual([]);
-        expect([...store.rangeKeys(Kind.kv, 'a', 'c')]).toEqual([
+        expect([...store.snapshot().scanKeys(Kind.kv, 'a', 'c')]).toEqual([
           { key: 'a', live: true, modifyIndex: 1 },
           { key: 'b', live: false, modifyIndex: 2 },
         ]);

@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { Decoder } from '@msgpack/msgpack';
 import { Kind } from '../../../src/state/kinds.ts';
+import { scanRows } from '../../../src/state/scan-rows.ts';
 import { CommandFailure } from '../shared/failure.ts';
 
 /** One record in the state of an archive. */
@@ -88,8 +89,7 @@ export async function* recordsOfGateway(file: string): AsyncIterable<StateRecord
   try {
     store = new SqliteStore({ file, isArchive: true });
     for (const [kind, type] of gatewayTypes) {
-      const scan = store.scan(kind, '', undefined);
-      for (let rows = scan.next(); rows !== undefined; rows = scan.next()) {
+      for (const rows of scanRows(store, { kind, from: '', to: undefined })) {
         for (const { key, value } of rows) {
           const bytes = Buffer.byteLength(key) + (value?.length ?? 0);
           if (value === null) yield { type: 'Tombstone', bytes, key: undefined };

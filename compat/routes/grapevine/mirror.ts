@@ -43,8 +43,8 @@ function stateRoute({ query }: ApiRequest, context: RouteContext): RouteResult {
   if (problem !== undefined) return problem;
   const { view, gateway } = context;
   const state = mirrorState(view.get(Kind.copyProgress, source)?.value ?? null, source);
-  const otherSources = [...view.rangeKeys(Kind.copyProgress, '', undefined)]
-    .filter((row) => row.live && row.key !== source)
+  const otherSources = [...view.range(Kind.copyProgress, '', undefined)]
+    .filter((row) => row.value !== null && row.key !== source)
     .map((row) => row.key);
   const answer = {
     Source: source,

@@ -1,6 +1,6 @@
 import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import type { KeyRow, KeyScan, ReadView } from '../../../src/state/store.ts';
+import type { KeyRow, Scan, Snapshot } from '../../../src/state/store.ts';
 import type { Caller } from '../../acl/access-control.ts';
 import type { Page } from '../../watch/kept-pages.ts';
 import { renderJsonString } from '../../wire/go-json.ts';
@@ -23,22 +23,20 @@ export interface LevelQuery {
   readonly limit: ItemLimit;
   /** The name behind which it begins; '': with the first one. */
   readonly after: string;
-  /** The index of the moment that it shows. Undefined: now. */
-  readonly at: number | undefined;
 }
 
 /** `?keys&separator=`: the names of one level of the tree. Of a name with many keys below it, only the first ones are read. */
 export class LevelPages implements ListPages {
   readonly #query: LevelQuery;
-  readonly #scan: KeyScan;
+  readonly #scan: Scan<KeyRow>;
   /** The highest index of all keys when the list was begun. */
   readonly #tableIndex: number;
   #last: string | undefined;
   #keysAtOnce = keysMax;
 
-  constructor(view: ReadView, query: LevelQuery) {
+  constructor(view: Snapshot, query: LevelQuery) {
     this.#query = query;
-    this.#scan = view.scanKeys(Kind.kv, query.prefix, prefixEnd(query.prefix), query.at);
+    this.#scan = view.scanKeys(Kind.kv, query.prefix, prefixEnd(query.prefix));
     this.#tableIndex = view.tableIndex(Kind.kv);
     if (query.after !== '') this.#scan.skipTo(this.#startAfter(query.after));
   }
@@ -50,7 +48,7 @@ export class LevelPages implements ListPages {
     let index = 0;
     let keys = 0;
     while (keys < keysMax && limit.last === undefined) {
-      const rows = this.#scan.next(this.#keysAtOnce);
+      const rows = this.#scan.nextPage(this.#keysAtOnce);
       if (rows === undefined) break;
       keys += rows.length + skipCost;
       const before = names.length;
@@ -73,10 +71,6 @@ export class LevelPages implements ListPages {
   /** What is skipped is in no page, so they say nothing of the keys between them. */
   keep(): boolean {
     return false;
-  }
-
-  close(): void {
-    this.#scan.close();
   }
 
   /**

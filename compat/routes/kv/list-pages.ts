@@ -11,8 +11,6 @@ export interface ListPages {
   next(): Page | undefined;
   /** Keeps the page for the next who asks, if that is possible. Answers whether it is kept. */
   keep(page: Page): boolean;
-  /** Call it after the last page, or to give up. */
-  close(): void;
 }
 
 interface ListedRow {
@@ -44,7 +42,6 @@ export class RowPages<T extends ListedRow> implements ListPages {
   #from: string | undefined;
 
   constructor(parts: readonly (Page | Gap)[], source: RowSource<T>, options: RowPagesOptions) {
-    // All of them begin now: so the list shows one moment.
     this.#parts = parts.map((part) =>
       'text' in part ? part : { ...part, scan: source.scan(part.from, part.to) },
     );
@@ -61,7 +58,7 @@ export class RowPages<T extends ListedRow> implements ListPages {
         return part;
       }
       const from = this.#from ?? part.from;
-      const rows = part.scan.next();
+      const rows = part.scan.nextPage();
       if (rows !== undefined) return this.#page(from, rows);
       this.#at += 1;
       this.#from = undefined;
@@ -72,11 +69,6 @@ export class RowPages<T extends ListedRow> implements ListPages {
 
   keep(page: Page): boolean {
     return this.#options.reading?.keep(page) === true;
-  }
-
-  close(): void {
-    this.#options.reading?.end();
-    for (const part of this.#parts) if ('scan' in part) part.scan.close();
   }
 
   #page(from: string, rows: readonly T[]): Page {

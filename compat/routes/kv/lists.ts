@@ -1,6 +1,7 @@
 import { compareUtf8, prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import type { KeyRow, ReadView, ScannedRow } from '../../../src/state/store.ts';
+import { keysBelow } from '../../../src/state/scan-rows.ts';
+import type { KeyRow, ReadView, ScannedRow, Snapshot } from '../../../src/state/store.ts';
 import { topic, type Dependencies } from '../../../src/state/topics.ts';
 import type { Caller } from '../../acl/access-control.ts';
 import { KeptPages, type ListReading, type Page } from '../../watch/kept-pages.ts';
@@ -25,7 +26,7 @@ export interface ListRequest {
 export function readTree(request: ListRequest): Read {
   return listRead({ ...request, name: 'kv-tree', whenEmpty: 'left out' }, (view, limit, kept) => {
     const source = {
-      scan: (from: string, to: string | undefined) => view.scan(Kind.kv, from, to, request.window?.at),
+      scan: (from: string, to: string | undefined) => view.scan(Kind.kv, from, to),
       itemOf: (row: ScannedRow) => (row.value === null ? undefined : renderKvEntry(row)),
     };
     return rowPages(request, source, limit, kept);
@@ -40,11 +41,10 @@ export function readKeys(request: ListRequest, separator: string): Read {
   const whenEmpty = prefix === '' ? 'shown' : 'left out';
   return listRead({ ...request, name, whenEmpty }, (view, limit, kept) => {
     if (separator !== '') {
-      const { after = '', at } = window ?? {};
-      return new LevelPages(view, { caller, prefix, separator, pretty, limit, after, at });
+      return new LevelPages(view, { caller, prefix, separator, pretty, limit, after: window?.after ?? '' });
     }
     const source = {
-      scan: (from: string, to: string | undefined) => view.scanKeys(Kind.kv, from, to, window?.at),
+      scan: (from: string, to: string | undefined) => view.scanKeys(Kind.kv, from, to),
       itemOf: (row: KeyRow) => (row.live ? renderJsonString(row.key) : undefined),
     };
     return rowPages(request, source, limit, kept);
@@ -78,7 +78,7 @@ const [bytesAtOnceMax, pagesAtOnceMax] = [128 * 1024, 6];
 
 function listRead(
   query: ListQuery,
-  open: (view: ReadView, limit: ItemLimit, kept: () => ListReading) => ListPages,
+  open: (view: Snapshot, limit: ItemLimit, kept: () => ListReading) => ListPages,
 ): Read {
   const { caller, name, prefix, pretty, window } = query;
   const part =
@@ -88,11 +88,17 @@ function listRead(
   const key = `${name}:${caller.shares}:${pretty ? 'p' : ''}:${part.length}:${part}${prefix}`;
   const begin = (view: ReadView, dependencies: Dependencies, kept: KeptPages): Answer | LongAnswer => {
     dependencies.add(topic.keyPrefix(prefix));
-    const now = view.tableIndex(Kind.kv);
-    const at = window?.at ?? now;
-    if (at !== now && !view.hasMoment(at)) return forgotten(at);
+    const at = window?.at ?? view.tableIndex(Kind.kv);
+    const range = keysBelow(prefix);
+    const snapshot = window === undefined ? view.snapshot(range) : view.snapshotAt(at, range.from, range.to);
+    if (snapshot === undefined) return forgotten(at);
     const limit = new ItemLimit(window?.limit);
-    const pages = open(view, limit, () => kept.read(key, prefix));
+    let reading: ListReading | undefined;
+    const close = (): void => {
+      reading?.end();
+      snapshot.close();
+    };
+    const pages = open(snapshot, limit, () => (reading = kept.read(key, prefix)));
     const list = new ListAnswer(query, limit, at);
     try {
       const first: Page[] = [];
@@ -101,17 +107,15 @@ function listRead(
         first.push(page);
         bytes += page.text.length;
         if (bytes <= bytesAtOnceMax && first.length < pagesAtOnceMax) continue;
-        if (window !== undefined && at === now) view.keepMoment();
-        return long(list, first, pages);
+        return long(list, first, pages, close);
       }
-      if (limit.last !== undefined && at === now) view.keepMoment();
       const pieces = [...first.flatMap((page) => list.add(page, false)), ...list.end()];
       // Consul answers the table's index where there are no keys.
       const index = list.index || indexOfNothing(view, dependencies, prefix);
-      pages.close();
+      close();
       return { ...list.head, index, body: textOf(pieces) };
     } catch (error) {
-      pages.close();
+      close();
       throw error;
     }
   };
@@ -131,7 +135,7 @@ function forgotten(at: number): Answer {
   return { status: 410, body: why, contentType: textType, index: at };
 }
 
-function long(list: ListAnswer, first: readonly Page[], pages: ListPages): LongAnswer {
+function long(list: ListAnswer, first: readonly Page[], pages: ListPages, close: () => void): LongAnswer {
   const early = [...first];
   const pieces: Piece[] = [];
   let ended = false;
@@ -146,7 +150,7 @@ function long(list: ListAnswer, first: readonly Page[], pages: ListPages): LongA
       return pieces.shift();
     },
     end: () => ({ ...list.head, index: list.index }),
-    close: () => pages.close(),
+    close,
   };
 }
 

@@ -1,7 +1,7 @@
 import type { Scheduler } from '../../../src/kernel/scheduler.ts';
 import { versionSpacing } from '../../../src/kernel/stamp.ts';
-import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../src/state/kinds.ts';
+import { keysBelow, scanKeys, scanRows } from '../../../src/state/scan-rows.ts';
 import type { ReadView, ScannedRow } from '../../../src/state/store.ts';
 import type { KeyFollower } from '../../watch/key-changes.ts';
 import { settledAfterMs } from '../../watch/index-trust.ts';
@@ -185,22 +185,17 @@ class KeyStream implements AsyncIterableIterator<Uint8Array> {
 
   /** Reads on in the tree, from a key on. Answers where it stopped; undefined: at the end. */
   #tellNewer(line: Line, start: string): string | undefined {
-    const range = [Kind.kv, start, prefixEnd(this.#request.rest)] as const;
-    // Who has nothing gets all values, others few of them.
-    const scan = this.#since === 0 ? this.#view.scan(...range) : this.#view.scanKeys(...range);
-    let from = start;
-    for (let rows = 0; rows < rowsAtOnceMax && !line.isFull;) {
-      const page = scan.next();
-      if (page === undefined) return undefined;
+    const range = { ...keysBelow(this.#request.rest), from: start };
+    let rows = 0;
+    // Who has nothing gets all values, others few of them. No snapshot stays open for a client that reads slowly.
+    for (const page of (this.#since === 0 ? scanRows : scanKeys)(this.#view, range)) {
       for (const row of page) {
         if (row.modifyIndex > this.#since) this.#tell(line, row.key, 'value' in row ? row : undefined);
       }
       rows += page.length;
-      from = `${page.at(-1)?.key}\0`;
+      if (rows >= rowsAtOnceMax || line.isFull) return `${page.at(-1)?.key}\0`;
     }
-    // Left open, it would keep rows for a client that reads slowly.
-    scan.close();
-    return from;
+    return undefined;
   }
 
   #tell(line: Line, key: string, row: ScannedRow | undefined = this.#view.get(Kind.kv, key)): void {

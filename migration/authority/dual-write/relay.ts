@@ -1,9 +1,7 @@
-import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
-import { Kind } from '../../../src/state/kinds.ts';
 import type { PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
-import { scannedPages } from '../../../src/state/scan-rows.ts';
+import { keysBelow, scanKeys } from '../../../src/state/scan-rows.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { PartContext, Phases } from '../../ports/parts.ts';
 import { kvAbsence } from '../../source/rules/kv-record.ts';
@@ -73,9 +71,7 @@ export async function deleteInParts(
   const last: MirrorRecord[] = [];
   let problem: string | undefined;
   for (const prefix of prefixes) {
-    for await (const page of scheduler.paced(
-      scannedPages(gateway.view.scanKeys(Kind.kv, prefix, prefixEnd(prefix))),
-    )) {
+    for await (const page of scheduler.paced(scanKeys(gateway.view, keysBelow(prefix)))) {
       for (const row of page) if (row.live && !keep(row.key)) last.push(kvAbsence(row.key, index));
       while (last.length > togetherMax && phases.source?.timeline === timeline) {
         const found = await store(last.splice(0, partMax));

@@ -9,10 +9,9 @@ import type { ApiRequest, Piece } from '../../../compat/wire/http.ts';
 import { renderKvEntry } from '../../../compat/wire/kv-json.ts';
 import { ArrayBody, arrayPart } from '../../../compat/wire/list-body.ts';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
-import { compareUtf8, prefixEnd } from '../../../src/kernel/utf8-order.ts';
+import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
-import { Kind } from '../../../src/state/kinds.ts';
-import { rowsOf } from '../../../src/state/scan-rows.ts';
+import { keysBelow, rowsOf, scanKeys, scanRows } from '../../../src/state/scan-rows.ts';
 import type { KeyRow, ReadView, ScannedRow } from '../../../src/state/store.ts';
 import { decodedSlices } from '../../source/read/decode-in-slices.ts';
 import { isGatewayKey } from '../../source/rules/gateway-keys.ts';
@@ -43,9 +42,10 @@ export class ListMerge {
   ): AsyncGenerator<Uint8Array> {
     const { rest: prefix, query } = this.#request;
     const list = this.#list;
-    const scan = here[query.has('keys') ? 'scanKeys' : 'scan'](Kind.kv, prefix, prefixEnd(prefix));
+    const rows = rowsOf<KeyRow | ScannedRow>(
+      (query.has('keys') ? scanKeys : scanRows)(here, keysBelow(prefix)),
+    );
     try {
-      const rows = rowsOf<KeyRow | ScannedRow>(scan);
       let next = rows.next();
       /** Adds the keys here that come before a key of the source, or all. True: a slice is full first. */
       const fillsSlice = (before?: string): boolean => {
@@ -69,7 +69,7 @@ export class ListMerge {
       }
       while (!signal.aborted && fillsSlice()) yield* list.endSlice();
     } finally {
-      scan.close();
+      rows.return();
     }
     yield* list.end();
     this.isWhole = !signal.aborted;

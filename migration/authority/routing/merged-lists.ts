@@ -1,11 +1,10 @@
 import type { KeptBody } from '../../../compat/http/body-store.ts';
 import { refusalOf, renewed } from '../../../compat/routes/rights.ts';
 import { jsonType, type ApiRequest, type Reply } from '../../../compat/wire/http.ts';
-import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { PhaseTable } from '../../../src/state/migration/rules.ts';
-import { scannedPages } from '../../../src/state/scan-rows.ts';
+import { keysBelow, scanKeys } from '../../../src/state/scan-rows.ts';
 import { keyOfTopic } from '../../../src/state/topics.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { unreachable } from '../../source/proxy/replies.ts';
@@ -115,9 +114,7 @@ export class MergedLists {
     const isHere = this.#keysHere(request);
     const here = new Promise<void>((resolve, reject) => {
       const look = async (): Promise<void> => {
-        for await (const page of scheduler.paced(
-          scannedPages(gateway.view.scanKeys(Kind.kv, prefix, prefixEnd(prefix))),
-        )) {
+        for await (const page of scheduler.paced(scanKeys(gateway.view, keysBelow(prefix)))) {
           if (done.signal.aborted) return;
           if (page.some(({ key, modifyIndex }) => modifyIndex > known.here && isHere(key))) return resolve();
         }

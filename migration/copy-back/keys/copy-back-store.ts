@@ -2,6 +2,7 @@ import { decode, encode } from '../../../src/kernel/codec.ts';
 import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { LocalCommand } from '../../../src/state/local-registers.ts';
+import { rowsOf, scanKeys } from '../../../src/state/scan-rows.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { ContestReason } from '../rules/verdict.ts';
 
@@ -105,7 +106,8 @@ export class CopyBackStore {
 
   contestedCount(prefix: string): number {
     let count = 0;
-    for (const { live } of this.#gateway.view.rangeKeys(kind, `q/${prefix}`, prefixEnd(`q/${prefix}`))) {
+    const range = { kind, from: `q/${prefix}`, to: prefixEnd(`q/${prefix}`) };
+    for (const { live } of rowsOf(scanKeys(this.#gateway.view, range))) {
       if (live) count += 1;
     }
     return count;

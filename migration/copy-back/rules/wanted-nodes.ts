@@ -64,12 +64,12 @@ export function* changedHere(
   isHere: (row: Row) => boolean,
 ): Steps<{ readonly nodes: readonly WantedNode[]; readonly removed: readonly RemovedEntry[] }> {
   const kinds = [Kind.node, Kind.service, Kind.check];
-  const frozen = view.freeze(kinds);
+  const snapshot = view.snapshot();
   try {
     const changed = new Set<string>();
     const removed: RemovedEntry[] = [];
     for (const kind of kinds) {
-      yield* forEach(frozen.range(kind, '', undefined), (row) => {
+      yield* forEach(snapshot.range(kind, '', undefined), (row) => {
         if (isGatewayVersion(row) || !isHere(row)) return;
         const [node = '', id = ''] = row.key.split(keySeparator);
         if (row.value === null) removed.push({ node, kind, id });
@@ -78,12 +78,12 @@ export function* changedHere(
     }
     const nodes: WantedNode[] = [];
     yield* forEach(changed, (node) => {
-      const holder = getNode(frozen, node);
-      if (holder !== undefined) nodes.push(wantedNode(frozen, nodeValue(holder)));
+      const holder = getNode(snapshot, node);
+      if (holder !== undefined) nodes.push(wantedNode(snapshot, nodeValue(holder)));
     });
     return { nodes, removed };
   } finally {
-    frozen.close();
+    snapshot.close();
   }
 }
 

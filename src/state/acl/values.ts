@@ -2,7 +2,7 @@ import type { Steps } from '../../kernel/steps.ts';
 import { prefixEnd } from '../../kernel/utf8-order.ts';
 import { Kind } from '../kinds.ts';
 import { canonicalSessionId } from '../sessions/id.ts';
-import { rowsOf } from '../scan-rows.ts';
+import { rowsOf, scanRows } from '../scan-rows.ts';
 import type { ReadView, Row } from '../store.ts';
 import { decodeValue } from '../values.ts';
 import { digestOf, digestOfStored, sealedBy, unseal } from './secrets.ts';
@@ -182,7 +182,8 @@ export function isOver(
 /** The accessor ids of the tokens that are over, in a step for each token. */
 export function* tokensOver(view: ReadView, nowMs: number): Steps<string[]> {
   const ids: string[] = [];
-  for (const { value } of rowsOf(view.scan(Kind.acl, ...aclRange('token')))) {
+  const [from, to] = aclRange('token');
+  for (const { value } of rowsOf(scanRows(view, { kind: Kind.acl, from, to }))) {
     const token = value && decodeValue<AclToken>(value);
     if (token && isOver(view, token, nowMs)) ids.push(token.accessorId);
     yield;

@@ -1,8 +1,10 @@
 import { countLeading } from '../../kernel/binary-search.ts';
 import { compareBytes } from '../../kernel/codec.ts';
+import { forEach, type Steps } from '../../kernel/steps.ts';
 import { compareUtf8 } from '../../kernel/utf8-order.ts';
 import { Kind } from '../kinds.ts';
-import type { KeyRecorder, ReadView, Scan, ScannedRow } from '../store.ts';
+import { keysBelow, rowsOf, scanRows } from '../scan-rows.ts';
+import type { KeyRecorder, ReadView, ScannedRow } from '../store.ts';
 import { decodeKv } from '../values.ts';
 
 /**
@@ -16,8 +18,6 @@ export class ArchiveDiff {
   /** In order. A set of a million would hold the event loop when it grows. */
   readonly #different: string[] = [];
   readonly #changed: KeyRecorder;
-  /** Of what is not a key. */
-  readonly #others: Scan<ScannedRow>[];
   #same = 0;
 
   constructor(archive: ReadView, view: ReadView) {
@@ -26,25 +26,17 @@ export class ArchiveDiff {
     const archived = new Side(archive);
     this.#changed = view.recordKeys(Kind.kv);
     this.#sides = [archived, new Side(view)];
-    this.#others = Object.values(Kind).flatMap((kind) =>
-      kind === Kind.kv ? [] : [archive.scan(kind, '', undefined)],
-    );
   }
 
-  /** Reads about a page. Answers whether there is more. */
-  step(): boolean {
-    const other = this.#others[0];
-    if (other === undefined) return this.#compare();
-    if (other.next() === undefined) this.#others.shift();
-    return true;
-  }
-
-  #compare(): boolean {
+  /** Reads both sides, in a step for each key. */
+  *compare(): Steps<void> {
+    for (const kind of Object.values(Kind)) {
+      if (kind !== Kind.kv)
+        yield* forEach(scanRows(this.#archive, { kind, from: '', to: undefined }), () => undefined);
+    }
     const [archived, held] = this.#sides;
-    for (let [rows, bytes] = [0, 0]; rows < rowsPerStep && bytes < bytesPerStep; rows++) {
+    while (archived.row !== undefined || held.row !== undefined) {
       const [a, b] = [archived.row, held.row];
-      if (a === undefined && b === undefined) return false;
-      bytes += (a?.value?.length ?? 0) + (b?.value?.length ?? 0);
       const order = a === undefined ? 1 : b === undefined ? -1 : compareUtf8(a.key, b.key);
       if (order === 0 && a?.value && b?.value && isSame(a.value, b.value)) {
         this.#same += 1;
@@ -53,8 +45,8 @@ export class ArchiveDiff {
       }
       if (order <= 0) archived.next();
       if (order >= 0) held.next();
+      yield;
     }
-    return true;
   }
 
   /** The keys that may differ, and how many others are the same on both sides. To be called once, at the moment of the restore. */
@@ -69,12 +61,10 @@ export class ArchiveDiff {
   }
 
   close(): void {
-    for (const scan of [...this.#sides, ...this.#others]) scan.close();
+    for (const side of this.#sides) side.close();
     this.#changed.close();
   }
 }
-
-const [rowsPerStep, bytesPerStep] = [250, 1024 * 1024];
 
 function includes(sorted: readonly string[], key: string): boolean {
   return sorted[countLeading(sorted, (each) => compareUtf8(each, key) < 0)] === key;
@@ -87,27 +77,19 @@ function isSame(a: Uint8Array, b: Uint8Array): boolean {
 
 /** The keys of one side in order. */
 class Side {
-  readonly #scan: Scan<ScannedRow>;
-  #page: readonly ScannedRow[] | undefined;
-  #at = 0;
+  readonly #rows: Generator<ScannedRow, void, void>;
+  row: ScannedRow | undefined;
 
   constructor(view: ReadView) {
-    this.#scan = view.scan(Kind.kv, '', undefined);
-    this.#page = this.#scan.next();
-  }
-
-  get row(): ScannedRow | undefined {
-    return this.#page?.[this.#at];
+    this.#rows = rowsOf(scanRows(view, keysBelow('')));
+    this.next();
   }
 
   next(): void {
-    this.#at += 1;
-    if (this.#page === undefined || this.#at < this.#page.length) return;
-    this.#page = this.#scan.next();
-    this.#at = 0;
+    this.row = this.#rows.next().value ?? undefined;
   }
 
   close(): void {
-    this.#scan.close();
+    this.#rows.return();
   }
 }

@@ -74,7 +74,7 @@ test.each([
   const range = jest.spyOn(store, 'range');
   const pieces = piecesOf(answer, (nth) => {
     const pages = range.mock.calls.filter(
-      ([kind, from]) => [...store.rangeKeys(kind, from, undefined)].length > 0,
+      ([kind, from]) => [...store.range(kind, from, undefined)].length > 0,
     );
     expect(pages.reduce((rows, [, , , limit = Infinity]) => rows + limit, 0)).toBeLessThanOrEqual(500);
     register(nodes - 1 - nth);

@@ -9,6 +9,7 @@ import { countingScheduler } from '../../support/counting-scheduler.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
 import type { Command } from '../../../src/state/command.ts';
 import { Machine, put } from '../../node/machine.ts';
+import { countRows } from '../../support/rows-read.ts';
 
 /** A body in memory that knows who holds it. */
 class TestBody implements StoredBody {
@@ -257,23 +258,14 @@ describe('long answers', () => {
     const gateway = new Gateway();
     const { store } = gateway.machine;
     for (let key = 0; key < 500; key++) gateway.do(put(`t/${key}`, '0'));
+    const counted = countRows(store);
     const rowsRead = (): number => {
-      let rows = 0;
-      const scan = store.scan.bind(store);
-      store.scan = (kind, from, to) => {
-        const opened = scan(kind, from, to);
-        const next = (): ReturnType<typeof opened.next> => {
-          const page = opened.next();
-          rows += page?.length ?? 0;
-          return page;
-        };
-        return { next, close: () => opened.close() };
-      };
+      counted();
       const got: SharedAnswer[] = [];
       gateway.live.answer(reads[0]);
       gateway.live.wait(reads[0], beforeAll, (shared) => got.push(shared));
       gateway.finish();
-      store.scan = scan;
+      const rows = counted();
       expect(got.map((shared) => textOf(reads[0], shared))).toEqual([gateway.now(reads[0])]);
       return rows;
     };

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { SqliteStore } from '../../../src/io/store/sqlite/store.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import type { Scan, SlicedTransaction } from '../../../src/state/store.ts';
+import type { SlicedTransaction } from '../../../src/state/store.ts';
 import { rowOf } from '../../support/store-model.ts';
 
 let dir: string;
@@ -44,11 +44,9 @@ function begun(): SlicedTransaction {
   return slice;
 }
 
-function shown(
-  scan: Scan<{ key: string; modifyIndex: number }> = store.scan(Kind.kv, '', undefined),
-): string {
-  const rows = [];
-  for (let page = scan.next(); page !== undefined; page = scan.next()) rows.push(...page);
+function shown(snapshot = store.snapshot(), from = ''): string {
+  const rows = [...snapshot.scan(Kind.kv, from)];
+  snapshot.close();
   return rows.map(({ key, modifyIndex }) => `${key}${modifyIndex}`).join(' ');
 }
 
@@ -61,16 +59,17 @@ test('readers see nothing of a sliced transaction before its last slice, and the
   expect(seen()).toEqual(['a1 b2 c1 d2', 2, 2]);
 });
 
-test('scans that began before or during it keep their state after it, and kept moments end', () => {
-  const before = store.scan(Kind.kv, '', undefined);
+test('snapshots taken before or during it keep their state after it, and retained states end', () => {
+  const before = store.snapshot();
   store.transact(() => write('c', 5));
   const slice = begun();
-  const during = store.scanKeys(Kind.kv, '', undefined);
-  const moment = store.keepMoment();
+  const during = store.snapshot();
+  const index = store.tableIndex(Kind.kv);
+  must(store.snapshotAt(index, '', undefined)).close();
   slice(() => true);
   store.transact(() => write('abc', 6));
   expect([shown(before), shown(during)]).toEqual(['a1 b1 c1', 'a1 b1 c5']);
-  expect(store.hasMoment(moment)).toBe(false);
+  expect(store.snapshotAt(index, '', undefined)).toBeUndefined();
 });
 
 test('a slice that throws undoes all slices', () => {
@@ -93,14 +92,14 @@ test('a recorder of keys misses none of its writes: an earlier one hears of them
   expect(shown()).toBe('a1 b2 c1 d2');
 });
 
-test('a backup has it, also while a scan still reads the state before', async () => {
-  const scan = store.scan(Kind.kv, '', undefined);
+test('a backup has it, also while a snapshot still reads the state before', async () => {
+  const snapshot = store.snapshot();
   begun()(() => true);
   const saved = store.backup(join(dir, 'copy'));
-  scan.close();
+  snapshot.close();
   await saved;
   const copy = new SqliteStore({ file: join(dir, 'copy') });
-  expect(shown(copy.scan(Kind.kv, '', undefined))).toBe('a1 b2 c1 d2');
+  expect(shown(copy.snapshot())).toBe('a1 b2 c1 d2');
   copy.close();
 });
 
@@ -132,8 +131,8 @@ test('a row that SQLite refuses undoes all slices, though the commit was on its 
 });
 
 test('it is carried out and flushed without a second thread where that has failed', () => {
-  // The scan keeps the store from starting another thread.
-  const scan = store.scan(Kind.kv, '', undefined);
+  // The snapshot keeps the store from starting another thread.
+  const snapshot = store.snapshot();
   expect(() => begun()(() => must<boolean>(undefined, 'broken'))).toThrow('broken');
   const slice = begun();
   expect(shown()).toBe('a1 b1 c1');
@@ -141,7 +140,7 @@ test('it is carried out and flushed without a second thread where that has faile
   slice(() => true);
   expect(flush).toHaveBeenCalled();
   flush.mockRestore();
-  expect([shown(), shown(scan)]).toEqual(['a1 b2 c1 d2', 'a1 b1 c1']);
+  expect([shown(), shown(snapshot)]).toEqual(['a1 b2 c1 d2', 'a1 b1 c1']);
 });
 
 test('it can begin while a backup is made, which has nothing of it', async () => {
@@ -149,7 +148,7 @@ test('it can begin while a backup is made, which has nothing of it', async () =>
   begun()(() => true);
   await saved;
   const copy = new SqliteStore({ file: join(dir, 'copy') });
-  expect(shown(copy.scan(Kind.kv, '', undefined))).toBe('a1 b1 c1');
+  expect(shown(copy.snapshot())).toBe('a1 b1 c1');
   copy.close();
 });
 
@@ -177,11 +176,7 @@ test('writes go on during the checkpoint of a huge one, and the log gets short a
   }
   store.close();
   store = new SqliteStore({ file: join(dir, 'db') });
-  expect(
-    shown(store.scanKeys(Kind.kv, 'huge', undefined))
-      .split(' ')
-      .slice(132),
-  ).toEqual([`z${index}`]);
+  expect(shown(store.snapshot(), 'huge').split(' ').slice(132)).toEqual([`z${index}`]);
 });
 
 test('no further connection is made to a file that has replaced the database', async () => {

@@ -15,7 +15,7 @@ import { fatalDatabaseError } from '../../../src/io/store/sqlite/open.ts';
 import { SqliteStore } from '../../../src/io/store/sqlite/store.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import type { Disk, Scan, Store } from '../../../src/state/store.ts';
+import type { Disk, Store } from '../../../src/state/store.ts';
 import {
   applyTo,
   ModelStore,
@@ -55,10 +55,12 @@ function idle(): Promise<void> {
   return new Promise((resolve) => disk.whenIdle(resolve));
 }
 
-function all<T>(scan: Scan<T>): T[] {
-  const rows = [];
-  for (let page = scan.next(); page !== undefined; page = scan.next()) rows.push(...page);
-  return rows;
+/** The keys of a retained state. */
+function keysAt(index: number): unknown {
+  const snapshot = must(store.snapshotAt(index, '', undefined));
+  const keys = [...snapshot.scanKeys(Kind.kv)];
+  snapshot.close();
+  return keys;
 }
 
 describe('until a commit is on disk', () => {
@@ -68,7 +70,6 @@ describe('until a commit is on disk', () => {
       rows: [...store.range(kind, '', undefined)].map(plainRow),
       some: [...store.range(kind, 'A', 'é', 2)].map(plainRow),
       one: ['', 'a', 'é'].map((key) => plainRow(store.get(kind, key))),
-      keys: [...store.rangeKeys(kind, 'a', undefined)],
       byIx: [...store.byIndex(kind, 's1')].map(plainRow),
       indexed: [...store.indexed(kind)].map(({ key }) => key).toSorted(),
       indexes: [store.tableIndex(kind), store.highestIndex(), store.kinds()],
@@ -77,19 +78,15 @@ describe('until a commit is on disk', () => {
 
   /** Begins each way of reading that takes a while. Answers how to finish them. */
   function beginReading(): () => unknown {
-    const [scan, keys] = [store.scan(Kind.kv, '', undefined), store.scanKeys(Kind.session, 'a', undefined)];
-    const frozen = store.freeze([Kind.kv]);
-    const moment = store.keepMoment();
+    const snapshot = store.snapshot();
+    const index = store.tableIndex(Kind.kv);
+    keysAt(index);
     return () => {
-      const rows = [[...frozen.range(Kind.kv, '', undefined)], [...frozen.byIndex(Kind.kv, 's2')]];
-      frozen.close();
-      const scanned = all(scan).map(({ key, modifyIndex }) => [key, modifyIndex]);
-      return [
-        scanned,
-        all(keys),
-        rows.flat().map(plainRow),
-        all(store.scanKeys(Kind.kv, '', undefined, moment)),
-      ];
+      const rows = [...snapshot.range(Kind.kv, '', undefined), ...snapshot.byIndex(Kind.kv, 's2')];
+      const scanned = Array.from(snapshot.scan(Kind.kv), ({ key, modifyIndex }) => [key, modifyIndex]);
+      const keys = [...snapshot.scanKeys(Kind.session, 'a')];
+      snapshot.close();
+      return [scanned, keys, rows.map(plainRow), keysAt(index)];
     };
   }
 
@@ -121,11 +118,12 @@ describe('until a commit is on disk', () => {
     );
   });
 
-  test('the first moment that is kept lacks it', async () => {
+  test('the first state that is retained lacks it', async () => {
     const flushed = commit(() => store.put(rowOf({ key: 'a' })));
-    const moment = store.keepMoment();
+    const index = store.tableIndex(Kind.kv);
+    keysAt(index);
     await flushed;
-    expect(all(store.scanKeys(Kind.kv, '', undefined, moment))).toEqual([]);
+    expect(keysAt(index)).toEqual([]);
   });
 
   test('a recorder that begins has its keys', () => {

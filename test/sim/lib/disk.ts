@@ -4,16 +4,12 @@ import type { Disk as DiskPort, Row } from '../../../src/state/store.ts';
 
 /** Methods of the store that change nothing themselves. */
 export const readers: ReadonlySet<string> = new Set([
-  'scan',
-  'scanKeys',
-  'freeze',
+  'snapshot',
+  'snapshotAt',
   'constructor',
   'get',
   'range',
-  'rangeKeys',
   'recordKeys',
-  'keepMoment',
-  'hasMoment',
   'byIndex',
   'tombstones',
   'tableIndex',

@@ -1,5 +1,9 @@
+import type { Kind } from '../../../state/kinds.ts';
+import type { KeyRow, Row, ScannedRow } from '../../../state/store.ts';
+import type { PageReader, PresentRows } from '../snapshot.ts';
+import { Snapshots } from '../snapshots.ts';
+import { getSql, pageByIxSql, rangeQuery } from './rows.ts';
 import type { Sql, Statement } from './sql.ts';
-import { Scans } from '../range-scan.ts';
 import { RowCache } from '../row-cache.ts';
 import { SqlitePages } from './pages.ts';
 
@@ -7,10 +11,10 @@ import { SqlitePages } from './pages.ts';
 const rowCacheBytesMax = 4 * 1024 * 1024;
 
 /** A connection to the database, and what is kept in memory of the state that it shows. */
-export class SqliteConnection {
+export class SqliteConnection implements PresentRows {
   readonly cache = new RowCache(rowCacheBytesMax);
-  readonly scans = new Scans();
-  readonly pages: SqlitePages;
+  readonly snapshots: Snapshots = new Snapshots(this);
+  readonly #pages: SqlitePages;
   readonly #rowsPerPage: number | undefined;
   readonly #statements = new Map<string, Statement>();
   #db: Sql;
@@ -21,7 +25,7 @@ export class SqliteConnection {
   constructor(db: Sql, rowsPerPage: number | undefined) {
     this.#db = db;
     this.#rowsPerPage = rowsPerPage;
-    this.pages = new SqlitePages((sql) => this.statement(sql), rowsPerPage);
+    this.#pages = new SqlitePages((sql) => this.statement(sql), rowsPerPage);
   }
 
   get inTransaction(): boolean {
@@ -67,20 +71,49 @@ export class SqliteConnection {
     this.#tableIndexes = indexes;
   }
 
+  /** `source`: another connection that has the same row, and can be asked sooner. */
+  get(kind: Kind, key: string, source: SqliteConnection = this): Row | undefined {
+    const cached = this.cache.get(kind, key);
+    if (cached !== undefined) return cached ?? undefined;
+    const row = source.statement(getSql).get(kind, key) as Row | undefined;
+    if (row === undefined) this.cache.setMissing(kind, key);
+    else this.cache.set(row);
+    return row;
+  }
+
+  range(kind: Kind, from: string, to: string | undefined, limit?: number): Row[] {
+    const { sql, parameters } = rangeQuery(kind, from, to, limit);
+    return this.statement(sql).all(...parameters) as Row[];
+  }
+
+  byIndex(kind: Kind, ix: string, from: string, limit: number): Row[] {
+    return this.statement(pageByIxSql).all(kind, ix, from, limit) as Row[];
+  }
+
+  rowPages(kind: Kind, to: string | undefined): PageReader<ScannedRow> {
+    const size = this.#pages.sizeOfPages('rows');
+    return (from) => this.#pages.rows(kind, from, to, size);
+  }
+
+  keyPages(kind: Kind, to: string | undefined): PageReader<KeyRow> {
+    const size = this.#pages.sizeOfPages('keys');
+    return (from, limit) => this.#pages.keys(kind, from, to, size, limit);
+  }
+
   statement(sql: string): Statement {
     let statement = this.#statements.get(sql);
     if (statement === undefined) this.#statements.set(sql, (statement = this.#db.prepare(plannedOnce(sql))));
     return statement;
   }
 
-  /** Another object for the same connection, without scans. */
+  /** Another object for the same connection, without snapshots. */
   successor(): SqliteConnection {
     const successor = new SqliteConnection(this.#db, this.#rowsPerPage);
     successor.tableIndexes = this.tableIndexes.slice();
     return successor;
   }
 
-  /** This object and its scans go on with another connection, which shows the same state. */
+  /** This object and its snapshots go on with another connection, which shows the same state. */
   moveTo(db: Sql): void {
     this.#db = db;
     this.#statements.clear();

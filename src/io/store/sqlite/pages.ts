@@ -6,6 +6,9 @@ import type { KeyRow, ScannedRow } from '../../../state/store.ts';
 /** Keys in a page without values, for each row of one with values. */
 const keysPerRow = 4;
 
+/** About a millisecond of work. */
+const pageBytesMax = 256 * 1024;
+
 /** Larger values are read one by one, so that a page of them holds no more than it may. */
 const smallBytesMax = 4096;
 
@@ -29,14 +32,8 @@ export class SqlitePages {
     return new PageSize(of === 'rows' ? this.#rowsPerPage : keysPerRow * this.#rowsPerPage);
   }
 
-  /** The first rows of a range, tombstones included, about `bytesMax` at most, and at least one. */
-  rows(
-    kind: Kind,
-    from: string,
-    to: string | undefined,
-    pageSize: PageSize,
-    bytesMax: number,
-  ): readonly ScannedRow[] {
+  /** The first rows of a range, tombstones included, about `pageBytesMax` at most, and at least one. */
+  rows(kind: Kind, from: string, to: string | undefined, pageSize: PageSize): readonly ScannedRow[] {
     const [keys, numbers, values] = this.#page(
       "json_group_array(key), '[' || group_concat(create_index || ',' || modify_index || ',' || size) || ']', " +
         "CAST(group_concat(small, '') AS BLOB)",
@@ -57,7 +54,7 @@ export class SqlitePages {
       const size = facts[first + 2] as number;
       let value: Uint8Array | null = null;
       if (size > smallBytesMax) {
-        if (bytes + size > bytesMax && rows.length > 0) return rows;
+        if (bytes + size > pageBytesMax && rows.length > 0) return rows;
         value = this.#value(kind, key);
       } else if (size >= 0) {
         value = (values ?? none).subarray(at, (at += size));

@@ -16,21 +16,14 @@ export const getSql = `SELECT ${columns} FROM registers WHERE kind = ? AND key =
 
 export const pageByIxSql = `SELECT ${columns} FROM ${byIx} WHERE kind = ? AND ix = ? AND key >= ? ORDER BY key LIMIT ?`;
 
-export interface Query {
+interface Query {
   readonly sql: string;
   readonly parameters: readonly unknown[];
 }
 
-/** `what`: the columns. */
-export function rangeQuery(
-  what: string,
-  kind: Kind,
-  from: string,
-  to: string | undefined,
-  limit?: number,
-): Query {
+export function rangeQuery(kind: Kind, from: string, to: string | undefined, limit?: number): Query {
   const sql =
-    `SELECT ${what} FROM registers WHERE kind = ? AND key >= ?${to === undefined ? '' : ' AND key < ?'}` +
+    `SELECT ${columns} FROM registers WHERE kind = ? AND key >= ?${to === undefined ? '' : ' AND key < ?'}` +
     ` ORDER BY key${limit === undefined ? '' : ' LIMIT ?'}`;
   return { sql, parameters: [kind, from, to, limit].filter((each) => each !== undefined) };
 }

@@ -21,7 +21,7 @@ export class SqliteSliced {
   /** False where no thread could be had: then this one writes and commits, too. */
   #hasThread = true;
 
-  /** `connection` uses `db`. It becomes the reader, with its scans. */
+  /** `connection` uses `db`. It becomes the reader, with its snapshots. */
   constructor(connection: SqliteConnection, db: Sql, connections: SlicedConnections) {
     this.#db = db;
     this.#connections = connections;
@@ -97,6 +97,6 @@ export class SqliteSliced {
   #end(): void {
     this.#stage = 'ended';
     this.writer.moveTo(this.#db);
-    this.#connections.release(() => !this.reader.scans.areOpen);
+    this.#connections.release(() => !this.reader.snapshots.areOpen);
   }
 }

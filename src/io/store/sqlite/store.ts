@@ -1,41 +1,25 @@
 import { assert, must } from '../../../kernel/assert.ts';
-import { Kind } from '../../../state/kinds.ts';
+import type { Kind } from '../../../state/kinds.ts';
 import type { OriginId } from '../../../crdt/log-entry.ts';
 import type {
   Disk,
-  FrozenView,
+  KeyRange,
   KeyRecorder,
-  KeyRow,
-  KeyScan,
   OriginRow,
   Row,
-  Scan,
-  ScannedRow,
   SetAside,
   SetAsideTable,
   SlicedTransaction,
+  Snapshot,
   Store,
 } from '../../../state/store.ts';
 import { KeyRecorders } from '../key-recorders.ts';
-import { keyRowOf } from '../range-scan.ts';
 import { RegisterMap } from '../register-map.ts';
-import { isWithin, ReplacedRows } from '../replaced-rows.ts';
+import type { StoreSnapshot } from '../snapshot.ts';
 import type { Sql, Statement } from './sql.ts';
 import { SqliteConnection } from './connection.ts';
 import { SqliteFile } from './file.ts';
-import {
-  byIx,
-  columns,
-  getSql,
-  offHeap,
-  pageByIxSql,
-  pageBytes,
-  pagesPerWrite,
-  putParameters,
-  putSql,
-  rangeQuery,
-  type Query,
-} from './rows.ts';
+import { byIx, columns, offHeap, pageBytes, pagesPerWrite, putParameters, putSql } from './rows.ts';
 import { SqliteSideTables } from './side-tables.ts';
 import { SqliteSliced } from './sliced.ts';
 import { openDatabase, type SqliteOptions } from './open.ts';
@@ -61,8 +45,6 @@ export class SqliteStore implements Store {
   #unwritten = new RegisterMap<Row>();
   /** About how many pages the last transaction has written. */
   #pages = 0;
-  /** Set during a transaction that is flushed in the background. */
-  #replacing: ReplacedRows | undefined;
   readonly #sideTables = new SqliteSideTables((sql) => this.#statement(sql));
   readonly #recorders = new KeyRecorders();
 
@@ -81,83 +63,35 @@ export class SqliteStore implements Store {
   }
 
   get(kind: Kind, key: string): Row | undefined {
-    const replaced = this.#unflushed?.of(kind);
-    if (replaced?.has(key) === true) return replaced.get(key);
-    const held = this.#unwritten.get(kind, key) ?? this.#connection.cache.get(kind, key);
-    if (held !== undefined) return held ?? undefined;
-    const row = (this.#snapshotFrom(kind, key) ?? this.#connection).statement(getSql).get(kind, key) as
-      | Row
-      | undefined;
-    if (row === undefined) this.#connection.cache.setMissing(kind, key);
-    else this.#connection.cache.set(row);
-    return row;
+    if (this.#flushed !== undefined) return this.#flushed.get(kind, key);
+    return this.#unwritten.get(kind, key) ?? this.#connection.get(kind, key, this.#readerFrom(kind, key));
   }
 
   range(kind: Kind, from: string, to: string | undefined, limit?: number): Iterable<Row> {
-    const replaced = this.#unflushed?.of(kind).size ?? 0;
-    const present = this.#range(columns, kind, from, to, limit && limit + replaced) as Row[];
-    if (replaced === 0) return present;
-    return this.#flushed(kind, present, isWithin(from, to)).slice(0, limit);
+    if (this.#flushed !== undefined) return [...this.#flushed.range(kind, from, to, limit)];
+    const reader = this.#readerFrom(kind, from);
+    if (reader === undefined) this.#write();
+    return (reader ?? this.#connection).range(kind, from, to, limit);
   }
 
-  rangeKeys(kind: Kind, from: string, to: string | undefined): Iterable<KeyRow> {
-    const rows = this.#range('key, value IS NOT NULL AS live, modify_index AS modifyIndex', kind, from, to);
-    for (const row of rows as { live: number | boolean }[]) row.live = row.live === 1;
-    return (
-      this.#unflushed?.restore(kind, rows as KeyRow[], isWithin(from, to), keyRowOf) ?? (rows as KeyRow[])
-    );
+  snapshot(range?: KeyRange): Snapshot {
+    return this.#connection.snapshots.take(range);
   }
 
-  scan(kind: Kind, from: string, to: string | undefined, at?: number): Scan<ScannedRow> {
-    const { pages } = this.#connection;
-    const size = pages.sizeOfPages('rows');
-    const page = (key: string, bytesMax: number): readonly ScannedRow[] =>
-      pages.rows(kind, key, to, size, bytesMax);
-    return this.#connection.scans.open({ kind, from, to }, { page, of: (row) => row }, at);
-  }
-
-  scanKeys(kind: Kind, from: string, to: string | undefined, at?: number): KeyScan {
-    const { pages } = this.#connection;
-    const size = pages.sizeOfPages('keys');
-    const page = (key: string, _bytesMax: number, limit?: number): readonly KeyRow[] =>
-      pages.keys(kind, key, to, size, limit);
-    return this.#connection.scans.open({ kind, from, to }, { page, of: keyRowOf }, at);
-  }
-
-  freeze(kinds: readonly Kind[]): FrozenView {
-    // After a sliced transaction the store has another connection, and this one shows the state before it.
-    const connection = this.#connection;
-    const rows = ({ sql, parameters }: Query): Row[] => connection.statement(sql).all(...parameters) as Row[];
-    return connection.scans.freeze(kinds, {
-      tableIndex: (kind) => this.tableIndex(kind),
-      get: (kind, key) =>
-        connection === this.#connection
-          ? this.get(kind, key)
-          : (connection.statement(getSql).get(kind, key) as Row | undefined),
-      range: (kind, from, to, limit) => rows(rangeQuery(columns, kind, from, to, limit)),
-      byIndex: (kind, ix, from, limit) => rows({ sql: pageByIxSql, parameters: [kind, ix, from, limit] }),
-    });
-  }
-
-  keepMoment(): number {
-    const index = this.tableIndex(Kind.kv);
-    this.#connection.scans.keepMoment(index);
-    return index;
-  }
-
-  hasMoment(index: number): boolean {
-    return this.#connection.scans.moments.has(index);
+  snapshotAt(index: number, from: string, to: string | undefined): Snapshot | undefined {
+    return this.#connection.snapshots.takeAt(index, from, to);
   }
 
   recordKeys(kind: Kind): KeyRecorder {
     // The recorder would miss what that transaction has written so far.
     this.#hurry?.();
-    return this.#recorders.open(kind, this.#unflushed?.of(kind).keys());
+    return this.#recorders.open(kind, this.#flushed?.writtenKeys(kind));
   }
 
   byIndex(kind: Kind, ix: string): Iterable<Row> {
+    if (this.#flushed !== undefined) return [...this.#flushed.byIndex(kind, ix)];
     const sql = `SELECT ${columns} FROM ${byIx} WHERE kind = ? AND ix = ? ORDER BY key`;
-    return this.#flushed(kind, this.#afterWrites(sql).all(kind, ix) as Row[], (row) => row.ix === ix);
+    return this.#afterWrites(sql).all(kind, ix) as Row[];
   }
 
   tombstones(belowIndex: number, limit: number): readonly { readonly kind: Kind; readonly key: string }[] {
@@ -168,19 +102,20 @@ export class SqliteStore implements Store {
 
   indexed(kind: Kind): Iterable<Row> {
     const sql = `SELECT ${columns} FROM ${byIx} WHERE kind = ? AND ix IS NOT NULL`;
-    return this.#flushed(kind, this.#afterWrites(sql).all(kind) as Row[], (row) => row.ix !== null);
+    const present = this.#afterWrites(sql).all(kind) as Row[];
+    return this.#flushed?.indexed(kind, present) ?? present;
   }
 
   tableIndex(kind: Kind): number {
-    return (this.#unflushed ?? this.#connection).tableIndexes[kind] ?? 0;
+    return (this.#flushed ?? this.#connection).tableIndexes[kind] ?? 0;
   }
 
   highestIndex(): number {
-    return Math.max(0, ...Object.values((this.#unflushed ?? this.#connection).tableIndexes));
+    return Math.max(0, ...Object.values((this.#flushed ?? this.#connection).tableIndexes));
   }
 
   kinds(): readonly Kind[] {
-    return Object.keys((this.#unflushed ?? this.#connection).tableIndexes).map(Number) as Kind[];
+    return Object.keys((this.#flushed ?? this.#connection).tableIndexes).map(Number) as Kind[];
   }
 
   headSeq(origin: number): number {
@@ -212,6 +147,7 @@ export class SqliteStore implements Store {
   }
 
   transact<T>(work: () => T): T {
+    this.#finishEarlierCommits();
     const value = this.#commit(work);
     if (this.#pages === 0) return value;
     this.#file.disk?.flush();
@@ -221,26 +157,33 @@ export class SqliteStore implements Store {
 
   #transactInBackground(work: () => void, done: (error: unknown) => void): boolean {
     const disk = must(this.#file.disk);
-    const replaced = this.#commit(() => {
-      this.#replacing = new ReplacedRows(this.#connection.tableIndexes.slice());
-      work();
-      return this.#replacing;
-    });
+    // The snapshot must not be taken while an earlier commit is hidden, or it would hide that one, too.
+    this.#finishEarlierCommits();
+    const { snapshots } = this.#connection;
+    const before = snapshots.take();
+    try {
+      this.#commit(work);
+    } finally {
+      // Nothing else is written until the flush ends, so the snapshot stays right.
+      before.close();
+    }
     if (this.#pages === 0) return false;
-    const { scans } = this.#connection;
-    scans.unflushed = replaced;
+    snapshots.flushed = before;
     disk.startFlush(() => {
-      if (disk.error === undefined) scans.unflushed = undefined;
+      if (disk.error === undefined) snapshots.flushed = undefined;
       done(disk.error);
       this.#file.checkpointIfDue(this.#pages);
     });
     return true;
   }
 
-  #commit<T>(work: () => T): T {
+  #finishEarlierCommits(): void {
     assert(!this.#connection.inTransaction, 'transactions do not nest');
     this.#hurry?.();
     this.disk?.hurry();
+  }
+
+  #commit<T>(work: () => T): T {
     this.#pages = 0;
     this.#connection.begin();
     try {
@@ -251,8 +194,6 @@ export class SqliteStore implements Store {
     } catch (error) {
       this.#rollBack();
       throw error;
-    } finally {
-      this.#replacing = undefined;
     }
   }
 
@@ -391,13 +332,9 @@ export class SqliteStore implements Store {
     this.#file.close();
   }
 
-  get #unflushed(): ReplacedRows | undefined {
-    return this.#connection.scans.unflushed;
-  }
-
-  /** The rows that a query finds in the state that is on disk. */
-  #flushed(kind: Kind, present: Row[], matches: (row: Row) => boolean): Row[] {
-    return this.#unflushed?.restore(kind, present, matches, (row) => row) ?? present;
+  /** Set while the last commit is not on disk: the state before it, which all reads of registers show. */
+  get #flushed(): StoreSnapshot | undefined {
+    return this.#connection.snapshots.flushed;
   }
 
   #beginWrite(): void {
@@ -407,10 +344,8 @@ export class SqliteStore implements Store {
 
   #beginWriteOf(kind: Kind, key: string): void {
     this.#beginWrite();
-    const held = (): Row | undefined => this.get(kind, key);
     this.#recorders.written(kind, key);
-    this.#connection.scans.keep(kind, key, held);
-    this.#replacing?.keep(kind, key, held);
+    this.#connection.snapshots.beforeWrite(kind, key, () => this.get(kind, key));
   }
 
   /** Prepares a statement that has to find all rows that were put. */
@@ -433,13 +368,8 @@ export class SqliteStore implements Store {
     this.#unwritten = new RegisterMap();
   }
 
-  #range(what: string, kind: Kind, from: string, to: string | undefined, limit?: number): unknown[] {
-    const { sql, parameters } = rangeQuery(what, kind, from, to, limit);
-    return (this.#snapshotFrom(kind, from)?.statement(sql) ?? this.#afterWrites(sql)).all(...parameters);
-  }
-
-  /** In a slice: the snapshot, if nothing was written from this key on. */
-  #snapshotFrom(kind: Kind, key: string): SqliteConnection | undefined {
+  /** In a slice: the connection that shows the state before it, if nothing was written from this key on. */
+  #readerFrom(kind: Kind, key: string): SqliteConnection | undefined {
     return this.#sliced?.isUnwrittenFrom(kind, key) === true ? this.#sliced.reader : undefined;
   }
 

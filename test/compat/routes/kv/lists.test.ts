@@ -89,18 +89,18 @@ test('the parts of a list are together the list at the index of the first, whate
   );
 });
 
-test('a list whose reading fails in the middle leaves no scan open, which would keep rows for it', () => {
+test('a list whose reading fails in the middle leaves no snapshot open, which would keep rows for it', () => {
   const state = new StateFixture();
   for (const key of ['a', 'b']) state.step(put(key, '1'));
   let open = 0;
-  const broken = (): unknown => {
+  const take = state.store.snapshot.bind(state.store);
+  state.store.snapshot = (range) => {
     open += 1;
-    const next = (): never => {
-      throw new Error('the disk failed');
-    };
-    return { next, close: () => (open -= 1) };
+    return Object.assign(take(range), { close: () => void (open -= 1) });
   };
-  Object.assign(state.store, { scan: broken, scanKeys: broken });
+  state.store.range = () => {
+    throw new Error('the disk failed');
+  };
   for (const kind of ['recurse', 'keys', 'keys&separator=/']) {
     expect(() => ask(state, `/v1/kv/?${kind}`)).toThrow('the disk failed');
     expect(open).toBe(0);

@@ -1,4 +1,4 @@
-import { describe, expect, jest, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { routeTable } from '../../../../compat/routes/table.ts';
 import { namesHere } from '../../../../migration/ports/names-here.ts';
@@ -67,11 +67,9 @@ test('the names of a replica leave out deleted keys, and directories that have n
   expect(await namesHere(state.store, 'a/', '/')).toEqual(['a/', 'a/0/', 'a/1/', 'a/2/', 'a/x']);
 });
 
-test('the names of a replica are whole where one scan takes over from another', async () => {
+test('the names of a replica are whole over many pages', async () => {
   const state = new StateFixture();
   const keys = Array.from({ length: 9000 }, (_, n) => `a/${10_000 + n}`);
   for (const key of keys) state.step(put(key, 'x'));
-  const scans = jest.spyOn(state.store, 'scanKeys');
   expect(await namesHere(state.store, 'a/')).toEqual(keys);
-  expect(scans.mock.calls.length).toBeGreaterThan(1);
 });

@@ -9,7 +9,7 @@ import { Kind } from '../../../src/state/kinds.ts';
 import type { Row, RowView, Store } from '../../../src/state/store.ts';
 
 const kind = Kind.service;
-const dir = mkdtempSync(join(tmpdir(), 'grapevine-test-frozen-'));
+const dir = mkdtempSync(join(tmpdir(), 'grapevine-test-snapshot-'));
 afterAll(() => rmSync(dir, { recursive: true }));
 
 let stamp = 0;
@@ -30,6 +30,7 @@ function write(store: Store, rows: number): true {
 const reads: readonly ((view: RowView) => Iterable<Row | undefined>)[] = [
   (view) => view.range(kind, '', undefined),
   (view) => view.range(kind, 'k2', 'k5'),
+  (view) => view.range(kind, 'k1', undefined, 70),
   (view) => view.byIndex(kind, 'a'),
   (view) => Array.from({ length: 701 }, (_, nth) => view.get(kind, `k${nth}`)),
 ];
@@ -37,31 +38,31 @@ const reads: readonly ((view: RowView) => Iterable<Row | undefined>)[] = [
 test.each<[string, () => Store]>([
   ['memory', () => new MemoryStore()],
   ['SQLite', () => new SqliteStore({ file: ':memory:' })],
-])('a frozen view of %s shows one moment, whatever is written between its rows', (_, open) => {
+])('a snapshot of %s shows one moment, whatever is written between its rows', (_, open) => {
   const store = open();
   store.transact(() => write(store, 600));
   for (const read of reads) {
     const [expected, index] = [Array.from(read(store), (row) => row?.stamp), store.tableIndex(kind)];
-    const frozen = store.freeze([kind]);
+    const snapshot = store.snapshot();
     store.transact(() => write(store, 50));
-    expect(Array.from(read(frozen), (row) => store.transact(() => write(store, 2)) && row?.stamp)).toEqual(
+    expect(Array.from(read(snapshot), (row) => store.transact(() => write(store, 2)) && row?.stamp)).toEqual(
       expected,
     );
-    expect(frozen.tableIndex(kind)).toBe(index);
-    frozen.close();
+    expect(snapshot.tableIndex(kind)).toBe(index);
+    snapshot.close();
   }
   store.close();
 });
 
-test('views that were frozen before and during a sliced transaction show nothing of it afterwards', () => {
+test('snapshots taken before and during a sliced transaction show nothing of it afterwards', () => {
   const store = new SqliteStore({ file: join(dir, 'db') });
   const all = (view: RowView) => reads.map((read) => Array.from(read(view), (row) => row?.stamp));
   store.transact(() => write(store, 600));
-  const [first, before] = [all(store), store.freeze([kind])];
+  const [first, before] = [all(store), store.snapshot()];
   store.transact(() => write(store, 50));
   const slice = must(store.beginSliced(() => undefined));
   slice(() => false);
-  const [second, during] = [all(store), store.freeze([kind])];
+  const [second, during] = [all(store), store.snapshot()];
   while (!slice(() => write(store, 300)));
   store.transact(() => write(store, 50));
   expect([all(before), all(during)]).toEqual([first, second]);
