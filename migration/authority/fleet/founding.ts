@@ -3,6 +3,7 @@ import type { Command } from '../../../src/state/command.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
 import { isKnownCluster, serverIds } from '../../source/cluster/same-cluster.ts';
 import { sourceIdentity } from '../../source/cluster/cluster-id.ts';
+import { storedDatacenter } from '../../source/cluster/source-fit.ts';
 import type { ConsulReader } from '../../source/read/consul-reader.ts';
 import { ruleAt } from './replica-phases.ts';
 
@@ -29,6 +30,13 @@ export function openFounding(context: PartContext, source: FoundingSource | unde
 
   const found = async ({ reader, acl }: FoundingSource): Promise<void> => {
     const id = settings.sourceId ?? (await sourceIdentity(reader, await reader.self()));
+    const datacenter = storedDatacenter({ id, timeline: 0 }) ?? gateway.datacenter;
+    if (id !== seenId && datacenter !== gateway.datacenter) {
+      gateway.log.warn(
+        { consul: datacenter, gateways: gateway.datacenter },
+        "Consul's datacenter has another name, so no step forward can be made: see the gate source-datacenter",
+      );
+    }
     seenId = id;
     const agreed = phases.source;
     const isAgreed =

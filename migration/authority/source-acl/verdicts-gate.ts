@@ -23,6 +23,7 @@ export function judgeVerdicts(fact: VerdictsFact | undefined): Verdict {
     return {
       state: 'red',
       detail: [shown.map(disagreementText).join('; '), ...remedies, ...notes(fact)].join('. '),
+      ...(shown.some(({ resource, name }) => resource !== 'key' && name !== '') && { namesCatalog: true }),
       keys: shown.filter(({ resource }) => resource === 'key').map(({ name }) => name),
       unchecked,
     };

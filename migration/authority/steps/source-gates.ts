@@ -85,6 +85,7 @@ export function judgeCatalogPermissions(unreadable: readonly string[] | undefine
   if (unreadable.length === 0) return { state: 'green', detail: 'Consul hides nothing without saying so' };
   return {
     state: 'red',
+    namesCatalog: true,
     detail:
       `the migration token may not read ${unreadable.slice(0, 5).join(', ')}, and this Consul does not say when it leaves ` +
       'entries out, so the gateways may lack them: give the token read on all nodes and services',

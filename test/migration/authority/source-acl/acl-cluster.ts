@@ -1,5 +1,6 @@
 import { defaultAclSettings, type AclSettings } from '../../../../compat/acl/acl-settings.ts';
 import type { Authorizer } from '../../../../compat/acl/authorizer.ts';
+import { aclOfPeers, serveAcl } from '../../../../migration/authority/source-acl/acl-of-peers.ts';
 import { aclOfSource } from '../../../../migration/authority/source-acl/acl-origin.ts';
 import { openFleetVerdicts } from '../../../../migration/authority/source-acl/fleet-verdicts.ts';
 import { SourceAccess } from '../../../../migration/authority/source-acl/source-access.ts';
@@ -79,7 +80,7 @@ export class AclCluster {
   }
 
   /** The access control of a gateway in `dc1` whose source is this agent. `stored`: what its data directory says of the ACLs. */
-  gateway(agent: string, { stored, token = root, acl }: GatewayOptions = {}): AclGateway {
+  gateway(agent: string, { stored, token = root, acl, viaPeer }: GatewayOptions = {}): AclGateway {
     const gateway = new LiveGateway();
     const settings = sourceSettings(this.url(agent), { token });
     const proxy = new SourceProxy(gateway, settings);
@@ -88,7 +89,13 @@ export class AclCluster {
       source: { id: 'prod-0123456789abcdef', timeline: 0, ...(stored && { acl: stored }) },
     });
     const context = { ...partContext(gateway, phases, settings), proxy };
-    const origin = aclOfSource(proxy, token);
+    serveAcl(gateway, aclOfSource(proxy, token));
+    const peers = gateway.gateways().map((member) => ({
+      member,
+      facts: { nodeId: member.nodeId, hasSource: true, enforcesAcl: true, copiesQueries: true, rules: [] },
+      problem: undefined,
+    }));
+    const origin = viaPeer === true ? aclOfPeers(gateway, { list: () => peers }) : aclOfSource(proxy, token);
     const access = new SourceAccess({
       gateway,
       phases,
@@ -117,6 +124,8 @@ export class AclCluster {
 interface GatewayOptions {
   readonly stored?: SourceAcl;
   readonly token?: string;
+  /** It has no source of its own, and asks a gateway that has. */
+  readonly viaPeer?: boolean;
   readonly acl?: Partial<AclSettings>;
 }
 

@@ -122,6 +122,13 @@ describeRealConsul('servers that deny by default and have enable_key_list_policy
       expect(await cluster.gateway('server').gate(secret)).toMatchObject(green);
     });
 
+    test('covers a gateway without a source of its own', async () => {
+      const { secret, accessor } = await cluster.token(readsKeys);
+      const gate = await cluster.gateway('server', { viaPeer: true }).gate(secret);
+      expect(gate).toMatchObject(green);
+      expect(gate.unchecked).not.toContain(accessor);
+    });
+
     test('lists the tokens that no gateway has seen, and no secret', async () => {
       const [seen, unseen] = [await cluster.token(readsKeys), await cluster.token(readsKeys)];
       const gate = await cluster.gateway('server').gate(seen.secret);

@@ -48,15 +48,17 @@ test('the end of the command says that nothing was taken over only where that is
 async function takeOver(
   answers: Readonly<Record<string, unknown>>,
   dryRun = false,
+  { check = {}, skip = [] }: { readonly check?: object; readonly skip?: readonly string[] } = {},
 ): Promise<{ code: number; said: string; sent: string }> {
   const from = await serve((path) => JSON.stringify(answers[path] ?? []));
   let sent = '';
-  const to = await serve((_, body) => {
+  const to = await serve((path, body) => {
+    if (path.endsWith('/acl-check')) return JSON.stringify(check);
     sent += body;
     return '{"Datacenter":"eu","KeyListPolicy":false}';
   });
   const host = testHost(jumpingClock());
-  const code = await aclCommand({ from, to, dryRun }, host);
+  const code = await aclCommand({ from, to, dryRun, skip }, host);
   return { code, said: [...host.printed, ...host.complained].join('\n'), sent };
 }
 
@@ -97,10 +99,38 @@ test.each([
     { '/v1/agent/self': { DebugConfig: { ACLEnableKeyListPolicy: true } } },
     /enable_key_list_policy/,
   ],
+  ['has namespaces', { '/v1/namespaces': [{ Name: 'team' }] }, /namespace "team"/],
 ])('nothing is taken over from a source that %s', async (_, answers, why) => {
   expect(await takeOver(answers)).toEqual({
     code: 2,
     said: expect.stringMatching(why),
     sent: '{"DryRun":true}',
   });
+});
+
+const gate = (name: string, state: string): object => ({ gates: [{ name, state, detail: 'the reason' }] });
+
+test.each([
+  ['a disagreement', gate('acl-verdicts', 'red'), [], /acl-verdicts is red: the reason.*-skip acl-verdicts/],
+  ['a comparison that failed', gate('acl-verdicts', 'unknown'), [], /acl-verdicts is unknown/],
+  ['another datacenter', gate('source-datacenter', 'red'), ['acl-verdicts'], /source-datacenter is red/],
+  ['an attempt to skip that', gate('source-datacenter', 'red'), ['source-datacenter'], /cannot skip/],
+  [
+    "a list policy of the agent's servers",
+    { keyListPolicy: true },
+    ['acl-verdicts'],
+    /enable_key_list_policy/,
+  ],
+])('nothing is taken over after %s', async (_, check, skip, why) => {
+  const { code, said, sent } = await takeOver({}, false, { check, skip });
+  expect([code, said]).toEqual([2, expect.stringMatching(why)]);
+  expect(sent).not.toMatch('First');
+});
+
+test('-skip acl-verdicts takes the ACLs over despite a disagreement', async () => {
+  const { code, sent } = await takeOver({}, false, {
+    check: gate('acl-verdicts', 'red'),
+    skip: ['acl-verdicts'],
+  });
+  expect([code, sent]).toEqual([0, expect.stringContaining('"Last":true')]);
 });

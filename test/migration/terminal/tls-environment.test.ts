@@ -1,0 +1,42 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, test } from '@jest/globals';
+import { readSettings } from '../../../migration/terminal/settings.ts';
+
+const place = mkdtempSync(join(tmpdir(), 'grapevine-test-tls-'));
+afterAll(() => rmSync(place, { recursive: true }));
+mkdirSync(join(place, 'cas'));
+
+/** A file whose content is its name. */
+function file(name: string): string {
+  writeFileSync(join(place, name), name);
+  return join(place, name);
+}
+
+const sides = { from: 'https://consul:8501', to: 'https://gateway:8501' };
+const both = (tls: object): object => ({ sourceTls: tls, targetTls: tls });
+
+test.each<[Record<string, string>, object]>([
+  [{ CONSUL_CACERT: file('ca') }, both({ ca: expect.stringMatching(/^ca\n.*BEGIN CERTIFICATE/) })],
+  [{ CONSUL_CAPATH: join(file('cas/one'), '..') }, both({ ca: expect.stringMatching(/^cas\/one\n/) })],
+  [{ CONSUL_CLIENT_CERT: file('cert'), CONSUL_CLIENT_KEY: file('key') }, both({ cert: 'cert', key: 'key' })],
+  [{ CONSUL_TLS_SERVER_NAME: 'name' }, { targetTls: { servername: 'name' } }],
+  [{ CONSUL_HTTP_SSL_VERIFY: 'false' }, { targetTls: { rejectUnauthorized: false } }],
+  [{ CONSUL_HTTP_TOKEN_FILE: file('secret') }, { sourceToken: 'secret' }],
+])('migrate copy, compare and acl honour the environment (%#)', (env, value) => {
+  expect(readSettings(sides, env)).toMatchObject({ value });
+});
+
+test('CONSUL_HTTP_SSL makes the address of the gateway an HTTPS one', () => {
+  const env = { CONSUL_HTTP_ADDR: 'gateway:8501', CONSUL_HTTP_SSL: 'true' };
+  expect(readSettings({ from: sides.from }, env)).toMatchObject({ value: { to: sides.to } });
+});
+
+test('flags win over the environment', () => {
+  const flags = { ...sides, caFile: file('flag'), toCaFile: file('flag'), token: 'given' };
+  const env = { CONSUL_CACERT: file('ca'), CONSUL_HTTP_TOKEN_FILE: file('secret') };
+  expect(readSettings(flags, env)).toMatchObject({
+    value: { ...both({ ca: 'flag' }), sourceToken: 'given' },
+  });
+});
