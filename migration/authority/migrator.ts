@@ -46,6 +46,7 @@ import { checkTakeOver } from './source-acl/take-over-check.ts';
 import { VerdictCheck } from './source-acl/verdict-check.ts';
 import { WriteHolds } from './routing/write-holds.ts';
 import type { AccessFact } from './steps/gates.ts';
+import { readSourceFit } from './steps/source-gates.ts';
 import { StepCoordinator, type StepCoordinatorParts } from './steps/step-coordinator.ts';
 import { serveStepCalls } from './steps/step-participant.ts';
 import { openTermKeyRestore } from './steps/term-key-restore.ts';
@@ -187,6 +188,7 @@ export function openMigrator(
     evidence: (...step) => report.gates(...step),
     askSource: () => sourceProblem(proxy, token),
     askAccess: () => accessFact(proxy, token),
+    askFit: () => readSourceFit(context),
     askVerdicts,
     askRights: async (of, prefix) => proxy && missingRights(proxy, token, of, prefix),
     sessionsReady: async (waitMs) => sessions?.ready(waitMs),

@@ -155,6 +155,8 @@ export class Migration {
       askSource: () => Promise.resolve(undefined),
       askRights: () => Promise.resolve([]),
       askAccess: () => Promise.resolve({ acl: 'off', policiesReadable: true }),
+      askFit: () => Promise.resolve({ ownDatacenter: 'dc1', datacenter: 'dc1' }),
+      askVerdicts: () => Promise.resolve({ kind: 'no-acls' }),
       sessionsReady: () => Promise.resolve(),
     } as unknown as StepCoordinatorParts);
     const route = kvRoutes[0] as Route;

@@ -1,5 +1,5 @@
 import { plural } from '../../terminal/format.ts';
-import type { Verdict } from '../steps/gates.ts';
+import type { Verdict } from '../steps/gate.ts';
 import type { VerdictsFact } from './fleet-verdicts.ts';
 
 type Compared = Extract<VerdictsFact, { kind: 'compared' }>;

@@ -12,7 +12,7 @@ import { isAtSource, locksBelow } from '../../copy-back/keys/source-locks.ts';
 import type { Copier, PartContext, TailControl } from '../../ports/parts.ts';
 import { sumUncopied, uncopiedReasons } from '../../source/rules/uncopied-keys.ts';
 import type { AskVerdicts } from '../source-acl/fleet-verdicts.ts';
-import { readSourceFit, readUnreadable } from './source-gates.ts';
+import { readUnreadable, type SourceFit } from './source-gates.ts';
 import type { ClientRequests } from '../client-requests.ts';
 import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
 import type { Peer, Peers } from '../fleet/peers.ts';
@@ -39,6 +39,7 @@ export interface GateFactParts {
   readonly askSource: () => Promise<string | undefined>;
   /** Asks the source about its ACLs; undefined: it does not answer. */
   readonly askAccess: () => Promise<AccessFact | undefined>;
+  readonly askFit: () => Promise<SourceFit>;
   readonly askVerdicts: AskVerdicts;
   /** Asks the source which rights copying back lacks; undefined: it does not tell. */
   readonly askRights: (of: MigrationKind, prefix: string) => Promise<readonly string[] | undefined>;
@@ -196,7 +197,7 @@ export async function gatherGateFacts(
     }),
     sourceProblem: await parts.askSource(),
     access: await parts.askAccess(),
-    fit: isForward ? await readSourceFit(context) : undefined,
+    fit: isForward ? await parts.askFit() : undefined,
     verdicts,
     unreadable: startsServing && of === 'catalog' ? await readUnreadable(context) : undefined,
     missingRights: to === 'cutover' ? await parts.askRights(of, prefix) : [],

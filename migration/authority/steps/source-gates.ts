@@ -4,7 +4,7 @@ import { sharedReader, sharedRequester } from '../../source/read/shared-reader.t
 import { hidesSilently } from '../../copy/rules/catalog-decision.ts';
 import { aclOfSource } from '../source-acl/acl-origin.ts';
 import { unnamed } from '../source-acl/ask-servers.ts';
-import type { Verdict } from './gates.ts';
+import type { Verdict } from './gate.ts';
 
 // Gates about Consul itself. They are red only for what is known: whether Consul responds is another gate's business, and a
 // migration whose Consul has died must still reach `final`.

@@ -1,0 +1,24 @@
+export interface Gate {
+  readonly name: string;
+  /** `unknown` is never green. */
+  readonly state: 'green' | 'red' | 'unknown';
+  readonly detail: string;
+  /** Keys that `detail` names: an operator is shown those that the token may read. Left out: none. */
+  readonly keys?: readonly string[];
+  /** `detail` names nodes or services, in quotes. They are shown to a token that may read the whole catalog. */
+  readonly namesCatalog?: true;
+  /** The gate is green and blocks nothing, but the operator should read `detail`. */
+  readonly warns?: true;
+  /**
+   * What the step would open to everybody though the source denies it: `app/*`, or `catalog`. No override passes over that; the
+   * order has to name it. Left out: nothing.
+   */
+  readonly opens?: string;
+  /** What passes the gate while it is not green: only `-skip NAME`, or nothing. Left out: `-skip NAME` or `-override`. */
+  readonly passedBy?: 'skip' | 'nothing';
+  /** Of `acl-verdicts`: the accessor ids of the tokens that were not checked. */
+  readonly unchecked?: readonly string[];
+}
+
+/** What a gate finds. */
+export type Verdict = Omit<Gate, 'name' | 'passedBy'>;
