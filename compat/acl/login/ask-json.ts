@@ -5,9 +5,27 @@ import type { AskJson } from './identity.ts';
 const answerMsMax = 10_000;
 const answerBytesMax = 1024 * 1024;
 
-/** Follows no redirect: a bearer token goes only where the auth method says. */
-export const askJson: AskJson = async (url, { ca, token, body }) => {
-  const target = new URL(url);
+const redirectsMax = 10;
+
+/** A request with a token follows no redirect: the token goes only where the auth method says. */
+export const askJson: AskJson = async (url, options) => {
+  let target = new URL(url);
+  for (let left = options.token === undefined ? redirectsMax : 0; ; left--) {
+    // oxlint-disable-next-line no-await-in-loop -- each request follows the one before
+    const answer = await send(target, options);
+    const { location } = answer.headers;
+    const isRedirect = [301, 302, 303, 307, 308].includes(answer.statusCode ?? 0);
+    if (!isRedirect || location === undefined || left === 0) return jsonOf(answer, target);
+    answer.destroy();
+    const next = new URL(location, target);
+    if (target.protocol === 'https:' && next.protocol !== 'https:') {
+      throw new Error(`${target.host} redirects to an address without TLS`);
+    }
+    target = next;
+  }
+};
+
+function send(target: URL, { ca, token, body }: Parameters<AskJson>[1]): Promise<IncomingMessage> {
   const text = body === undefined ? undefined : JSON.stringify(body);
   const headers: Record<string, string> = {
     Accept: 'application/json',
@@ -18,13 +36,17 @@ export const askJson: AskJson = async (url, { ca, token, body }) => {
     method: text === undefined ? 'GET' : 'POST',
     headers,
     agent: false as const,
-    ...(ca === '' ? {} : { ca }),
+    // Go trusts every configured certificate, also one that is no root.
+    ...(ca === '' ? {} : { ca, allowPartialTrustChain: true }),
     signal: AbortSignal.timeout(answerMsMax),
   };
-  const answer = await new Promise<IncomingMessage>((resolve, reject) => {
-    const send = target.protocol === 'https:' ? tlsRequest : plainRequest;
-    send(target, options, resolve).once('error', reject).end(text);
+  return new Promise((resolve, reject) => {
+    const request = target.protocol === 'https:' ? tlsRequest : plainRequest;
+    request(target, options, resolve).once('error', reject).end(text);
   });
+}
+
+async function jsonOf(answer: IncomingMessage, target: URL): Promise<unknown> {
   const chunks: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of answer as AsyncIterable<Buffer>) {
@@ -40,4 +62,4 @@ export const askJson: AskJson = async (url, { ca, token, body }) => {
   } catch {
     throw new Error(`${target.host} does not answer with JSON`);
   }
-};
+}

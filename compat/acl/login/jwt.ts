@@ -1,16 +1,26 @@
-import { createPublicKey, type KeyObject } from 'node:crypto';
-import { compactVerify, decodeProtectedHeader, importJWK, type CryptoKey, type JWK } from 'jose';
+import { createPublicKey, type JsonWebKeyInput, type KeyObject } from 'node:crypto';
+import { compactVerify, decodeProtectedHeader } from 'jose';
 import * as z from 'zod/mini';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import type { JsonObject } from '../../wire/go-json.ts';
 import type { AskJson, Identity, LoginMethod } from './identity.ts';
 import { MethodConfig } from './method-config.ts';
 
-const names = [
-  ...['JWTSupportedAlgs', 'BoundAudiences', 'BoundIssuer', 'ClaimMappings', 'ListClaimMappings'],
-  ...['OIDCDiscoveryURL', 'OIDCDiscoveryCACert', 'JWKSURL', 'JWKSCACert', 'JWTValidationPubKeys'],
-  ...['ExpirationLeeway', 'NotBeforeLeeway', 'ClockSkewLeeway'],
-];
+const fields = {
+  JWTSupportedAlgs: 'texts',
+  BoundAudiences: 'texts',
+  BoundIssuer: 'text',
+  ClaimMappings: 'map',
+  ListClaimMappings: 'map',
+  OIDCDiscoveryURL: 'text',
+  OIDCDiscoveryCACert: 'text',
+  JWKSURL: 'text',
+  JWKSCACert: 'text',
+  JWTValidationPubKeys: 'texts',
+  ExpirationLeeway: 'duration',
+  NotBeforeLeeway: 'duration',
+  ClockSkewLeeway: 'duration',
+} as const;
 
 /** Of signatures with a private key: a shared secret would be one that the public keys are no secret for. */
 const algorithms = [
@@ -20,20 +30,28 @@ const algorithms = [
 /** How far a missing expiry or start is from the other time, and how far clocks may differ. Consul's, in seconds. */
 const derivedLeeway = 150;
 const skewLeeway = 60;
+/** With discovery: how long before its `nbf` a token is accepted. */
+const discoveryLeeway = 300;
 /** Keys are read again for an unknown one, at most so often. Guess. */
 const keysMsMin = 10_000;
 
 interface Key {
   readonly id: string | undefined;
-  readonly key: KeyObject | CryptoKey | Uint8Array;
+  readonly key: KeyObject;
+}
+
+interface KeySet {
+  readonly keys: readonly Key[];
+  /** The ways in which they may sign. */
+  readonly algorithms: readonly string[];
 }
 
 /** Finds the keys that may have signed a token. `again`: those at hand did not. */
-type Keys = (again: boolean) => Promise<readonly Key[]>;
+type Keys = (again: boolean) => Promise<KeySet>;
 
 /** The auth method `jwt`. `nowMs`: the wall clock. */
 export function openJwt(given: JsonObject, ask: AskJson, nowMs: () => number): Result<LoginMethod, string> {
-  const read = MethodConfig.read(given, names);
+  const read = MethodConfig.read(given, fields);
   if (!read.ok) return read;
   const config = read.value;
   const [discovery, jwks, pems] = [
@@ -48,9 +66,6 @@ export function openJwt(given: JsonObject, ask: AskJson, nowMs: () => number): R
   if (unsupported !== undefined) return err(`Invalid supported algorithm: ${unsupported}`);
   const keys = pems.length > 0 ? configuredKeys(pems) : ok(remoteKeys(config, ask, nowMs));
   if (!keys.ok) return keys;
-  // As in Consul a configured key may sign in every way that fits it, and an issuer that says nothing else uses RS256.
-  const chosen = pems.length > 0 ? [] : config.texts('JWTSupportedAlgs');
-  const supported = chosen.length > 0 ? chosen : discovery === '' ? algorithms : ['RS256'];
   const [values, lists] = [config.map('ClaimMappings'), config.map('ListClaimMappings')];
   return ok({
     shape: {
@@ -63,8 +78,9 @@ export function openJwt(given: JsonObject, ask: AskJson, nowMs: () => number): R
     variables: values.map(([, name]) => `value.${name}`),
     identify: async (bearer) => {
       if (bearer === '') throw new Error('missing jwt');
-      const claims = await verified(bearer, keys.value, supported);
-      const problem = timeProblem(claims, config, nowMs() / 1000) ?? audienceProblem(claims, config);
+      const claims = await verified(bearer, keys.value);
+      const claimsProblem = discovery === '' ? plainProblem : discoveryProblem;
+      const problem = claimsProblem(claims, config, nowMs() / 1000) ?? audienceProblem(claims, config);
       if (problem !== undefined) throw new Error(problem);
       return identityOf(claims, values, lists);
     },
@@ -74,65 +90,73 @@ export function openJwt(given: JsonObject, ask: AskJson, nowMs: () => number): R
 function configuredKeys(pems: readonly string[]): Result<Keys, string> {
   try {
     const keys = pems.map((pem) => ({ id: undefined, key: createPublicKey(pem) }));
-    return ok(() => Promise.resolve(keys));
+    // As in Consul, a configured key may sign in every way that fits it.
+    return ok(() => Promise.resolve({ keys, algorithms }));
   } catch {
     return err('error parsing public key: data does not contain any valid public keys');
   }
 }
 
 const keySet = z.object({ keys: z.array(z.looseObject({ kty: z.string(), kid: z.optional(z.string()) })) });
-const discovered = z.object({ issuer: z.string(), jwks_uri: z.string() });
+const discovered = z.object({
+  issuer: z.string(),
+  jwks_uri: z.string(),
+  id_token_signing_alg_values_supported: z.nullish(z.array(z.string())),
+});
 
 /** Keys of a server, read when they are first needed, and again for a token that none of them has signed. */
 function remoteKeys(config: MethodConfig, ask: AskJson, nowMs: () => number): Keys {
-  let held: { readonly keys: readonly Key[]; readonly atMs: number } | undefined;
+  let held: { readonly set: KeySet; readonly atMs: number } | undefined;
   return async (again) => {
-    if (held !== undefined && (!again || nowMs() - held.atMs < keysMsMin)) return held.keys;
-    const issuer = config.text('OIDCDiscoveryURL');
-    const ca = config.text(issuer === '' ? 'JWKSCACert' : 'OIDCDiscoveryCACert');
-    let url = config.text('JWKSURL');
-    if (issuer !== '') {
-      const document = discovered.parse(
-        await ask(`${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`, { ca }),
-      );
-      if (document.issuer !== issuer)
-        throw new Error(`issuer did not match: ${issuer} says ${document.issuer}`);
-      url = document.jwks_uri;
+    if (held === undefined || (again && nowMs() - held.atMs >= keysMsMin)) {
+      held = { set: await readKeys(config, ask), atMs: nowMs() };
     }
-    const found = keySet.parse(await ask(url, { ca })).keys;
-    const imported = await Promise.all(
-      found.map(async (jwk): Promise<readonly Key[]> => {
-        const key = await importJWK(
-          jwk as JWK,
-          (jwk['alg'] as string | undefined) ?? algorithmFor(jwk),
-        ).catch(() => undefined);
-        return key === undefined ? [] : [{ id: jwk.kid, key }];
-      }),
-    );
-    held = { keys: imported.flat(), atMs: nowMs() };
-    return held.keys;
+    return held.set;
   };
 }
 
-/** For a key that does not name its own: keys are read for one algorithm. */
-function algorithmFor({ kty, crv }: { readonly kty: string; readonly crv?: unknown }): string {
-  if (kty === 'RSA') return 'RS256';
-  if (kty === 'OKP') return 'EdDSA';
-  return crv === 'P-521' ? 'ES512' : crv === 'P-384' ? 'ES384' : 'ES256';
+async function readKeys(config: MethodConfig, ask: AskJson): Promise<KeySet> {
+  const issuer = config.text('OIDCDiscoveryURL');
+  const ca = config.text(issuer === '' ? 'JWKSCACert' : 'OIDCDiscoveryCACert');
+  const { url, offered } =
+    issuer === '' ? { url: config.text('JWKSURL'), offered: algorithms } : await discover(issuer, ca, ask);
+  const chosen = config.texts('JWTSupportedAlgs');
+  const keys = keySet.parse(await ask(url, { ca })).keys.flatMap((jwk): readonly Key[] => {
+    try {
+      return [{ id: jwk.kid, key: createPublicKey({ key: jwk, format: 'jwk' } as JsonWebKeyInput) }];
+    } catch {
+      // A set may also hold keys of other types.
+      return [];
+    }
+  });
+  return { keys, algorithms: chosen.length > 0 ? chosen : offered };
+}
+
+/** Where an issuer has its keys, and how it signs. One that does not say uses RS256. */
+async function discover(
+  issuer: string,
+  ca: string,
+  ask: AskJson,
+): Promise<{ readonly url: string; readonly offered: readonly string[] }> {
+  const url = `${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`;
+  const document = discovered.parse(await ask(url, { ca }));
+  if (document.issuer !== issuer) throw new Error(`issuer did not match: ${issuer} says ${document.issuer}`);
+  const offered = algorithms.filter((each) => document.id_token_signing_alg_values_supported?.includes(each));
+  return { url: document.jwks_uri, offered: offered.length > 0 ? offered : ['RS256'] };
 }
 
 type Claims = Readonly<Record<string, unknown>>;
 
-async function verified(bearer: string, keys: Keys, supported: readonly string[]): Promise<Claims> {
+async function verified(bearer: string, keys: Keys): Promise<Claims> {
   let id: string | undefined;
   try {
     id = decodeProtectedHeader(bearer).kid;
   } catch {
     throw new Error('error parsing token: it is no JWT');
   }
-  const options = { algorithms: [...supported] };
   for (const again of [false, true]) {
-    const all = await keys(again);
+    const { keys: all, algorithms: supported } = await keys(again);
+    const options = { algorithms: [...supported] };
     const named = all.filter((each) => each.id !== undefined && each.id === id);
     for (const { key } of named.length > 0 ? named : all) {
       const payload = await compactVerify(bearer, key, options).then(
@@ -147,15 +171,37 @@ async function verified(bearer: string, keys: Keys, supported: readonly string[]
   throw new Error('no known key successfully validated the token signature');
 }
 
-/** Some claims are texts in every JWT. */
+/** The registered claims have fixed types. An `exp` of another type must not count as a missing one. */
 function isClaims(given: unknown): given is Claims {
   if (typeof given !== 'object' || given === null) return false;
-  return ['iss', 'sub', 'jti'].every((name) =>
-    ['undefined', 'string'].includes(typeof (given as Claims)[name]),
-  );
+  const are = (type: string, names: readonly string[]): boolean =>
+    names
+      .map((name) => (given as Claims)[name] ?? undefined)
+      .every((value) => ['undefined', type].includes(typeof value));
+  return are('string', ['iss', 'sub', 'jti']) && are('number', ['iat', 'nbf', 'exp']);
 }
 
-function timeProblem(claims: Claims, config: MethodConfig, now: number): string | undefined {
+/**
+ * With discovery the issuer is that of the URL: a provider signs for all its tenants with the same keys. As in Consul,
+ * `exp` is required, and `BoundIssuer` and the leeways are not used.
+ */
+function discoveryProblem({ iss, exp, nbf }: Claims, config: MethodConfig, now: number): string | undefined {
+  const issuer = config.text('OIDCDiscoveryURL');
+  const failed = (why: string): string => `error validating signature: oidc: ${why}`;
+  // Google leaves out the scheme in some of its tokens.
+  if (iss !== issuer && !(issuer === 'https://accounts.google.com' && iss === 'accounts.google.com')) {
+    return failed(
+      `id token issued by a different provider, expected "${issuer}" got ${JSON.stringify(iss ?? '')}`,
+    );
+  }
+  if (typeof exp !== 'number' || exp < now) return failed('token is expired');
+  return typeof nbf === 'number' && now + discoveryLeeway < nbf
+    ? failed('token not valid yet (nbf)')
+    : undefined;
+}
+
+/** With configured keys or `JWKSURL`. */
+function plainProblem(claims: Claims, config: MethodConfig, now: number): string | undefined {
   const [issued, starts, ends] = ['iat', 'nbf', 'exp'].map((name) => {
     const value = claims[name];
     return typeof value === 'number' && value !== 0 ? value : undefined;
@@ -181,8 +227,10 @@ function timeProblem(claims: Claims, config: MethodConfig, now: number): string 
 
 function audienceProblem({ aud }: Claims, config: MethodConfig): string | undefined {
   const bound = config.texts('BoundAudiences');
-  const given = (Array.isArray(aud) ? aud : aud === undefined ? [] : [aud]) as readonly unknown[];
-  if (bound.length === 0 && given.length > 0) {
+  const given = (
+    Array.isArray(aud) ? aud : aud === undefined || aud === null ? [] : [aud]
+  ) as readonly unknown[];
+  if (bound.length === 0 && given.length > 0 && config.text('OIDCDiscoveryURL') === '') {
     return 'error validating claims: audience claim found in JWT but no audiences are bound';
   }
   return bound.length === 0 || given.some((each) => bound.includes(String(each)))
@@ -208,7 +256,11 @@ function identityOf(
   }
   for (const [claim, name] of lists) {
     const found = claimAt(claims, claim);
-    if (found !== undefined) list[name] = (Array.isArray(found) ? found : [found]).map(String);
+    if (found === undefined) continue;
+    const texts = (Array.isArray(found) ? found : [found]).map(textOf);
+    if (texts.includes(undefined))
+      throw new Error(`"${claim}" list claim could not be converted to string list`);
+    list[name] = texts.filter((text): text is string => text !== '');
   }
   return { variables, fields: { value, list } };
 }
@@ -216,9 +268,9 @@ function identityOf(
 /** '' for a claim that is not there; undefined for one that is no single value. */
 function textOf(found: unknown): string | undefined {
   if (found === undefined) return '';
-  return typeof found === 'string' || typeof found === 'number' || typeof found === 'boolean'
-    ? String(found)
-    : undefined;
+  // Consul drops the fraction of a number.
+  if (typeof found === 'number') return String(Math.trunc(found));
+  return typeof found === 'string' || typeof found === 'boolean' ? String(found) : undefined;
 }
 
 /** A claim by its name or, with a slash at the start, by a JSON pointer. */

@@ -4,7 +4,8 @@ import type { JsonObject } from '../../wire/go-json.ts';
 import type { AskJson, LoginMethod } from './identity.ts';
 import { MethodConfig } from './method-config.ts';
 
-const names = ['Host', 'CACert', 'ServiceAccountJWT'];
+const fields = { Host: 'text', CACert: 'text', ServiceAccountJWT: 'text' } as const;
+const names = Object.keys(fields);
 
 const review = z.object({
   status: z.object({
@@ -22,12 +23,16 @@ const nameAnnotation = 'consul.hashicorp.com/service-name';
 
 /** The auth method `kubernetes`: the cluster itself says whose token it is. */
 export function openKubernetes(given: JsonObject, ask: AskJson): Result<LoginMethod, string> {
-  const read = MethodConfig.read(given, names);
+  const read = MethodConfig.read(given, fields);
   if (!read.ok) return read;
   const missing = names.find((name) => read.value.text(name) === '');
   if (missing !== undefined) return err(`Config.${missing} is required`);
   const [host = '', ca = '', token = ''] = names.map((name) => read.value.text(name));
-  const base = host.replace(/\/$/, '');
+  // As with Kubernetes' own client, a host without a scheme is asked over TLS.
+  const base = (host.includes('://') ? host : `https://${host}`).replace(/\/+$/, '');
+  if (!/^https?:/i.test(base) || !URL.canParse(base)) {
+    return err(`Config.Host must be a URL or a host:port pair: ${JSON.stringify(host)}`);
+  }
   return ok({
     shape: {
       kind: 'struct',
@@ -49,13 +54,13 @@ export function openKubernetes(given: JsonObject, ask: AskJson): Result<LoginMet
       );
       if (status.error) throw new Error(`lookup failed: ${status.error}`);
       if (status.authenticated !== true) throw new Error('lookup failed: service account jwt not valid');
-      const [system, kind, namespace = '', own = ''] = (status.user?.username ?? '').split(':');
-      if (system !== 'system' || kind !== 'serviceaccount' || own === '') {
+      const [system, kind, namespace = '', own = '', ...more] = (status.user?.username ?? '').split(':');
+      if (system !== 'system' || kind !== 'serviceaccount' || own === '' || more.length > 0) {
         throw new Error('lookup failed: the token is of no service account');
       }
       const path = `/api/v1/namespaces/${encodeURIComponent(namespace)}/serviceaccounts/${encodeURIComponent(own)}`;
       const { metadata } = account.parse(await ask(base + path, { ca, token }));
-      const name = metadata.annotations?.[nameAnnotation] || own;
+      const name = metadata.annotations?.[nameAnnotation] ?? own;
       const serviceaccount = { namespace, name, uid: status.user?.uid ?? '' };
       const variables = Object.entries(serviceaccount).map(([field, text]) => [
         `serviceaccount.${field}`,

@@ -2,6 +2,21 @@ import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import { parseGoDuration } from '../../wire/go-duration.ts';
 import { isJsonObject, type JsonObject, type JsonValue } from '../../wire/go-json.ts';
 
+type Kind = 'text' | 'texts' | 'map' | 'duration';
+
+/** A value of another kind is refused: to ignore a `BoundIssuer` would accept every issuer. */
+const isOfKind: Readonly<Record<Kind, (value: JsonValue) => boolean>> = {
+  text: isScalar,
+  texts: (value) => isScalar(value) || (Array.isArray(value) && value.every(isScalar)),
+  map: (value) => [value].flat().every((each) => isJsonObject(each) && Object.values(each).every(isScalar)),
+  duration: (value) =>
+    typeof value === 'string' ? value === '' || parseGoDuration(value).ok : isScalar(value),
+};
+
+function isScalar(value: JsonValue | undefined): value is string | number {
+  return typeof value === 'string' || typeof value === 'number';
+}
+
 /** Reads `Config` of an auth method. As in Consul a name that it does not know is refused, and kinds are converted. */
 export class MethodConfig {
   readonly #fields: ReadonlyMap<string, JsonValue>;
@@ -10,13 +25,16 @@ export class MethodConfig {
     this.#fields = fields;
   }
 
-  static read(config: JsonObject, known: readonly string[]): Result<MethodConfig, string> {
+  static read(config: JsonObject, known: Readonly<Record<string, Kind>>): Result<MethodConfig, string> {
     const fields = new Map<string, JsonValue>();
     const strangers: string[] = [];
     for (const [given, value] of Object.entries(config)) {
-      const name = known.find((each) => each.toLowerCase() === given.toLowerCase());
-      if (name === undefined) strangers.push(given);
-      else if (value !== null) fields.set(name, value);
+      const [name, kind] =
+        Object.entries(known).find(([each]) => each.toLowerCase() === given.toLowerCase()) ?? [];
+      if (name === undefined || kind === undefined) strangers.push(given);
+      else if (value === null) continue;
+      else if (isOfKind[kind](value)) fields.set(name, value);
+      else return err(`error decoding config: '${name}' has a value of the wrong type`);
     }
     if (strangers.length === 0) return ok(new MethodConfig(fields));
     return err(
@@ -26,19 +44,21 @@ export class MethodConfig {
 
   text(name: string): string {
     const value = this.#fields.get(name);
-    return typeof value === 'string' ? value : '';
+    return isScalar(value) ? String(value) : '';
   }
 
   texts(name: string): readonly string[] {
     const value = this.#fields.get(name);
-    if (typeof value === 'string') return value === '' ? [] : [value];
-    return Array.isArray(value) ? value.filter((each): each is string => typeof each === 'string') : [];
+    return value === '' ? [] : [value].flat().filter(isScalar).map(String);
   }
 
+  /** A map may come as a list of maps, which is how HCL turns into JSON. */
   map(name: string): readonly (readonly [string, string])[] {
-    const value = this.#fields.get(name);
-    if (!isJsonObject(value)) return [];
-    return Object.entries(value).flatMap(([key, to]) => (typeof to === 'string' ? [[key, to] as const] : []));
+    const entries = [this.#fields.get(name)]
+      .flat()
+      .filter(isJsonObject)
+      .flatMap((each) => Object.entries(each));
+    return entries.flatMap(([key, to]) => (isScalar(to) ? [[key, String(to)] as const] : []));
   }
 
   /** Seconds: of a duration as text, or of nanoseconds. 0 where there is none. */

@@ -50,6 +50,7 @@ describe('a login', () => {
       req.on('data', (chunk: Buffer) => (body += chunk.toString()));
       req.on('end', () => {
         asked.push(`${req.method} ${req.url} ${req.headers.authorization ?? ''}`);
+        if (req.url === '/moved') return void res.writeHead(302, { Location: '/keys' }).end();
         const answer = answers.get(req.url ?? '')?.(body);
         res.writeHead(answer === undefined ? 404 : 200).end(JSON.stringify(answer ?? {}));
       });
@@ -142,15 +143,98 @@ describe('a login', () => {
     const opened = own.open({ type: 'jwt', config });
     if (!opened.ok) throw new Error(opened.error);
     const { identify } = opened.value;
-    await identify(jwt({}, rsa.privateKey, { kid: 'one' }));
+    await identify(jwt({ iss: url, exp: now + 60 }, rsa.privateKey, { kid: 'one' }));
     keys = [first, second];
-    const newer = jwt({}, ec.privateKey, { kid: 'two' });
+    const newer = jwt({ iss: url, exp: now + 60 }, ec.privateKey, { kid: 'two' });
     asked.length = 0;
     for (let i = 0; i < 5; i++) await expect(identify(newer)).rejects.toThrow('no known key');
     expect(asked).toEqual([]);
     clockMs += 10_000;
     await identify(newer);
     expect(asked.length).toBe(2);
+  });
+
+  describe('by discovery', () => {
+    const discovered = (claims: object, more: object = {}, key = rsa.privateKey): Promise<unknown> => {
+      const issuer = `${url}/ours`;
+      answers.set('/keys', () => ({
+        keys: [rsa, ec].map(({ publicKey }) => publicKey.export({ format: 'jwk' })),
+      }));
+      answers.set('/ours/.well-known/openid-configuration', () => ({
+        issuer,
+        jwks_uri: `${url}/moved`,
+        id_token_signing_alg_values_supported: ['RS256', 'ES256'],
+      }));
+      return login(
+        { OIDCDiscoveryURL: issuer, ...more },
+        jwt({ iss: issuer, exp: now + 60, ...claims }, key),
+      );
+    };
+
+    test.each<[string, object, object, RegExp]>([
+      ['of another tenant', { iss: 'https://idp.example/theirs' }, {}, /different provider/],
+      [
+        'of another tenant that BoundIssuer names',
+        { iss: 'theirs' },
+        { BoundIssuer: 'theirs' },
+        /different provider/,
+      ],
+      ['without an issuer', { iss: undefined }, {}, /different provider/],
+      ['without an expiry', { exp: undefined }, {}, /expired/],
+      ['that expired a second ago', { exp: now - 1 }, {}, /expired/],
+      ['that is not valid yet', { nbf: now + 301 }, {}, /not valid yet/],
+      ['for another audience', { aud: 'x' }, { BoundAudiences: ['consul'] }, /any bound audience/],
+      ['with an algorithm that is not listed', {}, { JWTSupportedAlgs: ['ES256'] }, /no known key/],
+    ])('refuses a token %s', async (_, claims, config, why) => {
+      expect(await discovered(claims, config)).toMatch(why);
+    });
+
+    test.each<[string, object, KeyObject]>([
+      ['with an audience, if none is bound', { aud: 'x' }, rsa.privateKey],
+      [
+        'of an issuer whose clock is ahead',
+        { iat: now + 200, nbf: now + 200, exp: now + 500 },
+        rsa.privateKey,
+      ],
+      ['with an algorithm that the issuer offers', {}, ec.privateKey],
+    ])('takes a token %s', async (_, claims, key) => {
+      expect(await discovered(claims, {}, key)).toEqual({});
+    });
+  });
+
+  test.each([{ BoundIssuer: ['i'] }, { BoundAudiences: { a: 'b' } }, { ClockSkewLeeway: 'soon' }])(
+    'is refused if the setting %j has the wrong type',
+    async (setting) => {
+      expect(await login({ JWTValidationPubKeys: [pem], ...setting }, jwt({}))).toMatch(/wrong type/);
+    },
+  );
+
+  test.each<[Partial<AclBindingRule>, string]>([
+    [{ bindType: 'templated-policy', bindName: 'builtin/${value.name}' }, 'nomad-server'],
+    [{ bindType: 'policy', bindName: '${value.name}' }, 'builtin/global-read-only'],
+    [{ bindType: 'policy', bindName: '${value.name}' }, 'team/admin'],
+  ])('lets no claim choose what Consul would not bind: %j and %s', async (more, sub) => {
+    const config = { JWTValidationPubKeys: [pem], ClaimMappings: { sub: 'name' } };
+    expect(await login(config, jwt({ sub }), [rule(more)])).toMatch(/^invalid bind name/);
+  });
+
+  test.each([
+    ['10.0.0.1:6443', 'https://10.0.0.1:6443'],
+    ['kubernetes.default.svc', 'https://kubernetes.default.svc'],
+    ['[fd00::1]:443', 'https://[fd00::1]:443'],
+    ['https://k8s.example/cluster/', 'https://k8s.example/cluster'],
+  ])('with the Kubernetes host %s asks %s', async (Host, base) => {
+    const unsent = new LoginMethods(
+      (target) => Promise.reject(new Error(target)),
+      () => nowMs,
+      (plain) => plain,
+    );
+    const config = JSON.stringify({ Host, CACert: 'x', ServiceAccountJWT: 'reviewer' });
+    const opened = unsent.open({ type: 'kubernetes', config });
+    if (!opened.ok) throw new Error(opened.error);
+    await expect(opened.value.identify('x')).rejects.toThrow(
+      `${base}/apis/authentication.k8s.io/v1/tokenreviews`,
+    );
   });
 
   test('gets what all matching rules bind, with names of its claims in lower case', async () => {
@@ -190,6 +274,9 @@ describe('a login', () => {
       /^invalid BindName or BindVars: .*unknown variable/,
     );
     expect(problem({ bindName: 'a b' })).toMatch(/invalid bind name: "a b"/);
+    expect(problem({ bindVarsName: 'x' })).toMatch(/^BindVars cannot be set/);
+    expect(problem({ bindType: 'templated-policy', bindName: 'builtin/node' })).toMatch(/name is required/);
+    expect(problem({ bindType: 'templated-policy', bindName: 'builtin/nomad-client' })).toBeUndefined();
     expect(problem({ bindType: 'foo' })).toBe('unknown BindType "foo"');
     expect(problem({ selector: 'nix ==' })).toMatch(/^invalid Selector/);
   });
