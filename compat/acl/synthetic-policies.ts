@@ -5,8 +5,7 @@ import type { Grants } from './token-record.ts';
 
 /** The policy that an identity or a templated policy stands for. */
 export interface SyntheticPolicy {
-  /** What it was made from, such as `templated policy: builtin/dns`. */
-  readonly origin: string;
+  readonly description: string;
   readonly rules: Rules;
   /** Where it is in force; empty: everywhere. */
   readonly datacenters: readonly string[];
@@ -19,18 +18,24 @@ export function syntheticPolicies(all: readonly Grants[]): readonly SyntheticPol
   const templated = distinctTemplatedPolicies(all.flatMap((each) => each.templatedPolicies));
   return [
     ...services.map(({ name, datacenters }) => ({
-      origin: `service identity: ${name}`,
+      description: `synthetic policy for service identity "${name}"`,
       rules: serviceIdentityRules(name),
       datacenters,
     })),
     ...nodes.map(({ name, datacenter }) => ({
-      origin: `node identity: ${name}`,
+      description: `synthetic policy for node identity "${name}"`,
       rules: nodeIdentityRules(name),
       datacenters: [datacenter],
     })),
     ...templated.flatMap(({ template, name, datacenters }) => {
       const rules = templates.get(template)?.rules(name);
-      return rules === undefined ? [] : { origin: `templated policy: ${template}`, rules, datacenters };
+      return rules === undefined
+        ? []
+        : {
+            description: `synthetic policy generated from templated policy: ${template}`,
+            rules,
+            datacenters,
+          };
     }),
   ];
 }

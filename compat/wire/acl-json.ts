@@ -59,16 +59,16 @@ export function policyJson({ row, value }: AclEntry<'policy'>): JsonObject {
 }
 
 /** The policy behind an identity or a template. It is stored nowhere, so its id is made from its rules. */
-export function syntheticPolicyJson({ origin, rules, datacenters }: SyntheticPolicy): JsonObject {
+export function syntheticPolicyJson({ description, rules, datacenters }: SyntheticPolicy): JsonObject {
   const text = rulesText(rules);
   const id = createHash('sha256').update(text).digest('hex');
   return {
     ID: id,
     Name: `synthetic-policy-${id}`,
-    Description: `synthetic policy generated from ${origin}`,
+    Description: description,
     Rules: text,
     ...some('Datacenters', datacenters),
-    Hash: hashOf([origin, text, datacenters]),
+    Hash: hashOf([description, text, datacenters]),
     CreateIndex: 0,
     ModifyIndex: 0,
   };

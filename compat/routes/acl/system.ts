@@ -165,7 +165,8 @@ function previewRoute({ rest: template, body, query }: ApiRequest): RouteResult 
   const name = decoded?.value.string('Name') ?? '';
   const problem = templateProblem(template, name);
   if (problem !== undefined) return failure(400, problem);
-  const policy = { origin: `templated policy: ${template}`, rules: held.rules(name), datacenters: [] };
+  const description = `synthetic policy generated from templated policy: ${template}`;
+  const policy = { description, rules: held.rules(name), datacenters: [] };
   return json(syntheticPolicyJson(policy), query.has('pretty'));
 }
 

@@ -1,11 +1,42 @@
-import { noToken, run, type Case } from './case.ts';
+import { consulIsAtLeast } from '../../support/real-consul.ts';
+import { newer, noToken, only, run, type Case } from './case.ts';
 
 /** The id of nothing. */
 const nobody = '00000000-0000-0000-0000-000000000009';
 
+/** Commands that Consul has removed. */
+const legacy = [
+  run('acl', 'token', 'update', '-id=anonymous', '-upgrade-legacy'),
+  run('acl', 'translate-rules'),
+  run('acl', 'translate-rules', 'key "" { policy = "read" }'),
+  run('acl', 'translate-rules', '@{dir}/rules.hcl'),
+];
+
+const token = 'cccccccc-1111-1111-1111-111111111111';
+
+/** Commands and flags that Consul 1.8.7 lacks. */
+const current = [
+  'acl templated-policy list',
+  'acl templated-policy list -format=json',
+  'acl templated-policy read',
+  'acl templated-policy read -name=builtin/service -meta',
+  'acl templated-policy read -name=builtin/dns',
+  'acl templated-policy preview',
+  'acl templated-policy preview -name=builtin/node -var=name:n',
+  `acl token create -accessor=${token} -templated-policy=builtin/service -var=name:web`,
+  `acl token update -accessor-id=${token} -append-policy-name=global-management -append-templated-policy=builtin/dns`,
+  `acl token update -accessor-id=${token} -description=new -format=json`,
+  `acl token read -accessor-id=${token} -expanded -format=json`,
+  'acl token read -self -expanded',
+  `acl token delete -accessor-id=${token}`,
+  'acl token read -accessor-id=anonymous',
+  'acl set-agent-token recovery x',
+].map((line) => run(...line.split(' ')));
+
 export const aclScripts: Readonly<Record<string, readonly Case[]>> = {
+  ...(consulIsAtLeast('1.21') ? { 'acl templates': current } : { 'acl legacy rules': legacy }),
   'acl policy': [
-    run('acl', 'policy', 'create'),
+    newer('acl', 'policy', 'create'),
     run(
       'acl',
       'policy',
@@ -24,22 +55,22 @@ export const aclScripts: Readonly<Record<string, readonly Case[]>> = {
     run('acl', 'policy', 'read', '-name=p1', '-format=json'),
     run('acl', 'policy', 'read', '-id=00000'),
     run('acl', 'policy', 'read', '-id=zz'),
-    run('acl', 'policy', 'read', `-id=${nobody}`),
+    newer('acl', 'policy', 'read', `-id=${nobody}`),
     run('acl', 'policy', 'update'),
-    run('acl', 'policy', 'update', '-name=missing'),
+    newer('acl', 'policy', 'update', '-name=missing'),
     run('acl', 'policy', 'update', '-name=p1', '-description=e'),
     run('acl', 'policy', 'update', '-name=p1', '-no-merge', '-rules=key "b" { policy = "read" }'),
     run('acl', 'policy', 'delete'),
     run('acl', 'policy', 'delete', '-name=p1'),
-    run('acl', 'policy', 'delete', '-name=p1'),
+    newer('acl', 'policy', 'delete', '-name=p1'),
     run('acl', 'policy', 'delete', '-name=p2'),
     run('acl', 'policy', 'list'),
     run('acl', 'policy', 'list', '-meta'),
     run('acl', 'policy', 'list', '-format=json'),
   ],
   'acl role': [
-    run('acl', 'role', 'create'),
-    run('acl', 'role', 'create', '-name=r1'),
+    newer('acl', 'role', 'create'),
+    newer('acl', 'role', 'create', '-name=r1'),
     run('acl', 'role', 'create', '-name=r1', '-policy-id=zz'),
     run(
       'acl',
@@ -68,7 +99,7 @@ export const aclScripts: Readonly<Record<string, readonly Case[]>> = {
   ],
   'acl token': [
     run('acl', 'bootstrap'),
-    run('acl', 'token', 'create'),
+    newer('acl', 'token', 'create'),
     run('acl', 'token', 'create', '-service-identity=a:b:c'),
     run('acl', 'token', 'create', '-node-identity=a'),
     run('acl', 'token', 'create', '-policy-name=missing'),
@@ -79,46 +110,44 @@ export const aclScripts: Readonly<Record<string, readonly Case[]>> = {
         'acl',
         'token',
         'create',
-        '-policy-id=0000',
+        '-policy-id=global-management',
         '-service-identity=web:dc1,dc2',
         '-node-identity=n1:dc1',
       ],
       ...['-expires-ttl=1h', '-description=a token', '-meta'],
       ...['-accessor=aaaaaaaa-1111-1111-1111-111111111111', '-secret=bbbbbbbb-1111-1111-1111-111111111111'],
     ),
-    run('acl', 'token', 'read'),
-    run('acl', 'token', 'read', '-id=aaaaaaaa'),
-    run('acl', 'token', 'read', '-id=aaaaaaaa', '-format=json'),
-    run('acl', 'token', 'read', '-id=zz'),
-    run('acl', 'token', 'read', `-id=${nobody}`),
+    newer('acl', 'token', 'read'),
+    // Consul warns that -id is deprecated.
+    only('stdout', 'acl', 'token', 'read', '-id=aaaaaaaa'),
+    only('stdout', 'acl', 'token', 'read', '-id=aaaaaaaa', '-format=json'),
+    only('stdout', 'acl', 'token', 'read', '-id=zz'),
+    only('stdout', 'acl', 'token', 'read', `-id=${nobody}`),
     run('acl', 'token', 'read', '-self'),
     run('acl', 'token', 'read', '-self', noToken),
-    run('acl', 'token', 'update'),
-    run('acl', 'token', 'update', '-id=aaaaaaaa', '-upgrade-legacy'),
-    run(
+    newer('acl', 'token', 'update'),
+    only(
+      'stdout',
       'acl',
       'token',
       'update',
       '-id=aaaaaaaa',
       '-merge-policies',
       '-merge-service-identities',
+      '-merge-node-identities',
       '-service-identity=db',
     ),
-    run('acl', 'token', 'update', '-id=aaaaaaaa', '-description=new'),
-    run('acl', 'token', 'clone'),
-    run('acl', 'token', 'clone', `-id=${nobody}`),
-    run('acl', 'token', 'delete'),
-    run('acl', 'token', 'delete', '-id=aaaaaaaa'),
-    run('acl', 'token', 'delete', '-id=aaaaaaaa'),
-    run('acl', 'token', 'list'),
-    run('acl', 'token', 'list', '-meta'),
-    run('acl', 'token', 'list', '-format=json'),
+    newer('acl', 'token', 'clone'),
+    only('stdout', 'acl', 'token', 'clone', `-id=${nobody}`),
+    newer('acl', 'token', 'delete'),
+    only('stdout', 'acl', 'token', 'delete', '-id=aaaaaaaa'),
+    only('stdout', 'acl', 'token', 'delete', '-id=aaaaaaaa'),
+    newer('acl', 'token', 'list'),
+    newer('acl', 'token', 'list', '-meta'),
+    newer('acl', 'token', 'list', '-format=json'),
     run('acl', 'set-agent-token'),
     run('acl', 'set-agent-token', 'x'),
     run('acl', 'set-agent-token', 'x', 'y'),
-    run('acl', 'translate-rules'),
-    run('acl', 'translate-rules', 'key "" { policy = "read" }'),
-    run('acl', 'translate-rules', '@{dir}/rules.hcl'),
   ],
   'login and logout': [
     run('acl', 'auth-method', 'create'),
@@ -162,7 +191,7 @@ export const aclScripts: Readonly<Record<string, readonly Case[]>> = {
     run('acl', 'binding-rule', 'list', '-meta'),
     run('acl', 'binding-rule', 'list', '-method=j', '-format=json'),
     run('acl', 'binding-rule', 'read'),
-    run('acl', 'binding-rule', 'read', '-id=zz'),
+    only('stdout', 'acl', 'binding-rule', 'read', '-id=zz'),
     run('acl', 'binding-rule', 'read', `-id=${nobody}`),
     run('acl', 'binding-rule', 'update'),
     run('acl', 'binding-rule', 'delete'),
@@ -172,7 +201,7 @@ export const aclScripts: Readonly<Record<string, readonly Case[]>> = {
     run('login', '-method=j', '-token-sink-file={dir}/sink', '-bearer-token-file=/nowhere'),
     run('login', '-method=missing', '-token-sink-file={dir}/sink', '-bearer-token-file={dir}/jwt'),
     run('login', '-method=j', '-token-sink-file={dir}/sink', '-bearer-token-file={dir}/jwt', '-meta=a=b'),
-    run('acl', 'token', 'read', '-self', '-token-file={dir}/sink'),
+    newer('acl', 'token', 'read', '-self', '-token-file={dir}/sink'),
     run('logout', '-token-file={dir}/sink'),
     run('logout', '-token-file={dir}/sink'),
     run('acl', 'auth-method', 'delete'),

@@ -28,7 +28,7 @@ test(`every command and flag of Consul ${recording.version} is implemented, or r
     const known = ['', ...command.options.map((option) => option.name())];
     return flags.split(' ').flatMap((flag) => (known.includes(flag) ? [] : [`${path} -${flag}`]));
   });
-  expect(missing.filter((each) => !/^(?:acl|login) /.test(each))).toEqual([]);
+  expect(missing).toEqual([]);
   expect(recording.flags['kv put']).toContain('modify-index');
 });
 

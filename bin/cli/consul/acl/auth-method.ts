@@ -12,13 +12,14 @@ import { boolFlag, durationFlag, textFlag } from '../../shared/flags.ts';
 import { jsonOf, type Api } from '../api.ts';
 import { addConsulCommand, addGroup } from '../command.ts';
 import { readDataSource } from '../data-source.ts';
+import { asStruct } from './json.ts';
 import { fieldLines, metaFields, type Field, type Indexes } from './text.ts';
 
 interface AuthMethod extends Indexes {
   readonly Name: string;
   readonly Type: string;
   readonly DisplayName?: string;
-  readonly Description: string;
+  readonly Description?: string;
   readonly MaxTokenTTL?: string;
   readonly TokenLocality?: string;
   readonly Config?: JsonObject | null;
@@ -77,7 +78,7 @@ export function addAuthMethod(acl: Command): void {
           body: { Name: flags.name, Type: flags.type, ...settingsOf(flags), Config: config },
         }),
       );
-      return { text: shownMethod(created, flags.meta), json: created };
+      return { text: shownMethod(created, flags.meta), json: asStruct('method', created) };
     },
   });
   addConsulCommand<MethodFlags>(method, 'list', {
@@ -97,7 +98,7 @@ export function addAuthMethod(acl: Command): void {
             [
               ['Type', each.Type],
               ...displayName(each),
-              ['Description', each.Description],
+              ['Description', each.Description ?? ''],
               ...(flags.meta === true ? metaFields(each) : []),
             ],
             14,
@@ -105,7 +106,7 @@ export function addAuthMethod(acl: Command): void {
           ),
         ])
         .join('\n');
-      return { text: all.length === 0 ? undefined : `${text}\n`, json: all };
+      return { text: all.length === 0 ? undefined : `${text}\n`, json: asStruct('listedMethod', all) };
     },
   });
   addConsulCommand<MethodFlags>(method, 'read', {
@@ -116,7 +117,7 @@ export function addAuthMethod(acl: Command): void {
     run: async ({ flags, api }) => {
       if ((flags.name ?? '') === '') throw new Misuse('Must specify the -name parameter');
       const found = await readMethod(api(), flags.name ?? '');
-      return { text: shownMethod(found, flags.meta), json: found };
+      return { text: shownMethod(found, flags.meta), json: asStruct('method', found) };
     },
   });
   addConsulCommand<MethodFlags>(method, 'update', {
@@ -139,7 +140,7 @@ export function addAuthMethod(acl: Command): void {
           body: { ...kept, Name: name, Type: before.Type, ...settingsOf(flags), Config: config },
         }),
       );
-      return { text: shownMethod(changed, flags.meta), json: changed };
+      return { text: shownMethod(changed, flags.meta), json: asStruct('method', changed) };
     },
   });
   addConsulCommand<MethodFlags>(method, 'delete', {
@@ -166,6 +167,9 @@ const kubernetesFlags = [
 
 function configOf(flags: MethodFlags): JsonObject | undefined {
   if (flags.config !== undefined) {
+    if (flags.kubernetesHost || flags.kubernetesCaCert || flags.kubernetesServiceAccountJwt) {
+      throw new Misuse("Cannot use command line arguments with '-config' flag");
+    }
     const parsed = parseJson(readDataSource(flags.config, 'Error loading configuration file: ').toString());
     if (!parsed.ok) throw new CommandFailure(`Error parsing JSON for auth method config: ${parsed.error}`);
     if (!isJsonObject(parsed.value))
@@ -179,18 +183,17 @@ function configOf(flags: MethodFlags): JsonObject | undefined {
       flags.kubernetesCaCert === undefined ? undefined : readDataSource(flags.kubernetesCaCert).toString(),
     ],
     ['ServiceAccountJWT', flags.kubernetesServiceAccountJwt],
-  ].filter((entry): entry is [string, string] => entry[1] !== undefined);
+  ].filter((entry): entry is [string, string] => Boolean(entry[1]));
   return given.length === 0 ? undefined : Object.fromEntries(given);
 }
 
 function settingsOf(flags: MethodFlags): Partial<AuthMethod> {
+  // As in Consul, an empty value changes nothing.
   return {
-    ...(flags.description === undefined ? {} : { Description: flags.description }),
-    ...(flags.displayName === undefined ? {} : { DisplayName: flags.displayName }),
-    ...(flags.maxTokenTtl === undefined
-      ? {}
-      : { MaxTokenTTL: formatGoDuration(flags.maxTokenTtl * nsPerMs) }),
-    ...(flags.tokenLocality === undefined ? {} : { TokenLocality: flags.tokenLocality }),
+    ...(flags.description ? { Description: flags.description } : {}),
+    ...(flags.displayName ? { DisplayName: flags.displayName } : {}),
+    ...(flags.maxTokenTtl ? { MaxTokenTTL: formatGoDuration(flags.maxTokenTtl * nsPerMs) } : {}),
+    ...(flags.tokenLocality ? { TokenLocality: flags.tokenLocality } : {}),
   };
 }
 
@@ -217,7 +220,7 @@ function shownMethod(method: AuthMethod, meta = false): string {
       ['Name', method.Name],
       ['Type', method.Type],
       ...displayName(method),
-      ['Description', method.Description],
+      ['Description', method.Description ?? ''],
       ...(ttl === '0s' ? [] : [['MaxTokenTTL', ttl] as const]),
       ...((method.TokenLocality ?? '') === ''
         ? []

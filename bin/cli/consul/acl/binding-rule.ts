@@ -1,9 +1,10 @@
 import type { Command } from 'commander';
 import { CommandFailure, Misuse, during } from '../../shared/failure.ts';
-import { boolFlag, textFlag } from '../../shared/flags.ts';
+import { boolFlag, pairsFlag, textFlag } from '../../shared/flags.ts';
 import { jsonOf, type Api } from '../api.ts';
 import { addConsulCommand, addGroup } from '../command.ts';
 import { fullId, rules } from './ids.ts';
+import { asStruct, variableOf, type Variables } from './json.ts';
 import { fieldLines, metaFields, type Field, type Indexes } from './text.ts';
 
 interface BindingRule extends Indexes {
@@ -13,11 +14,13 @@ interface BindingRule extends Indexes {
   readonly Selector: string;
   readonly BindType: string;
   readonly BindName: string;
+  readonly BindVars?: Variables | null;
 }
 
 interface RuleFlags {
   readonly bindName?: string;
   readonly bindType?: string;
+  readonly bindVars?: Readonly<Record<string, string>>;
   readonly description?: string;
   readonly id?: string;
   readonly meta?: boolean;
@@ -34,7 +37,8 @@ const settingFlags = () => [
     'name',
     'Name of what the token gets; it may hold parts of the identity, as in web-${value.team}.',
   ),
-  textFlag('bind-type', 'type', 'What the token gets: service, node or role.'),
+  textFlag('bind-type', 'type', 'What the token gets: service, node, role, policy or templated-policy.'),
+  pairsFlag('bind-vars', 'A variable of the templated policy, such as name=${value.team}.'),
   textFlag('description', 'text', 'What it is for.'),
   metaFlag(),
   textFlag('selector', 'expression', 'Which identities it is for. Default: all.'),
@@ -59,12 +63,13 @@ export function addBindingRule(acl: Command): void {
             AuthMethod: method,
             BindType: bindType,
             BindName: bindName,
+            BindVars: bindVarsOf(flags, bindType),
             Description: flags.description ?? '',
             Selector: flags.selector ?? '',
           },
         }),
       );
-      return { text: shownRule(created, flags.meta), json: created };
+      return { text: shownRule(created, flags.meta), json: asStruct('rule', created) };
     },
   });
   addConsulCommand<RuleFlags>(rule, 'list', {
@@ -78,9 +83,9 @@ export function addBindingRule(acl: Command): void {
         api().json<readonly BindingRule[]>('GET', rules.path, { query: { authmethod: flags.method } }),
       );
       const text = all
-        .flatMap((each) => [`${each.ID}:`, ...fieldLines(fieldsOf(each, flags.meta), 14, '   ')])
+        .flatMap((each) => [`${each.ID}:`, ...fieldLines(fieldsOf(each, flags.meta, 6), 14, '   ')])
         .join('\n');
-      return { text: all.length === 0 ? undefined : `${text}\n`, json: all };
+      return { text: all.length === 0 ? undefined : `${text}\n`, json: asStruct('rule', all) };
     },
   });
   addConsulCommand<RuleFlags>(rule, 'read', {
@@ -90,7 +95,7 @@ export function addBindingRule(acl: Command): void {
     flags: [idFlag(), metaFlag()],
     run: async ({ flags, api: open }) => {
       const found = await readRule(open, flags.id, 'Must specify the -id parameter.');
-      return { text: shownRule(found, flags.meta), json: found };
+      return { text: shownRule(found, flags.meta), json: asStruct('rule', found) };
     },
   });
   addConsulCommand<RuleFlags>(rule, 'update', {
@@ -104,30 +109,27 @@ export function addBindingRule(acl: Command): void {
         flags.id,
         'Cannot update a binding rule without specifying the -id parameter',
       );
-      const empty = { Description: '', Selector: '', BindType: '', BindName: '' };
+      const empty = { Description: '', Selector: '', BindType: 'service', BindName: '', BindVars: null };
       const kept = flags.noMerge === true ? empty : before;
-      if (flags.noMerge === true) {
-        for (const [flag, value] of [
-          ['bind-type', flags.bindType],
-          ['bind-name', flags.bindName],
-        ] as const) {
-          if ((value ?? '') === '') throw new Misuse(`Missing required '-${flag}' flag`);
-        }
-      }
+      const [BindType, BindName] = [flags.bindType || kept.BindType, flags.bindName || kept.BindName];
+      if (BindName === '') throw new Misuse("Missing required '-bind-name' flag");
+      const BindVars =
+        bindVarsOf(flags, BindType) ?? (BindType === 'templated-policy' ? kept.BindVars : undefined);
       const changed = await during(
         `Error updating binding rule ${JSON.stringify(before.ID)}`,
         open().json<BindingRule>('PUT', `/v1/acl/binding-rule/${before.ID}`, {
           body: {
             ID: before.ID,
             AuthMethod: before.AuthMethod,
-            Description: flags.description ?? kept.Description,
+            Description: flags.description || kept.Description,
             Selector: flags.selector ?? kept.Selector,
-            BindType: flags.bindType ?? kept.BindType,
-            BindName: flags.bindName ?? kept.BindName,
+            BindType,
+            BindName,
+            BindVars,
           },
         }),
       );
-      return { text: shownRule(changed, flags.meta), json: changed };
+      return { text: shownRule(changed, flags.meta), json: asStruct('rule', changed) };
     },
   });
   addConsulCommand<RuleFlags>(rule, 'delete', {
@@ -146,6 +148,16 @@ export function addBindingRule(acl: Command): void {
   });
 }
 
+function bindVarsOf({ bindVars }: RuleFlags, bindType: string): Variables | undefined {
+  if (bindVars === undefined) return undefined;
+  if (bindType !== 'templated-policy')
+    throw new Misuse('Cannot specify -bind-vars when -bind-type is not templated-policy');
+  const unknown = Object.keys(bindVars).find((name) => name.toLowerCase() !== 'name');
+  if (unknown !== undefined)
+    throw new Misuse(`-bind-vars: templates have no variable "${unknown}", only "name"`);
+  return { Name: Object.values(bindVars).at(-1) ?? '' };
+}
+
 async function idOf(open: () => Api, id = '', missing = ''): Promise<string> {
   if (id === '') throw new Misuse(missing);
   return during('Error determining binding rule ID', fullId(open(), rules, id));
@@ -161,12 +173,14 @@ async function readRule(open: () => Api, given: string | undefined, missing: str
   return jsonOf<BindingRule>(body);
 }
 
-function fieldsOf(rule: BindingRule, meta = false): readonly Field[] {
+function fieldsOf(rule: BindingRule, meta = false, variableIndent = 5): readonly Field[] {
+  const variable = variableOf(rule.BindVars);
   return [
     ['AuthMethod', rule.AuthMethod],
     ['Description', rule.Description],
     ['BindType', rule.BindType],
     ['BindName', rule.BindName],
+    ...(variable === '' ? [] : [['BindVars', `\n${' '.repeat(variableIndent)}- Name: ${variable}`] as const]),
     ['Selector', rule.Selector],
     ...(meta ? metaFields(rule) : []),
   ];

@@ -1,8 +1,15 @@
 import type { Option } from 'commander';
 import { Misuse, during } from '../../shared/failure.ts';
-import { listFlag, textFlag } from '../../shared/flags.ts';
+import { listFlag } from '../../shared/flags.ts';
 import type { Api } from '../api.ts';
 import { fullId, policies, roles, type Kind } from './ids.ts';
+import { variableOf } from './json.ts';
+import {
+  readTemplatedPolicies,
+  templateFlags,
+  variableFlag,
+  type TemplatedPolicy,
+} from './template-flags.ts';
 
 /** A policy or role that a token or role has, by id, by name or both. */
 export interface Link {
@@ -20,26 +27,17 @@ export interface NodeIdentity {
   readonly Datacenter: string;
 }
 
-export interface TemplatedPolicy {
-  readonly TemplateName: string;
-  readonly TemplateVariables?: { readonly Name: string } | null;
-  readonly Datacenters?: readonly string[] | null;
-}
-
-/** What a token or a role may do. */
+/** What a token or a role links to. Of a command line: undefined for a kind that no flag names. */
 export interface Rights {
-  readonly Policies?: readonly Link[] | null;
-  readonly Roles?: readonly Link[] | null;
-  readonly ServiceIdentities?: readonly ServiceIdentity[] | null;
-  readonly NodeIdentities?: readonly NodeIdentity[] | null;
+  readonly Policies?: readonly Link[] | null | undefined;
+  readonly Roles?: readonly Link[] | null | undefined;
+  readonly ServiceIdentities?: readonly ServiceIdentity[] | null | undefined;
+  readonly NodeIdentities?: readonly NodeIdentity[] | null | undefined;
   /** Consul before 1.17 refuses requests that have this field, so it is left out where there are none. */
-  readonly TemplatedPolicies?: readonly TemplatedPolicy[] | null;
+  readonly TemplatedPolicies?: readonly TemplatedPolicy[] | null | undefined;
 }
 
-/** All that a token or a role may do. */
-export type WholeRights = Required<Omit<Rights, 'TemplatedPolicies'>> & Pick<Rights, 'TemplatedPolicies'>;
-
-export interface RightsFlags {
+interface LinkFlags {
   readonly nodeIdentity?: readonly string[];
   readonly policyId?: readonly string[];
   readonly policyName?: readonly string[];
@@ -47,50 +45,73 @@ export interface RightsFlags {
   readonly roleName?: readonly string[];
   readonly serviceIdentity?: readonly string[];
   readonly templatedPolicy?: string;
-  readonly var?: readonly string[];
+  readonly templatedPolicyFile?: string;
 }
 
+/** An `update` has the same flags again after `-append-`, and those for templates after `-replace-`. */
+type Prefix = '' | 'append' | 'replace';
+
+export type RightsFlags = LinkFlags & { readonly var?: readonly string[] } & {
+  readonly [Name in keyof LinkFlags as `${Exclude<Prefix, ''>}${Capitalize<Name>}`]: LinkFlags[Name];
+};
+
 export function rightsFlags(withRoles: boolean): readonly Option[] {
+  return [...linkFlags('', 'Link', withRoles), ...templateFlags('', 'Link'), variableFlag()];
+}
+
+export function linkFlags(prefix: string, effect: string, withRoles: boolean): readonly Option[] {
   return [
-    listFlag('node-identity', 'node:datacenter', 'May do what an agent of this node needs.'),
-    listFlag('policy-id', 'id', 'A policy, by its id or the beginning of it.'),
-    listFlag('policy-name', 'name', 'A policy.'),
-    ...(withRoles
-      ? [
-          listFlag('role-id', 'id', 'A role, by its id or the beginning of it.'),
-          listFlag('role-name', 'name', 'A role.'),
-        ]
-      : []),
-    listFlag('service-identity', 'service[:datacenter,…]', 'May do what an instance of this service needs.'),
-    textFlag('templated-policy', 'name', 'A policy that Consul has ready, such as builtin/dns.'),
-    listFlag('var', 'name:value', 'What that policy is for, such as name:web.'),
+    listFlag(`${prefix}node-identity`, 'node:datacenter', `${effect} what an agent of this node needs.`),
+    listFlag(
+      `${prefix}service-identity`,
+      'service[:datacenter,…]',
+      `${effect} what an instance of this service needs.`,
+    ),
+    ...(withRoles ? ['policy', 'role'] : ['policy']).flatMap((noun) => [
+      listFlag(`${prefix}${noun}-id`, 'id', `${effect} a ${noun}, by its id or the beginning of it.`),
+      listFlag(`${prefix}${noun}-name`, 'name', `${effect} a ${noun}.`),
+    ]),
   ];
 }
 
-export function hasRights(flags: RightsFlags): boolean {
+export function templateUpdateFlags(): readonly Option[] {
   return [
-    flags.nodeIdentity,
-    flags.policyId,
-    flags.policyName,
-    flags.roleId,
-    flags.roleName,
-    flags.serviceIdentity,
-    flags.templatedPolicy,
-  ].some((given) => given !== undefined);
+    ...templateFlags('append-', 'Add'),
+    ...templateFlags('replace-', 'Replace its templated policies by'),
+  ];
 }
 
-/** Wrong identities are found before anything is asked. */
-export async function readRights(open: () => Api, flags: RightsFlags): Promise<WholeRights> {
-  const ServiceIdentities = (flags.serviceIdentity ?? []).map(serviceIdentity);
-  const NodeIdentities = (flags.nodeIdentity ?? []).map(nodeIdentity);
-  const templated = templatedPolicies(flags);
+function hasRights(rights: Rights): boolean {
+  return Object.values(rights).some((given) => given !== undefined);
+}
+
+/** What the flags with this prefix name. Malformed identities are found before anything is asked. */
+export async function readRights(open: () => Api, flags: RightsFlags, prefix: Prefix = ''): Promise<Rights> {
+  const flag = <Name extends keyof LinkFlags>(name: Name): LinkFlags[Name] =>
+    flags[(prefix === '' ? name : prefix + name.replace(/^./, (first) => first.toUpperCase())) as Name];
+  if (
+    flags.var !== undefined &&
+    !(flags.templatedPolicy ?? flags.appendTemplatedPolicy ?? flags.replaceTemplatedPolicy)
+  ) {
+    throw new Misuse('Cannot specify variables without specifying -templated-policy');
+  }
   return {
-    Policies: await links(open, policies, flags.policyName, flags.policyId),
-    Roles: await links(open, roles, flags.roleName, flags.roleId),
-    ServiceIdentities,
-    NodeIdentities,
-    ...(templated.length === 0 ? {} : { TemplatedPolicies: templated }),
+    ServiceIdentities: flag('serviceIdentity')?.map(serviceIdentity),
+    NodeIdentities: flag('nodeIdentity')?.map(nodeIdentity),
+    TemplatedPolicies: readTemplatedPolicies(flag('templatedPolicy'), flag('templatedPolicyFile'), flags.var),
+    Policies: await links(open, policies, flag('policyName'), flag('policyId')),
+    Roles: await links(open, roles, flag('roleName'), flag('roleId')),
   };
+}
+
+/** As `readRights`, for a new token or role. `missing` is the refusal if no flag links anything. */
+export async function readNewRights(open: () => Api, flags: RightsFlags, missing: string): Promise<Rights> {
+  if (flags.templatedPolicy && flags.templatedPolicyFile) {
+    throw new Misuse('Cannot combine the use of templated-policy flag with templated-policy-file.');
+  }
+  const rights = await readRights(open, flags);
+  if (!hasRights(rights)) throw new Misuse(missing);
+  return rights;
 }
 
 async function links(
@@ -98,12 +119,12 @@ async function links(
   kind: Kind,
   names: readonly string[] = [],
   ids: readonly string[] = [],
-): Promise<readonly Link[]> {
+): Promise<readonly Link[] | undefined> {
   const found: Link[] = names.map((Name) => ({ Name }));
   for (const id of ids) {
     found.push({ ID: await during(`Error resolving ${kind.noun} ID `, fullId(open(), kind, id)) });
   }
-  return found;
+  return found.length === 0 ? undefined : found;
 }
 
 function serviceIdentity(text: string): ServiceIdentity {
@@ -122,71 +143,79 @@ function nodeIdentity(text: string): NodeIdentity {
   return { NodeName, Datacenter };
 }
 
-function templatedPolicies({ templatedPolicy, var: given = [] }: RightsFlags): readonly TemplatedPolicy[] {
-  if (templatedPolicy === undefined) {
-    if (given.length > 0) throw new Misuse('Cannot specify variables without specifying -templated-policy');
-    return [];
-  }
-  const names = given.map((text) => {
-    const [name = '', value, more] = text.split(':');
-    if (name.toLowerCase() === 'name' && value !== undefined && more === undefined) return value;
-    throw new Misuse(
-      `Malformed -var argument: ${JSON.stringify(text)}. It is name:value, and the name is "name"`,
-    );
-  });
-  const [Name] = names;
-  return [{ TemplateName: templatedPolicy, ...(Name === undefined ? {} : { TemplateVariables: { Name } }) }];
+/** One group of flags of an `update`: what it names, and whether that is added to the present links of a kind. */
+export interface Change {
+  readonly rights: Rights;
+  readonly appends: (kind: keyof Rights) => boolean;
 }
 
-/** The rights of both; those that are in both once. */
-export function mergedRights(one: Rights, other: Rights): WholeRights {
-  const merge = <T>(
-    a: readonly T[] | null | undefined,
-    b: readonly T[] | null | undefined,
-    key: (item: T) => string,
-  ) => {
-    const first = a ?? [];
-    const known = new Set(first.map(key));
-    return [...first, ...(b ?? []).filter((item) => !known.has(key(item)))];
+/** The links after an update. A kind that no flag names stays as it is. */
+export function updatedRights(before: Rights, changes: readonly Change[]): Rights {
+  const updated = <Kind extends keyof Rights>(
+    kind: Kind,
+    keyOf: (item: NonNullable<Rights[Kind]>[number]) => string,
+  ): Rights[Kind] => {
+    const [change, ...more] = changes.filter(({ rights }) => rights[kind] !== undefined);
+    if (more.length > 0) {
+      throw new Misuse(
+        `Cannot combine flags that replace and flags that append ${kind}: use one or the other`,
+      );
+    }
+    if (change === undefined) return before[kind];
+    const all = [...(change.appends(kind) ? (before[kind] ?? []) : []), ...(change.rights[kind] ?? [])];
+    // An item with the key of a present one takes its place.
+    return [...new Map(all.map((item) => [keyOf(item), item])).values()] as unknown as Rights[Kind];
   };
-  const templated = merge(one.TemplatedPolicies, other.TemplatedPolicies, JSON.stringify);
-  const linkKey = ({ ID, Name }: Link): string => Name ?? ID ?? '';
+  const linkKey = ({ ID, Name }: Link): string => ID ?? `name ${Name}`;
   return {
-    Policies: merge(one.Policies, other.Policies, linkKey),
-    Roles: merge(one.Roles, other.Roles, linkKey),
-    ServiceIdentities: merge(one.ServiceIdentities, other.ServiceIdentities, JSON.stringify),
-    NodeIdentities: merge(one.NodeIdentities, other.NodeIdentities, JSON.stringify),
-    ...(templated.length === 0 ? {} : { TemplatedPolicies: templated }),
+    Policies: updated('Policies', linkKey),
+    Roles: updated('Roles', linkKey),
+    ServiceIdentities: updated('ServiceIdentities', ({ ServiceName }) => ServiceName),
+    NodeIdentities: updated('NodeIdentities', ({ NodeName, Datacenter }) => `${NodeName} ${Datacenter}`),
+    TemplatedPolicies: updated(
+      'TemplatedPolicies',
+      (each) => `${each.TemplateName} ${variableOf(each.TemplateVariables)}`,
+    ),
   };
+}
+
+/** What the flags with `-append-` and `-replace-` change. */
+export async function readChanges(open: () => Api, flags: RightsFlags): Promise<readonly Change[]> {
+  return [
+    { rights: await readRights(open, flags, 'append'), appends: () => true },
+    { rights: await readRights(open, flags, 'replace'), appends: () => false },
+  ];
+}
+
+/** A title with indented lines below it; nothing without lines. */
+export function group(title: string, lines: readonly string[], indent = '   '): readonly string[] {
+  return lines.length === 0 ? [] : [`${title}:`, ...lines.map((line) => line && indent + line)];
+}
+
+export function datacentersText(datacenters: readonly string[] | null | undefined): string {
+  return `Datacenters: ${(datacenters ?? []).join(', ') || 'all'}`;
 }
 
 export function rightsLines(rights: Rights, indent = ''): readonly string[] {
-  const group = (title: string, items: readonly string[]): readonly string[] =>
-    items.length === 0 ? [] : [`${indent}${title}:`, ...items.map((item) => `${indent}   ${item}`)];
   const link = ({ ID, Name }: Link): string => `${ID} - ${Name}`;
-  return [
-    ...group('Policies', (rights.Policies ?? []).map(link)),
-    ...group('Roles', (rights.Roles ?? []).map(link)),
-    ...group(
-      'Service Identities',
-      (rights.ServiceIdentities ?? []).map(
-        ({ ServiceName, Datacenters }) =>
-          `${ServiceName} (Datacenters: ${(Datacenters ?? []).join(', ') || 'all'})`,
-      ),
+  const sections = {
+    Policies: rights.Policies?.map(link),
+    Roles: rights.Roles?.map(link),
+    'Service Identities': rights.ServiceIdentities?.map(
+      ({ ServiceName, Datacenters }) => `${ServiceName} (${datacentersText(Datacenters)})`,
     ),
-    ...group(
-      'Node Identities',
-      (rights.NodeIdentities ?? []).map(
-        ({ NodeName, Datacenter }) => `${NodeName} (Datacenter: ${Datacenter})`,
-      ),
+    'Node Identities': rights.NodeIdentities?.map(
+      ({ NodeName, Datacenter }) => `${NodeName} (Datacenter: ${Datacenter})`,
     ),
-    ...group(
-      'Templated Policies',
-      (rights.TemplatedPolicies ?? []).flatMap(({ TemplateName, TemplateVariables, Datacenters }) => [
+    'Templated Policies': rights.TemplatedPolicies?.flatMap(
+      ({ TemplateName, TemplateVariables, Datacenters }) => [
         TemplateName,
-        ...(TemplateVariables?.Name ? [`   Name: ${TemplateVariables.Name}`] : []),
-        `   Datacenters: ${(Datacenters ?? []).join(', ') || 'all'}`,
-      ]),
+        ...(variableOf(TemplateVariables) === '' ? [] : [`   Name: ${variableOf(TemplateVariables)}`]),
+        `   ${datacentersText(Datacenters)}`,
+      ],
     ),
-  ];
+  };
+  return Object.entries(sections)
+    .flatMap(([title, lines = []]) => group(title, lines))
+    .map((line) => indent + line);
 }

@@ -1,13 +1,14 @@
 import type { Command } from 'commander';
-import { Misuse, during } from '../../shared/failure.ts';
+import { CommandFailure, Misuse, during } from '../../shared/failure.ts';
 import { boolFlag, listFlag, textFlag } from '../../shared/flags.ts';
-import type { Api } from '../api.ts';
+import { jsonOf, type Api } from '../api.ts';
 import { addConsulCommand, addGroup } from '../command.ts';
 import { readDataSource } from '../data-source.ts';
-import { fullId, idOfName, policies, tokens } from './ids.ts';
+import { fullId, policies, tokens } from './ids.ts';
+import { asStruct } from './json.ts';
 import { fieldLines, metaFields, type Indexes } from './text.ts';
 
-interface Policy extends Indexes {
+export interface Policy extends Indexes {
   readonly ID: string;
   readonly Name: string;
   readonly Description: string;
@@ -57,7 +58,7 @@ export function addPolicy(acl: Command): void {
     after:
       'Example:\n  $ grapevine acl policy create -name=app -rules=\'key_prefix "app/" { policy = "read" }\'',
     run: async ({ flags, api: open }) => {
-      if ((flags.name ?? '') === '') throw new Misuse("Missing require '-name' flag");
+      if ((flags.name ?? '') === '') throw new Misuse("Missing required '-name' flag");
       if (flags.fromToken !== undefined && flags.rules !== undefined) {
         throw new Misuse('Cannot specify both -rules and -from-token');
       }
@@ -79,7 +80,7 @@ export function addPolicy(acl: Command): void {
           },
         }),
       );
-      return { text: shownPolicy(created, flags.meta), json: created };
+      return { text: shownPolicy(created, flags.meta), json: asStruct('policy', created) };
     },
   });
   addConsulCommand<{ readonly meta?: boolean }>(policy, 'list', {
@@ -107,7 +108,7 @@ export function addPolicy(acl: Command): void {
           ),
         ])
         .join('\n');
-      return { text: `${text}\n`, json: all };
+      return { text: `${text}\n`, json: asStruct('listedPolicy', all) };
     },
   });
   addConsulCommand<Named & { readonly meta?: boolean }>(policy, 'read', {
@@ -117,7 +118,7 @@ export function addPolicy(acl: Command): void {
     flags: [...namedFlags(), metaFlag()],
     run: async ({ flags, api: open }) => {
       const found = await readPolicy(open, flags);
-      return { text: shownPolicy(found, flags.meta), json: found };
+      return { text: shownPolicy(found, flags.meta), json: asStruct('policy', found) };
     },
   });
   addConsulCommand<Named & Written & { readonly noMerge?: boolean }>(policy, 'update', {
@@ -150,7 +151,7 @@ export function addPolicy(acl: Command): void {
           },
         }),
       );
-      return { text: shownPolicy(changed, flags.meta), json: changed };
+      return { text: shownPolicy(changed, flags.meta), json: asStruct('policy', changed) };
     },
   });
   addConsulCommand<Named>(policy, 'delete', {
@@ -173,16 +174,23 @@ async function idOf(open: () => Api, { id = '', name = '' }: Named): Promise<str
   if (id === '' && name === '') throw new Misuse('Must specify either the -id or -name parameters');
   return during(
     'Error determining policy ID',
-    id === '' ? idOfName(open(), policies, name) : fullId(open(), policies, id),
+    id === '' ? idOfName(open(), name) : fullId(open(), policies, id),
+  );
+}
+
+/** Names are compared without case. */
+async function idOfName(api: Api, name: string): Promise<string> {
+  const { status, body } = await api.ask('GET', `/v1/acl/policy/name/${encodeURI(name)}`);
+  if (status === 200) return jsonOf<Policy>(body).ID;
+  if (status === 404) throw new CommandFailure(`No such policy with name: ${name}`);
+  throw new CommandFailure(
+    `Failed to find policy with name ${name}: Unexpected response code: ${status} (${body.toString()})`,
   );
 }
 
 async function readPolicy(open: () => Api, flags: Named): Promise<Policy> {
   const id = await idOf(open, flags);
-  return during(
-    `Error reading policy ${JSON.stringify(id)}`,
-    open().json<Policy>('GET', `/v1/acl/policy/${id}`),
-  );
+  return during(`Error reading policy "id:${id}"`, open().json<Policy>('GET', `/v1/acl/policy/${id}`));
 }
 
 /** The rules of a legacy token, in the present language. */
@@ -193,7 +201,7 @@ export async function rulesOfToken(api: Api, id: string, isSecret: boolean): Pro
   return (await api.done('GET', `/v1/acl/rules/translate/${accessor}`)).toString();
 }
 
-function shownPolicy(policy: Policy, meta = false): string {
+export function shownPolicy(policy: Policy, meta = false): string {
   const fields = fieldLines(
     [
       ['ID', policy.ID],

@@ -5,38 +5,57 @@ import { addConsulCommand, addGroup } from '../command.ts';
 import { readDataSource } from '../data-source.ts';
 import { addAuthMethod } from './auth-method.ts';
 import { addBindingRule } from './binding-rule.ts';
+import { asStruct } from './json.ts';
 import { addPolicy, rulesOfToken } from './policy.ts';
 import { addRole } from './role.ts';
+import { addTemplatedPolicy } from './templated-policy.ts';
 import { addToken, shownToken } from './token.ts';
 
 export function registerAcl(program: Command): void {
   const acl = addGroup(program, 'acl', 'Manage tokens, policies and roles');
-  for (const add of [addAuthMethod, addBindingRule, addPolicy, addRole, addToken]) add(acl);
+  for (const add of [addAuthMethod, addBindingRule, addPolicy, addRole, addTemplatedPolicy, addToken])
+    add(acl);
   addConsulCommand<object>(acl, 'bootstrap', {
     summary: 'Create the first token',
-    description: 'Creates the first token, which may do everything. It can be done once.',
+    description:
+      'Creates the first token, which may do everything. It can be done once.\nFILE holds the secret that it is to have; - reads it from stdin.',
+    operands: '[FILE]',
     asks: 'datacenter',
-    run: async ({ api }) => {
+    run: async ({ operands: [file, ...more], api }) => {
+      if (more.length > 0) throw new Misuse('This command takes up to one argument');
+      const BootstrapSecret =
+        file &&
+        readDataSource(file === '-' ? file : `@${file}`, 'Error reading provided token: ')
+          .toString()
+          .trim();
       const token = await during(
         'Failed ACL bootstrapping',
-        api().json<Parameters<typeof shownToken>[0]>('PUT', '/v1/acl/bootstrap'),
+        api().json<Parameters<typeof shownToken>[0]>(
+          'PUT',
+          '/v1/acl/bootstrap',
+          BootstrapSecret ? { body: { BootstrapSecret } } : {},
+        ),
       );
-      return { text: shownToken(token), json: token };
+      return { text: shownToken(token), json: asStruct('bootstrapToken', token) };
     },
   });
   addConsulCommand<object>(acl, 'set-agent-token', {
     summary: 'Give a gateway a token of its own',
     description:
-      'Sets a token that the gateway itself uses, until it starts again. TYPE is default, agent, master or replication.',
+      'Sets a token that the gateway itself uses. TYPE is default, agent, recovery, replication, dns or\n' +
+      'config_file_service_registration. TOKEN is the secret, @file, or - for stdin.',
     operands: 'TYPE TOKEN',
     asks: 'agent',
     run: async ({ operands, api }) => {
       if (operands.length === 0) throw new Misuse('Error! Missing TYPE and TOKEN arguments');
-      if (operands.length === 1) throw new Misuse('Error! MISSING TYPE argument');
-      const [type = '', token = '', ...more] = operands;
-      if (more.length > 0) {
-        throw new Misuse(`Error! Too many arguments (expected 2, got ${operands.length})`);
-      }
+      const [type = '', given, ...more] = operands;
+      if (given === undefined)
+        throw new Misuse(
+          agentTokens.has(type) ? 'Error! Missing TOKEN argument' : 'Error! MISSING TYPE argument',
+        );
+      if (more.length > 0) throw new Misuse(`Error! Too many arguments: expected 2 got ${operands.length}`);
+      // A secret with the line break of its file would match no token.
+      const token = readDataSource(given, 'Error! ').toString().trim();
       const path = agentTokens.get(type);
       if (path === undefined) throw new Misuse('Unknown token type');
       await during(
@@ -82,7 +101,9 @@ export function registerAcl(program: Command): void {
 const agentTokens: ReadonlyMap<string, string> = new Map([
   ['default', 'default'],
   ['agent', 'agent'],
-  ['master', 'master'],
-  ['recovery', 'recovery'],
+  ['master', 'agent_master'],
+  ['recovery', 'agent_recovery'],
+  ['dns', 'dns'],
+  ['config_file_service_registration', 'config_file_service_registration'],
   ['replication', 'replication'],
 ]);

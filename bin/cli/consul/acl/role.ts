@@ -5,12 +5,15 @@ import type { Api } from '../api.ts';
 import { jsonOf } from '../api.ts';
 import { addConsulCommand, addGroup } from '../command.ts';
 import { fullId, idOfName, roles } from './ids.ts';
+import { asStruct } from './json.ts';
 import {
-  hasRights,
-  mergedRights,
+  readChanges,
+  readNewRights,
   readRights,
   rightsFlags,
   rightsLines,
+  templateUpdateFlags,
+  updatedRights,
   type Rights,
   type RightsFlags,
 } from './links.ts';
@@ -44,20 +47,19 @@ export function addRole(acl: Command): void {
     asks: 'datacenter',
     flags: [nameFlag(), descriptionFlag(), metaFlag(), ...rightsFlags(false)],
     run: async ({ flags, api }) => {
-      if ((flags.name ?? '') === '') throw new Misuse("Missing require '-name' flag");
-      if (!hasRights(flags)) {
-        throw new Misuse(
-          'Cannot create a role without specifying -policy-name, -policy-id, -service-identity, or -node-identity at least once',
-        );
-      }
-      const { Roles: _, ...rights } = await readRights(api, flags);
+      if ((flags.name ?? '') === '') throw new Misuse("Missing required '-name' flag");
+      const rights = await readNewRights(
+        api,
+        flags,
+        'Cannot create a role without specifying -policy-name, -policy-id, -service-identity, -node-identity, -templated-policy-file or -templated-policy at least once',
+      );
       const created = await during(
         'Failed to create new role',
         api().json<Role>('PUT', '/v1/acl/role', {
           body: { Name: flags.name, Description: flags.description ?? '', ...rights },
         }),
       );
-      return { text: shownRole(created, flags.meta), json: created };
+      return { text: shownRole(created, flags.meta), json: asStruct('role', created) };
     },
   });
   addConsulCommand<RoleFlags>(role, 'list', {
@@ -85,7 +87,7 @@ export function addRole(acl: Command): void {
           ...rightsLines(each, '   '),
         ])
         .join('\n');
-      return { text: all.length === 0 ? undefined : `${text}\n`, json: all };
+      return { text: all.length === 0 ? undefined : `${text}\n`, json: asStruct('role', all) };
     },
   });
   addConsulCommand<RoleFlags>(role, 'read', {
@@ -96,7 +98,7 @@ export function addRole(acl: Command): void {
     run: async ({ flags: { id = '', name = '', meta }, api }) => {
       if (id === '' && name === '') throw new Misuse('Must specify either the -id or -name parameters');
       const found = id === '' ? await readByName(api(), name) : await readById(api(), id);
-      return { text: shownRole(found, meta), json: found };
+      return { text: shownRole(found, meta), json: asStruct('role', found) };
     },
   });
   addConsulCommand<RoleFlags & RightsFlags>(role, 'update', {
@@ -110,6 +112,7 @@ export function addRole(acl: Command): void {
       metaFlag(),
       boolFlag('no-merge', 'Empty what the flags do not give.'),
       ...rightsFlags(false),
+      ...templateUpdateFlags(),
     ],
     run: async ({ flags, api: open }) => {
       if ((flags.id ?? '') === '') {
@@ -117,21 +120,23 @@ export function addRole(acl: Command): void {
       }
       const api = open();
       const before = await readById(api, flags.id ?? '');
-      const given = await readRights(open, flags);
-      const merged = flags.noMerge !== true;
-      const { Roles: _, ...rights } = merged ? mergedRights(before, given) : given;
+      const kept: Partial<Role> = flags.noMerge === true ? {} : before;
+      const rights = updatedRights(kept, [
+        { rights: await readRights(open, flags), appends: () => true },
+        ...(await readChanges(open, flags)),
+      ]);
       const changed = await during(
         `Error updating role ${JSON.stringify(before.ID)}`,
         api.json<Role>('PUT', `/v1/acl/role/${before.ID}`, {
           body: {
             ID: before.ID,
-            Name: flags.name ?? before.Name,
-            Description: flags.description ?? (merged ? before.Description : ''),
+            Name: flags.name || before.Name,
+            Description: flags.description || (kept.Description ?? ''),
             ...rights,
           },
         }),
       );
-      return { text: shownRole(changed, flags.meta), json: changed };
+      return { text: shownRole(changed, flags.meta), json: asStruct('role', changed) };
     },
   });
   addConsulCommand<RoleFlags>(role, 'delete', {

@@ -4,13 +4,18 @@ import { Misuse, during } from '../../shared/failure.ts';
 import { boolFlag, durationFlag, textFlag } from '../../shared/flags.ts';
 import type { Api } from '../api.ts';
 import { addConsulCommand, addGroup } from '../command.ts';
+import { expandedLines, type Expansion } from './expanded-token.ts';
 import { fullId, tokens } from './ids.ts';
+import { asStruct } from './json.ts';
 import {
-  hasRights,
-  mergedRights,
+  linkFlags,
+  readChanges,
+  readNewRights,
   readRights,
   rightsFlags,
   rightsLines,
+  templateUpdateFlags,
+  updatedRights,
   type Rights,
   type RightsFlags,
 } from './links.ts';
@@ -25,7 +30,6 @@ interface Token extends Indexes, Rights {
   readonly CreateTime: string;
   readonly ExpirationTime?: string | null;
   readonly Hash: string;
-  readonly Legacy?: boolean;
   readonly Rules?: string;
 }
 
@@ -60,12 +64,11 @@ export function addToken(acl: Command): void {
       textFlag('secret', 'id', 'Its secret. Default: a random one.'),
     ],
     run: async ({ flags, api }) => {
-      if (!hasRights(flags)) {
-        throw new Misuse(
-          'Cannot create a token without specifying -policy-name, -policy-id, -role-name, -role-id, -service-identity, or -node-identity at least once',
-        );
-      }
-      const rights = await readRights(api, flags);
+      const rights = await readNewRights(
+        api,
+        flags,
+        'Cannot create a token without specifying -policy-name, -policy-id, -role-name, -role-id, -service-identity, -node-identity, -templated-policy, or -templated-policy-file at least once',
+      );
       const created = await during(
         'Failed to create new token',
         api().json<Token>('PUT', '/v1/acl/token', {
@@ -81,12 +84,12 @@ export function addToken(acl: Command): void {
           },
         }),
       );
-      return { text: shownToken(created, flags.meta), json: created };
+      return { text: shownToken(created, flags.meta), json: asStruct('token', created) };
     },
   });
   addConsulCommand<TokenFlags>(token, 'list', {
     summary: 'List all tokens',
-    description: 'Lists all tokens without their secrets.',
+    description: 'Lists all tokens. Their secrets are shown to a token with acl:write.',
     asks: 'datacenter',
     flags: [metaFlag()],
     run: async ({ flags, api }) => {
@@ -94,23 +97,38 @@ export function addToken(acl: Command): void {
         'Failed to retrieve the token list',
         api().json<readonly Token[]>('GET', tokens.path),
       );
-      const text = all
-        .map((each) => shownToken({ ...each, Legacy: each.Legacy ?? false }, flags.meta, true))
-        .join('\n');
-      return { text: all.length === 0 ? undefined : text, json: all };
+      const text = all.map((each) => shownToken(each, flags.meta)).join('\n');
+      return { text: all.length === 0 ? undefined : text, json: asStruct('token', all) };
     },
   });
-  addConsulCommand<TokenFlags & { readonly self?: boolean }>(token, 'read', {
+  addConsulCommand<TokenFlags & { readonly self?: boolean; readonly expanded?: boolean }>(token, 'read', {
     summary: 'Show a token',
     description: 'Shows a token, or the one that is sent with the request.',
     asks: 'datacenter',
-    flags: [...idFlags(), metaFlag(), boolFlag('self', 'The token that is sent with the request.')],
+    flags: [
+      ...idFlags(),
+      boolFlag('expanded', 'Show the rules of its policies, identities and roles.'),
+      metaFlag(),
+      boolFlag('self', 'The token that is sent with the request.'),
+    ],
     run: async ({ flags, api: open }) => {
+      const missing = 'Must specify the -accessor-id parameter';
+      if (flags.expanded === true) {
+        if (flags.self === true)
+          throw new Misuse(
+            'Cannot use both -expanded and -self. Instead, use -expanded and -accessor-id=<accessor id>.',
+          );
+        const whole = await readToken(open, idIn(flags), missing, { expanded: 'true' });
+        return {
+          text: shownToken(whole, flags.meta, expandedLines(whole)),
+          json: asStruct('expandedToken', whole),
+        };
+      }
       const found =
         flags.self === true
           ? await during('Error reading token', open().json<Token>('GET', '/v1/acl/token/self'))
-          : await readToken(open, idIn(flags), 'Must specify the -id parameter');
-      return { text: shownToken(found, flags.meta), json: found };
+          : await readToken(open, idIn(flags), missing);
+      return { text: shownToken(found, flags.meta), json: asStruct('token', found) };
     },
   });
   addConsulCommand<TokenFlags>(token, 'clone', {
@@ -122,7 +140,7 @@ export function addToken(acl: Command): void {
       const id = await accessorOf(
         open,
         idIn(flags),
-        'Cannot update a token without specifying the -id parameter',
+        'Cannot update a token without specifying the -accessor-id parameter',
       );
       const created = await during(
         'Error cloning token',
@@ -130,13 +148,14 @@ export function addToken(acl: Command): void {
           body: { Description: flags.description ?? '' },
         }),
       );
-      return { text: shownToken(created), json: created };
+      return { text: shownToken(created), json: asStruct('token', created) };
     },
   });
   addConsulCommand<TokenFlags & RightsFlags & UpdateFlags>(token, 'update', {
     summary: 'Change a token',
     description:
-      'Gives a token these rights in place of its own. With the -merge flags it keeps its own as well.',
+      'Changes what the flags name, and keeps the rest. -policy-name replaces all its policies, -append-policy-name adds\n' +
+      'one; the same holds for roles and identities.',
     asks: 'datacenter',
     flags: [
       ...idFlags(),
@@ -147,36 +166,41 @@ export function addToken(acl: Command): void {
       boolFlag('merge-service-identities', 'Keep its service identities.'),
       metaFlag(),
       ...rightsFlags(true),
+      ...linkFlags('append-', 'Add', true),
+      ...templateUpdateFlags(),
       boolFlag('upgrade-legacy', 'Give a legacy token these rights in place of its rules.'),
     ],
     run: async ({ flags, api: open }) => {
       const before = await readToken(
         open,
         idIn(flags),
-        'Cannot update a token without specifying the -id parameter',
+        'Cannot update a token without specifying the -accessor-id parameter',
       );
       if (flags.upgradeLegacy === true && (before.Rules ?? '') === '') {
         throw new Misuse("Can't use -upgrade-legacy on a non-legacy token");
       }
-      const given = await readRights(open, flags);
-      const kept = mergedRights(before, given);
-      const { Rules, TemplatedPolicies: _, ...others } = before;
+      const merges: Partial<Record<keyof Rights, boolean | undefined>> = {
+        Policies: flags.mergePolicies,
+        Roles: flags.mergeRoles,
+        ServiceIdentities: flags.mergeServiceIdentities,
+        NodeIdentities: flags.mergeNodeIdentities,
+      };
+      const rights = updatedRights(before, [
+        { rights: await readRights(open, flags), appends: (kind) => merges[kind] === true },
+        ...(await readChanges(open, flags)),
+      ]);
       const changed = await during(
         `Failed to update token ${before.AccessorID}`,
         open().json<Token>('PUT', `/v1/acl/token/${before.AccessorID}`, {
           body: {
-            ...others,
-            ...given,
-            ...(flags.upgradeLegacy === true ? {} : { Rules }),
-            Description: flags.description ?? before.Description,
-            Policies: (flags.mergePolicies === true ? kept : given).Policies,
-            Roles: (flags.mergeRoles === true ? kept : given).Roles,
-            ServiceIdentities: (flags.mergeServiceIdentities === true ? kept : given).ServiceIdentities,
-            NodeIdentities: (flags.mergeNodeIdentities === true ? kept : given).NodeIdentities,
+            ...before,
+            ...rights,
+            Rules: flags.upgradeLegacy === true ? undefined : before.Rules,
+            Description: flags.description || before.Description,
           },
         }),
       );
-      return { text: shownToken(changed, flags.meta), json: changed };
+      return { text: shownToken(changed, flags.meta), json: asStruct('token', changed) };
     },
   });
   addConsulCommand<TokenFlags>(token, 'delete', {
@@ -185,7 +209,7 @@ export function addToken(acl: Command): void {
     asks: 'datacenter',
     flags: [...idFlags()],
     run: async ({ flags, api: open }) => {
-      const id = await accessorOf(open, idIn(flags), 'Must specify the -id parameter');
+      const id = await accessorOf(open, idIn(flags), 'Must specify the -accessor-id parameter');
       await during(
         `Error deleting token ${JSON.stringify(id)}`,
         open().done('DELETE', `/v1/acl/token/${id}`),
@@ -220,26 +244,32 @@ async function accessorOf(open: () => Api, id = '', missing = ''): Promise<strin
   return during('Error determining token ID', fullId(open(), tokens, id));
 }
 
-async function readToken(open: () => Api, id: string | undefined, missing: string): Promise<Token> {
+async function readToken(
+  open: () => Api,
+  id: string | undefined,
+  missing: string,
+  query: Readonly<Record<string, string>> = {},
+): Promise<Token & Expansion> {
   const accessor = await accessorOf(open, id, missing);
   return during(
     `Error reading token ${JSON.stringify(accessor)}`,
-    open().json<Token>('GET', `/v1/acl/token/${accessor}`),
+    open().json<Token & Expansion>('GET', `/v1/acl/token/${accessor}`, { query }),
   );
 }
 
-export function shownToken(token: Token, meta = false, inList = false): string {
+export function shownToken(token: Token, meta = false, links = rightsLines(token)): string {
   const fields: readonly Field[] = [
     ['AccessorID', token.AccessorID],
-    ...(inList ? [] : [['SecretID', token.SecretID ?? ''] as const]),
+    ['SecretID', token.SecretID ?? ''],
     ['Description', token.Description],
     ['Local', String(token.Local)],
-    ...((token.AuthMethod ?? '') === '' ? [] : [['Auth Method', token.AuthMethod ?? ''] as const]),
+    ...((token.AuthMethod ?? '') === ''
+      ? []
+      : [['Auth Method', `${token.AuthMethod} (Namespace: )`] as const]),
     ['Create Time', shownTime(token.CreateTime)],
     ...(token.ExpirationTime ? [['Expiration Time', shownTime(token.ExpirationTime)] as const] : []),
-    ...(inList ? [['Legacy', String(token.Legacy)] as const] : []),
     ...(meta ? metaFields(token) : []),
   ];
   const rules = (token.Rules ?? '') === '' ? [] : ['Rules:', token.Rules ?? ''];
-  return `${[...fieldLines(fields, 18), ...rightsLines(token), ...rules].join('\n')}\n`;
+  return `${[...fieldLines(fields, 18), ...links, ...rules].join('\n')}\n`;
 }
