@@ -11,6 +11,7 @@ import {
 } from '../wire/http.ts';
 import { decodeJsonBody } from '../wire/json-body.ts';
 import { deferredReply, failedRead } from './deferred-reply.ts';
+import { denied, lacks, needs, type Guard } from './rights.ts';
 import type { Handler, Route, RouteState } from './route.ts';
 
 // Endpoints of features that Grapevine does not have. Each answers as a Consul without the feature, with a message.
@@ -46,6 +47,10 @@ function route(
 ): Route {
   const common = methods.GET === undefined ? 'none' : 'read';
   return { path, methods, common, state, note };
+}
+
+function guarded(guard: Guard, routes: readonly Route[]): readonly Route[] {
+  return routes.map((each) => ({ ...each, guard }));
 }
 
 const noMesh = 'Grapevine has no service mesh';
@@ -85,6 +90,22 @@ const readConfig: Handler = (request, context) => {
   if (cut < 0) return always(200, [])(request, context);
   const name = request.rest.slice(cut + 1);
   return always(404, `Config entry not found for "${kind}" / "${name}"`)(request, context);
+};
+
+/** As in Consul, an entry needs the permission on its service, its intentions or the mesh. Lists need none. */
+const needsConfigEntry: Guard = ({ caller, method, rest }) => {
+  const [, kind = '', name = ''] = /^([^/]+)\/(.+)$/.exec(rest) ?? [];
+  if (!configKinds.has(kind)) return undefined;
+  const { rights } = caller;
+  const access = method === 'GET' ? 'read' : 'write';
+  if (kind === 'service-intentions') {
+    return rights.allowsIntentions(name, access) ? undefined : denied(caller, 'intention', access, name);
+  }
+  if (kind.startsWith('service-') || (access === 'read' && kind.endsWith('-gateway'))) {
+    return lacks(caller, 'service', access, name);
+  }
+  if (access === 'read' && (kind === 'proxy-defaults' || kind === 'mesh')) return undefined;
+  return rights.allowsPlain('mesh', access) ? undefined : denied(caller, 'mesh', access);
 };
 
 /** Deleting a config entry always succeeds, as there are none. */
@@ -189,6 +210,15 @@ const meshRoutes: readonly Route[] = [
   route('refused', '/v1/discovery-chain/', { GET: chainRoute, POST: chainRoute }, noConnect),
   route(
     'refused',
+    '/v1/internal/service-virtual-ip',
+    { PUT: refuse(501, `Virtual addresses are not supported: ${noMesh}`) },
+    'No service mesh: 501.',
+  ),
+];
+
+const sharedServiceRoutes: readonly Route[] = [
+  route(
+    'refused',
     '/v1/exported-services',
     { GET: always(200, []) },
     'Nothing is exported: the list is empty.',
@@ -199,6 +229,9 @@ const meshRoutes: readonly Route[] = [
     { GET: always(200, []) },
     'Nothing is imported: the list is empty.',
   ),
+];
+
+const federationRoutes: readonly Route[] = [
   route(
     'refused',
     '/v1/internal/federation-states',
@@ -216,12 +249,6 @@ const meshRoutes: readonly Route[] = [
     '/v1/internal/federation-state/',
     { GET: ({ rest }) => deferredReply(failure(404, `Federation state not found: ${JSON.stringify(rest)}`)) },
     'There are no federation states: 404.',
-  ),
-  route(
-    'refused',
-    '/v1/internal/service-virtual-ip',
-    { PUT: refuse(501, `Virtual addresses are not supported: ${noMesh}`) },
-    'No service mesh: 501.',
   ),
 ];
 
@@ -270,9 +297,11 @@ const enterpriseRoutes: readonly Route[] = [
 ];
 
 export const refusedRoutes: readonly Route[] = [
-  ...configRoutes,
+  ...guarded(needsConfigEntry, configRoutes),
   ...meshRoutes,
-  ...peeringRoutes,
+  ...guarded(needs('mesh'), sharedServiceRoutes),
+  ...guarded(needs('operator'), federationRoutes),
+  ...guarded(needs('peering'), peeringRoutes),
   ...uiRoutes,
   ...enterpriseRoutes,
 ];

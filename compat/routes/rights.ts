@@ -1,3 +1,4 @@
+import type { ServiceValue } from '../../src/state/values.ts';
 import { callerWith, type Caller, type Resolution } from '../acl/access-control.ts';
 import { authorizerOf, type Access } from '../acl/authorizer.ts';
 import type { NamedResource, PlainResource } from '../acl/rules.ts';
@@ -63,6 +64,25 @@ export function lacks(
   return caller.rights.allows(resource, name, access) ? undefined : denied(caller, resource, access, name);
 }
 
+/** A node or service that a write changes, replaces or refers to. */
+export type Written = readonly [resource: 'node' | 'service', name: string];
+
+/** The refusal for the first of these that the caller may not write. */
+export function lacksWrite(caller: Caller, all: readonly Written[]): Reply | undefined {
+  const first = all.find(([resource, name]) => !caller.rights.allows(resource, name, 'write'));
+  return first && denied(caller, first[0], 'write', first[1]);
+}
+
+/** A service and, for a proxy, its destination: the proxy is listed as an instance of that. */
+export function servicesOf({ service, extra }: Pick<ServiceValue, 'service' | 'extra'>): readonly Written[] {
+  const { Kind, Proxy } = JSON.parse(extra || '{}') as {
+    Kind?: string;
+    Proxy?: { DestinationServiceName?: string };
+  };
+  const names = Kind === 'connect-proxy' ? [service, Proxy?.DestinationServiceName ?? ''] : [service];
+  return names.map((name) => ['service', name]);
+}
+
 export function denied(caller: Caller, resource: string, access: string, name?: string): Reply {
   return failure(403, deniedText(caller, resource, access, name));
 }
@@ -77,7 +97,8 @@ export function deniedText({ accessorId }: Caller, resource: string, access: str
   );
 }
 
-function needs(resource: PlainResource): Guard {
+/** `resource`: read for GET, write for all else. */
+export function needs(resource: PlainResource): Guard {
   return ({ caller, method }) => {
     const access = method === 'GET' ? 'read' : 'write';
     return caller.rights.allowsPlain(resource, access) ? undefined : denied(caller, resource, access);

@@ -35,7 +35,8 @@ function registerCheck(request: ApiRequest, context: RouteContext): RouteResult 
   if (!body.ok) return failure(400, `Request decode failed: ${body.error}`);
   const admitted = validateCheckBody(body.value, 'api', { remoteScripts: local.remoteScripts });
   if (!admitted.ok) return failure(admitted.error.status, admitted.error.body);
-  const refusal = lacksForCheck(request, context, admitted.value.check.serviceId);
+  const { serviceId, checkId } = admitted.value.check;
+  const refusal = lacksForCheck(request, context, serviceId) ?? lacksForHeldCheck(request, context, checkId);
   return refusal ?? laterOutcome(local.registerCheck(admitted.value, ownTokenOf(request, context.acl)));
 }
 

@@ -56,6 +56,7 @@ function listRoute({ query, caller }: ApiRequest, context: RouteContext): RouteR
         body: pretty ? indentJson(body) : body,
         contentType: jsonType,
         index: last === undefined ? 1 : eventIndex(last.id),
+        ...visible.headers,
       };
     },
   };

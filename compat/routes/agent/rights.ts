@@ -1,6 +1,7 @@
+import type { ServiceRegistration } from '../../agent/registration.ts';
 import type { ApiRequest, Reply } from '../../wire/http.ts';
 import type { RouteContext } from '../context.ts';
-import { lacks } from '../rights.ts';
+import { lacks, lacksWrite, servicesOf } from '../rights.ts';
 
 type Agent = Pick<RouteContext, 'agent' | 'gateway'>;
 
@@ -31,6 +32,19 @@ export function lacksForHeldCheck(request: ApiRequest, context: Agent, id: strin
   if (request.caller.shares === '') return undefined;
   const held = withId(context.agent.local.checks(), id);
   return held && lacksForCheck(request, context, held.serviceId);
+}
+
+/** A registration needs `write` on the service, on a proxy's destination, and on the service and checks that it replaces. */
+export function lacksForRegistration(
+  request: ApiRequest,
+  context: Agent,
+  { service, checks }: Pick<ServiceRegistration, 'service' | 'checks'>,
+): Reply | undefined {
+  return (
+    lacksWrite(request.caller, servicesOf(service)) ??
+    lacksForService(request, context, service.id) ??
+    checks.map(({ checkId }) => lacksForHeldCheck(request, context, checkId)).find(Boolean)
+  );
 }
 
 function withId<T>(all: ReadonlyMap<string, T>, id: string): T | undefined {

@@ -6,7 +6,7 @@ import { parseReadOptions } from '../../wire/read-options.ts';
 import { contentHashOf } from './content-hash.ts';
 import { agentServiceJson, agentServiceRow, jsonReply, mapJson } from './json.ts';
 import { filterOf, isReply, laterOutcome, maintenanceSwitch, ofThisAgent } from './common.ts';
-import { lacksForService, ownTokenOf } from './rights.ts';
+import { lacksForRegistration, lacksForService, ownTokenOf } from './rights.ts';
 import type { RouteContext } from '../context.ts';
 import { lacks, Visible } from '../rights.ts';
 import type { Route } from '../route.ts';
@@ -71,21 +71,18 @@ function serviceAnswer(
 }
 
 /** PUT /v1/agent/service/register */
-function registerService(request: ApiRequest, { agent, acl }: RouteContext): RouteResult {
-  const { local } = agent;
+function registerService(request: ApiRequest, context: RouteContext): RouteResult {
+  const { local } = context.agent;
   const body = decodeJsonBody(request.body);
   if (!body.ok) return failure(400, `Request decode failed: ${body.error}`);
   const admitted = validateService(body.value, 'api', { remoteScripts: local.remoteScripts });
   if (!admitted.ok) return failure(admitted.error.status, admitted.error.body);
-  const { service } = admitted.value;
-  const refusal =
-    lacks(request.caller, 'service', 'write', service.service) ??
-    lacksForService(request, { agent }, service.id);
+  const refusal = lacksForRegistration(request, context, admitted.value);
   if (refusal !== undefined) return refusal;
   const { query } = request;
   const replace = query.get('replace-existing-checks');
   const replaceChecks = query.has('replace-existing-checks') && (replace === '' || replace === 'true');
-  const token = ownTokenOf(request, acl);
+  const token = ownTokenOf(request, context.acl);
   return laterOutcome(local.registerService({ ...admitted.value, replaceChecks }, token));
 }
 

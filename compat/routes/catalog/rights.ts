@@ -2,6 +2,7 @@ import {
   checkValue,
   getCheck,
   getNode,
+  getNodeById,
   getService,
   nodeValue,
   serviceValue,
@@ -9,40 +10,64 @@ import {
   type CatalogRegister,
 } from '../../../src/state/catalog/catalog.ts';
 import type { ReadView } from '../../../src/state/store.ts';
-import { encodeValue, type CheckValue, type NodeValue } from '../../../src/state/values.ts';
+import {
+  encodeValue,
+  type CheckValue,
+  type NodeValue,
+  type ServiceValue,
+} from '../../../src/state/values.ts';
 import type { Caller } from '../../acl/access-control.ts';
 import { failure, type Reply } from '../../wire/http.ts';
-import { lacks } from '../rights.ts';
+import { lacks, lacksWrite, servicesOf, type Written } from '../rights.ts';
 
-/**
- * What a caller lacks to register this: the node's right only where the node is new or changes, and that of a service which
- * has the id now beside that of the one which takes it.
- */
+// A write to the catalog needs `write` on what it names, on what it replaces, and on what it refers to. Consul checks only
+// some of these, so there a token for one service can overwrite the check of another by naming its id.
+
+/** The node, and the node that has its id now, which the write renames or deletes. */
+export function writtenByNode(view: ReadView, { node, id }: NodeValue): readonly Written[] {
+  const holder = id === '' ? undefined : getNodeById(view, id);
+  return [['node', node], ...(holder === undefined ? [] : [['node', nodeValue(holder).node] as const])];
+}
+
+/** The service, the destination of a proxy, and the service that has its id now. */
+export function writtenByService(view: ReadView, service: ServiceValue): readonly Written[] {
+  return [...servicesOf(service), ...heldService(view, service.node, service.id)];
+}
+
+/** The node or stored service that a check is for, and the owner of the check that has its id now. */
+export function writtenByCheck(view: ReadView, { node, serviceId, checkId }: CheckValue): readonly Written[] {
+  const held = getCheck(view, node, checkId);
+  return [
+    ...(serviceId === '' ? [['node', node] as const] : heldService(view, node, serviceId)),
+    ...(held === undefined ? [] : [ownerOf(checkValue(held))]),
+  ];
+}
+
+/** A check belongs to a service only if it has the service's id, whatever service name it carries. */
+export function ownerOf({ node, serviceId, serviceName }: CheckValue): Written {
+  return serviceId === '' ? ['node', node] : ['service', serviceName];
+}
+
+/** What a caller lacks to register this. The permission on the node is needed only if the node is new or changes. */
 export function registerRefusal(caller: Caller, view: ReadView, command: CatalogRegister): Reply | undefined {
   if (caller.shares === '') return undefined;
   const { node, service, checks, skipNodeUpdate } = command;
-  const refusal = changesNode(view, node, skipNodeUpdate)
-    ? lacks(caller, 'node', 'write', node.node)
-    : undefined;
-  if (refusal !== undefined) return refusal;
-  if (service !== undefined) {
-    const problem =
-      lacks(caller, 'service', 'write', service.service) ?? lacksHeld(caller, view, node.node, service.id);
-    if (problem !== undefined) return problem;
-  }
-  for (const check of checks) {
-    const problem = lacksForCheck(
-      caller,
-      view,
-      check,
-      service?.id === check.serviceId ? service.service : undefined,
-    );
-    if (problem !== undefined) return problem;
-  }
-  return undefined;
+  const refusal = lacksWrite(caller, [
+    ...(service === undefined ? [] : writtenByService(view, service)),
+    ...(changesNode(view, node, skipNodeUpdate) ? writtenByNode(view, node) : []),
+    ...checks.flatMap((check) => writtenByCheck(view, check)),
+  ]);
+  const orphan = checks.find(
+    ({ serviceId }) =>
+      serviceId !== '' && serviceId !== service?.id && getService(view, node.node, serviceId) === undefined,
+  );
+  return (
+    refusal ??
+    (orphan && failure(500, `Unknown service ID '${orphan.serviceId}' for check ID '${orphan.checkId}'`))
+  );
 }
 
-/** The right on the node does for everything on it; else that on the service, or on the service of the check. */
+/** The permission on the node covers everything on it. Otherwise that on the service, or on the check's owner, is needed. */
 export function deregisterRefusal(
   caller: Caller,
   view: ReadView,
@@ -52,14 +77,12 @@ export function deregisterRefusal(
   const refusal = lacks(caller, 'node', 'write', node);
   if (refusal === undefined || (serviceId === '' && checkId === '')) return refusal;
   if (serviceId !== '') {
-    const held = getService(view, node, serviceId);
-    if (held === undefined) return failure(500, `Unknown service '${serviceId}'`);
-    return lacks(caller, 'service', 'write', serviceValue(held).service);
+    const held = heldService(view, node, serviceId);
+    return held.length === 0 ? failure(500, `Unknown service ID '${serviceId}'`) : lacksWrite(caller, held);
   }
   const check = getCheck(view, node, checkId);
-  if (check === undefined) return failure(500, `Unknown check '${checkId}'`);
-  const { serviceName } = checkValue(check);
-  return serviceName === '' ? refusal : lacks(caller, 'service', 'write', serviceName);
+  if (check === undefined) return failure(500, `Unknown check ID '${checkId}'`);
+  return lacksWrite(caller, [ownerOf({ ...checkValue(check), node })]);
 }
 
 function changesNode(view: ReadView, node: NodeValue, skipNodeUpdate: boolean): boolean {
@@ -68,23 +91,7 @@ function changesNode(view: ReadView, node: NodeValue, skipNodeUpdate: boolean): 
   return !skipNodeUpdate && Buffer.compare(encodeValue(nodeValue(held)), encodeValue(node)) !== 0;
 }
 
-function lacksHeld(caller: Caller, view: ReadView, node: string, id: string): Reply | undefined {
+function heldService(view: ReadView, node: string, id: string): readonly Written[] {
   const held = getService(view, node, id);
-  return held && lacks(caller, 'service', 'write', serviceValue(held).service);
-}
-
-/** `beside`: the name of the service that is registered along with the check, if it is the check's. */
-function lacksForCheck(
-  caller: Caller,
-  view: ReadView,
-  check: CheckValue,
-  beside: string | undefined,
-): Reply | undefined {
-  if (check.serviceId === '') return lacks(caller, 'node', 'write', check.node);
-  const held = getService(view, check.node, check.serviceId);
-  const service = beside ?? (held && serviceValue(held).service);
-  if (service === undefined) {
-    return failure(500, `Unknown service '${check.serviceId}' for check '${check.checkId}'`);
-  }
-  return lacks(caller, 'service', 'write', service);
+  return held === undefined ? [] : [['service', serviceValue(held).service]];
 }

@@ -7,7 +7,7 @@ import { empty, failure, json, type ApiRequest, type Reply, type RouteResult } f
 import { deferredReply } from '../deferred-reply.ts';
 import { decodeBody } from '../catalog/write.ts';
 import type { RouteContext } from '../context.ts';
-import type { Guard } from '../rights.ts';
+import { needs } from '../rights.ts';
 import type { Handler, Route } from '../route.ts';
 
 /** Highest relay factor that Serf allows. */
@@ -155,20 +155,10 @@ function unencrypted({ gateway }: RouteContext, what: string): RouteResult {
   return deferredReply(failure(500, multiError(problems)));
 }
 
-/** Refused with a 500, in Consul's words. */
-const needsKeyring: Guard = ({ caller, method }) => {
-  const access = method === 'GET' ? 'read' : 'write';
-  if (caller.rights.allowsPlain('keyring', access)) return undefined;
-  return failure(
-    500,
-    access === 'read' ? 'Reading keyring denied by ACLs' : 'Modifying keyring denied due to ACLs',
-  );
-};
-
 export const keyringRoutes: readonly Route[] = [
   {
     path: '/v1/operator/keyring',
-    guard: needsKeyring,
+    guard: needs('keyring'),
     methods: {
       GET: listRoute,
       POST: change('install'),
