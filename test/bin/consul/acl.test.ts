@@ -46,7 +46,7 @@ beforeAll(async () => {
   );
   await writeFile(join(directory, 'node.json'), '{"TemplatedPolicy": {"builtin/node": [{"Name": "a"}]}}');
   await writeFile(join(directory, 'secret'), `${master}\n`);
-  gateway = await startGateway({ config: { acl: { enabled: true, default_policy: 'deny' } } });
+  gateway = await startGateway({ config: { acl: { enabled: true } } });
   expect((await acl('bootstrap secret')).stdout).toContain(master);
   for (const Name of ['p', 'q']) await api('policy', { Name, Rules: `key "${Name}" { policy = "read" }` });
   for (const Name of ['r', 's']) await api('role', { Name });
@@ -158,7 +158,7 @@ test('read -expanded shows the rules of policies, identities and templates, also
     'service "web"',
     'node "n"',
     'service "db"',
-    'Default Policy: deny',
+    'Default Policy: allow',
   ]) {
     expect(stdout).toContain(rule);
   }
