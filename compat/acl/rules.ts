@@ -70,23 +70,35 @@ export function parseRules(text: string): Result<Rules, string> {
   return refusal === undefined ? ok(read.value.rules) : err(refusal);
 }
 
-/** What an operator should know of a stored policy, in one line. Undefined: it means what it says. */
+/** What an operator should know of a stored policy. */
+export interface PolicyWarning {
+  /** One line that names the policy. */
+  readonly text: string;
+  /** Consul would refuse to store it. */
+  readonly isInvalid: boolean;
+}
+
+/** Undefined: the policy means what it says. */
 export function policyWarning({
   name,
   rules,
 }: {
   readonly name: string;
   readonly rules: string;
-}): string | undefined {
+}): PolicyWarning | undefined {
   const policy = `policy ${JSON.stringify(name)}`;
+  const invalid = (what: string, why: string): PolicyWarning => ({
+    text: `${policy} ${what} (${why}). Correct its rules`,
+    isInvalid: true,
+  });
   const read = readPolicy(rules);
-  if (!read.ok)
-    return `${policy} cannot be read, so requests with its tokens fail (${read.error}). Correct its rules`;
+  if (!read.ok) return invalid('cannot be read, so requests with its tokens fail', read.error);
   const { refusals, remarks } = read.value;
   const problems = [...new Set([...refusals, ...remarks])].join('; ');
-  if (refusals.length > 0)
-    return `${policy} is invalid and takes its strictest reading (${problems}). Correct its rules`;
-  return problems === '' ? undefined : `${policy} may not mean what it says: ${problems}`;
+  if (refusals.length > 0) return invalid('is invalid and takes its strictest reading', problems);
+  return problems === ''
+    ? undefined
+    : { text: `${policy} may not mean what it says: ${problems}`, isInvalid: false };
 }
 
 class Reader {

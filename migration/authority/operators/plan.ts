@@ -2,6 +2,7 @@ import { isJsonObject, type JsonObject } from '../../../compat/wire/go-json.ts';
 import { forEach } from '../../../src/kernel/steps.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { keyOddities } from '../../source/rules/key-rules.ts';
+import { readAclWarnings } from '../../copy/once/acl-warnings.ts';
 import { screenKv } from '../../copy/rules/screening.ts';
 import { bodyText, ConsulRequests, metaOf } from '../../source/read/consul-requests.ts';
 import { decodeObjects, stringOf } from '../../source/read/decode.ts';
@@ -275,7 +276,10 @@ async function describeAccess({ proxy, settings }: PartContext): Promise<readonl
   const enforced =
     `The source has ACLs, and ${acl === 'deny' ? 'denies' : 'allows'} what no rule names. The gateways enforce them, ` +
     'also after a cutover.';
-  if (await mayReadPolicies(proxy, token)) return [enforced];
+  if (await mayReadPolicies(proxy, token)) {
+    const warnings = await readAclWarnings(sharedRequester(proxy, token));
+    return [enforced, ...warnings.map((line) => `${line}.`)];
+  }
   return [
     enforced,
     'The migration token lacks acl:read. Until it has that right, the source answers instead of the gateways, and ' +

@@ -5,6 +5,7 @@ import type { ExitCode, Host } from '../../terminal/host.ts';
 import { openSides, readSettings, type CommonFlags } from '../../terminal/settings.ts';
 import { passAclGates, skippableGate } from './acl-gates.ts';
 import { answerBytesMax, answerTo, readLists, tables, type Lists, type Reading } from './acl-lists.ts';
+import { aclWarnings } from './acl-warnings.ts';
 
 export type AclFlags = CommonFlags & {
   readonly dryRun?: boolean;
@@ -45,6 +46,8 @@ export async function aclCommand(flags: AclFlags, host: Host): Promise<ExitCode>
     };
     const target = { datacenter: said.Datacenter ?? '', keyListPolicy: said.KeyListPolicy === true };
     let reading = await readLists(sides.source, target);
+    // Before the gates, because such a policy may be why one of them is red.
+    for (const line of aclWarnings(reading.lists)) host.complain(`Warning: ${line}.`);
     const { lines, unchecked } = await passAclGates(sides, target, skip);
     for (const line of lines) host.progress.line(line);
     if (flags.dryRun !== true) {
@@ -83,7 +86,10 @@ const unknownEnd =
 
 function reportJson({ lists, left }: Reading, isDryRun: boolean, unchecked: readonly string[]): string {
   const counts = Object.fromEntries(tables.map((name) => [name, lists[name].length]));
-  return renderJson({ DryRun: isDryRun, ...counts, NotTakenOver: left, NotCompared: unchecked }, 2);
+  return renderJson(
+    { DryRun: isDryRun, ...counts, NotTakenOver: left, NotCompared: unchecked, Warnings: aclWarnings(lists) },
+    2,
+  );
 }
 
 function reportText({ lists, left }: Reading, isDryRun: boolean): string {

@@ -37,7 +37,7 @@ export async function readLists(source: Requester, { datacenter, keyListPolicy }
   }
   // Lists have neither rules nor, before Consul 1.10.1, secrets.
   const policies = await readEach(source, '/v1/acl/policies', 'ID', '/v1/acl/policy/');
-  const roles = listOf(await ask(source, '/v1/acl/roles'));
+  const roles = await readList(source, '/v1/acl/roles');
   const all = await readEach(source, '/v1/acl/tokens', 'AccessorID', '/v1/acl/token/');
   if (all.some((token) => ['', '<hidden>'].includes(textOf(token, 'SecretID')))) {
     throw new Error('the source hides the secrets of its tokens: name a token with acl:write there');
@@ -89,25 +89,29 @@ export async function readLists(source: Requester, { datacenter, keyListPolicy }
 }
 
 /** The entries of a list, each read by itself. One that was deleted meanwhile is left out. */
-async function readEach(
+export async function readEach(
   source: Requester,
   list: string,
   id: string,
   one: string,
 ): Promise<readonly JsonObject[]> {
-  const entries = listOf(await ask(source, list));
+  const entries = await readList(source, list);
   const read = await Promise.all(
     entries.map((entry) => ask(source, `${one}${encodeURIComponent(textOf(entry, id))}`, missing)),
   );
   return read.filter(isJsonObject);
 }
 
-function listOf(answer: JsonValue | undefined): readonly JsonObject[] {
+export async function readList(source: Requester, path: string): Promise<readonly JsonObject[]> {
+  return listOf(await ask(source, path));
+}
+
+export function listOf(answer: JsonValue | undefined): readonly JsonObject[] {
   return Array.isArray(answer) ? (answer as readonly JsonValue[]).filter(isJsonObject) : [];
 }
 
 /** The first of these fields that is there. */
-function textOf(entry: JsonObject, ...names: readonly string[]): string {
+export function textOf(entry: JsonObject, ...names: readonly string[]): string {
   const value = names.map((name) => entry[name]).find((each) => typeof each === 'string');
   return typeof value === 'string' ? value : '';
 }

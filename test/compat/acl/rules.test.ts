@@ -22,7 +22,7 @@ test.each(refusedSpellings)(
   (rules, refusal, level) => {
     expect(parseRules(rules)).toEqual({ ok: false, error: expect.stringContaining(refusal) });
     expect(storedLevel(rules)).toBe(level);
-    expect(policyWarning({ name: 'p', rules })).toMatch(
+    expect(policyWarning({ name: 'p', rules })?.text).toMatch(
       /^policy "p" is invalid and takes its strictest reading/,
     );
   },
@@ -49,7 +49,7 @@ test.each([
   ['{"acl":"read" "key":{"a":{"policy":"deny"}}}', 'the text from "\\"key\\":'],
   ['key "a" {', 'cannot be read, so requests with its tokens fail'],
 ])('the warning about %s says: %s', (rules, warning) => {
-  expect(policyWarning({ name: 'p', rules })).toContain(warning);
+  expect(policyWarning({ name: 'p', rules })?.text).toContain(warning);
 });
 
 test.each([

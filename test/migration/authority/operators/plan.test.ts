@@ -65,6 +65,13 @@ describeRealConsul('a plan of a migration', () => {
     expect(made.needs).toContainEqual({ phase: 'local-reads', what: expect.stringContaining('1 lock held') });
   });
 
+  test('names a policy with a rule that has no effect', async () => {
+    await order('/v1/acl/policy', { Name: 'typo', Rules: 'keyprefix "secret/" { policy = "deny" }' });
+    expect((await plan()).access.filter((line) => line.startsWith('policy '))).toEqual([
+      'policy "typo" may not mean what it says: "keyprefix" is unknown and has no effect.',
+    ]);
+  });
+
   test('says which rights the way back of keys and of the catalog lacks', async () => {
     const rules = ((await plan()).needs ?? []).map(({ what }) => what).join('\n');
     expect(rules).toContain('service_prefix "" { policy = "write" }');

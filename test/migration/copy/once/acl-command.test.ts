@@ -134,3 +134,16 @@ test('-skip acl-verdicts takes the ACLs over despite a disagreement', async () =
   });
   expect([code, sent]).toEqual([0, expect.stringContaining('"Last":true')]);
 });
+
+test('names invalid policies and unknown templates before it takes them over', async () => {
+  const { said } = await takeOver(
+    {
+      '/v1/acl/policies': [{ ID: 'a' }],
+      '/v1/acl/policy/a': { ID: 'a', Name: 'twice', Rules: 'acl = "read" acl = "write"' },
+      '/v1/acl/roles': [{ ID: 'r', TemplatedPolicies: [{ TemplateName: 'builtin/future' }] }],
+    },
+    true,
+  );
+  expect(said).toContain('Warning: policy "twice" is invalid and takes its strictest reading');
+  expect(said).toContain('Warning: templated policy "builtin/future" is unknown');
+});
