@@ -8,6 +8,7 @@ const addedHeaders =
 const addedFields =
   /\.(Interval|Timeout|ExposedPort|PeerName|Peer|SamenessGroup|Targets|Mode|ServiceSocketPath|ServiceLocality|Datacenter|NotModified|Backend|ResultsFilteredByACLs|consul-version|read_replica)$/;
 const denialDetails = /(?<=Permission denied): (token with AccessorID|anonymous token)[^]*/;
+const idWord = /(?<=Unknown (?:service|check)) ID(?= ')/g;
 
 export const isNewerThanConsul18: Matches = ({ at, detail }, consul, gateway) => {
   if (addedHeaders.test(at) && detail.startsWith('absent against')) return true;
@@ -20,6 +21,7 @@ export const isNewerThanConsul18: Matches = ({ at, detail }, consul, gateway) =>
   if (at.endsWith('.What')) return detail.startsWith('"Permission denied" against "Permission denied: ');
   return (
     at === 'body' &&
-    consul.answer.body.toString() === gateway.answer.body.toString().replace(denialDetails, '')
+    consul.answer.body.toString() ===
+      gateway.answer.body.toString().replace(denialDetails, '').replaceAll(idWord, '')
   );
 };

@@ -70,7 +70,7 @@ function nodesRoute(request: ApiRequest, context: RouteContext): RouteResult {
     const visible = new Visible(caller);
     const rows = eachLive(open(Kind.node), (row) => {
       const node = nodeValue(row);
-      if (!visible.sees('node', node.node) || !matchesMeta(selection, node.meta)) return undefined;
+      if (!matchesMeta(selection, node.meta) || !visible.sees('node', node.node)) return undefined;
       return { node: node.node, json: renderNode(node, datacenter, row) };
     });
     yield* listOf(selected(view, dependencies, selection, rows));
@@ -97,8 +97,8 @@ function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult 
       ? selectedInstances(open, visible, selection, context.gateway.datacenter)
       : allServiceTags(view, open(Kind.service));
     const tagsOf = new Map<string, Set<string>>();
-    yield* each(instances, ({ service, tags }) => {
-      if (!visible.sees('service', service)) return;
+    yield* each(instances, ({ node, service, tags }) => {
+      if (!visible.seesInstance(service, node)) return;
       const held = tagsOf.get(service);
       if (held === undefined) tagsOf.set(service, new Set(tags));
       else for (const tag of tags) held.add(tag);
@@ -121,10 +121,10 @@ function* selectedInstances(
   const instances: ServiceTags[] = [];
   yield* eachLive(rows, (row) => {
     const service = serviceValue(row);
-    // A filter must not tell of what is hidden.
-    if (!visible.sees('service', service.service)) return;
     const node = nodes.get(catalogKey(service.node));
     if (node === undefined || !matchesMeta({ nodeMeta }, node.value.meta)) return;
+    // A filter must not tell of what is hidden.
+    if (!visible.seesInstance(service.service, service.node)) return;
     if (keep?.(JSON.parse(renderServiceNode(service, node.value, datacenter, row))) === false) return;
     instances.push(service);
   });
@@ -156,7 +156,7 @@ function serviceRoute(request: ApiRequest, context: RouteContext, lookup: Lookup
     const rows = each(instances, (instance) => {
       const { node, value, row } = instance;
       if (lookup === 'connect' && !visible.sees('service', name)) return undefined;
-      if (!visible.seesInstance(value.service, node.value.node) || !wanted(selection, instance))
+      if (!wanted(selection, instance) || !visible.seesInstance(value.service, node.value.node))
         return undefined;
       return { node: node.value.node, json: renderServiceNode(value, node.value, datacenter, row) };
     });

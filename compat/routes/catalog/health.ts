@@ -157,9 +157,14 @@ function serviceRoute(request: ApiRequest, context: RouteContext, lookup: Lookup
     const index = new IndexMax();
     const visible = new Visible(caller);
     const all = yield* finderOf(lookup, context.view, open)(view, dependencies, index, service);
-    const seen = each(all, (instance) =>
-      visible.seesInstance(instance.value.service, instance.node.value.node) ? instance : undefined,
-    );
+    const seen = each(all, (instance) => {
+      const { value, node } = instance;
+      // An instance that was not asked for does not make the answer a filtered one.
+      const isAsked = matchesTags(selection, value.tags) && matchesMeta(selection, node.value.meta);
+      return (isAsked ? visible : new Visible(caller)).seesInstance(value.service, node.value.node)
+        ? instance
+        : undefined;
+    });
     const instances = yield* withChecks(view, index, yield* collected(seen));
     const rows = each(instances, (instance) => renderInstance(instance, selection, datacenter));
     const kept = selected(view, dependencies, selection, rows);

@@ -62,8 +62,7 @@ export function registerRefusal(caller: Caller, view: ReadView, command: Catalog
       serviceId !== '' && serviceId !== service?.id && getService(view, node.node, serviceId) === undefined,
   );
   return (
-    refusal ??
-    (orphan && failure(500, `Unknown service ID '${orphan.serviceId}' for check ID '${orphan.checkId}'`))
+    refusal ?? (orphan && failure(500, `Unknown service '${orphan.serviceId}' for check '${orphan.checkId}'`))
   );
 }
 

@@ -1,7 +1,9 @@
 import { checkValue, nodeValue, serviceValue } from '../../../src/state/catalog/catalog.ts';
 import type { TxnOp, TxnResult } from '../../../src/state/kv/txn.ts';
+import type { ReadView } from '../../../src/state/store.ts';
 import type { Caller } from '../../acl/access-control.ts';
-import { deniedText } from '../rights.ts';
+import { ownerOf, writtenByCheck, writtenByNode, writtenByService } from '../catalog/rights.ts';
+import { deniedText, type Written } from '../rights.ts';
 
 /** Operations that only look at keys without showing them: they need to see the key. All others change it, or might tell of it. */
 const lookingVerbs: readonly string[] = ['check-index', 'check-session'];
@@ -11,16 +13,17 @@ const showingVerbs: readonly string[] = ['get', 'get-tree', 'get-or-empty'];
 /** Of each operation that the caller has no right to, its place and why. */
 export function txnDenials(
   caller: Caller,
+  view: ReadView,
   ops: readonly TxnOp[],
 ): readonly { readonly opIndex: number; readonly what: string }[] {
   if (caller.shares === '') return [];
   return ops.flatMap((op, opIndex) => {
-    const what = denialOf(caller, op);
+    const what = denialOf(caller, view, op);
     return what === undefined ? [] : [{ opIndex, what }];
   });
 }
 
-function denialOf(caller: Caller, op: TxnOp): string | undefined {
+function denialOf(caller: Caller, view: ReadView, op: TxnOp): string | undefined {
   if (showingVerbs.includes(op.verb)) return undefined;
   const { rights } = caller;
   switch (op.kind) {
@@ -31,22 +34,20 @@ function denialOf(caller: Caller, op: TxnOp): string | undefined {
       return allowed ? undefined : deniedText(caller, 'key', access, op.key);
     }
     case 'node':
-      return lacking(caller, 'node', op.node.node);
+      return lacking(caller, writtenByNode(view, op.node));
     case 'service':
-      return lacking(caller, 'service', op.service.service);
+      return lacking(caller, writtenByService(view, op.service));
     case 'check':
-      return op.check.serviceId === ''
-        ? lacking(caller, 'node', op.check.node)
-        : lacking(caller, 'service', op.check.serviceName);
+      // Consul goes by the service name in the request, so that one is needed as well.
+      return lacking(caller, [ownerOf(op.check), ...writtenByCheck(view, op.check)]);
     default:
       return undefined;
   }
 }
 
-function lacking(caller: Caller, resource: 'node' | 'service', name: string): string | undefined {
-  return caller.rights.allows(resource, name, 'write')
-    ? undefined
-    : deniedText(caller, resource, 'write', name);
+function lacking(caller: Caller, all: readonly Written[]): string | undefined {
+  const first = all.find(([resource, name]) => !caller.rights.allows(resource, name, 'write'));
+  return first && deniedText(caller, first[0], 'write', first[1]);
 }
 
 /** Whether a result is shown: others are missing without a word, as in Consul. */

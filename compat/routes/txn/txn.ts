@@ -59,7 +59,7 @@ function txnRoute(request: ApiRequest, context: RouteContext): RouteResult {
     const meta = readOnly ? readMeta(request, context, scopes, isFiltered) : undefined;
     return render({ ...outcome, results }, context, meta, request.query.has('pretty'));
   };
-  const denials = txnDenials(request.caller, txn.ops);
+  const denials = txnDenials(request.caller, context.view, txn.ops);
   if (denials.length > 0) return answer({ kind: 'txn', results: [], errors: denials });
   const write: Write = { kind: 'write', command: txn, ...(readOnly ? { scopes } : {}), reply: answer };
   if (!readOnly) return write;

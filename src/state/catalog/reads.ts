@@ -216,7 +216,7 @@ export function* findNode(
 }
 
 /** What the list of services and the search for proxies need of an instance. */
-export type ServiceTags = Pick<ServiceValue, 'service' | 'tags' | 'extra'>;
+export type ServiceTags = Pick<ServiceValue, 'node' | 'service' | 'tags' | 'extra'>;
 
 interface KnownTags extends ServiceTags {
   readonly modifyIndex: number;
@@ -241,8 +241,8 @@ export function* allServiceTags(view: ReadView, rows: Iterable<ScannedRow>): Ste
       now.set(key, known);
       continue;
     }
-    const { service, tags, extra } = serviceValue(row);
-    now.set(key, { service, tags, extra, modifyIndex });
+    const { node, service, tags, extra } = serviceValue(row);
+    now.set(key, { node, service, tags, extra, modifyIndex });
   }
   knownTags.set(view, now);
   return now.values();
