@@ -1,4 +1,4 @@
-import { createPublicKey, type JsonWebKeyInput, type KeyObject } from 'node:crypto';
+import { createPublicKey, type KeyObject } from 'node:crypto';
 import { compactVerify, decodeProtectedHeader } from 'jose';
 import * as z from 'zod/mini';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
@@ -123,7 +123,7 @@ async function readKeys(config: MethodConfig, ask: AskJson): Promise<KeySet> {
   const chosen = config.texts('JWTSupportedAlgs');
   const keys = keySet.parse(await ask(url, { ca })).keys.flatMap((jwk): readonly Key[] => {
     try {
-      return [{ id: jwk.kid, key: createPublicKey({ key: jwk, format: 'jwk' } as JsonWebKeyInput) }];
+      return [{ id: jwk.kid, key: createPublicKey({ key: jwk, format: 'jwk' }) }];
     } catch {
       // A set may also hold keys of other types.
       return [];

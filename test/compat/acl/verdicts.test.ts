@@ -84,8 +84,9 @@ describeRealConsul('the verdicts of a gateway', () => {
       return { Name };
     }
 
-    /** Makes a token at both, and expects that both allow it the same. */
-    async function expectSameVerdicts(token: object): Promise<void> {
+    /** Makes a token at both. Returns the verdicts of the gateway that are not those of Consul. */
+    async function differences(token: object): Promise<readonly string[]> {
+      const found: string[] = [];
       const SecretID = `22222222-aaaa-4bbb-8ccc-${String(++made).padStart(12, '0')}`;
       await make('token', { ...token, SecretID });
       for (let at = 0; at < questions.length; at += 64) {
@@ -95,11 +96,13 @@ describeRealConsul('the verdicts of a gateway', () => {
           questions.slice(at, at + 64),
           SecretID,
         );
-        const [consul, gateway] = responses.map(({ text }) =>
+        const [consul = [], gateway = []] = responses.map(({ text }) =>
           (JSON.parse(text) as object[]).map((each) => Object.values(each).join(' ')),
         );
-        expect(gateway).toEqual(consul);
+        expect(gateway).toHaveLength(consul.length);
+        found.push(...gateway.filter((verdict, i) => verdict !== consul[i]));
       }
+      return found;
     }
 
     test(
@@ -120,7 +123,7 @@ describeRealConsul('the verdicts of a gateway', () => {
               }),
             })),
           );
-          await expectSameVerdicts({ ...token, Roles: [await link('role', role ?? {})] });
+          expect(await differences({ ...token, Roles: [await link('role', role ?? {})] })).toEqual([]);
         });
         await fc.assert(sameVerdicts, { numRuns });
       },
@@ -128,11 +131,11 @@ describeRealConsul('the verdicts of a gateway', () => {
     );
 
     test('are those of Consul for the policy global-management', async () => {
-      await expectSameVerdicts({ Policies: [{ Name: 'global-management' }] });
+      expect(await differences({ Policies: [{ Name: 'global-management' }] })).toEqual([]);
     });
 
     test.each(acceptedSpellings)('are those of Consul for %s', async (Rules) => {
-      await expectSameVerdicts({ Policies: [await link('policy', { Rules })] });
+      expect(await differences({ Policies: [await link('policy', { Rules })] })).toEqual([]);
     });
 
     describeRealConsul(
@@ -140,9 +143,11 @@ describeRealConsul('the verdicts of a gateway', () => {
       () => {
         test.each(templateNames)('are those of Consul for %s', async (TemplateName) => {
           run++;
-          await expectSameVerdicts({
-            TemplatedPolicies: [{ TemplateName, TemplateVariables: { name: 'a%' } }],
-          });
+          expect(
+            await differences({
+              TemplatedPolicies: [{ TemplateName, TemplateVariables: { name: 'a%' } }],
+            }),
+          ).toEqual([]);
         });
 
         test.each(refusedSpellings)('refuse %s', async (Rules, refusal) => {
