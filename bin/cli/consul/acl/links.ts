@@ -151,10 +151,10 @@ export interface Change {
 
 /** The links after an update. A kind that no flag names stays as it is. */
 export function updatedRights(before: Rights, changes: readonly Change[]): Rights {
-  const updated = <Kind extends keyof Rights>(
-    kind: Kind,
-    keyOf: (item: NonNullable<Rights[Kind]>[number]) => string,
-  ): Rights[Kind] => {
+  const updated = <Field extends keyof Rights>(
+    kind: Field,
+    keyOf: (item: NonNullable<Rights[Field]>[number]) => string,
+  ): Rights[Field] => {
     const [change, ...more] = changes.filter(({ rights }) => rights[kind] !== undefined);
     if (more.length > 0) {
       throw new Misuse(
@@ -164,7 +164,7 @@ export function updatedRights(before: Rights, changes: readonly Change[]): Right
     if (change === undefined) return before[kind];
     const all = [...(change.appends(kind) ? (before[kind] ?? []) : []), ...(change.rights[kind] ?? [])];
     // An item with the key of a present one takes its place.
-    return [...new Map(all.map((item) => [keyOf(item), item])).values()] as unknown as Rights[Kind];
+    return [...new Map(all.map((item) => [keyOf(item), item])).values()] as unknown as Rights[Field];
   };
   const linkKey = ({ ID, Name }: Link): string => ID ?? `name ${Name}`;
   return {
