@@ -2,7 +2,7 @@ import { ok, type Result } from '../../../src/kernel/result.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { readAgents, readDatacenters, readMesh, type Agents } from '../../source/read/inventory.ts';
 import { uncopiedText, type UncopiedKeys } from '../../source/rules/uncopied-keys.ts';
-import type { Verdict } from './gates.ts';
+import type { Verdict } from './gate.ts';
 
 // What a migration leaves at Consul, and what to do about it. The plan and the gates show the same texts.
 // What cannot be read is a warning and blocks no step: `final` must be possible after Consul has died.
