@@ -1,4 +1,5 @@
 import { allowsAll, type Authorizer, type DefaultPolicy } from './authorizer.ts';
+import type { PolicyWarning } from './rules.ts';
 
 /** Whoever sent a request, as far as rights are concerned. */
 export interface Caller {
@@ -31,6 +32,8 @@ export interface AccessControl {
   readonly defaultPolicy: DefaultPolicy;
   /** Counts for a request without a token; '': none does. */
   readonly defaultToken: string;
+  /** About the policies that this gateway holds: all of a fleet's own, and those of Consul that clients have used. */
+  policyWarnings?(): readonly PolicyWarning[];
 }
 
 export function callerWith(rights: Authorizer, accessorId: string): Caller {

@@ -1,4 +1,4 @@
-import { aclKey, findAcl, getAcl, isOver, anonymousSecret } from '../../src/state/acl/values.ts';
+import { aclKey, findAcl, getAcl, isOver, listAcl, anonymousSecret } from '../../src/state/acl/values.ts';
 import { anonymousTokenId, type AclTable, type AclToken } from '../../src/state/acl/values.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { ReadView } from '../../src/state/store.ts';
@@ -9,6 +9,7 @@ import type { AgentTokens } from './agent-tokens.ts';
 import { allowsAll, authorizerOf, type DefaultPolicy } from './authorizer.ts';
 import type { CatchUp } from './catch-up.ts';
 import { recoveryRules } from './identities.ts';
+import { policyWarning, type PolicyWarning } from './rules.ts';
 import type { StaleLimit } from './stale-limit.ts';
 import { globalManagementId, rightsOf, type PolicyRecord, type Scene } from './token-record.ts';
 
@@ -53,6 +54,8 @@ export class FleetAccess implements AccessControl {
   /** The secrets of resolved tokens, by accessor. */
   readonly #secrets = new Map<string, string>();
   #isComplete = false;
+  /** Kept until a policy changes. */
+  #warnings: readonly PolicyWarning[] | undefined;
 
   constructor(options: FleetAccessOptions) {
     this.#options = options;
@@ -70,6 +73,13 @@ export class FleetAccess implements AccessControl {
     return this.#isComplete;
   }
 
+  policyWarnings(): readonly PolicyWarning[] {
+    this.#warnings ??= listAcl(this.#options.view, 'policy').flatMap(
+      ({ value }) => policyWarning(value) ?? [],
+    );
+    return this.#warnings;
+  }
+
   /** To be called once this replica has received all ACLs that there were when it started; until then nobody is answered. */
   becameComplete(): void {
     this.#isComplete = true;
@@ -79,6 +89,7 @@ export class FleetAccess implements AccessControl {
   touch(touched: ReadonlySet<string>): void {
     if (!touched.has(topic.acl)) return;
     if (touched.has(topic.aclShared)) {
+      this.#warnings = undefined;
       this.#resolved.clear();
       this.#secrets.clear();
       return;

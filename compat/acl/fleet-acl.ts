@@ -157,6 +157,7 @@ export function openAcl(parts: AclParts): Acl {
       await sealing?.fetching;
       return problem;
     },
+    policyWarnings: () => (isOn ? own : source).policyWarnings?.() ?? [],
     bootstrapProblem: () => bootstrapProblem(store, fleet),
     writeProblem: () => (enabled ? writeProblem(fleet, isEncrypted) : disabledProblem),
     loginMethods: () => (loginMethods ??= openLoginMethods(store)),

@@ -1,6 +1,7 @@
 import type { AclSettings } from './acl-settings.ts';
 import { callerWith, type Resolution } from './access-control.ts';
 import { allowsAll, authorizerOf } from './authorizer.ts';
+import { policyWarning, type PolicyWarning } from './rules.ts';
 import {
   anonymousAccessorId,
   rightsOf,
@@ -62,6 +63,8 @@ export class TokenCache {
   readonly #tokens = new Map<string, Resolved>();
   readonly #asked = new Map<string, Promise<Resolution>>();
   readonly #policies: Lasting<PolicyRecord | null>;
+  /** By the id of the policy, as it was read last. */
+  readonly #warnings = new Map<string, PolicyWarning>();
   readonly #roles: Lasting<Grants | null>;
   /** The store did not answer the last question in time. Nobody waits for it who has rights to go on with. */
   #isSilent = false;
@@ -69,7 +72,7 @@ export class TokenCache {
   constructor(options: TokenCacheOptions) {
     this.#options = options;
     const { store, policyTtlMs, roleTtlMs, monoMs } = options;
-    this.#policies = new Lasting((id) => store.policy(id), policyTtlMs, monoMs);
+    this.#policies = new Lasting((id) => this.#readPolicy(id), policyTtlMs, monoMs);
     this.#roles = new Lasting((id) => store.role(id), roleTtlMs, monoMs);
   }
 
@@ -83,6 +86,19 @@ export class TokenCache {
     const asked = this.#ask(secret, downPolicy === 'extend-cache' ? held.resolution : undefined);
     const waits = downPolicy !== 'async-cache' && !(downPolicy === 'extend-cache' && this.#isSilent);
     return waits ? asked : held.resolution;
+  }
+
+  policyWarnings(): readonly PolicyWarning[] {
+    return [...this.#warnings.values()];
+  }
+
+  async #readPolicy(id: string): Promise<PolicyRecord | null> {
+    const policy = await this.#options.store.policy(id);
+    const warning =
+      policy === null ? undefined : policyWarning({ name: policy.name ?? id, rules: policy.rules });
+    if (warning === undefined) this.#warnings.delete(id);
+    else keepNewest(this.#warnings, id, warning, lastingMax);
+    return policy;
   }
 
   /** `known`: answered if the store takes too long. Its answer then counts when it comes. */

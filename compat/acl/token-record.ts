@@ -30,6 +30,7 @@ export interface TokenRecord extends Grants {
 
 export interface PolicyRecord {
   readonly id: string;
+  readonly name?: string;
   readonly rules: string;
   /** Where it is in force; empty: everywhere. */
   readonly datacenters: readonly string[];

@@ -25,6 +25,8 @@ export interface StatusView {
   readonly Quarantined: number;
   readonly Divergence: { readonly Found: number; readonly Repaired: number; readonly Last: string | null };
   readonly Totals: Readonly<Record<string, number>>;
+  /** Gateways of earlier releases do not send it. */
+  readonly PolicyWarnings?: readonly { readonly Text: string; readonly Invalid: boolean }[];
 }
 
 /** Rows of a part that are shown; of thousands of gateways the rest is counted. */
@@ -40,13 +42,19 @@ export function renderStatus(
   /** What of a migration needs a person. */
   migrationTroubles: readonly string[] = [],
 ): { readonly text: string; readonly attention: boolean } {
-  const problems = [...problemsOf(status, nowMs), ...migrationTroubles];
+  const policies = (isInvalid: boolean): readonly string[] => [
+    ...new Set(status.PolicyWarnings?.filter(({ Invalid }) => Invalid === isInvalid).map(({ Text }) => Text)),
+  ];
+  const problems = [...problemsOf(status, nowMs), ...policies(true), ...migrationTroubles];
   const parts = [
     gateway(status),
     regions(status.Members),
     zones(status.Zones, nowMs),
     origins(status.Origins),
     queues(status),
+    policies(false)
+      .map((text) => `Note: ${text}.`)
+      .join('\n'),
     problems.length === 0
       ? 'Nothing needs attention.'
       : `Needs attention:\n${problems.map((line) => `  ! ${line}`).join('\n')}`,

@@ -4,6 +4,7 @@ import type { AgentTokens } from '../../acl/agent-tokens.ts';
 import type { DownPolicy } from '../../acl/acl-settings.ts';
 import type { LoginMethods } from '../../acl/login/login-methods.ts';
 import type { DefaultPolicy } from '../../acl/authorizer.ts';
+import type { PolicyWarning } from '../../acl/rules.ts';
 import type { ApiRequest, Reply } from '../../wire/http.ts';
 
 /** The fleet's own access control lists, for the endpoints that show and change them. */
@@ -20,6 +21,8 @@ export interface AclPort {
   catchUp(): Promise<string | undefined>;
   /** Why nothing may be written now, for the operator: a secret would reach somebody who must not have it. */
   writeProblem(): string | undefined;
+  /** About the policies that are in force, also if those are Consul's. */
+  policyWarnings(): readonly PolicyWarning[];
   /** Why it is not known whether the fleet was bootstrapped. */
   bootstrapProblem(): string | undefined;
   /** This gateway has received the lists of its fleet. */

@@ -26,7 +26,7 @@ function membersRoute({ query }: ApiRequest, { agent }: RouteContext): RouteResu
 }
 
 /** GET /v1/grapevine/status — the state of the fleet as this gateway sees it. */
-function statusRoute({ query }: ApiRequest, context: RouteContext): RouteResult {
+function statusRoute({ query, caller }: ApiRequest, context: RouteContext): RouteResult {
   const { agent, gateway, view } = context;
   const { fleet } = agent;
   const self = fleet.self('lan');
@@ -55,6 +55,12 @@ function statusRoute({ query }: ApiRequest, context: RouteContext): RouteResult 
       Last: divergence.lastMs === 0 ? null : goTimeMs(divergence.lastMs),
     },
     Totals: totals,
+    PolicyWarnings: (context.acl?.policyWarnings() ?? []).map(({ text, isInvalid }) => ({
+      Text: caller.rights.allowsPlain('acl', 'read')
+        ? text
+        : 'a policy may not mean what it says: ask with acl:read to see which',
+      Invalid: isInvalid,
+    })),
   };
   return json(status, query.has('pretty'));
 }

@@ -6,6 +6,7 @@ import {
 } from '../../../compat/acl/access-control.ts';
 import type { AclSettings } from '../../../compat/acl/acl-settings.ts';
 import { authorizerOf, type DefaultPolicy } from '../../../compat/acl/authorizer.ts';
+import type { PolicyWarning } from '../../../compat/acl/rules.ts';
 import { TokenCache, type TokenStore } from '../../../compat/acl/token-cache.ts';
 import type { SourceAcl } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
@@ -80,6 +81,10 @@ export class SourceAccess implements AccessControl {
   /** To be called for a token that Consul does not know any more. */
   forget(secret: string): void {
     this.#seen.delete(secret);
+  }
+
+  policyWarnings(): readonly PolicyWarning[] {
+    return this.#cache?.tokens.policyWarnings() ?? [];
   }
 
   resolve(secret: string): Resolution | Promise<Resolution> {

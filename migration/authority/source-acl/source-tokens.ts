@@ -38,6 +38,7 @@ const identitiesForm = z.object({
 });
 const policyForm = z.object({
   ID: z.string(),
+  Name: z.string().optional(),
   Rules: z.string(),
   Datacenters: z.array(z.string()).nullish(),
 });
@@ -82,7 +83,12 @@ export class SourceTokens implements TokenStore {
     const found = await this.#readOwn(`/v1/acl/policy/${id}`);
     if (found === null) return null;
     const policy = policyForm.parse(found);
-    return { id: policy.ID, rules: policy.Rules, datacenters: policy.Datacenters ?? [] };
+    return {
+      id: policy.ID,
+      name: policy.Name ?? policy.ID,
+      rules: policy.Rules,
+      datacenters: policy.Datacenters ?? [],
+    };
   }
 
   async role(id: string): Promise<Grants | null> {

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import type { AgentProcess } from '../../support/agent-process.ts';
-import { startGateway } from '../../support/gateway-process.ts';
+import { runCommand, type AgentProcess } from '../../support/agent-process.ts';
+import { gatewayCommand, startGateway } from '../../support/gateway-process.ts';
 
 // What a token for one service and one node can neither change nor see, at a running gateway.
 
@@ -193,3 +193,17 @@ test.each(['primary_datacenter', 'acl_datacenter'])(
   },
   90_000,
 );
+
+test('status names a doubtful policy until it is corrected', async () => {
+  const [node, ...before] = gatewayCommand();
+  const env = { CONSUL_HTTP_ADDR: gateway.url, CONSUL_HTTP_TOKEN: master };
+  const status = async (): Promise<string> => (await runCommand(node, [...before, 'status'], { env })).stdout;
+  expect((await ask(master, 'GET grapevine/status')).text).toContain('"PolicyWarnings":[]');
+  const { text } = await ask(master, 'PUT acl/policy', {
+    Name: 'typo',
+    Rules: 'keys "a" { policy = "deny" }',
+  });
+  expect(await status()).toContain('Note: policy "typo" may not mean what it says');
+  await put(`acl/policy/${(JSON.parse(text) as { ID: string }).ID}`, { Name: 'typo' });
+  expect(await status()).not.toContain('typo');
+});

@@ -204,3 +204,18 @@ test('policies that were read long ago make room for others', async () => {
   }
   expect(store.questions).toEqual(['token first', 'policy many-0', 'token last']);
 });
+
+test('a stored policy that Consul would refuse is read strictly, and named until it is corrected', async () => {
+  const cache = cacheWith('extend-cache');
+  const policy = { id: 'p1', name: 'twice', datacenters: [] };
+  store.policies.set('p1', { ...policy, rules: 'key "a" { policy = "deny" policy = "read" }' });
+  expect(await cache.resolve('s1')).toMatchObject({ kind: 'caller' });
+  expect(mayRead(await cache.resolve('s1'))).toBe(false);
+  expect(cache.policyWarnings()).toEqual([
+    { text: expect.stringContaining('policy "twice"'), isInvalid: true },
+  ]);
+  store.policies.set('p1', { ...policy, rules: 'key "a" { policy = "read" }' });
+  nowMs += 30_000;
+  expect(mayRead(await cache.resolve('s1'))).toBe(true);
+  expect(cache.policyWarnings()).toEqual([]);
+});
