@@ -72,6 +72,7 @@ function replicationRoute({ query }: ApiRequest): RouteResult {
     ReplicatedTokenIndex: 0,
     LastSuccess: never,
     LastError: never,
+    LastErrorMessage: '',
   };
   return json(status, query.has('pretty'));
 }

@@ -36,11 +36,10 @@ export function writtenByService(view: ReadView, service: ServiceValue): readonl
 
 /** The node or stored service that a check is for, and the owner of the check that has its id now. */
 export function writtenByCheck(view: ReadView, { node, serviceId, checkId }: CheckValue): readonly Written[] {
+  // Whoever may write the node may remove any check on it.
+  if (serviceId === '') return [['node', node]];
   const held = getCheck(view, node, checkId);
-  return [
-    ...(serviceId === '' ? [['node', node] as const] : heldService(view, node, serviceId)),
-    ...(held === undefined ? [] : [ownerOf(checkValue(held))]),
-  ];
+  return [...heldService(view, node, serviceId), ...(held === undefined ? [] : [ownerOf(checkValue(held))])];
 }
 
 /** A check belongs to a service only if it has the service's id, whatever service name it carries. */

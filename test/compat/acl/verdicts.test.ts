@@ -10,7 +10,7 @@ import { acceptedSpellings, refusedSpellings, spelledPolicies } from './policy-s
 
 const master = '11111111-aaaa-4bbb-8ccc-222222222222';
 const numRuns = Number(process.env['GRAPEVINE_CONFORMANCE_RUNS'] ?? 60);
-const hasTemplates = consulIsAtLeast('1.21');
+const isCurrent = consulIsAtLeast('1.21');
 
 /** `%` stands for a name of the run's own: Consul caches the policy of an identity, and changes it when it merges rules. */
 const questions = [
@@ -23,11 +23,11 @@ const questions = [
       'node',
       'service',
       'session',
-      ...(hasTemplates ? ['query'] : []),
+      ...(isCurrent ? ['query'] : []),
     ].flatMap((Resource) => ['read', 'write'].map((Access) => ({ Resource, Segment, Access }))),
     ...['list', 'write-prefix'].map((Access) => ({ Resource: 'key', Segment, Access })),
   ]),
-  ...['acl', 'keyring', 'operator', ...(hasTemplates ? ['mesh', 'peering'] : [])].flatMap((Resource) =>
+  ...['acl', 'keyring', 'operator', ...(isCurrent ? ['mesh', 'peering'] : [])].flatMap((Resource) =>
     ['read', 'write'].map((Access) => ({ Resource, Access })),
   ),
 ];
@@ -42,10 +42,19 @@ const grants = fc.record({
     fc.record({ NodeName: fc.constant('a%'), Datacenter: fc.constantFrom('dc1', 'dc2') }),
     { maxLength: 1 },
   ),
-  templatedIn: fc.array(datacenters, { maxLength: hasTemplates ? 2 : 0 }),
+  templatedIn: fc.array(datacenters, { maxLength: isCurrent ? 2 : 0 }),
 });
 const templateNames = [...templates].filter(([, { isRetired }]) => isRetired !== true).map(([name]) => name);
-const drawnToken = fc.record({ own: grants, ofRole: grants, template: fc.constantFrom(...templateNames) });
+// Consul 1.8.7 merges the datacenters of two identities of one service differently, so it gets at most one.
+const withIdentities = (most: number) =>
+  grants.map((drawn) =>
+    isCurrent ? drawn : { ...drawn, ServiceIdentities: drawn.ServiceIdentities.slice(0, most) },
+  );
+const drawnToken = fc.record({
+  own: withIdentities(1),
+  ofRole: withIdentities(0),
+  template: fc.constantFrom(...templateNames),
+});
 
 describeRealConsul('the verdicts of a gateway', () => {
   describe.each(['deny', 'allow'])('under the default policy %s', (policy) => {
