@@ -179,7 +179,14 @@ function answerTarget(
     case 'virtual':
       return found([]);
     case 'parent':
-      return withoutRecords(hasDatacenter(context, target.datacenter), context);
+      if (labels[1]?.startsWith('_') !== true)
+        return withoutRecords(hasDatacenter(context, target.datacenter), context);
+      // `_service._tag` without a keyword has SRV records only. It exists for other types if it has some.
+      return withoutRecords(
+        answerTarget({ ...question, type: RecordType.SRV }, labels, context, following, followsLeft).answers
+          .length > 0,
+        context,
+      );
     case 'invalid':
       return notThere(context);
   }

@@ -325,7 +325,7 @@ describe('names without records', () => {
       'red.web.service',
       'lue.web.service',
     ],
-    ...['ample.node', 'nope.query', 'connect', 'zz.addr', '0a0000.addr'],
+    ...['ample.node', 'nope.query', '_nope._tcp', '_web._red', 'connect', 'zz.addr', '0a0000.addr'],
   ])('%s.consul is NXDOMAIN', (name) => {
     expect(ask(`${name}.consul`, RecordType.A)).toMatchObject(empty(ResponseCode.nxDomain));
   });

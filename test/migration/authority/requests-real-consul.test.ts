@@ -12,6 +12,15 @@ interface DirectAnswer {
   readonly index: number;
 }
 
+/** An answer without the words in which versions of Consul differ. A gateway refuses some requests itself, in its own words. */
+function gistOf(text: string): string {
+  return text
+    .replace(/^raft apply failed: /, '')
+    .replace(/ See https:.*#/, ' See ')
+    .replace(/^(Conflicting flags: .*)\n/, '$1')
+    .replace(/unknown KV (verb|operation:) \W*(\w+).*/, 'unknown verb $2');
+}
+
 describeRealConsul('a gateway that migrates from a real Consul', () => {
   let consul: RealConsul;
   let migrating: MigratingGateway;
@@ -109,10 +118,10 @@ describeRealConsul('a gateway that migrates from a real Consul', () => {
       const expected = await direct(`/v1/kv/${x}${await filled(x)}`, init);
       const got = await here(`/v1/kv/${y}${await filled(y)}`, init);
       const shown = `${method} ${key}${query}`;
-      expect([shown, got.status, got.text.replaceAll('dual/', 'plain/')]).toEqual([
+      expect([shown, got.status, gistOf(got.text.replaceAll('dual/', 'plain/'))]).toEqual([
         shown,
         expected.status,
-        expected.body,
+        gistOf(expected.body),
       ]);
       if (expected.status === 200) expect(got.headers['content-type']).toBe(expected.type);
     }
@@ -170,7 +179,9 @@ describeRealConsul('a gateway that migrates from a real Consul', () => {
       [{ Verb: 'nonsense', Key: 't/a' }],
     ];
     const bare = (text: string): string =>
-      text.replaceAll(/"(CreateIndex|ModifyIndex|Index)":\d+/g, '"$1":0').replaceAll(/index \d+/g, 'index N');
+      gistOf(text)
+        .replaceAll(/"(CreateIndex|ModifyIndex|Index)":\d+/g, '"$1":0')
+        .replaceAll(/index \d+/g, 'index N');
     for (const ops of txns) {
       const body = (prefix: string): string =>
         JSON.stringify(ops.map((op) => ({ KV: { ...op, Key: `${prefix}${String(op['Key'])}` } })));
