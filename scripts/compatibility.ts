@@ -98,6 +98,7 @@ const text = [
   '  A method in lower case gets 405. A request that cannot be read gets 400, with the reason in the body and the debug log.',
   "- A service's `Proxy`, `Connect`, `Locality` and `AI` are stored and shown, and have no effect.",
   '- A DNS answer to a client that uses EDNS always has the OPT record. Consul drops it when it shortens an answer.',
+  '- A CNAME to a service is followed to at most `udp_answer_limit` addresses, as in Consul 1.8.',
   '- An HTTP check reads its URL and headers as Go does. It speaks HTTP/1.1, and does not use `HTTP_PROXY` or `HTTPS_PROXY`.',
   '- Without `telemetry.prometheus_retention_time`, `/v1/agent/metrics?format=prometheus` is a 415 with the reason. Consul sends an',
   '  empty 200.',

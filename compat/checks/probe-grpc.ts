@@ -10,6 +10,7 @@ import { networkTimeoutMs } from './probe-tcp.ts';
 type Grpc = typeof import('@grpc/grpc-js');
 type Protobuf = typeof import('protobufjs/minimal.js');
 
+const statusNames = ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN'];
 const servingStatus = 1;
 
 /**
@@ -89,7 +90,10 @@ function ask(
 
 function verdict(address: string, status: number | undefined): ProbeResult {
   if (status === servingStatus) return { status: 'passing', output: `gRPC check ${address}: success` };
-  return { status: 'critical', output: "gRPC application didn't report service healthy" };
+  return {
+    status: 'critical',
+    output: `gRPC ${address} serving status: ${statusNames[status ?? 0] ?? status}`,
+  };
 }
 
 function failure(grpc: Grpc, error: ServiceError): ProbeResult {

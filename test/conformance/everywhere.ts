@@ -5,7 +5,7 @@ import type { StepResult } from './run-scenario.ts';
 
 export type Matches = (difference: Difference, consul: StepResult, gateway: StepResult) => boolean;
 
-const textOf = ({ answer }: StepResult): string => answer.body.toString();
+export const textOf = ({ answer }: StepResult): string => answer.body.toString();
 const withoutIds = (text: string): string => text.replaceAll(/[0-9a-f-]{36}/g, 'ID');
 const isHealthOfService = ({ step }: StepResult): boolean => step.path.startsWith('/v1/health/service/');
 
@@ -19,6 +19,10 @@ function textsDifferIn(pattern: RegExp): Matches {
 const matchers: Partial<Record<KnownDifferenceId, Matches>> = {
   'apply-failed': textsDifferIn(/^(raft )?apply failed: /),
   'decode-error-words': textsDifferIn(/(?<=^Request decode failed: json: cannot unmarshal ).*/),
+  'error-words': ({ at }, consul, gateway) =>
+    at === 'body' &&
+    textOf(consul).startsWith('Unknown service ID') &&
+    /Missing service registration|^Unknown service '/.test(textOf(gateway)),
   'redirect-status': ({ at, detail }, consul, gateway) =>
     consul.answer.status === 307 &&
     gateway.answer.status === 301 &&

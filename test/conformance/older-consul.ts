@@ -1,4 +1,4 @@
-import type { Matches } from './everywhere.ts';
+import { textOf, type Matches } from './everywhere.ts';
 
 // Random requests are also compared with Consul 1.8.7, which CI has. This is what has changed in their answers since then. The
 // recorded scenarios check each of these against a current Consul.
@@ -18,6 +18,8 @@ export const isNewerThanConsul18: Matches = ({ at, detail }, consul, gateway) =>
   if (at.endsWith('.Port') && detail === '0 against no such field') return true;
   if (at === 'body $.Index' && detail === '0 against 1') return true;
   if (at.endsWith('Tags') && detail === '[] against null') return true;
+  if (at === 'body' && detail.startsWith('"Unknown '))
+    return textOf(gateway).replace(' ID ', ' ') === textOf(consul);
   if (at.endsWith('.What')) return detail.startsWith('"Permission denied" against "Permission denied: ');
   return (
     at === 'body' &&

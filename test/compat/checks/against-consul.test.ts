@@ -76,7 +76,11 @@ describeRealConsul('agent checks compared with a real Consul', () => {
 
   async function put(path: string, body: string): Promise<Answer> {
     const response = await fetch(consul.url + path, { method: 'PUT', body });
-    return { status: response.status, body: await response.text() };
+    // Newer versions of Go also name the embedded type in a decoding error.
+    const text = (await response.text()).replace('field .Alias.', 'field .');
+    // Consul 1.8 knows fewer types of checks.
+    const types = 'Script, HTTP, H2PING, TCP, UDP or OSService checks';
+    return { status: response.status, body: text.replace('Script, HTTP, or TCP checks', types) };
   }
 
   async function agentChecks(): Promise<JsonObject> {
@@ -223,7 +227,7 @@ describeRealConsul('agent checks compared with a real Consul', () => {
       missing: { Args: ['/nonexistent'] },
       unknown: { Args: ['no-such-command'] },
       'grpc-up': { GRPC: `127.0.0.1:${grpc.port}/up` },
-      'grpc-down': { GRPC: `127.0.0.1:${grpc.port}/down` },
+      ...(consulIsAtLeast('1.21') && { 'grpc-down': { GRPC: `127.0.0.1:${grpc.port}/down` } }),
       'grpc-nope': { GRPC: `127.0.0.1:${grpc.port}/nope` },
       'grpc-hang': { GRPC: `127.0.0.1:${grpc.port}/hang`, Timeout: '300ms' },
     };

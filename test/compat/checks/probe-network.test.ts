@@ -134,11 +134,14 @@ describe('gRPC', () => {
   });
 
   test.each([
-    ['down', "gRPC application didn't report service healthy"],
-    ['unknown', "gRPC application didn't report service healthy"],
+    ['down', '/down serving status: NOT_SERVING'],
+    ['unknown', '/unknown serving status: UNKNOWN'],
     ['nope', 'rpc error: code = NotFound desc = unknown service'],
   ])('the service %s is critical', async (service, output) => {
-    expect(await probeGrpc(`127.0.0.1:${plain.port}/${service}`)).toEqual({ status: 'critical', output });
+    expect(await probeGrpc(`127.0.0.1:${plain.port}/${service}`)).toEqual({
+      status: 'critical',
+      output: expect.stringContaining(output),
+    });
   });
 
   test('a server that does not answer in time is critical', async () => {

@@ -393,7 +393,7 @@ export const accessControl: Area = {
         expect: { status: 404 },
         differs: { id: 'legacy-acl', at: ['status', 'header'], gateway: { status: 200 } },
       }),
-      get('/v1/acl/replication', { expect: { status: 200 }, ignore: ['$.LastErrorMessage'] }),
+      get('/v1/acl/replication', { expect: { status: 200 } }),
       put('/v1/agent/token/x', { Token: '' }, { expect: { status: 404, body: 'Token "x" is unknown' } }),
       put('/v1/agent/token/agent', { Token: master }, { expect: { status: 200 } }),
     ),
