@@ -121,9 +121,9 @@ module.exports = {
       severity: 'error',
       comment:
         'The one-time commands talk to a gateway as any client does: they must work against one on another machine.',
-      from: { path: '^migration/(copy/once|measure/compare|terminal)/' },
+      from: { path: '^(migration/(copy/once|measure/compare|terminal)|bin/cli/migrate/once)/' },
       to: {
-        path: '^(compat/(routes|http|watch|agent|checks)|src/(io|runtime|node|state)|bin|test)/',
+        path: '^(compat/(routes|http|watch|agent|checks)|src/(io|runtime|node|state)|bin/gateway|test)/',
         pathNot: scheduler,
       },
     },

@@ -11,7 +11,7 @@ import {
 } from '../../migration/source/read/http-consul-reader.ts';
 import { sourceIdentity } from '../../migration/source/cluster/cluster-id.ts';
 import type { MirrorTarget } from '../../migration/copy/once/target.ts';
-import type { Host } from '../../migration/terminal/host.ts';
+import type { Host } from '../../bin/cli/migrate/host.ts';
 
 export function connect(address: string, options: Partial<ConnectionOptions> = {}): Connection {
   return new Connection({

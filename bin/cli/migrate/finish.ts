@@ -106,7 +106,7 @@ async function importAcls(flags: FinishFlags, dryRun: boolean): Promise<void> {
   const { from, fromTokenFile, httpAddr, token, tokenFile, caFile, skip = [] } = flags;
   if (from === undefined)
     throw new CommandFailure('Consul has ACLs, which must be imported: name one of its servers with -from');
-  const { aclCommand } = await import('../../../migration/copy/once/acl-command.ts');
+  const { aclCommand } = await import('./once/acl-command.ts');
   const given = {
     from,
     to: httpAddr,

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
-import type { CompareFlags } from '../../../migration/measure/compare/compare-command.ts';
-import type { AclFlags } from '../../../migration/copy/once/acl-command.ts';
-import type { CopyFlags } from '../../../migration/copy/once/copy-command.ts';
+import type { CompareFlags } from './once/compare-command.ts';
+import type { AclFlags } from './once/acl-command.ts';
+import type { CopyFlags } from './once/copy-command.ts';
 import { boolFlag, intFlag, listFlag, textFlag } from '../shared/flags.ts';
 import { registerFinish } from './finish.ts';
 import { registerMigrateLive } from './live.ts';
@@ -62,7 +62,7 @@ Examples:
 Exit codes: 0 copied; 1 copied, and something was withheld or refused; 2 usage or I/O; 130 interrupted.`,
     )
     .action(async (flags: CopyFlags) => {
-      const { copyCommand } = await import('../../../migration/copy/once/copy-command.ts');
+      const { copyCommand } = await import('./once/copy-command.ts');
       await runOn((host) => copyCommand(flags, host));
     });
 }
@@ -101,7 +101,7 @@ Exit codes: 0 equal; 1 different, or not shown to be equal; 2 usage or I/O; 130 
 3 (not comparable) and 4 (too little data) are reserved.`,
     )
     .action(async (flags: CompareFlags) => {
-      const { compareCommand } = await import('../../../migration/measure/compare/compare-command.ts');
+      const { compareCommand } = await import('./once/compare-command.ts');
       await runOn((host) => compareCommand(flags, host));
     });
 }
@@ -129,7 +129,7 @@ Examples:
 Exit codes: 0 taken over; 1 taken over, and something could not be (the output says what); 2 nothing was taken over.`,
     )
     .action(async (flags: AclFlags) => {
-      const { aclCommand } = await import('../../../migration/copy/once/acl-command.ts');
+      const { aclCommand } = await import('./once/acl-command.ts');
       await runOn((host) => aclCommand(flags, host));
     });
 }

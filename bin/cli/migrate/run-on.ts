@@ -1,6 +1,6 @@
 import { createInterface } from 'node:readline/promises';
 import { terminalText } from '../../../migration/terminal/format.ts';
-import type { Host } from '../../../migration/terminal/host.ts';
+import type { Host } from './host.ts';
 import { packageVersion } from '../shared/package-version.ts';
 import { allowSlowAddresses } from '../shared/slow-addresses.ts';
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { MemoryTarget } from './memory-target.ts';
-import { copyCommand, type CopyFlags } from '../../../../migration/copy/once/copy-command.ts';
+import { copyCommand, type CopyFlags } from '../../../../bin/cli/migrate/once/copy-command.ts';
 import { bytes, duration, percent, shellWord } from '../../../../migration/terminal/format.ts';
 import { lineDisplay } from '../../../../bin/cli/migrate/progress-display.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../../support/real-consul.ts';

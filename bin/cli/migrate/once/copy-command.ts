@@ -1,17 +1,17 @@
 import { createWriteStream } from 'node:fs';
-import { copyFromConsul } from './copy.ts';
-import type { DeleteQuestion } from './copy-run.ts';
-import type { Notice } from './notices.ts';
-import { ConnectionError } from '../../source/http/connection.ts';
-import { HttpConsulReader } from '../../source/read/http-consul-reader.ts';
-import { withoutGatewayKeys } from '../../source/read/without-gateway-keys.ts';
-import { enterpriseProblem } from '../../source/cluster/source-fit.ts';
-import { sourceIdentity } from '../../source/cluster/cluster-id.ts';
-import { HttpTarget } from './http-target.ts';
-import { copyText, needsDecision } from './copy-text.ts';
-import { bytes, count, shellWord, shownKey } from '../../terminal/format.ts';
-import type { ExitCode, Host } from '../../terminal/host.ts';
-import { openSides, readSettings, type CommonFlags } from '../../terminal/settings.ts';
+import { copyFromConsul } from '../../../../migration/copy/once/copy.ts';
+import type { DeleteQuestion } from '../../../../migration/copy/once/copy-run.ts';
+import type { Notice } from '../../../../migration/copy/once/notices.ts';
+import { ConnectionError } from '../../../../migration/source/http/connection.ts';
+import { HttpConsulReader } from '../../../../migration/source/read/http-consul-reader.ts';
+import { withoutGatewayKeys } from '../../../../migration/source/read/without-gateway-keys.ts';
+import { enterpriseProblem } from '../../../../migration/source/cluster/source-fit.ts';
+import { sourceIdentity } from '../../../../migration/source/cluster/cluster-id.ts';
+import { HttpTarget } from '../../../../migration/copy/once/http-target.ts';
+import { copyText, needsDecision } from '../../../../migration/copy/once/copy-text.ts';
+import { bytes, count, shellWord, shownKey } from '../../../../migration/terminal/format.ts';
+import type { ExitCode, Host } from '../host.ts';
+import { openSides, readSettings, type CommonFlags } from './settings.ts';
 
 export type CopyFlags = CommonFlags & {
   readonly dryRun?: boolean;

@@ -1,11 +1,18 @@
-import { renderJson, type JsonObject } from '../../../compat/wire/go-json.ts';
-import type { Requester } from '../../source/http/connection.ts';
-import { count } from '../../terminal/format.ts';
-import type { ExitCode, Host } from '../../terminal/host.ts';
-import { openSides, readSettings, type CommonFlags } from '../../terminal/settings.ts';
-import { passAclGates, skippableGate } from './acl-gates.ts';
-import { answerBytesMax, answerTo, readLists, tables, type Lists, type Reading } from './acl-lists.ts';
-import { aclWarnings } from './acl-warnings.ts';
+import { renderJson, type JsonObject } from '../../../../compat/wire/go-json.ts';
+import type { Requester } from '../../../../migration/source/http/connection.ts';
+import { count } from '../../../../migration/terminal/format.ts';
+import type { ExitCode, Host } from '../host.ts';
+import { openSides, readSettings, type CommonFlags } from './settings.ts';
+import { passAclGates, skippableGate } from '../../../../migration/copy/once/acl-gates.ts';
+import {
+  answerBytesMax,
+  answerTo,
+  readLists,
+  tables,
+  type Lists,
+  type Reading,
+} from '../../../../migration/copy/once/acl-lists.ts';
+import { aclWarnings } from '../../../../migration/copy/once/acl-warnings.ts';
 
 export type AclFlags = CommonFlags & {
   readonly dryRun?: boolean;

@@ -1,18 +1,18 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
-import { ConnectionError } from '../../source/http/connection.ts';
-import type { ConsulReader } from '../../source/read/consul-reader.ts';
-import { HttpConsulReader } from '../../source/read/http-consul-reader.ts';
-import { withoutGatewayKeys } from '../../source/read/without-gateway-keys.ts';
-import { count, shellWord } from '../../terminal/format.ts';
-import type { ExitCode, Host } from '../../terminal/host.ts';
-import { openSides, parseDelays, readSettings, type CommonFlags } from '../../terminal/settings.ts';
-import { replaceFile } from '../replace-file.ts';
-import { Redactor } from '../rules/redactor.ts';
-import { compareText } from './compare-text.ts';
-import { Sweep } from './sweep.ts';
-import { sweepReport, type SweepReport } from './sweep-report.ts';
+import { ConnectionError } from '../../../../migration/source/http/connection.ts';
+import type { ConsulReader } from '../../../../migration/source/read/consul-reader.ts';
+import { HttpConsulReader } from '../../../../migration/source/read/http-consul-reader.ts';
+import { withoutGatewayKeys } from '../../../../migration/source/read/without-gateway-keys.ts';
+import { count, shellWord } from '../../../../migration/terminal/format.ts';
+import type { ExitCode, Host } from '../host.ts';
+import { openSides, parseDelays, readSettings, type CommonFlags } from './settings.ts';
+import { replaceFile } from '../../../../migration/measure/replace-file.ts';
+import { Redactor } from '../../../../migration/measure/rules/redactor.ts';
+import { compareText } from '../../../../migration/measure/compare/compare-text.ts';
+import { Sweep } from '../../../../migration/measure/compare/sweep.ts';
+import { sweepReport, type SweepReport } from '../../../../migration/measure/compare/sweep-report.ts';
 
 export type CompareFlags = CommonFlags & {
   readonly out?: string;

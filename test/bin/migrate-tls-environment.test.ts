@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
-import { readSettings } from '../../../migration/terminal/settings.ts';
+import { readSettings } from '../../bin/cli/migrate/once/settings.ts';
 
 const place = mkdtempSync(join(tmpdir(), 'grapevine-test-tls-'));
 afterAll(() => rmSync(place, { recursive: true }));

@@ -1,11 +1,16 @@
 import { readFileSync } from 'node:fs';
-import { parseGoDuration } from '../../compat/wire/go-duration.ts';
-import { err, ok, type Result } from '../../src/kernel/result.ts';
-import type { Clock } from '../ports/clock.ts';
-import { normalisePrefixes } from '../source/rules/leaves.ts';
-import { parseAddress, type TlsSettings } from '../source/http/address.ts';
-import { Connection } from '../source/http/connection.ts';
-import { certificatesOf, gatewayAddressOf, verificationOf, type Environment } from './tls-environment.ts';
+import { parseGoDuration } from '../../../../compat/wire/go-duration.ts';
+import { err, ok, type Result } from '../../../../src/kernel/result.ts';
+import type { Clock } from '../../../../migration/ports/clock.ts';
+import { normalisePrefixes } from '../../../../migration/source/rules/leaves.ts';
+import { parseAddress, type TlsSettings } from '../../../../migration/source/http/address.ts';
+import { Connection } from '../../../../migration/source/http/connection.ts';
+import {
+  certificatesOf,
+  gatewayAddressOf,
+  verificationOf,
+  type Environment,
+} from '../../../../migration/terminal/tls-environment.ts';
 
 /** The flags that `migrate copy` and `migrate compare` share, as typed. */
 export type CommonFlags = {
