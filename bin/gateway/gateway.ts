@@ -272,8 +272,8 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     isComplete: () => fleet.port.isComplete,
     untilComplete: () => fleet.port.untilComplete(config.rpcHoldMs),
     keyChanges,
+    sessionSearch: sessionRenewals,
     sessions: {
-      search: sessionRenewals,
       renew: (id) => {
         renewals.add();
         return sessionRenewals.renew(id);

@@ -10,7 +10,7 @@ import type { WaitLimits } from '../wire/read-options.ts';
 import type { AclPort } from './acl/acl-port.ts';
 import type { MigrationPort } from './grapevine/migration-port.ts';
 import type { MirrorDigest } from './grapevine/mirror-digest.ts';
-import type { SessionRenewals } from './session/renewals.ts';
+import type { SessionRenewals, SessionSearch } from './session/renewals.ts';
 
 /** Names and addresses of this gateway, as answers show them. */
 export interface GatewayFacts {
@@ -66,6 +66,8 @@ export interface RouteContext {
   readonly untilComplete?: () => Promise<void> | undefined;
   readonly keyChanges: KeyChanges;
   readonly sessions: SessionRenewals;
+  /** Left out: there is no other gateway. */
+  readonly sessionSearch?: SessionSearch;
   readonly preparedQueries: Pick<PreparedQueries, 'execute'>;
   readonly events: EventLog;
   readonly snapshots: SnapshotPort;

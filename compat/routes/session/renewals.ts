@@ -9,16 +9,18 @@ export interface Unavailable {
   readonly problem: string;
 }
 
-/** Renews sessions, and finds those that have not arrived here. The TTL of a session runs on the gateway that created it. */
+/** Renews sessions. The TTL of a session runs on the gateway that created it. */
 export interface SessionRenewals {
   /** Restarts the TTL of a session. False when it has no TTL or has just expired. */
   renew(id: string): boolean | Promise<boolean | Unavailable>;
-  /** Left out: there is no other gateway. */
-  readonly search?: {
-    /** Undefined if what this replica says of the session can be trusted. Else resolves once it can, or with the problem. */
-    find(id: string): Promise<Unavailable | undefined> | undefined;
-    propose(command: Command): Promise<CommandOutcome>;
-  };
+}
+
+/** Finds sessions that have not arrived here. */
+export interface SessionSearch {
+  /** Undefined if what this replica says of the session can be trusted. Else resolves once it can, or with the problem. */
+  find(id: string): Promise<Unavailable | undefined> | undefined;
+  /** For the write that has waited for a search. */
+  propose(command: Command): Promise<CommandOutcome>;
 }
 
 /**
@@ -27,7 +29,7 @@ export interface SessionRenewals {
  */
 export function onceFound(handler: Handler): Handler {
   return (request, context) => {
-    const { search } = context.sessions;
+    const search = context.sessionSearch;
     const isLocalId = sessionIdProblem(request.rest) === undefined && !isOtherDatacenter(request, context);
     const found = isLocalId ? search?.find(canonicalSessionId(request.rest)) : undefined;
     if (search === undefined || found === undefined) return handler(request, context);
