@@ -46,7 +46,9 @@ describe('where the client connects', () => {
     const client = openClient({ tokenFile: '/nope' }, {});
     expect(client).toEqual({
       ok: false,
-      error: expect.stringMatching(/^Error connecting to Grapevine agent: Error loading token file: .*nope/),
+      error: expect.stringMatching(
+        /^Error connecting to Grapevine agent: Error loading token file \/nope : open/,
+      ),
     });
   });
 });

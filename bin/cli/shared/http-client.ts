@@ -110,7 +110,7 @@ function readHeaders(flags: ClientFlags, env: Environment): Result<Readonly<Reco
   const tokenFile = firstSet(flags.tokenFile, flags.token ? undefined : env['CONSUL_HTTP_TOKEN_FILE']);
   let token = firstSet(flags.token, env['CONSUL_HTTP_TOKEN']);
   if (tokenFile !== undefined) {
-    const read = readText('token file', tokenFile);
+    const read = readText(`token file ${tokenFile} `, tokenFile);
     if (!read.ok) return read;
     token = read.value.trim() === '' ? token : read.value.trim();
   }

@@ -82,7 +82,7 @@ export const scripts: Readonly<Record<string, readonly Case[]>> = {
   ],
   'how the server is found': [
     only('code', 'kv', 'get', '-http-addr=127.0.0.1:1', 'a'),
-    run('kv', 'get', '-token-file=/nowhere', 'a'),
+    newer('kv', 'get', '-token-file=/nowhere', 'a'),
     newer('kv', 'get', noToken, 'a'),
     run('kv', 'get', '-token-file={dir}/token', 'missing'),
     { args: ['kv', 'get', 'missing'], env: { CONSUL_HTTP_TOKEN: '', CONSUL_HTTP_TOKEN_FILE: '{dir}/token' } },
@@ -248,7 +248,7 @@ export const scripts: Readonly<Record<string, readonly Case[]>> = {
     run('snapshot', 'save', '{dir}/backup.tgz'),
     only('code', 'snapshot', 'save', '/nowhere/backup.tgz'),
     run('snapshot', 'inspect'),
-    newer('snapshot', 'inspect', '{dir}/backup.tgz'),
+    only('code', 'snapshot', 'inspect', '{dir}/backup.tgz'),
     run('snapshot', 'inspect', '/nowhere'),
     run('snapshot', 'restore'),
     run('snapshot', 'restore', '/nowhere'),

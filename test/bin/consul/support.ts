@@ -158,6 +158,7 @@ function named(text: string): string {
       .replaceAll(/((?:Create|Modify) ?Index"?:? *)\d+/g, '$1<index>')
       .replaceAll(/(Hash"?: +"?)[\w+/=]+/g, '$1<hash>')
       .replaceAll(/(to index |Index +|reset index: )\d+/g, '$1<index>')
+      .replaceAll(/(leader +true +3 +)\d+ +/g, '$1<index> ')
       .replaceAll(/(ID +)\d+-\d+-\d+/g, '$1<snapshot>')
       .replaceAll(/(Size +)\d+/g, '$1<size>')
       // Consul lists the keys of a keyring in any order.

@@ -75,10 +75,11 @@ export async function createCa({ name, uri, days, permitted }: CaOptions): Promi
 }
 
 export async function createLeaf(ca: Pair, options: LeafOptions): Promise<Pair> {
+  const signingKey = await keyOfCa(ca);
   const issuer = new X509Certificate(ca.certificate);
   checkNames(issuer.extensions, options.dnsNames);
-  const signingKey = await keyOfCa(ca);
   const keys = await newKeys();
+  const issuerKeyId = issuer.getExtension(SubjectKeyIdentifierExtension)?.keyId;
   const usages = { server: ExtendedKeyUsage.serverAuth, client: ExtendedKeyUsage.clientAuth };
   const certificate = await X509CertificateGenerator.create({
     serialNumber: newSerialNumber(),
@@ -87,7 +88,7 @@ export async function createLeaf(ca: Pair, options: LeafOptions): Promise<Pair> 
     ...validFor(options.days),
     publicKey: keys.publicKey,
     signingKey,
-    signingAlgorithm,
+    signingAlgorithm: { ...signingAlgorithm, name: signingKey.algorithm.name },
     extensions: [
       new BasicConstraintsExtension(false, undefined, true),
       new KeyUsagesExtension(KeyUsageFlags.digitalSignature | KeyUsageFlags.keyEncipherment, true),
@@ -95,7 +96,8 @@ export async function createLeaf(ca: Pair, options: LeafOptions): Promise<Pair> 
         ? []
         : [new ExtendedKeyUsageExtension(options.usages.map((each) => usages[each]))]),
       await SubjectKeyIdentifierExtension.create(keys.publicKey),
-      await AuthorityKeyIdentifierExtension.create(issuer.publicKey),
+      // A CA of another maker may have derived its key's id in another way.
+      ...(issuerKeyId === undefined ? [] : [new AuthorityKeyIdentifierExtension(issuerKeyId)]),
       new SubjectAlternativeNameExtension([
         ...options.dnsNames.map((value) => ({ type: 'dns' as const, value })),
         ...options.addresses.map((value) => ({ type: 'ip' as const, value })),
@@ -132,13 +134,32 @@ function checkNames(extensions: readonly Extension[], names: readonly string[]):
   );
 }
 
+/** The key may be one of RSA or of an elliptic curve. */
 async function keyOfCa({ certificate, key }: Pair): Promise<webcrypto.CryptoKey> {
-  const parsed = createPrivateKey(key);
-  if (!new NodeCertificate(certificate).checkPrivateKey(parsed)) {
+  const parsed = decoded('CA key', () => createPrivateKey(key));
+  if (!decoded('CA', () => new NodeCertificate(certificate)).checkPrivateKey(parsed)) {
     throw new CommandFailure('Error reading CA key: it is not the key of the CA');
   }
-  const bytes = parsed.export({ type: 'pkcs8', format: 'der' });
-  return webcrypto.subtle.importKey('pkcs8', bytes, curve, false, ['sign']);
+  const jwk = decoded('CA key', () => parsed.export({ format: 'jwk' }));
+  const algorithms: Readonly<Record<string, webcrypto.RsaHashedImportParams | webcrypto.EcKeyImportParams>> =
+    {
+      RSA: { name: 'RSASSA-PKCS1-v1_5', hash: signingAlgorithm.hash },
+      EC: { name: 'ECDSA', namedCurve: jwk.crv ?? '' },
+    };
+  const algorithm = algorithms[jwk.kty ?? ''];
+  if (algorithm === undefined)
+    throw new CommandFailure('Error reading CA key: only RSA and ECDSA keys are supported');
+  return webcrypto.subtle.importKey('jwk', jwk, algorithm, false, ['sign']);
+}
+
+function decoded<T>(what: string, decode: () => T): T {
+  try {
+    return decode();
+  } catch (error) {
+    throw new CommandFailure(
+      `Error reading ${what}: it must be PEM, without a password (${(error as Error).message})`,
+    );
+  }
 }
 
 function pemOf(certificate: X509Certificate): string {
