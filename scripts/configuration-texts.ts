@@ -191,6 +191,14 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     '`200`',
   ],
   'limits.https_handshake_timeout': ['How long a client may take for its TLS handshake.', '`5s`'],
+  'limits.request_limits.mode': [
+    '`enforcing`: HTTP requests over a rate are refused, reads with 429 and writes with 503. `permissive`: they are only counted, ' +
+      'as `rpc.rate_limit.exceeded`. Each gateway limits its own clients, and allows a burst of ten seconds. DNS, snapshots and ' +
+      '`/v1/agent`, `/v1/status`, `/v1/event/list`, `/v1/operator/raft`, `/v1/operator/autopilot` and `/v1/grapevine` are exempt.',
+    '`disabled`',
+  ],
+  'limits.request_limits.read_rate': ['Reads per second. -1: no limit.', '`-1`'],
+  'limits.request_limits.write_rate': ['Writes per second. -1: no limit.', '`-1`'],
   'limits.kv_max_value_size': ['Largest value of the KV store, in bytes.', '`524288`'],
   'limits.txn_max_req_len': ['Largest body of a transaction, in bytes.', '`524288`'],
 

@@ -298,6 +298,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   };
   const http = openHttp({
     config,
+    requestLimits: () => config.limits.requests,
     holds,
     context,
     live,
@@ -435,7 +436,11 @@ function reloaded(running: AgentConfig, read: AgentConfig): AgentConfig {
     checkDefinitions: read.checkDefinitions,
     checks: { ...running.checks, discardOutput: read.checks.discardOutput },
     log: { ...running.log, level: read.log.level },
-    limits: { ...running.limits, httpConnsPerClientMax: read.limits.httpConnsPerClientMax },
+    limits: {
+      ...running.limits,
+      httpConnsPerClientMax: read.limits.httpConnsPerClientMax,
+      requests: read.limits.requests,
+    },
     telemetry: {
       ...running.telemetry,
       filterDefault: read.telemetry.filterDefault,

@@ -1,10 +1,11 @@
 import type { AccessControl } from '../../compat/acl/access-control.ts';
 import type { BuiltAgent } from '../../compat/agent/build-agent.ts';
-import { countedRequests, sampleRequest } from '../../compat/agent/request-metrics.ts';
-import type { AgentConfig, Listener } from '../../compat/config/agent-config.ts';
+import { countedExcess, countedRequests, sampleRequest } from '../../compat/agent/request-metrics.ts';
+import type { AgentConfig, Listener, RequestLimitsConfig } from '../../compat/config/agent-config.ts';
 import type { GossipFleet } from '../../compat/fleet/gossip-fleet.ts';
 import { forOwnClients, translationHeader } from '../../compat/fleet/wan-answers.ts';
 import { Dispatcher } from '../../compat/http/dispatcher.ts';
+import { RequestLimits } from '../../compat/http/request-limits.ts';
 import { cleanPath } from '../../compat/http/request-path.ts';
 import { Router } from '../../compat/http/router.ts';
 import { HttpServer } from '../../compat/http/server.ts';
@@ -35,6 +36,7 @@ export interface HttpParts {
   readonly interceptor: Interceptor;
   readonly access: AccessControl;
   readonly holds: LoopHolds;
+  readonly requestLimits: () => RequestLimitsConfig;
 }
 
 /** The HTTP API; it listens nowhere yet. */
@@ -44,6 +46,12 @@ export function openHttp(parts: HttpParts): HttpServer {
   const mayWrite = writeAccess(config.http.allowWriteHttpFrom);
   const onDefect = (error: unknown, path: string): void =>
     logDefect(log, 'in a route', error, { path: shownUrl(path) });
+  const limits = new RequestLimits({
+    config: parts.requestLimits,
+    nowMs: context.monoMs,
+    limits: context.limits,
+    onExceeded: countedExcess(agent.metrics),
+  });
   const router = new Router(routeTable);
   let hasPeers = fleet.members('lan').length > 1;
   fleet.onMembersChanged(() => (hasPeers = fleet.members('lan').length > 1));
@@ -53,6 +61,7 @@ export function openHttp(parts: HttpParts): HttpServer {
     live,
     interceptor,
     propose: agent.propose,
+    overLimit: (request) => limits.refusalOf(request),
     onRequest: countedRequests(agent.metrics, routeTable),
     highestIndex: () => replica.highestIndex,
     hasPeers: () => hasPeers,

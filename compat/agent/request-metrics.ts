@@ -52,3 +52,16 @@ export function countedRequests(
     else counter.total += 1;
   };
 }
+
+/** Counts requests over `limits.request_limits`, with Consul's labels. */
+export function countedExcess(metrics: Metrics): (access: string, mode: string) => void {
+  const counters = new Map<string, Counter>();
+  return (access, mode) => {
+    const key = `${access} ${mode}`;
+    const counter =
+      counters.get(key) ??
+      metrics.counter('rpc.rate_limit.exceeded', { limit_type: `global/${access}`, mode });
+    counters.set(key, counter);
+    counter.add();
+  };
+}

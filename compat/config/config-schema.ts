@@ -175,7 +175,7 @@ export const fragmentSchema = block({
     rpc_max_burst: ignored(int()),
     rpc_max_conns_per_client: ignored(int()),
     rpc_rate: ignored(decimal()),
-    request_limits: ignoredBlock(requestLimits),
+    request_limits: block(requestLimits),
   }),
 
   // TLS. The top-level keys are those of Consul before 1.12.

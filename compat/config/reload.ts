@@ -2,7 +2,7 @@ import type { Fragment } from './config-schema.ts';
 
 /**
  * Keys that a reload applies, including those below them: those of Consul 1.8.7, and
- * `limits.http_max_conns_per_client` as in later versions. HTTPS certificates are also read again.
+ * two of `limits` as in later versions. HTTPS certificates are also read again.
  */
 export const reloadableKeys: readonly string[] = [
   'service',
@@ -16,6 +16,7 @@ export const reloadableKeys: readonly string[] = [
   'telemetry.prefix_filter',
   'telemetry.filter_default',
   'limits.http_max_conns_per_client',
+  'limits.request_limits',
 ];
 
 /** The changed keys that need a restart, with dots and sorted. Keys without effect are left out. */

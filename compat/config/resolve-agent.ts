@@ -63,7 +63,10 @@ function resolveDefinitions(settings: Settings): Pick<Agent, 'services' | 'check
   }
   return {
     services: services as readonly JsonObject[],
-    checkDefinitions: checks as readonly JsonObject[],
+    // Only the API requires a name beside the id.
+    checkDefinitions: checks.map((check) =>
+      check.name || !check.id ? check : { ...check, name: check.id },
+    ) as readonly JsonObject[],
   };
 }
 

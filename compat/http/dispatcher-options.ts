@@ -17,6 +17,8 @@ export interface DispatcherOptions extends ResultSenderOptions {
   readonly blockEndpoints: readonly string[];
   /** http_config.allow_write_http_from: whether this address may write. */
   readonly mayWrite: (remoteAddress: string) => boolean;
+  /** limits.request_limits: counts a request, and returns its refusal if it is over the limit. */
+  readonly overLimit?: (request: ApiRequest) => Reply | undefined;
   /** migration.page_hosts: names under which browsers may open this gateway's own pages. */
   readonly pageHosts?: readonly string[];
   readonly onRequest?: (route: Route | undefined, method: string) => void;

@@ -181,7 +181,9 @@ export class Dispatcher {
       const { cached } = parsed.value;
       options = cached && route.cached !== true ? { ...parsed.value, cached: false } : parsed.value;
     }
-    const { context, interceptor } = this.#options;
+    const { context, interceptor, overLimit } = this.#options;
+    const limited = overLimit?.(request);
+    if (limited !== undefined) return this.#sender.reply(exchange, limited);
     const forward = this.#forwarderOf(route, request);
     if (interceptor !== undefined && forward === undefined) {
       const intercepted = interceptor.intercept(request, route, context);

@@ -11,6 +11,11 @@ export const consulTexts: MetricTexts = {
   'txn.apply': sample('Transactions: from the request until they are on disk.'),
   'session.apply': sample('Sessions made and destroyed by clients.'),
   'session.renew': counter('Renewals of sessions.'),
+  'rpc.rate_limit.exceeded': counter(
+    'Requests over `limits.request_limits`, refused or not.',
+    'limit_type',
+    'mode',
+  ),
   'session_ttl.active': gauge('Sessions with a TTL that runs here.'),
   'catalog.register': sample('Registrations through `/v1/catalog`.'),
   'catalog.deregister': sample('Deregistrations through `/v1/catalog`.'),

@@ -34,7 +34,7 @@ export class Address implements Struct {
     const fields = {
       Name: this.of.interface,
       Flags: this.flags.join('|'),
-      HardwareAddr: this.of.mac,
+      HardwareAddr: this.of.loopback ? '' : this.of.mac,
       SockAddr: this.network.toString(),
       Type: this.network.family,
     };
@@ -200,7 +200,8 @@ const orders: Readonly<Record<string, Order>> = {
   default: (a, b) => Number(b.isDefault) - Number(a.isDefault),
   name: (a, b) => ascending(a.of.interface, b.of.interface),
   port: () => 0,
-  private: (a, b) => Number(isSpecial(b)) - Number(isSpecial(a)),
+  // As in go-sockaddr, an address of the other family counts as public.
+  private: (a, b) => Number(isSpecial(b) && a.network.bits === b.network.bits) - Number(isSpecial(a)),
   // Larger networks first.
   size: withinFamily((a, b) => a.network.prefixBits - b.network.prefixBits),
   type: (a, b) => a.network.bits - b.network.bits,
@@ -210,7 +211,7 @@ const orders: Readonly<Record<string, Order>> = {
 export function sort(keys: string, list: readonly Address[]): readonly Address[] {
   const all = keys.split(',').map((key): Order => {
     const order = named('cannot sort by', orders, key.trim().replace(/^[+-]/, ''));
-    return key.trim().startsWith('-') ? (a, b) => order(b, a) : order;
+    return key.trim().startsWith('-') ? (a, b) => -order(a, b) : order;
   });
   const compare: Order = (a, b) => all.reduce((result, order) => result || order(a, b), 0);
   // By insertion, as Go sorts short lists: some orders are partial, so the algorithm shows in the result.

@@ -23,6 +23,7 @@ describe('files that Consul 1.21 accepts', () => {
     [{ advertise_addr_wan: '{{ GetPublicIP }}' }, { advertiseAddrWan: '10.1.2.3' }],
     [{ serf_lan_allowed_cidrs: [' 10.0.0.0/8'] }, { gossip: { lanAllowedCidrs: ['10.0.0.0/8'] } }],
     [{ ports: { serf_wan: -1 }, retry_join_wan: ['a'] }, { join: { retryJoinWan: [] } }],
+    [{ check: { id: 'mem', ttl: '5s' } }, { checkDefinitions: [{ id: 'mem', name: 'mem' }] }],
     [{ retry_join: ['provider=hcp', 'a'] }, { join: { retryJoin: ['a'] } }],
   ])('%j is valid', async (given, expected) => {
     expect(await loadJson(given)).toMatchObject(expected);
