@@ -121,7 +121,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     memoBytesMax,
     pagesBytesMax,
     scheduler,
-    storeBody: bodies.store,
+    makeAnswer: bodies.make,
     onDefect: defect,
   });
   const keyChanges = new KeyChanges({

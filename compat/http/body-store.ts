@@ -1,11 +1,12 @@
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { setImmediate as nextRound } from 'node:timers/promises';
 import { createGzip } from 'node:zlib';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
-import { scheduler } from '../../src/runtime/scheduler.ts';
-import type { StoreBody } from '../watch/live-queries.ts';
-import type { LongAnswer, Piece, StoredBody } from '../wire/http.ts';
+import type { Scheduler } from '../../src/kernel/scheduler.ts';
+import { scheduler as processScheduler } from '../../src/runtime/scheduler.ts';
+import type { MakeAnswer, SharedAnswer } from '../watch/live-queries.ts';
+import type { AnswerSteps, Piece, StoredBody } from '../wire/http.ts';
+import { abandon, joined, take, type Taken } from '../wire/take-answer.ts';
 import { NamelessFile } from './nameless-file.ts';
 
 export interface BodyStoreOptions {
@@ -13,6 +14,10 @@ export interface BodyStoreOptions {
   readonly directory: string;
   /** What all bodies together take of memory. Default: 16 MB. */
   readonly memoryBytesMax?: number;
+  /** A body up to this length is a plain buffer. Default: 256 KiB. */
+  readonly shortBytesMax?: number;
+  /** Default: that of the process. */
+  readonly scheduler?: Scheduler;
 }
 
 /** A body of any length, as a `Reply` has it. */
@@ -28,8 +33,7 @@ export type KeepBody = (chunks: AsyncIterable<Uint8Array>) => Promise<Result<Kep
 const readBytesMax = 16 * 1024 * 1024;
 const [chunkBytesMin, chunkBytesMax] = [16 * 1024, 512 * 1024];
 
-/** What one client is sent from memory in a round of the event loop, in bytes: the system copies it in some tenths of a millisecond. */
-const roundBytesMax = 256 * 1024;
+const task = 'making a long response';
 
 /**
  * Makes long bodies at the gateway's own pace, however slowly clients read them, and shares them among all who asked. Where
@@ -38,20 +42,25 @@ const roundBytesMax = 256 * 1024;
 export class BodyStore {
   readonly #options: BodyStoreOptions;
   readonly #memoryBytesMax: number;
+  readonly #shortBytesMax: number;
+  readonly #scheduler: Scheduler;
   #memoryBytes = 0;
   #fileReaders = 0;
 
   constructor(options: BodyStoreOptions) {
     this.#options = options;
     this.#memoryBytesMax = options.memoryBytesMax ?? 16 * 1024 * 1024;
+    this.#shortBytesMax = options.shortBytesMax ?? 256 * 1024;
+    this.#scheduler = options.scheduler ?? processScheduler;
   }
 
-  readonly store: StoreBody = (answer, done) => {
-    let stopped = false;
-    void this.#make(answer, () => stopped, done);
-    return () => {
-      stopped = true;
-    };
+  readonly make: MakeAnswer = (steps, isAbandoned) => {
+    const rest = (first: Taken): SharedAnswer | Promise<SharedAnswer> =>
+      first.head === undefined
+        ? this.#store(first, steps, isAbandoned)
+        : { answer: { ...first.head, body: joined(first.pieces) } };
+    const first = this.#take(steps);
+    return first instanceof Promise ? first.then(rest) : rest(first);
   };
 
   readonly keep: KeepBody = async (chunks) => {
@@ -62,13 +71,13 @@ export class BodyStore {
       for await (const chunk of chunks) {
         waiting.push(chunk);
         bytes += chunk.length;
-        if (bytes <= roundBytesMax) continue;
+        if (bytes <= this.#shortBytesMax) continue;
         for (const text of waiting.splice(0)) {
           const problem = await problemOf(stored.append({ text, isShared: false }));
           if (problem !== undefined) return err(problem);
         }
       }
-      if (bytes <= roundBytesMax) return ok({ body: Buffer.concat(waiting) });
+      if (bytes <= this.#shortBytesMax) return ok({ body: Buffer.concat(waiting) });
       const problem = await problemOf(stored.end());
       if (problem !== undefined) return err(problem);
       stored.hold();
@@ -78,36 +87,26 @@ export class BodyStore {
     }
   };
 
-  async #make(
-    answer: LongAnswer,
-    isStopped: () => boolean,
-    done: (made: StoredBody | Error) => void,
-  ): Promise<void> {
-    const body = new Body(this);
-    let made: StoredBody | Error = body;
-    try {
-      await this.#fill(body, answer, isStopped);
-    } catch (error) {
-      made = error instanceof Error ? error : new Error(String(error));
-    }
-    try {
-      if (!isStopped()) done(made);
-    } finally {
-      body.release();
-    }
+  #take(steps: AnswerSteps): Taken | Promise<Taken> {
+    return this.#scheduler.run(task, take(steps, this.#shortBytesMax));
   }
 
-  async #fill(body: Body, answer: LongAnswer, isStopped: () => boolean): Promise<void> {
+  async #store(first: Taken, steps: AnswerSteps, isAbandoned: () => boolean): Promise<SharedAnswer> {
+    const stored = new Body(this);
     try {
-      await scheduler.nextTurn();
-      for (let piece = answer.next(); piece !== undefined; piece = answer.next()) {
-        await body.append(piece);
-        await scheduler.pause();
-        if (isStopped()) return;
+      for (let { pieces, head } = first; ; { pieces, head } = await this.#take(steps)) {
+        for (const piece of pieces) await stored.append(piece);
+        if (head !== undefined) {
+          await stored.end();
+          return { answer: { ...head, body: '' }, stored };
+        }
+        await this.#scheduler.pause();
+        if (isAbandoned()) throw new Error('no client waits for this response any more');
       }
-      await body.end();
-    } finally {
-      answer.close();
+    } catch (error) {
+      abandon(steps);
+      stored.release();
+      throw error;
     }
   }
 
@@ -189,14 +188,7 @@ class Body implements StoredBody {
 
   /** What is in memory comes before what is in the file. */
   async *chunks(): AsyncGenerator<Uint8Array> {
-    let bytes = 0;
-    for (const chunk of this.#inMemory) {
-      yield chunk;
-      bytes += chunk.length;
-      if (bytes < roundBytesMax) continue;
-      bytes = 0;
-      await nextRound();
-    }
+    yield* this.#inMemory;
     if (this.#file !== undefined) yield* this.#store.readFile(this.#file);
   }
 

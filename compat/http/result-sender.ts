@@ -4,7 +4,8 @@ import type { AccessControl } from '../acl/access-control.ts';
 import type { DefaultPolicy } from '../acl/authorizer.ts';
 import type { ReadScope, Unconfirmed } from '../fleet/fleet-port.ts';
 import { waitMsMax } from '../watch/index-trust.ts';
-import { beforeAll, type LiveQueries, type SharedAnswer } from '../watch/live-queries.ts';
+import { endsWait, type LiveQueries, type SharedAnswer } from '../watch/live-queries.ts';
+import type { Waiter } from '../watch/memo.ts';
 import { failure, type Read, type Reply, type RouteResult, type Write } from '../wire/http.ts';
 import { waitJitterFraction, type ReadOptions } from '../wire/read-options.ts';
 import { roundsTo } from '../wire/rounded-index.ts';
@@ -171,19 +172,19 @@ export class ResultSender {
 
   #write(exchange: Exchange, write: Write): void {
     const { propose, live } = this.#options;
-    const begun = write.begin?.();
-    if (begun === undefined) {
+    const answer = write.evaluate?.();
+    if (answer === undefined) {
       return propose(write.command, (outcome) =>
         this.guard(exchange, () => this.reply(exchange, write.reply(outcome))),
       );
     }
-    if ('body' in begun) return this.reply(exchange, { ...begun, kind: 'reply' });
-    const { req, res } = exchange;
-    const stop = live.once(begun, (made) => {
-      if (made instanceof Error) this.fail(exchange, made);
-      else this.guard(exchange, () => writeShared(req, res, made, this.#baseHeaders.slice()));
-    });
-    res.once('close', stop);
+    if ('body' in answer) return this.reply(exchange, answer);
+    const isGone = (): boolean => exchange.req.socket.destroyed;
+    const send = ({ answer: made, stored }: SharedAnswer): void =>
+      this.guard(exchange, () => this.reply(exchange, { ...made, ...(stored && { stored }), kind: 'reply' }));
+    const made = live.makeAnswer(answer, isGone);
+    if (!(made instanceof Promise)) return send(made);
+    made.then(send, (error: unknown) => (isGone() ? undefined : this.fail(exchange, error)));
     return undefined;
   }
 
@@ -209,76 +210,85 @@ export class ResultSender {
     confirmed = false,
   ): void {
     const cached = options?.cached === true && this.#options.live.hasResult(read);
-    const use = (shared: SharedAnswer, isLate: boolean): void => {
+    /** Set once the query blocks. */
+    let blocked: { readonly index: number | bigint; readonly timer: NodeJS.Timeout } | undefined;
+    const accepts = (shared: SharedAnswer): boolean => {
+      if (blocked !== undefined) return endsWait(read, shared, blocked.index);
+      if (options === undefined) return true;
       const index = indexOf(options, shared);
-      const waitMsLimit =
-        options === undefined ? 0 : this.#waitMsLimit(read, index, shared, options.isRounded);
-      if (options === undefined || waitMsLimit === 0) {
-        return this.#writeAnswer(exchange, read, shared, options, { cached, confirmed });
-      }
-      // Something may have changed while the answer was made. If the next one is long, too, the wait gets it.
-      const current = isLate ? this.#options.live.answer(read) : undefined;
-      if (current !== undefined) return use(current, false);
-      const waitMs = Math.min(options.waitMs, waitMsLimit);
-      return this.#wait(exchange, read, { ...options, index, waitMs }, afterWait);
+      const waitMsLimit = this.#waitMsLimit(read, index, shared, options.isRounded);
+      if (waitMsLimit === 0) return true;
+      const timer = setTimeout(() => waiter.expire(), this.#jittered(Math.min(options.waitMs, waitMsLimit)));
+      blocked = { index, timer };
+      return false;
     };
-    this.#current(exchange, read, use);
+    const use = (shared: SharedAnswer): void => {
+      if (blocked === undefined) this.#writeAnswer(exchange, read, shared, options, { cached, confirmed });
+      else this.#afterBlocking(exchange, read, shared, options, afterWait);
+    };
+    const waiter = this.#request(exchange, read, use, accepts, () => clearTimeout(blocked?.timer));
   }
 
-  /** Hands over the current answer, now or once it is made. */
-  #current({ req, res }: Exchange, read: Read, use: (shared: SharedAnswer, isLate: boolean) => void): void {
-    const { live } = this.#options;
-    const shared = live.answer(read);
-    if (shared !== undefined) return use(shared, false);
-    // A response to a closed connection emits no 'close', so nothing would end this wait.
-    if (req.socket.destroyed) return undefined;
-    const waiter = live.wait(read, beforeAll, (made) => {
-      res.off('close', onClose);
-      this.guard({ req, res }, () => use(made, true));
-    });
-    const onClose = (): void => waiter.cancel();
-    res.on('close', onClose);
-    return undefined;
-  }
-
-  /** Answers when the result has changed, or the time is up. */
-  #wait(exchange: Exchange, read: Read, options: ReadOptions, afterWait: AfterWait): void {
-    const { live, random } = this.#options;
+  /** As `LiveQueries.request`, for as long as the client is connected. `onEnd` is called when the request ends in either way. */
+  #request(
+    exchange: Exchange,
+    read: Read,
+    use: (shared: SharedAnswer) => void,
+    accepts?: (shared: SharedAnswer) => boolean,
+    onEnd?: () => void,
+  ): Waiter {
     const { req, res } = exchange;
-    if (req.socket.destroyed) return;
-    const waitMs = options.waitMs * (1 + random() / waitJitterFraction);
-    // Rounded up to 50 ms: Node keeps one list of timers per duration, which thousands of waits then share.
-    const timer = setTimeout(() => this.guard(exchange, () => waiter.expire()), Math.ceil(waitMs / 50) * 50);
-    const waiter = live.wait(read, options.index, (woken) => {
-      clearTimeout(timer);
-      res.off('close', onClose);
-      // For `?consistent` the owners may have more by now than what woke this query.
-      const scopes = scopesToConfirm(this.#options, readScopes(read), options);
-      const confirmed = scopes.length > 0;
-      const write = (shared: SharedAnswer): void =>
-        this.#writeAnswer(exchange, read, shared, options, { confirmed });
-      let isNow = true;
-      this.#afterConfirmation(exchange, scopes, failedHeaders(read), () =>
-        afterWait(() => (isNow ? write(woken) : this.#current(exchange, read, write))),
-      );
-      isNow = false;
-    });
+    let isDelivered = false;
     const onClose = (): void => {
-      clearTimeout(timer);
+      onEnd?.();
       waiter.cancel();
     };
-    res.on('close', onClose);
+    const deliver = (result: SharedAnswer | Error): void => {
+      isDelivered = true;
+      onEnd?.();
+      res.off('close', onClose);
+      if (result instanceof Error) this.#defect(exchange, result);
+      else this.guard(exchange, () => use(result));
+    };
+    const waiter = this.#options.live.request(read, deliver, accepts);
+    if (isDelivered) return waiter;
+    // A response to a closed connection emits no 'close'.
+    if (req.socket.destroyed) onClose();
+    else res.on('close', onClose);
+    return waiter;
+  }
+
+  /** Responds to a query that has waited. Where that needs I/O first, `woken` is no longer valid, and the read is requested again. */
+  #afterBlocking(
+    exchange: Exchange,
+    read: Read,
+    woken: SharedAnswer,
+    options: ReadOptions | undefined,
+    afterWait: AfterWait,
+  ): void {
+    // For `?consistent` the owners may have more by now than what woke this query.
+    const scopes = scopesToConfirm(this.#options, readScopes(read), options);
+    const write = (shared: SharedAnswer): void =>
+      this.#writeAnswer(exchange, read, shared, options, { confirmed: scopes.length > 0 });
+    let isNow = true;
+    this.#afterConfirmation(exchange, scopes, failedHeaders(read), () =>
+      afterWait(() => (isNow ? write(woken) : void this.#request(exchange, read, write))),
+    );
+    isNow = false;
+  }
+
+  /** Rounded up to 50 ms: Node keeps one list of timers per duration, which thousands of waits then share. */
+  #jittered(waitMs: number): number {
+    return Math.ceil((waitMs * (1 + this.#options.random() / waitJitterFraction)) / 50) * 50;
   }
 
   /** How long the read may wait for a result above `index`. 0: it is answered now. */
-  #waitMsLimit(read: Read, index: number | bigint, { answer }: SharedAnswer, isRounded: boolean): number {
-    if (index <= 0) return 0;
-    // oxlint-disable-next-line eqeqeq -- number and bigint indexes compare by value
-    if (read.wakesOn === 'difference') return answer.index == index ? Infinity : 0;
-    if (answer.index > index) return 0;
+  #waitMsLimit(read: Read, index: number | bigint, shared: SharedAnswer, isRounded: boolean): number {
+    if (index <= 0 || endsWait(read, shared, index)) return 0;
+    if (read.wakesOn === 'difference') return Infinity;
     const { highestIndex, hasPeers } = this.#options;
     const facts = {
-      answered: answer.index,
+      answered: shared.answer.index,
       highest: highestIndex(),
       // The client may also have seen another index that rounds to the same.
       hasPeers: hasPeers() || isRounded,
@@ -304,8 +314,7 @@ export class ResultSender {
 }
 
 /** The index that the client means. */
-function indexOf(options: ReadOptions | undefined, { answer }: SharedAnswer): number | bigint {
-  if (options === undefined) return 0;
+function indexOf(options: ReadOptions, { answer }: SharedAnswer): number | bigint {
   return options.isRounded && roundsTo(answer.index, options.index) ? answer.index : options.index;
 }
 

@@ -1,27 +1,13 @@
 import { compareUtf8 } from '../../src/kernel/utf8-order.ts';
 import { keyOfTopic, prefixOfManyKeys } from '../../src/state/topics.ts';
-
-/** A part of a long list as it is sent. */
-export interface Page {
-  /** It shows the keys from `from` on and before `to`; undefined: all that follow. */
-  readonly from: string;
-  readonly to: string | undefined;
-  /** Empty where nothing of it is shown. */
-  readonly text: Uint8Array;
-  /** The highest index of its rows, also of those that are not shown; 0 without any. */
-  readonly index: number;
-  /** Headers that the whole answer gets because of this page. */
-  readonly headers: Readonly<Record<string, string>>;
-}
-
-export type Gap = Pick<Page, 'from' | 'to'>;
+import type { Gap, ListReading, Page, PageCache } from '../wire/list-pages.ts';
 
 interface List {
   readonly name: string;
   readonly prefix: string;
   /** In order, without overlaps. */
   readonly pages: Page[];
-  readonly readings: Set<ListReading>;
+  readonly readings: Set<Reading>;
 }
 
 /** More changed keys than this are not looked at while a list is read: nothing more of it is kept. Guess. */
@@ -34,7 +20,7 @@ const touchedMax = 5000;
  * Pages of long lists, kept until a key in them changes. So a list of which little has changed is made by reading little,
  * however long it is.
  */
-export class KeptPages {
+export class KeptPages implements PageCache {
   readonly #bytesMax: number;
   /** The least recently used first. */
   readonly #lists = new Map<string, List>();
@@ -48,12 +34,11 @@ export class KeptPages {
     return this.#bytes;
   }
 
-  /** Begins to read a list. `name` tells it from all others, `prefix` is that of its keys. */
   read(name: string, prefix: string): ListReading {
     const list = this.#lists.get(name) ?? { name, prefix, pages: [], readings: new Set() };
     this.#lists.delete(name);
     this.#lists.set(name, list);
-    const reading = new ListReading(list, {
+    const reading = new Reading(list, {
       add: (page) => this.#add(list, page),
       end: () => {
         list.readings.delete(reading);
@@ -120,8 +105,7 @@ export class KeptPages {
   }
 }
 
-/** One reading of a list: what of it is kept, and what has to be read. */
-export class ListReading {
+class Reading implements ListReading {
   readonly #list: List;
   readonly #port: { readonly add: (page: Page) => boolean; readonly end: () => void };
   /** Keys that changed since the reading began. */
@@ -132,7 +116,6 @@ export class ListReading {
     this.#port = port;
   }
 
-  /** The whole list in order, as it is now. `to`: the end of its range. */
   parts(to: string | undefined): readonly (Page | Gap)[] {
     const parts: (Page | Gap)[] = [];
     let from: string | undefined = this.#list.prefix;
@@ -145,7 +128,6 @@ export class ListReading {
     return parts;
   }
 
-  /** Keeps a page that shows what was there when the reading began, if that is still so. Answers whether it is kept. */
   keep(page: Page): boolean {
     return (
       this.#changed.length < changedMax &&

@@ -3,6 +3,11 @@ import { keyOfTopic, prefixOfManyKeys, topic } from '../../src/state/topics.ts';
 
 const prefixTopic = topic.keyPrefix('');
 
+/** Whether a topic names keys: one, or those with a prefix. */
+export function isAboutKeys(name: string): boolean {
+  return keyOfTopic(name) !== undefined || name.startsWith(prefixTopic);
+}
+
 /** Finds what depends on topics that changed. */
 export class TopicIndex<T> {
   readonly #byTopic = new Map<string, Set<T>>();

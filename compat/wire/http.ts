@@ -2,8 +2,8 @@ import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import type { Caller } from '../acl/access-control.ts';
 import type { ReadView } from '../../src/state/store.ts';
-import type { KeptPages } from '../watch/kept-pages.ts';
 import type { ReadScope } from '../fleet/fleet-port.ts';
+import type { PageCache } from './list-pages.ts';
 import type { Query } from './query.ts';
 import { renderJson } from './go-json.ts';
 
@@ -51,12 +51,10 @@ export interface Read {
   readonly kind: 'read';
   readonly key: string;
   /**
-   * Evaluates the read on `view` without side effects, and adds every topic that the answer depends on to
-   * `dependencies`.
+   * Reads the present state without side effects, and adds every topic that the answer depends on to `dependencies`. A read
+   * whose size has no bound returns steps, which take a snapshot at the first of them.
    */
-  evaluate(view: ReadView, dependencies: Dependencies): Answer;
-  /** For lists of any length: as `evaluate`, but a long answer comes in pieces. */
-  begin?(view: ReadView, dependencies: Dependencies, kept: KeptPages): Answer | LongAnswer;
+  evaluate(view: ReadView, dependencies: Dependencies, pages?: PageCache): Answer | AnswerSteps;
   /**
    * What the answer reads. It decides which owners are asked for `?consistent`, and the freshness that the headers
    * show. Default: the catalog.
@@ -81,16 +79,11 @@ export interface Answer {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** An answer that is too long to be made at once, all of it from the state as it was when it was begun. */
-export interface LongAnswer {
-  readonly kind: 'long';
-  /** The next piece of the body, made in about a millisecond. Undefined: that was all. */
-  next(): Piece | undefined;
-  /** All but the body. It is known after the last piece. */
-  end(): Omit<Answer, 'body'>;
-  /** Gives it up before the last piece. */
-  close(): void;
-}
+/** Each step handles about one row or page, and may yield the next part of the body. They end with the rest of the answer. */
+export type AnswerSteps = Generator<string | Piece | void, AnswerHead, void>;
+
+/** Default: a 200 with JSON. */
+export type AnswerHead = Pick<Answer, 'index'> & Partial<Omit<Answer, 'body'>>;
 
 export interface Piece {
   readonly text: Uint8Array;
@@ -118,7 +111,7 @@ export interface Write {
   /** For a transaction that only reads: what it reads, as `Read.scope`. */
   readonly scopes?: readonly ReadScope[];
   /** For a transaction that only reads, and whose answer has any length: answers it in place of the command. */
-  readonly begin?: () => Reply | Answer | LongAnswer;
+  readonly evaluate?: () => Reply | AnswerSteps;
   reply(outcome: CommandOutcome): Reply;
 }
 

@@ -1,5 +1,5 @@
 import { indentJson } from './go-indent.ts';
-import type { Answer, LongAnswer, Piece } from './http.ts';
+import type { Piece } from './http.ts';
 
 const indentedEnd = '\n]\n';
 
@@ -41,25 +41,4 @@ function piece(text: string): Piece {
   return { text: Buffer.from(text), isShared: false };
 }
 
-export function textOf(pieces: readonly Piece[]): string {
-  return Buffer.concat(pieces.map(({ text }) => text)).toString();
-}
-
-/** Makes all of an answer at once. */
-export function wholeAnswer(answer: Answer | LongAnswer): Answer {
-  if (!('kind' in answer)) return answer;
-  const pieces: Piece[] = [];
-  try {
-    for (let next = answer.next(); next !== undefined; next = answer.next()) pieces.push(next);
-    return { ...answer.end(), body: textOf(pieces) };
-  } finally {
-    answer.close();
-  }
-}
-
 const none = new Uint8Array();
-
-/** The pieces of the body, each made when it is needed. */
-export function* piecesOf(answer: LongAnswer): Generator<Uint8Array, void, void> {
-  for (let next = answer.next(); next !== undefined; next = answer.next()) yield next.text;
-}

@@ -3,6 +3,19 @@ import { prefixEnd } from '../kernel/utf8-order.ts';
 import { Kind } from './kinds.ts';
 import type { KeyRange, KeyRow, ReadView, Row, Scan, ScannedRow, Snapshot } from './store.ts';
 
+/** Runs steps on a snapshot, which is taken at the first of them and closed after the last. */
+export function* inSnapshot<Y, T>(
+  view: ReadView,
+  steps: (snapshot: Snapshot) => Generator<Y, T, void>,
+): Generator<Y, T, void> {
+  const snapshot = view.snapshot();
+  try {
+    return yield* steps(snapshot);
+  } finally {
+    snapshot.close();
+  }
+}
+
 /** The KV keys below a prefix. */
 export function keysBelow(prefix: string): KeyRange {
   return { kind: Kind.kv, from: prefix, to: prefixEnd(prefix) };

@@ -1,8 +1,7 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { tokenListing } from '../../compat/routes/acl/common.ts';
-import { beginAlone } from '../../compat/routes/begin-alone.ts';
 import { countingScheduler } from '../support/counting-scheduler.ts';
-import { piecesOf } from '../support/pieces.ts';
+import { inPieces } from '../support/pieces.ts';
 import { countRows } from '../support/rows-read.ts';
 import { apiRequest } from '../support/state.ts';
 import type { AclCommand } from '../../src/state/acl/commands.ts';
@@ -258,7 +257,9 @@ describe('access control lists', () => {
     machine.do({ kind: 'acl-expire', ids: over });
     expectFew();
     const list = tokenListing(apiRequest('GET', '/v1/acl/tokens'), '', () => ({}));
-    expect(JSON.parse(piecesOf(beginAlone(list, machine.store), expectFew).join(''))).toHaveLength(990);
+    expect(
+      JSON.parse(inPieces(list.evaluate(machine.store, new Set()), expectFew).pieces.join('')),
+    ).toHaveLength(990);
   });
 
   test('drop tokens that have expired', () => {

@@ -1,8 +1,8 @@
 import { unrestricted, type Caller } from '../../compat/acl/access-control.ts';
-import { must } from '../../src/kernel/assert.ts';
 import { Router } from '../../compat/http/router.ts';
 import { routeTable } from '../../compat/routes/table.ts';
 import type { Answer, Method, Reply } from '../../compat/wire/http.ts';
+import { answerNow } from './live-queries.ts';
 import { apiRequest, type StateFixture } from './state.ts';
 
 /** What came of a request, as the HTTP layer would send it. */
@@ -35,7 +35,7 @@ export async function ask(
     case 'deferred':
       return asked(await result.reply);
     case 'read':
-      return asked(must(fixture.live.answer(result)).answer);
+      return asked(answerNow(fixture.live, result).answer);
     case 'write':
       return asked(result.reply(fixture.step(result.command).outcome));
     default:

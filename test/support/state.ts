@@ -1,4 +1,4 @@
-import { must } from '../../src/kernel/assert.ts';
+import { wholeAnswer } from '../../compat/wire/take-answer.ts';
 import { unrestricted } from '../../compat/acl/access-control.ts';
 import { consulMembers } from '../../compat/agent/consul-members.ts';
 import type { AgentPort } from '../../compat/agent/agent-port.ts';
@@ -7,11 +7,12 @@ import type { FleetPort } from '../../compat/fleet/fleet-port.ts';
 import type { GatewayFacts, RouteContext } from '../../compat/routes/context.ts';
 import type { Route } from '../../compat/routes/route.ts';
 import { KeyChanges, type KeyChangesOptions } from '../../compat/watch/key-changes.ts';
-import { LiveQueries } from '../../compat/watch/live-queries.ts';
+import type { LiveQueries } from '../../compat/watch/live-queries.ts';
 import type { Answer, ApiRequest, Method, Reply, RouteResult } from '../../compat/wire/http.ts';
 import { Query } from '../../compat/wire/query.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { countingScheduler } from './counting-scheduler.ts';
+import { answerNow, liveQueriesOf, waitAbove } from './live-queries.ts';
 import { MemoryStore } from './memory-store.ts';
 import { Replica, type Step } from '../../src/node/replica.ts';
 import type { Command } from '../../src/state/command.ts';
@@ -67,11 +68,10 @@ export class StateFixture {
       nodeId: 'gateway-id',
     });
     this.store.transact(() => this.replica.found(instantAt(this.nowUs)));
-    const scheduler = ports.scheduler ?? countingScheduler();
-    this.live = new LiveQueries({ view: this.store, memoBytesMax: 1024 * 1024, scheduler });
+    this.live = liveQueriesOf(this.store);
     const state: Partial<RouteContext> = {
       view: this.store,
-      scheduler,
+      scheduler: countingScheduler(),
       keyChanges: keyChangesOf(this.replica, this.store),
       gateway: {
         nodeName: 'gateway',
@@ -111,7 +111,7 @@ export class StateFixture {
       case 'reply':
         return outcomeOf(result);
       case 'read':
-        return outcomeOf(must(this.live.answer(result)).answer);
+        return outcomeOf(answerNow(this.live, result).answer);
       case 'write':
         return outcomeOf(result.reply(this.step(result.command).outcome));
       default:
@@ -123,16 +123,16 @@ export class StateFixture {
   evaluate(routes: readonly Route[], url: string): Outcome {
     const result = this.#handle(routes, 'GET', url, undefined);
     if (result.kind !== 'read') throw new Error(`${url} is not a read`);
-    return outcomeOf(result.evaluate(this.store, new Set()));
+    return outcomeOf(wholeAnswer(result.evaluate(this.store, new Set())));
   }
 
   /** Starts a blocking read of the present state. */
   wait(routes: readonly Route[], url: string): Waiting {
     const result = this.#handle(routes, 'GET', url, undefined);
     if (result.kind !== 'read') throw new Error(`${url} does not block`);
-    const index = Number(must(this.live.answer(result)).answer.index);
+    const index = Number(answerNow(this.live, result).answer.index);
     const waiting: Waiting = { index, outcome: undefined };
-    this.live.wait(result, index, (shared) => {
+    waitAbove(this.live, result, index, (shared) => {
       waiting.outcome = outcomeOf(shared.answer);
     });
     return waiting;

@@ -1,4 +1,5 @@
 import { failure, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
+import { wholeAnswer } from '../../wire/take-answer.ts';
 import { freshReply } from './common.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
@@ -42,7 +43,7 @@ function replyOf(result: RouteResult, { view }: RouteContext): Reply | Promise<R
     case 'deferred':
       return result.reply;
     case 'read':
-      return freshReply(result.evaluate(view, new Set()));
+      return freshReply(wholeAnswer(result.evaluate(view, new Set())));
     default:
       throw new Error(`no endpoint of access control answers with a ${result.kind}`);
   }

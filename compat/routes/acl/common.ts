@@ -16,7 +16,7 @@ import {
   type Read,
   type Reply,
 } from '../../wire/http.ts';
-import { each, enclosed, readInSteps } from '../../wire/stepped-answer.ts';
+import { answerInSteps, each, enclosed } from '../../wire/stepped-answer.ts';
 import { refusalReply } from '../../wire/refusal-reply.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
@@ -124,19 +124,18 @@ export function tokenListing(
   show: (view: ReadView, entry: AclEntry<'token'>) => JsonObject | undefined,
 ): Read {
   const pretty = query.has('pretty');
-  const readKey = `acl-${pretty ? 'p' : ''}:${key}`;
-  const tokens = readInSteps(readKey, pretty, function* (view, dependencies, _, freeze) {
-    dependencies.add(topic.acl);
-    const index = view.tableIndex(Kind.acl);
-    const items = each(freeze([Kind.acl]).range(Kind.acl, ...aclRange('token')), (row) => {
-      const entry = entryOf<'token'>(row);
-      const shown = entry && show(view, entry);
-      return shown && renderJson(shown);
+  const evaluate: Read['evaluate'] = (view, dependencies) =>
+    answerInSteps(view, pretty, function* (snapshot) {
+      dependencies.add(topic.acl);
+      const items = each(snapshot.range(Kind.acl, ...aclRange('token')), (row) => {
+        const entry = entryOf<'token'>(row);
+        const shown = entry && show(view, entry);
+        return shown && renderJson(shown);
+      });
+      yield* enclosed('[]', items);
+      return { index: snapshot.tableIndex(Kind.acl) };
     });
-    yield* enclosed('[]', items);
-    return { index };
-  });
-  return { ...tokens, scope: rootZone };
+  return { kind: 'read', key: `acl-${pretty ? 'p' : ''}:${key}`, scope: rootZone, evaluate };
 }
 
 /** The zone whose owner decides access control lists. */

@@ -8,6 +8,7 @@ import {
 } from '../../../src/state/catalog/reads.ts';
 import { nodeValue, servicesOfNode, serviceValue } from '../../../src/state/catalog/catalog.ts';
 import { Kind } from '../../../src/state/kinds.ts';
+import type { Snapshot } from '../../../src/state/store.ts';
 import { topic } from '../../../src/state/topics.ts';
 import { catalogKey } from '../../../src/state/catalog/key.ts';
 import type { Steps } from '../../../src/kernel/steps.ts';
@@ -24,7 +25,6 @@ import {
   enclosed,
   readInSteps,
   type JsonSteps,
-  type OpenRows,
 } from '../../wire/stepped-answer.ts';
 import { deregisterRoute, registerRoute } from './write.ts';
 import {
@@ -64,11 +64,11 @@ function nodesRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const { datacenter } = context.gateway;
   const { caller } = request;
   const key = `nodes:${caller.shares}:${selection.key}`;
-  const nodes = readInSteps(key, selection.pretty, function* (view, dependencies, open) {
+  const nodes = readInSteps(key, selection.pretty, function* (view, dependencies) {
     dependencies.add(topic.nodes);
     const index = tableIndex(view, Kind.node);
     const visible = new Visible(caller);
-    const rows = eachLive(open(Kind.node), (row) => {
+    const rows = eachLive(view.scan(Kind.node), (row) => {
       const node = nodeValue(row);
       if (!matchesMeta(selection, node.meta) || !visible.sees('node', node.node)) return undefined;
       return { node: node.node, json: renderNode(node, datacenter, row) };
@@ -86,7 +86,7 @@ function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult 
   const selection = parsed.value;
   const { caller } = request;
   const key = `services:${caller.shares}:${selection.key}`;
-  const services = readInSteps(key, selection.pretty, function* (view, dependencies, open) {
+  const services = readInSteps(key, selection.pretty, function* (view, dependencies) {
     dependencies.add(topic.services);
     const visible = new Visible(caller);
     const { keep, nodeMeta } = selection;
@@ -94,8 +94,8 @@ function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult 
     if (needsNodes) dependencies.add(topic.nodes);
     const index = needsNodes ? tableIndex(view, Kind.service, Kind.node) : tableIndex(view, Kind.service);
     const instances = yield* needsNodes
-      ? selectedInstances(open, visible, selection, context.gateway.datacenter)
-      : allServiceTags(view, open(Kind.service));
+      ? selectedInstances(view, visible, selection, context.gateway.datacenter)
+      : allServiceTags(context.view, view.scan(Kind.service));
     const tagsOf = new Map<string, Set<string>>();
     yield* each(instances, ({ node, service, tags }) => {
       if (!visible.seesInstance(service, node)) return;
@@ -111,13 +111,13 @@ function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult 
 
 /** The instances that a filter and their nodes' metadata leave. */
 function* selectedInstances(
-  open: OpenRows,
+  view: Snapshot,
   visible: Visible,
   { keep, nodeMeta }: Selection,
   datacenter: string,
 ): Steps<Iterable<ServiceTags>> {
-  const rows = open(Kind.service);
-  const nodes = yield* nodesByKey(open(Kind.node));
+  const rows = view.scan(Kind.service);
+  const nodes = yield* nodesByKey(view.scan(Kind.node));
   const instances: ServiceTags[] = [];
   yield* eachLive(rows, (row) => {
     const service = serviceValue(row);
@@ -149,10 +149,10 @@ function serviceRoute(request: ApiRequest, context: RouteContext, lookup: Lookup
   const { datacenter } = context.gateway;
   const { caller } = request;
   const key = `${lookup}:${caller.shares}:${selection.key}:${name}`;
-  return catalogRead(key, selection.pretty, function* (view, dependencies, open) {
+  return catalogRead(key, selection.pretty, function* (view, dependencies) {
     const index = new IndexMax();
     const visible = new Visible(caller);
-    const instances = yield* finderOf(lookup, context.view, open)(view, dependencies, index, name);
+    const instances = yield* finderOf(lookup, context.view)(view, dependencies, index, name);
     const rows = each(instances, (instance) => {
       const { node, value, row } = instance;
       if (lookup === 'connect' && !visible.sees('service', name)) return undefined;

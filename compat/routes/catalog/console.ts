@@ -1,15 +1,9 @@
-import {
-  allChecksOfNode,
-  catalogKinds,
-  findNode,
-  IndexMax,
-  tableIndex,
-} from '../../../src/state/catalog/reads.ts';
+import { allChecksOfNode, findNode, IndexMax, tableIndex } from '../../../src/state/catalog/reads.ts';
 import { checkValue, nodeValue, servicesOfNode, serviceValue } from '../../../src/state/catalog/catalog.ts';
 import { sessionValue } from '../../../src/state/sessions/health.ts';
 import { catalogKey, keySeparator } from '../../../src/state/catalog/key.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import type { RowView, ScannedRow } from '../../../src/state/store.ts';
+import type { RowView, ScannedRow, Snapshot } from '../../../src/state/store.ts';
 import { topic } from '../../../src/state/topics.ts';
 import type { NodeValue, ServiceValue, SessionValue } from '../../../src/state/values.ts';
 import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
@@ -18,20 +12,12 @@ import { parseServiceExtra } from '../../wire/catalog-extra.ts';
 import { renderCheck, renderNode, renderNodeService } from '../../wire/catalog-json.ts';
 import { renderJson, renderJsonString } from '../../wire/go-json.ts';
 import { failure, type ApiRequest, type RouteResult } from '../../wire/http.ts';
-import {
-  each,
-  eachLive,
-  enclosed,
-  frozenRead,
-  readInSteps,
-  type JsonSteps,
-  type OpenRows,
-} from '../../wire/stepped-answer.ts';
+import { each, eachLive, enclosed, readInSteps, type JsonSteps } from '../../wire/stepped-answer.ts';
 import { parseSelection } from './selection.ts';
 import type { RouteContext } from '../context.ts';
 import { Visible } from '../rights.ts';
 import type { Route } from '../route.ts';
-import { grouped, nodesByKey, openChecks, type Scanned } from './whole-catalog.ts';
+import { grouped, nodesByKey, scanChecks, type Scanned } from './whole-catalog.ts';
 
 // What the pages of a gateway show, and Consul's own console: many services or nodes in one answer.
 
@@ -43,13 +29,13 @@ function keyOf({ caller, query }: ApiRequest, name: string): string {
 function wholeRead(
   request: ApiRequest,
   name: string,
-  body: (open: OpenRows, visible: Visible) => JsonSteps,
+  body: (view: Snapshot, visible: Visible) => JsonSteps,
 ): RouteResult {
-  return readInSteps(keyOf(request, name), request.query.has('pretty'), function* (view, dependencies, open) {
+  return readInSteps(keyOf(request, name), request.query.has('pretty'), function* (view, dependencies) {
     for (const table of [topic.nodes, topic.services, topic.checks]) dependencies.add(table);
     const index = tableIndex(view, Kind.node, Kind.service, Kind.check, Kind.memberHealth);
     const visible = new Visible(request.caller);
-    yield* body(open, visible);
+    yield* body(view, visible);
     return { index, ...visible.headers };
   });
 }
@@ -63,9 +49,9 @@ function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult 
   if (!parsed.ok) return parsed.error;
   const { keep, key } = parsed.value;
   const { datacenter } = context.gateway;
-  return wholeRead(request, `services:${key}`, function* (open, visible) {
-    const [serviceRows, checkRows] = [open(Kind.service), openChecks(open)];
-    const nodes = yield* nodesByKey(keep === undefined ? [] : open(Kind.node));
+  return wholeRead(request, `services:${key}`, function* (view, visible) {
+    const [serviceRows, checkRows] = [view.scan(Kind.service), scanChecks(view)];
+    const nodes = yield* nodesByKey(keep === undefined ? [] : view.scan(Kind.node));
     // Those of a node itself are under an empty service.
     const checks = yield* grouped(checkRows, (row) => catalogKey(nodeKeyOf(row), checkValue(row).serviceId));
     const summaries = new Map<string, Summary>();
@@ -161,8 +147,12 @@ function nodesRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const parsed = parseSelection(request, context, nodeInfoShape);
   if (!parsed.ok) return parsed.error;
   const { keep, key } = parsed.value;
-  return wholeRead(request, `nodes:${key}`, function* (open, visible) {
-    const [nodeRows, serviceRows, checkRows] = [open(Kind.node), open(Kind.service), openChecks(open)];
+  return wholeRead(request, `nodes:${key}`, function* (view, visible) {
+    const [nodeRows, serviceRows, checkRows] = [
+      view.scan(Kind.node),
+      view.scan(Kind.service),
+      scanChecks(view),
+    ];
     const services = yield* grouped(serviceRows, nodeKeyOf);
     const checks = yield* grouped(checkRows, nodeKeyOf);
     const nodes = eachLive(nodeRows, (row) => {
@@ -182,7 +172,7 @@ function nodeRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const name = request.rest;
   if (name === '') return failure(400, 'Missing node name');
   const key = keyOf(request, `node:${name.toLowerCase()}`);
-  return frozenRead(key, request.query.has('pretty'), catalogKinds, function* (view, dependencies) {
+  return readInSteps(key, request.query.has('pretty'), function* (view, dependencies) {
     const visible = new Visible(request.caller);
     const index = new IndexMax();
     const node = yield* findNode(view, dependencies, index, name);
@@ -228,7 +218,7 @@ function* renderWhole(node: WholeNode, visible: Visible, { gateway }: RouteConte
 /** GET /v1/grapevine/locks — every live session, with the keys that it holds. */
 function locksRoute(request: ApiRequest): RouteResult {
   const [key, kinds] = [keyOf(request, 'locks'), [Kind.session, Kind.kv]];
-  const locks = frozenRead(key, request.query.has('pretty'), kinds, function* (view, dependencies) {
+  const locks = readInSteps(key, request.query.has('pretty'), function* (view, dependencies) {
     dependencies.add(topic.sessions);
     dependencies.add(topic.keyPrefix(''));
     const visible = new Visible(request.caller);

@@ -71,11 +71,11 @@ function nodesRoute(request: ApiRequest): RouteResult {
   const pretty = query.has('pretty');
   const wanted = inSegment(query);
   const key = `coordinates:${caller.shares}:${pretty}:${segmentKey(query)}`;
-  return readInSteps(key, pretty, function* (view, dependencies, open) {
+  return readInSteps(key, pretty, function* (view, dependencies) {
     dependencies.add(topic.coordinates);
     const index = view.tableIndex(Kind.coordinate);
     const visible = new Visible(caller);
-    const shown = eachLive(open(Kind.coordinate), (row) => {
+    const shown = eachLive(view.scan(Kind.coordinate), (row) => {
       const value = coordinateValue(row);
       return wanted(value) && visible.sees('node', value.node)
         ? renderCoordinate(value.node, value)

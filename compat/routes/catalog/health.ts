@@ -32,7 +32,7 @@ import { finderOf, type Lookup } from './instances.ts';
 import type { RouteContext } from '../context.ts';
 import { lacks, Visible } from '../rights.ts';
 import type { Route } from '../route.ts';
-import { nodesByKey, openChecks } from './whole-catalog.ts';
+import { nodesByKey, scanChecks } from './whole-catalog.ts';
 
 // Reads of checks wake also when a service is registered with other values, as in Consul. Clients such as fabio wait for
 // the checks alone, and then ask for the addresses and ports of the services.
@@ -72,7 +72,7 @@ function stateRoute(request: ApiRequest, context: RouteContext): RouteResult {
   if (!parsed.ok) return parsed.error;
   const selection = parsed.value;
   const key = `health-state:${state ?? ''}:${request.caller.shares}:${selection.key}`;
-  const checks = readInSteps(key, selection.pretty, function* (view, dependencies, open) {
+  const checks = readInSteps(key, selection.pretty, function* (view, dependencies) {
     const needsNodes = selection.nodeMeta.size > 0;
     dependencies.add(state === undefined ? topic.checks : topic.checksInState(state));
     dependencies.add(topic.memberChecks);
@@ -86,8 +86,8 @@ function stateRoute(request: ApiRequest, context: RouteContext): RouteResult {
       ...(needsNodes ? [Kind.node] : []),
     );
     const visible = new Visible(request.caller);
-    const all = openChecks(open);
-    const nodes = yield* nodesByKey(needsNodes ? open(Kind.node) : []);
+    const all = scanChecks(view);
+    const nodes = yield* nodesByKey(needsNodes ? view.scan(Kind.node) : []);
     const rows = eachLive(all, (row) => {
       const check = checkValue(row);
       const isShown =
@@ -153,10 +153,10 @@ function serviceRoute(request: ApiRequest, context: RouteContext, lookup: Lookup
   const { datacenter } = context.gateway;
   const { caller } = request;
   const key = `health-${lookup}:${caller.shares}:${passingOnly ? 'p' : ''}:${selection.key}:${service.toLowerCase()}`;
-  return catalogRead(key, selection.pretty, function* (view, dependencies, open) {
+  return catalogRead(key, selection.pretty, function* (view, dependencies) {
     const index = new IndexMax();
     const visible = new Visible(caller);
-    const all = yield* finderOf(lookup, context.view, open)(view, dependencies, index, service);
+    const all = yield* finderOf(lookup, context.view)(view, dependencies, index, service);
     const seen = each(all, (instance) => {
       const { value, node } = instance;
       // An instance that was not asked for does not make the answer a filtered one.

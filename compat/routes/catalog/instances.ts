@@ -2,13 +2,14 @@ import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
 import {
   allServiceTags,
   instancesOf,
+  type IndexMax,
   type Instance,
   type ServiceTags,
 } from '../../../src/state/catalog/reads.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import type { ReadView } from '../../../src/state/store.ts';
-import { topic } from '../../../src/state/topics.ts';
-import { each, type OpenRows } from '../../wire/stepped-answer.ts';
+import type { ReadView, Snapshot } from '../../../src/state/store.ts';
+import { topic, type Dependencies } from '../../../src/state/topics.ts';
+import { each } from '../../wire/stepped-answer.ts';
 
 interface MeshFields {
   readonly Kind?: string;
@@ -27,8 +28,15 @@ function destinationOf({ service, extra }: ServiceTags): string | undefined {
 /** The word in the path of catalog and health. */
 export type Lookup = 'service' | 'connect';
 
-/** How a read finds instances, as its first step. A Consul without a mesh finds registered proxies, too. */
-export function finderOf(lookup: Lookup, store: ReadView, open: OpenRows): typeof instancesOf {
+type Finder = (
+  view: Snapshot,
+  dependencies: Dependencies,
+  index: IndexMax,
+  service: string,
+) => ReturnType<typeof instancesOf>;
+
+/** How a read finds instances. A Consul without a mesh finds registered proxies, too. */
+export function finderOf(lookup: Lookup, store: ReadView): Finder {
   if (lookup === 'service') return instancesOf;
   return function* (view, dependencies, index, service) {
     // Any service may become a proxy of this one.
@@ -36,7 +44,7 @@ export function finderOf(lookup: Lookup, store: ReadView, open: OpenRows): typeo
     index.raise(view.tableIndex(Kind.service));
     const serves = (instance: ServiceTags): boolean => destinationOf(instance) === service.toLowerCase();
     const names = new Set<string>();
-    yield* each(yield* allServiceTags(store, open(Kind.service)), (instance) => {
+    yield* each(yield* allServiceTags(store, view.scan(Kind.service)), (instance) => {
       if (serves(instance)) names.add(instance.service.toLowerCase());
     });
     const proxies: Instance[] = [];

@@ -1,5 +1,5 @@
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
-import { catalogKinds, nodeNamed, type IndexMax } from '../../../src/state/catalog/reads.ts';
+import { nodeNamed, type IndexMax } from '../../../src/state/catalog/reads.ts';
 import { distancesFrom, nearestFirst } from '../../../src/state/catalog/coordinates.ts';
 import type { Dependencies } from '../../../src/state/topics.ts';
 import { Kind } from '../../../src/state/kinds.ts';
@@ -9,7 +9,7 @@ import { compileFilter, type FilterShape, type RowFilter } from '../../filter/fi
 import { indentJson } from '../../wire/go-indent.ts';
 import { failure, jsonType, type Answer, type ApiRequest, type Read, type Reply } from '../../wire/http.ts';
 import { unansweredHeaders } from '../../wire/query-meta.ts';
-import { each, enclosed, frozenRead, type JsonSteps } from '../../wire/stepped-answer.ts';
+import { each, enclosed, readInSteps, type JsonSteps } from '../../wire/stepped-answer.ts';
 import type { RouteContext } from '../context.ts';
 
 type StringMap = Readonly<Record<string, string>> | null;
@@ -149,8 +149,8 @@ export function listOf(rows: Iterable<Rendered | undefined>): JsonSteps {
 }
 
 /** A read about one service or node, of any size. */
-export function catalogRead(key: string, pretty: boolean, make: Parameters<typeof frozenRead>[3]): Read {
-  return { ...frozenRead(key, pretty, catalogKinds, make), effectiveConsistency: true };
+export function catalogRead(key: string, pretty: boolean, make: Parameters<typeof readInSteps>[2]): Read {
+  return { ...readInSteps(key, pretty, make), effectiveConsistency: true };
 }
 
 /** `body` is compact JSON. */

@@ -2,9 +2,9 @@ import type { Steps } from '../../../src/kernel/steps.ts';
 import { mergedChecks } from '../../../src/state/catalog/reads.ts';
 import { nodeValue } from '../../../src/state/catalog/catalog.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import type { ScannedRow } from '../../../src/state/store.ts';
+import type { ScannedRow, Snapshot } from '../../../src/state/store.ts';
 import type { NodeValue } from '../../../src/state/values.ts';
-import { eachLive, type OpenRows } from '../../wire/stepped-answer.ts';
+import { eachLive } from '../../wire/stepped-answer.ts';
 
 // Parts of the answers that read the whole catalog, in a step for each row.
 
@@ -36,6 +36,6 @@ export function* grouped(
 }
 
 /** All check rows, ordered by node and id. The serfHealth that membership gives a gateway replaces a registered one. */
-export function openChecks(open: OpenRows): Iterable<ScannedRow> {
-  return mergedChecks(open(Kind.check), open(Kind.memberHealth));
+export function scanChecks(view: Snapshot): Iterable<ScannedRow> {
+  return mergedChecks(view.scan(Kind.check), view.scan(Kind.memberHealth));
 }

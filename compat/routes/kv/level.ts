@@ -2,7 +2,7 @@ import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { KeyRow, Scan, Snapshot } from '../../../src/state/store.ts';
 import type { Caller } from '../../acl/access-control.ts';
-import type { Page } from '../../watch/kept-pages.ts';
+import type { Page } from '../../wire/list-pages.ts';
 import { renderJsonString } from '../../wire/go-json.ts';
 import { arrayPart } from '../../wire/list-body.ts';
 import type { ListPages } from './list-pages.ts';
@@ -66,11 +66,6 @@ export class LevelPages implements ListPages {
     if (keys === 0) return undefined;
     const text = arrayPart(names.join(','), pretty);
     return { from: prefix, to: undefined, text, index, headers: visible.headers.headers ?? {} };
-  }
-
-  /** What is skipped is in no page, so they say nothing of the keys between them. */
-  keep(): boolean {
-    return false;
   }
 
   /**

@@ -1,6 +1,6 @@
 import type { Scan } from '../../../src/state/store.ts';
 import type { Caller } from '../../acl/access-control.ts';
-import type { Gap, ListReading, Page } from '../../watch/kept-pages.ts';
+import type { Gap, Page } from '../../wire/list-pages.ts';
 import { arrayPart } from '../../wire/list-body.ts';
 import type { ItemLimit } from './list-window.ts';
 import { Visible } from '../rights.ts';
@@ -9,8 +9,6 @@ import { Visible } from '../rights.ts';
 export interface ListPages {
   /** Undefined: that was all. */
   next(): Page | undefined;
-  /** Keeps the page for the next who asks, if that is possible. Answers whether it is kept. */
-  keep(page: Page): boolean;
 }
 
 interface ListedRow {
@@ -28,8 +26,6 @@ export interface RowPagesOptions {
   readonly caller: Caller;
   readonly pretty: boolean;
   readonly limit: ItemLimit;
-  /** Keeps pages. Left out: they are of no use to others. */
-  readonly reading?: ListReading;
 }
 
 /** A list with an item for each row, made of pages that were kept and of what is read anew in between. */
@@ -65,10 +61,6 @@ export class RowPages<T extends ListedRow> implements ListPages {
       if (from !== part.to) return { from, to: part.to, text: nothing, index: 0, headers: {} };
     }
     return undefined;
-  }
-
-  keep(page: Page): boolean {
-    return this.#options.reading?.keep(page) === true;
   }
 
   #page(from: string, rows: readonly T[]): Page {

@@ -4,13 +4,13 @@ import { keysBelow } from '../../../src/state/scan-rows.ts';
 import type { KeyRow, ReadView, ScannedRow, Snapshot } from '../../../src/state/store.ts';
 import { topic, type Dependencies } from '../../../src/state/topics.ts';
 import type { Caller } from '../../acl/access-control.ts';
-import { KeptPages, type ListReading, type Page } from '../../watch/kept-pages.ts';
 import { renderJsonString } from '../../wire/go-json.ts';
-import { jsonType, textType, type Answer, type LongAnswer, type Piece, type Read } from '../../wire/http.ts';
+import { jsonType, textType, type Answer, type AnswerSteps, type Piece, type Read } from '../../wire/http.ts';
 import { renderKvEntry } from '../../wire/kv-json.ts';
-import { ArrayBody, textOf, wholeAnswer } from '../../wire/list-body.ts';
+import { ArrayBody } from '../../wire/list-body.ts';
+import type { Gap, ListReading, Page, PageCache } from '../../wire/list-pages.ts';
 import { LevelPages } from './level.ts';
-import { RowPages, type ListPages, type RowSource } from './list-pages.ts';
+import { RowPages, type ListPages } from './list-pages.ts';
 import { ItemLimit, type ListWindow } from './list-window.ts';
 
 /** What a list of keys is made for. */
@@ -24,13 +24,16 @@ export interface ListRequest {
 
 /** `?recurse`: all entries below a prefix. */
 export function readTree(request: ListRequest): Read {
-  return listRead({ ...request, name: 'kv-tree', whenEmpty: 'left out' }, (view, limit, kept) => {
-    const source = {
-      scan: (from: string, to: string | undefined) => view.scan(Kind.kv, from, to),
-      itemOf: (row: ScannedRow) => (row.value === null ? undefined : renderKvEntry(row)),
-    };
-    return rowPages(request, source, limit, kept);
-  });
+  return listRead(
+    { ...request, name: 'kv-tree', whenEmpty: 'left out', keepsPages: true },
+    (view, limit, parts) => {
+      const source = {
+        scan: (from: string, to: string | undefined) => view.scan(Kind.kv, from, to),
+        itemOf: (row: ScannedRow) => (row.value === null ? undefined : renderKvEntry(row)),
+      };
+      return new RowPages(parts, source, { caller: request.caller, pretty: request.pretty, limit });
+    },
+  );
 }
 
 /** `?keys`: all names below a prefix, each up to the separator. */
@@ -39,7 +42,7 @@ export function readKeys(request: ListRequest, separator: string): Read {
   const name = `kv-keys:${separator.length}:${separator}`;
   // For the empty prefix Consul answers an empty list, and for others that there is nothing.
   const whenEmpty = prefix === '' ? 'shown' : 'left out';
-  return listRead({ ...request, name, whenEmpty }, (view, limit, kept) => {
+  return listRead({ ...request, name, whenEmpty, keepsPages: separator === '' }, (view, limit, parts) => {
     if (separator !== '') {
       return new LevelPages(view, { caller, prefix, separator, pretty, limit, after: window?.after ?? '' });
     }
@@ -47,111 +50,89 @@ export function readKeys(request: ListRequest, separator: string): Read {
       scan: (from: string, to: string | undefined) => view.scanKeys(Kind.kv, from, to),
       itemOf: (row: KeyRow) => (row.live ? renderJsonString(row.key) : undefined),
     };
-    return rowPages(request, source, limit, kept);
+    return new RowPages(parts, source, { caller, pretty, limit });
   });
-}
-
-function rowPages<T extends KeyRow | ScannedRow>(
-  { caller, prefix, pretty, window }: ListRequest,
-  source: RowSource<T>,
-  limit: ItemLimit,
-  kept: () => ListReading,
-): RowPages<T> {
-  const to = prefixEnd(prefix);
-  if (window === undefined) {
-    const reading = kept();
-    return new RowPages(reading.parts(to), source, { caller, pretty, limit, reading });
-  }
-  const after = `${window.after}\0`;
-  const from = window.after === '' || compareUtf8(after, prefix) < 0 ? prefix : after;
-  const isBelow = to === undefined || compareUtf8(from, to) < 0;
-  return new RowPages(isBelow ? [{ from, to }] : [], source, { caller, pretty, limit });
 }
 
 interface ListQuery extends ListRequest {
   readonly name: string;
   readonly whenEmpty: 'shown' | 'left out';
+  /** Whether each page shows all keys of its range, so that it can be used again. */
+  readonly keepsPages: boolean;
 }
 
-/** Lists that are longer, in bytes or in pages, are made while others are served. */
-const [bytesAtOnceMax, pagesAtOnceMax] = [128 * 1024, 6];
+type OpenPages = (snapshot: Snapshot, limit: ItemLimit, parts: readonly (Page | Gap)[]) => ListPages;
 
-function listRead(
-  query: ListQuery,
-  open: (view: Snapshot, limit: ItemLimit, kept: () => ListReading) => ListPages,
-): Read {
+/** The pages of a list are kept only if it has more bytes or pages than this: a shorter one is cheap to read again. */
+const [shortBytesMax, shortPagesMax] = [128 * 1024, 5];
+
+function listRead(query: ListQuery, open: OpenPages): Read {
   const { caller, name, prefix, pretty, window } = query;
   const part =
     window === undefined
       ? ''
       : `${window.limit} ${window.at ?? `now ${window.now}`} ${window.query} ${window.after}:`;
   const key = `${name}:${caller.shares}:${pretty ? 'p' : ''}:${part.length}:${part}${prefix}`;
-  const begin = (view: ReadView, dependencies: Dependencies, kept: KeptPages): Answer | LongAnswer => {
+  function* evaluate(view: ReadView, dependencies: Dependencies, cache?: PageCache): AnswerSteps {
     dependencies.add(topic.keyPrefix(prefix));
     const at = window?.at ?? view.tableIndex(Kind.kv);
     const range = keysBelow(prefix);
     const snapshot = window === undefined ? view.snapshot(range) : view.snapshotAt(at, range.from, range.to);
-    if (snapshot === undefined) return forgotten(at);
-    const limit = new ItemLimit(window?.limit);
-    let reading: ListReading | undefined;
-    const close = (): void => {
+    if (snapshot === undefined) return yield* forgotten(at);
+    const reading = query.keepsPages && window === undefined ? cache?.read(key, prefix) : undefined;
+    try {
+      const limit = new ItemLimit(window?.limit);
+      const list = new ListAnswer(query, limit, at);
+      const pages = open(snapshot, limit, reading?.parts(range.to) ?? gapsOf(query));
+      yield* listSteps(list, pages, snapshot, reading);
+      if (list.index === 0) dependOnNearestKeys(view, dependencies, prefix);
+      // Consul responds with the table's index where there are no keys.
+      return { ...list.head, index: list.index || at };
+    } finally {
       reading?.end();
       snapshot.close();
-    };
-    const pages = open(snapshot, limit, () => (reading = kept.read(key, prefix)));
-    const list = new ListAnswer(query, limit, at);
-    try {
-      const first: Page[] = [];
-      let bytes = 0;
-      for (let page = pages.next(); page !== undefined; page = pages.next()) {
-        first.push(page);
-        bytes += page.text.length;
-        if (bytes <= bytesAtOnceMax && first.length < pagesAtOnceMax) continue;
-        return long(list, first, pages, close);
-      }
-      const pieces = [...first.flatMap((page) => list.add(page, false)), ...list.end()];
-      // Consul answers the table's index where there are no keys.
-      const index = list.index || indexOfNothing(view, dependencies, prefix);
-      close();
-      return { ...list.head, index, body: textOf(pieces) };
-    } catch (error) {
-      close();
-      throw error;
     }
-  };
-  return {
-    kind: 'read',
-    key,
-    scope: { kind: 'prefix', prefix },
-    begin,
-    evaluate: (view, dependencies) => wholeAnswer(begin(view, dependencies, new KeptPages(0))),
-  };
+  }
+  return { kind: 'read', key, scope: { kind: 'prefix', prefix }, evaluate };
 }
 
-function forgotten(at: number): Answer {
-  const why =
+/** What has to be read of a list of which no page is kept. */
+function gapsOf({ prefix, window }: ListRequest): readonly Gap[] {
+  const to = prefixEnd(prefix);
+  const after = window === undefined || window.after === '' ? '' : `${window.after}\0`;
+  const from = compareUtf8(after, prefix) < 0 ? prefix : after;
+  return to === undefined || compareUtf8(from, to) < 0 ? [{ from, to }] : [];
+}
+
+/** One step for each page. The first pages are held back until it is known whether the list is long. */
+function* listSteps(
+  list: ListAnswer,
+  pages: ListPages,
+  snapshot: Snapshot,
+  reading: ListReading | undefined,
+): Generator<Piece | void, void, void> {
+  const held: Page[] = [];
+  let [count, bytes] = [0, 0];
+  for (let page = pages.next(); page !== undefined; page = pages.next()) {
+    snapshot.forgetBefore(page.from);
+    held.push(page);
+    count += 1;
+    bytes += page.text.length;
+    if (bytes > shortBytesMax || count > shortPagesMax) {
+      for (const each of held.splice(0)) yield* list.add(each, reading?.keep(each) === true);
+    }
+    yield;
+  }
+  for (const page of held) yield* list.add(page, false);
+  yield* list.end();
+}
+
+function* forgotten(at: number): AnswerSteps {
+  yield (
     `the list at index ${at} is not kept any more, or was never this gateway's: begin it anew, or leave out at and go on ` +
-    'in the list as it is now';
-  return { status: 410, body: why, contentType: textType, index: at };
-}
-
-function long(list: ListAnswer, first: readonly Page[], pages: ListPages, close: () => void): LongAnswer {
-  const early = [...first];
-  const pieces: Piece[] = [];
-  let ended = false;
-  return {
-    kind: 'long',
-    next: () => {
-      while (pieces.length === 0 && !ended) {
-        const page = early.shift() ?? pages.next();
-        ended = page === undefined;
-        pieces.push(...(page === undefined ? list.end() : list.add(page, pages.keep(page))));
-      }
-      return pieces.shift();
-    },
-    end: () => ({ ...list.head, index: list.index }),
-    close,
-  };
+    'in the list as it is now'
+  );
+  return { status: 410, contentType: textType, index: at };
 }
 
 /** An answer that is put together of its pages. */
@@ -210,11 +191,11 @@ class ListAnswer {
 }
 
 /**
- * The index of the whole table, which Consul answers for a prefix without keys. As there, a wait for such a prefix ends
+ * As in Consul, a wait for a prefix without keys ends
  * also when a key changes that begins with the longest part of the prefix with which any key begins. Clients that wait
  * for one empty prefix after the other, as Spring Cloud Consul Config does, learn of changes by it.
  */
-function indexOfNothing(view: ReadView, dependencies: Dependencies, prefix: string): number {
+function dependOnNearestKeys(view: ReadView, dependencies: Dependencies, prefix: string): void {
   const characters = Array.from(prefix);
   const partOf = (length: number): string => characters.slice(0, length).join('');
   let [least, most] = [0, Math.max(0, characters.length - 1)];
@@ -224,7 +205,6 @@ function indexOfNothing(view: ReadView, dependencies: Dependencies, prefix: stri
     else most = middle - 1;
   }
   dependencies.add(topic.keyPrefix(partOf(least)));
-  return view.tableIndex(Kind.kv);
 }
 
 /** How many tombstones `hasKeys` looks at. Beyond them, a wait may end more often than Consul's. Guess. */

@@ -2,7 +2,7 @@ import type { Steps } from '../../../src/kernel/steps.ts';
 import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
 import { serviceValue } from '../../../src/state/catalog/catalog.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import type { ReadView } from '../../../src/state/store.ts';
+import type { ReadView, Snapshot } from '../../../src/state/store.ts';
 import { topic } from '../../../src/state/topics.ts';
 import { consulVersion, nodeMeta } from '../../agent/own-catalog-entries.ts';
 import { isLive, serfStatus, serverAddressOf } from '../../fleet/member-status.ts';
@@ -10,7 +10,7 @@ import type { MemberView } from '../../fleet/fleet-port.ts';
 import { goTime } from '../../wire/go-time.ts';
 import { failure, json, jsonBody, jsonType, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import { queryMetaFields } from '../../wire/query-meta.ts';
-import { eachLive, readInSteps, type OpenRows } from '../../wire/stepped-answer.ts';
+import { eachLive, readInSteps } from '../../wire/stepped-answer.ts';
 import { deferredReply } from '../deferred-reply.ts';
 import type { RouteContext } from '../context.ts';
 import { needsOperator } from '../rights.ts';
@@ -142,24 +142,20 @@ function statusText(member: MemberView): string {
 /** GET /v1/operator/usage — since Consul 1.14. */
 function usageRoute({ query }: ApiRequest, { gateway }: RouteContext): RouteResult {
   const pretty = query.has('pretty');
-  const read = readInSteps(
-    `operator-usage${pretty ? '-p' : ''}`,
-    pretty,
-    function* (view, dependencies, open) {
-      dependencies.add(topic.nodes);
-      dependencies.add(topic.services);
-      const index = Math.max(view.tableIndex(Kind.node), view.tableIndex(Kind.service));
-      const usage = { [gateway.datacenter]: yield* countServices(open) };
-      const meta = { index, lastContactMs: 0, knownLeader: true, consistency: 'leader', isFiltered: false };
-      yield `{"Usage":${jsonBody(usage, false)},${queryMetaFields(meta)}}`;
-      return { index };
-    },
-  );
+  const read = readInSteps(`operator-usage${pretty ? '-p' : ''}`, pretty, function* (view, dependencies) {
+    dependencies.add(topic.nodes);
+    dependencies.add(topic.services);
+    const index = Math.max(view.tableIndex(Kind.node), view.tableIndex(Kind.service));
+    const usage = { [gateway.datacenter]: yield* countServices(view) };
+    const meta = { index, lastContactMs: 0, knownLeader: true, consistency: 'leader', isFiltered: false };
+    yield `{"Usage":${jsonBody(usage, false)},${queryMetaFields(meta)}}`;
+    return { index };
+  });
   return { ...read, effectiveConsistency: true };
 }
 
-function* countServices(open: OpenRows): Steps<object> {
-  const [serviceRows, nodeRows] = [open(Kind.service), open(Kind.node)];
+function* countServices(view: Snapshot): Steps<object> {
+  const [serviceRows, nodeRows] = [view.scan(Kind.service), view.scan(Kind.node)];
   const names = new Set<string>();
   const mesh: Record<string, number> = {
     'api-gateway': 0,

@@ -14,7 +14,7 @@ import { failure, json, jsonType } from '../../wire/http.ts';
 import type { ApiRequest, Read, Reply, RouteResult } from '../../wire/http.ts';
 import { refusalReply } from '../../wire/refusal-reply.ts';
 import { deferredReply } from '../deferred-reply.ts';
-import { eachLive, enclosed, frozenRead, readInSteps, type JsonSteps } from '../../wire/stepped-answer.ts';
+import { eachLive, enclosed, readInSteps, type JsonSteps } from '../../wire/stepped-answer.ts';
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
 import { lacks, Visible } from '../rights.ts';
@@ -113,17 +113,13 @@ function nodeRoute({ rest: node, query, caller }: ApiRequest): RouteResult {
 
 function listRoute({ query, caller }: ApiRequest): RouteResult {
   const pretty = query.has('pretty');
-  const all = readInSteps(
-    `sessions:${pretty}:${caller.shares}`,
-    pretty,
-    function* (view, dependencies, open) {
-      dependencies.add(topic.sessions);
-      const index = view.tableIndex(Kind.session);
-      const visible = new Visible(caller);
-      yield* renderSeen(open(Kind.session), visible);
-      return { index, ...visible.headers };
-    },
-  );
+  const all = readInSteps(`sessions:${pretty}:${caller.shares}`, pretty, function* (view, dependencies) {
+    dependencies.add(topic.sessions);
+    const index = view.tableIndex(Kind.session);
+    const visible = new Visible(caller);
+    yield* renderSeen(view.scan(Kind.session), visible);
+    return { index, ...visible.headers };
+  });
   return { ...all, scope: { kind: 'sessions' } };
 }
 
@@ -135,7 +131,7 @@ function read(
   find: (view: RowView, dependencies: Dependencies) => Iterable<Row>,
 ): Read {
   const readKey = `session-${pretty ? 'p' : ''}:${caller.shares}:${key}`;
-  const sessions = frozenRead(readKey, pretty, [Kind.session], function* (view, dependencies) {
+  const sessions = readInSteps(readKey, pretty, function* (view, dependencies) {
     const [index, visible] = [new IndexMax(), new Visible(caller)];
     yield* renderSeen(index.adding(find(view, dependencies)), visible);
     return { index: index.orTableIndex(view, Kind.session), ...visible.headers };

@@ -3,7 +3,7 @@ import { getNodeById, checkValue, nodeValue, serviceValue } from '../../../src/s
 import type { CommandOutcome } from '../../../src/state/command.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Refusal } from '../../../src/state/refusal.ts';
-import type { ReadView } from '../../../src/state/store.ts';
+import type { ReadView, Snapshot } from '../../../src/state/store.ts';
 import {
   isReadOnly,
   readTxn,
@@ -21,6 +21,7 @@ import { renderJson, renderJsonString } from '../../wire/go-json.ts';
 import {
   failure,
   jsonType,
+  type AnswerHead,
   type ApiRequest,
   type Reply,
   type RouteResult,
@@ -29,15 +30,7 @@ import {
 import { renderKvEntry } from '../../wire/kv-json.ts';
 import { queryMetaFields } from '../../wire/query-meta.ts';
 import { refusalReply } from '../../wire/refusal-reply.ts';
-import {
-  beginInSteps,
-  each,
-  eachLive,
-  enclosed,
-  type AnswerSteps,
-  type JsonSteps,
-  type OpenRows,
-} from '../../wire/stepped-answer.ts';
+import { answerInSteps, each, eachLive, enclosed, type JsonSteps } from '../../wire/stepped-answer.ts';
 import type { RouteContext } from '../context.ts';
 import type { Route } from '../route.ts';
 import { decodeTxn } from './decode.ts';
@@ -65,11 +58,11 @@ function txnRoute(request: ApiRequest, context: RouteContext): RouteResult {
   if (!readOnly) return write;
   return {
     ...write,
-    begin: () => {
+    evaluate: () => {
       const { results, errors } = readTxn(context.view, txn);
       if (errors.length > 0) return answer({ kind: 'txn', results: [], errors });
-      return beginInSteps(context.view, request.query.has('pretty'), (open) =>
-        readAnswer(request, context, { ops: txn.ops, results }, open),
+      return answerInSteps(context.view, request.query.has('pretty'), (snapshot) =>
+        readAnswer(request, context, { ops: txn.ops, results }, snapshot),
       );
     },
   };
@@ -80,8 +73,8 @@ function* readAnswer(
   request: ApiRequest,
   context: RouteContext,
   { ops, results }: Pick<Txn, 'ops'> & { readonly results: readonly (readonly TxnResult[])[] },
-  open: OpenRows,
-): AnswerSteps {
+  view: Snapshot,
+): JsonSteps<AnswerHead> {
   const { caller } = request;
   let isFiltered = false;
   const shown = (isSeen: boolean): boolean => {
@@ -95,7 +88,7 @@ function* readAnswer(
         shown(seesResult(caller, result)) ? renderResult(result, context.gateway.datacenter) : undefined,
       );
     }
-    return eachLive(open(Kind.kv, prefix, prefixEnd(prefix)), (row) =>
+    return eachLive(view.scan(Kind.kv, prefix, prefixEnd(prefix)), (row) =>
       shown(caller.rights.allows('key', row.key, 'read')) ? `{"KV":${renderKvEntry(row)}}` : undefined,
     );
   });

@@ -1,14 +1,14 @@
 import { Readable } from 'node:stream';
 import type { ProxiedReply } from '../../../compat/http/interceptor.ts';
-import { beginAlone } from '../../../compat/routes/begin-alone.ts';
 import {
   failure,
   type Answer,
-  type LongAnswer,
+  type AnswerSteps,
   type Reply,
   type RouteResult,
 } from '../../../compat/wire/http.ts';
-import { piecesOf } from '../../../compat/wire/list-body.ts';
+import { abandon, take, type Taken } from '../../../compat/wire/take-answer.ts';
+import { must } from '../../../src/kernel/assert.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { ownReply } from '../../source/proxy/replies.ts';
@@ -54,11 +54,11 @@ export function noRoom(why: string): Reply {
 export async function ownReplyOf(result: RouteResult, gateway: GatewayPort): Promise<ProxiedReply> {
   if (result.kind === 'reply') return ownReply(result);
   if (result.kind === 'write') {
-    const begun = result.begin?.() ?? result.reply(await gateway.propose(result.command));
+    const begun = result.evaluate?.() ?? result.reply(await gateway.propose(result.command));
     return ownReply(await finished(begun, gateway));
   }
   if (result.kind !== 'read') return ownReply(failure(500, `unexpected result ${result.kind}`));
-  const { index = 0, ...reply } = await finished(beginAlone(result, gateway.view), gateway);
+  const { index = 0, ...reply } = await finished(result.evaluate(gateway.view, new Set()), gateway);
   const consul = {
     'X-Consul-Index': index > 0 ? String(index) : '1',
     'X-Consul-Knownleader': 'true',
@@ -67,15 +67,25 @@ export async function ownReplyOf(result: RouteResult, gateway: GatewayPort): Pro
   return ownReply({ ...reply, headers: { ...reply.headers, ...consul } });
 }
 
+const chunkBytes = 64 * 1024;
+
 async function finished(
-  begun: Reply | Answer | LongAnswer,
+  begun: Reply | Answer | AnswerSteps,
   { keepBody }: GatewayPort,
 ): Promise<Reply & Partial<Answer>> {
   if ('body' in begun) return { ...begun, kind: 'reply' };
+  let head: Taken['head'];
+  async function* chunks(steps: AnswerSteps): AsyncGenerator<Uint8Array> {
+    while (head === undefined) {
+      const taken = await scheduler.run('making a long response', take(steps, chunkBytes));
+      head = taken.head;
+      for (const { text } of taken.pieces) yield text;
+    }
+  }
   try {
-    const kept = await keepBody(scheduler.paced(piecesOf(begun)));
-    return kept.ok ? { ...begun.end(), ...kept.value, kind: 'reply' } : noRoom(kept.error);
+    const kept = await keepBody(scheduler.paced(chunks(begun)));
+    return kept.ok ? { ...must(head), ...kept.value, kind: 'reply' } : noRoom(kept.error);
   } finally {
-    begun.close();
+    abandon(begun);
   }
 }

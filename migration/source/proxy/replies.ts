@@ -1,6 +1,7 @@
 import { Readable } from 'node:stream';
 import type { ProxiedReply } from '../../../compat/http/interceptor.ts';
 import { failure, type Reply } from '../../../compat/wire/http.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
 
 /** Headers of this gateway's connection to the source, which mean nothing on the client's. */
 const hopByHop: ReadonlySet<string> = new Set([
@@ -28,7 +29,7 @@ export function ownReply(reply: Reply): ProxiedReply {
   const { status, stored } = reply;
   headers.push('Content-Length', String(stored?.bytes ?? body.length));
   if (stored === undefined) return { status, headers, body };
-  const stream = Readable.from(stored.chunks(), { objectMode: false });
+  const stream = Readable.from(scheduler.paced(stored.chunks()), { objectMode: false });
   return { status, headers, body: stream.once('close', () => stored.release()) };
 }
 

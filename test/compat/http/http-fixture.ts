@@ -11,7 +11,7 @@ import { kvRoutes } from '../../../compat/routes/kv/kv.ts';
 import type { RouteContext } from '../../../compat/routes/context.ts';
 import type { Route } from '../../../compat/routes/route.ts';
 import type { KeyChangesOptions } from '../../../compat/watch/key-changes.ts';
-import { LiveQueries, type StoreBody } from '../../../compat/watch/live-queries.ts';
+import { LiveQueries, type MakeAnswer } from '../../../compat/watch/live-queries.ts';
 import { DriveLoop } from '../../../src/runtime/drive-loop.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { Machine } from '../../node/machine.ts';
@@ -54,7 +54,7 @@ export class HttpFixture {
       readonly dispatcher?: Partial<DispatcherOptions>;
       readonly server?: Partial<HttpServerOptions>;
       /** Default: long answers are kept in memory. */
-      readonly storeBody?: StoreBody;
+      readonly makeAnswer?: MakeAnswer;
       readonly keyChanges?: Partial<KeyChangesOptions>;
     } = {},
   ) {
@@ -64,8 +64,9 @@ export class HttpFixture {
     this.live = new LiveQueries({
       view: store,
       memoBytesMax: 1024 * 1024,
+      pagesBytesMax: 1024 * 1024,
       scheduler,
-      storeBody: options.storeBody ?? new BodyStore({ directory: tmpdir() }).store,
+      makeAnswer: options.makeAnswer ?? new BodyStore({ directory: tmpdir() }).make,
       onDefect,
     });
     this.loop = new DriveLoop({

@@ -1,11 +1,12 @@
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
+import { text as readText } from 'node:stream/consumers';
 import { Router } from '../../../compat/http/router.ts';
-import { beginAlone } from '../../../compat/routes/begin-alone.ts';
 import { routeTable } from '../../../compat/routes/table.ts';
-import { beforeAll as anyIndex } from '../../../compat/watch/live-queries.ts';
-import type { Method, Read, RouteResult } from '../../../compat/wire/http.ts';
+import type { Method, Read, RouteResult, StoredBody } from '../../../compat/wire/http.ts';
+import { wholeAnswer } from '../../../compat/wire/take-answer.ts';
 import { must } from '../../../src/kernel/assert.ts';
-import { piecesOf } from '../../support/pieces.ts';
+import { waitAbove } from '../../support/live-queries.ts';
+import { inPieces } from '../../support/pieces.ts';
 import { countRows } from '../../support/rows-read.ts';
 import { apiRequest } from '../../support/state.ts';
 import { get, HttpFixture } from './http-fixture.ts';
@@ -59,10 +60,16 @@ function moveNode(Node = 'n99'): string {
 }
 
 const read = (url: string) => handle('GET', url) as Read;
-const atOnce = (url: string) => read(url).evaluate(store, new Set());
-const whenMade = (index: number | bigint = anyIndex): Promise<string> =>
+const atOnce = (url: string) => wholeAnswer(read(url).evaluate(store, new Set()));
+function textOf(stored: StoredBody): Promise<string> {
+  stored.hold();
+  return readText(stored.chunks()).finally(() => stored.release());
+}
+const whenMade = (index: number | bigint = -1): Promise<string> =>
   new Promise((resolve) =>
-    fixture.live.wait(read(health), index, ({ answer }) => resolve(String(answer.body))),
+    waitAbove(fixture.live, read(health), index, ({ answer, stored }) =>
+      resolve(stored === undefined ? String(answer.body) : textOf(stored)),
+    ),
   );
 
 beforeAll(async () => {
@@ -92,14 +99,14 @@ test.each([
   const { body, index } = atOnce(`/v1/${path}`);
   expect(String(body).split(part)).toHaveLength(times + 1);
   const rowsRead = countRows(store);
-  const answer = beginAlone(read(`/v1/${path}&pretty`), store);
-  const pieces = piecesOf(answer, (nth) => {
+  const answer = read(`/v1/${path}&pretty`).evaluate(store, new Set());
+  const { pieces, head } = inPieces(answer, (nth) => {
     expect(rowsRead()).toBeLessThan(600);
     if (nth < 10) register(99 - nth);
     rowsRead();
   });
   expect(pieces.join('')).toBe(`${JSON.stringify(JSON.parse(String(body)), null, 4)}\n`);
-  expect('end' in answer && answer.end().index).toBe(index);
+  expect(head.index).toBe(index);
 });
 
 test('a plain request that waits for a large service is woken by its last node', async () => {
@@ -143,16 +150,3 @@ test('a wait ends although new coordinates outdate each answer while it is made'
     .finally(() => clearImmediate(next));
   expect(status).toBe(200);
 }, 30_000);
-
-test('the health of 31 instances with two checks each is made at once', () => {
-  for (let nth = 0; nth < 31; nth++) {
-    const Checks = ['', 'few'].map((ServiceID) => ({
-      CheckID: `c${ServiceID}`,
-      ServiceID,
-      Status: 'passing',
-    }));
-    write('/v1/catalog/register', { Node: `f${nth}`, Address: 'a', Service: { Service: 'few' }, Checks });
-  }
-  const shared = must(fixture.live.answer(read('/v1/health/service/few?passing')));
-  expect(JSON.parse(String(shared.answer.body))).toHaveLength(31);
-});

@@ -1,11 +1,11 @@
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { AnsweredRequest } from '../../../compat/http/interceptor.ts';
 import { Router } from '../../../compat/http/router.ts';
-import { beginAlone } from '../../../compat/routes/begin-alone.ts';
 import { routeTable } from '../../../compat/routes/table.ts';
 import type { Method, Read, RouteResult } from '../../../compat/wire/http.ts';
+import { wholeAnswer } from '../../../compat/wire/take-answer.ts';
 import { must } from '../../../src/kernel/assert.ts';
-import { piecesOf } from '../../support/pieces.ts';
+import { inPieces } from '../../support/pieces.ts';
 import { apiRequest } from '../../support/state.ts';
 import { get, HttpFixture } from './http-fixture.ts';
 
@@ -45,7 +45,7 @@ function register(nth: number): void {
   write('/v1/coordinate/update', { Node, Coord: { Vec, Error: 1, Adjustment: 0, Height: 0.001 } });
 }
 
-const atOnce = (url: string) => (handle('GET', url) as Read).evaluate(store, new Set());
+const atOnce = (url: string) => wholeAnswer((handle('GET', url) as Read).evaluate(store, new Set()));
 
 beforeAll(async () => {
   await fixture.open();
@@ -70,9 +70,9 @@ test.each([
   const { body, index } = atOnce(url);
   const expected = JSON.parse(String(body)) as object;
   expect(Object.keys(expected)).toHaveLength(items);
-  const answer = beginAlone(handle('GET', `${url}&pretty`) as Read, store);
+  const answer = (handle('GET', `${url}&pretty`) as Read).evaluate(store, new Set());
   const range = jest.spyOn(store, 'range');
-  const pieces = piecesOf(answer, (nth) => {
+  const { pieces, head } = inPieces(answer, (nth) => {
     const pages = range.mock.calls.filter(
       ([kind, from]) => [...store.range(kind, from, undefined)].length > 0,
     );
@@ -82,7 +82,7 @@ test.each([
   });
   range.mockRestore();
   expect(pieces.join('')).toBe(`${JSON.stringify(expected, null, 4)}\n`);
-  expect('end' in answer && answer.end().index).toBe(index);
+  expect(head.index).toBe(index);
 });
 
 test('a long list of nodes is sorted by distance', async () => {

@@ -6,7 +6,8 @@ import { unrestricted } from '../../../compat/acl/access-control.ts';
 import { BodyStore } from '../../../compat/http/body-store.ts';
 import { readTree } from '../../../compat/routes/kv/lists.ts';
 import { KeptPages } from '../../../compat/watch/kept-pages.ts';
-import type { StoredBody } from '../../../compat/wire/http.ts';
+import type { AnswerSteps, StoredBody } from '../../../compat/wire/http.ts';
+import { wholeAnswer } from '../../../compat/wire/take-answer.ts';
 import { SqliteStore } from '../../../src/io/store/sqlite/store.ts';
 import { Machine, put } from '../../node/machine.ts';
 import { get, HttpFixture } from './http-fixture.ts';
@@ -31,7 +32,8 @@ async function gatewayWith(
 
 function treeOf({ machine }: HttpFixture, pretty = false): string {
   return String(
-    readTree({ caller: unrestricted, prefix: 't/', pretty }).evaluate(machine.store, new Set()).body,
+    wholeAnswer(readTree({ caller: unrestricted, prefix: 't/', pretty }).evaluate(machine.store, new Set()))
+      .body,
   );
 }
 
@@ -50,11 +52,14 @@ function openFiles(): number {
   return readdirSync(files).filter((file) => targetOf(file).includes('/list-')).length;
 }
 
-test('a list of 200 keys is a short one: it is answered at once, and kept as it is sent', () => {
+test('a list of 200 keys is a short one: it is kept as it is sent, and none of its pages are', async () => {
   const machine = new Machine(new SqliteStore({ file: ':memory:' }));
   for (let key = 0; key < 200; key++) machine.step(put(`t/${key}`, 'x'));
   const read = readTree({ caller: unrestricted, prefix: 't/', pretty: false });
-  expect(read.begin?.(machine.store, new Set(), new KeptPages(1024 * 1024))).toMatchObject({ status: 200 });
+  const pages = new KeptPages(1024 * 1024);
+  const steps = read.evaluate(machine.store, new Set(), pages) as AnswerSteps;
+  const { answer, stored } = await new BodyStore({ directory: tmpdir() }).make(steps, () => false);
+  expect([answer.status, stored, pages.bytes]).toEqual([200, undefined, 0]);
 });
 
 describe('a long list', () => {
@@ -83,8 +88,8 @@ describe('a long list', () => {
     'a list kept %s arrives compressed and indented, too',
     async (where) => {
       const memoryBytesMax = where === 'in memory' ? Infinity : 0;
-      const storeBody = new BodyStore({ directory: tmpdir(), memoryBytesMax }).store;
-      const fixture = await gatewayWith(2000, { storeBody });
+      const makeAnswer = new BodyStore({ directory: tmpdir(), memoryBytesMax }).make;
+      const fixture = await gatewayWith(2000, { makeAnswer });
       const headers = { 'Accept-Encoding': 'gzip' };
       const [plain, gzipped, pretty] = await Promise.all([
         fixture.request('/v1/kv/t/?recurse'),
@@ -116,8 +121,8 @@ describe('a long list', () => {
 
   test('a client that stops reading in the middle is closed in the end, and its file with it', async () => {
     const timeouts = { headersMs: 10_000, requestMs: 10_000, stalledMs: 300 };
-    const storeBody = new BodyStore({ directory: tmpdir(), memoryBytesMax: 1e6 }).store;
-    const fixture = await gatewayWith(40_000, { server: { timeouts }, storeBody });
+    const makeAnswer = new BodyStore({ directory: tmpdir(), memoryBytesMax: 1e6 }).make;
+    const fixture = await gatewayWith(40_000, { server: { timeouts }, makeAnswer });
     const client = await fixture.raw();
     client.write(get('/v1/kv/t/?recurse'));
     await client.until((text) => text.includes('"Key"'));
@@ -147,20 +152,14 @@ describe('a long list', () => {
       release: () => undefined,
     };
     const fixture = await gatewayWith(2000, {
-      storeBody: (answer, done) => {
-        setImmediate(() => {
-          while (answer.next() !== undefined);
-          done(broken);
-        });
-        return () => answer.close();
-      },
+      makeAnswer: (steps) => ({ answer: { ...wholeAnswer(steps), body: '' }, stored: broken }),
     });
     await expect(fixture.request('/v1/kv/t/?recurse')).rejects.toThrow('aborted');
   });
 
   test('where there is no room for a long list, its client is told so and others are served', async () => {
-    const storeBody = new BodyStore({ directory: '/dev/null/none', memoryBytesMax: 0 }).store;
-    const fixture = await gatewayWith(2000, { storeBody });
+    const makeAnswer = new BodyStore({ directory: '/dev/null/none', memoryBytesMax: 0 }).make;
+    const fixture = await gatewayWith(2000, { makeAnswer });
     expect((await fixture.request('/v1/kv/t/?recurse')).status).toBe(500);
     expect(fixture.defects).toHaveLength(1);
     expect((await fixture.request('/v1/kv/t/1')).status).toBe(200);

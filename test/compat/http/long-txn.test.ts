@@ -6,7 +6,7 @@ import { txnRoutes } from '../../../compat/routes/txn/txn.ts';
 import type { Write } from '../../../compat/wire/http.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { put } from '../../node/machine.ts';
-import { piecesOf } from '../../support/pieces.ts';
+import { inPieces } from '../../support/pieces.ts';
 import { apiRequest } from '../../support/state.ts';
 import { HttpFixture } from './http-fixture.ts';
 
@@ -45,7 +45,9 @@ test.each(['/v1/txn', '/v1/txn?pretty'])(
     fixture.machine.step({ kind: 'kv-delete-tree', prefix: 't/3' });
     const write = writeOf(url, reads, callerWith(authorizerOf([rules.value], 'deny'), 'a1'));
     const expected = asCommand(write);
-    const pieces = piecesOf(write.begin?.(), (nth) => fixture.machine.step(put(`t/${999 - nth}`, 'new')));
+    const { pieces } = inPieces(write.evaluate?.(), (nth) =>
+      fixture.machine.step(put(`t/${999 - nth}`, 'new')),
+    );
     expect(pieces.join('')).toBe(expected);
     expect(expected).not.toContain('"t/7');
     expect(Math.max(...pieces.map((piece) => piece.split('"KV"').length - 1))).toBe(64);

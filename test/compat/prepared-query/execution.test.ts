@@ -8,6 +8,7 @@ import { catalogRoutes } from '../../../compat/routes/catalog/catalog.ts';
 import { preparedQueryRoutes } from '../../../compat/routes/query/prepared-query.ts';
 import type { RouteContext } from '../../../compat/routes/context.ts';
 import { GoFields } from '../../../compat/wire/go-json.ts';
+import { wholeAnswer } from '../../../compat/wire/take-answer.ts';
 import { countingScheduler } from '../../support/counting-scheduler.ts';
 import { apiRequest, StateFixture } from '../../support/state.ts';
 
@@ -50,7 +51,7 @@ function gatewayWith(ports: Partial<ExecutionPorts> = {}) {
     const context: RouteContext = { ...state.context, preparedQueries: queries };
     const result = handler?.({ ...request, rest }, context);
     if (result?.kind === 'read') {
-      const { status, body } = result.evaluate(state.store, new Set());
+      const { status, body } = wholeAnswer(result.evaluate(state.store, new Set()));
       return { status, body: String(body) };
     }
     if (result?.kind !== 'deferred') throw new Error('another result was expected');
@@ -99,7 +100,7 @@ test('lists show the queries that a caller may read, and tokens only to those wh
   const listed = (caller: Caller): readonly string[] => {
     const result = list?.({ ...apiRequest('GET', '/v1/query'), caller }, state.context);
     if (result?.kind !== 'read') throw new Error('a read was expected');
-    const queries = JSON.parse(String(result.evaluate(state.store, new Set()).body)) as Record<
+    const queries = JSON.parse(String(wholeAnswer(result.evaluate(state.store, new Set())).body)) as Record<
       string,
       string
     >[];

@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals';
-import { KeptPages, type Page } from '../../../compat/watch/kept-pages.ts';
+import { KeptPages } from '../../../compat/watch/kept-pages.ts';
 import { RecentKeys } from '../../../compat/watch/recent-keys.ts';
+import type { Page } from '../../../compat/wire/list-pages.ts';
 import { topic } from '../../../src/state/topics.ts';
 
 /** Of a commit whose last key alone is below `a/`. */

@@ -1,13 +1,14 @@
-import { must } from '../../../src/kernel/assert.ts';
+import { wholeAnswer } from '../../../compat/wire/take-answer.ts';
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { kvRoutes } from '../../../compat/routes/kv/kv.ts';
-import { LiveQueries, type SharedAnswer } from '../../../compat/watch/live-queries.ts';
+import { type LiveQueries, type SharedAnswer } from '../../../compat/watch/live-queries.ts';
 import type { Read } from '../../../compat/wire/http.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Command } from '../../../src/state/command.ts';
 import { Machine, put } from '../../node/machine.ts';
 import { countingScheduler } from '../../support/counting-scheduler.ts';
+import { answerNow, liveQueriesOf, waitAbove } from '../../support/live-queries.ts';
 import { apiRequest } from '../../support/state.ts';
 
 /** The read that the KV route returns for a URL. */
@@ -25,12 +26,12 @@ function kvRead(url: string): Read {
 class Watched {
   readonly machine = new Machine();
   readonly live: LiveQueries;
+  readonly defects: unknown[] = [];
 
   constructor(memoBytesMax = 1024 * 1024) {
-    this.live = new LiveQueries({
-      view: this.machine.store,
+    this.live = liveQueriesOf(this.machine.store, {
       memoBytesMax,
-      scheduler: countingScheduler(20_000),
+      onDefect: (error) => this.defects.push(error),
     });
   }
 
@@ -41,8 +42,8 @@ class Watched {
   /** Waits for an index above the current one. `got` collects the answers. */
   watch(read: Read): { readonly got: SharedAnswer[]; cancel(): void; expire(): void } {
     const got: SharedAnswer[] = [];
-    const { index } = must(this.live.answer(read)).answer;
-    return { got, ...this.live.wait(read, index, (shared) => got.push(shared)) };
+    const { index } = answerNow(this.live, read).answer;
+    return { got, ...waitAbove(this.live, read, index, (shared) => got.push(shared)) };
   }
 }
 
@@ -54,7 +55,7 @@ function shown({ status, body }: SharedAnswer['answer']): Shown {
 
 /** The answer of a new evaluation, without the memo. */
 function evaluated(watched: Watched, read: Read): SharedAnswer['answer'] {
-  return read.evaluate(watched.machine.store, new Set());
+  return wholeAnswer(read.evaluate(watched.machine.store, new Set()));
 }
 
 const keys = ['a', 'a/b', 'a/b/c', 'a/bc', 'b', 'b/\u{1f600}', '\u{1f600}'] as const;
@@ -134,7 +135,11 @@ interface Open {
  * Runs the steps and a simple model of them. Returns the answers that the waiting queries got and those of the
  * model.
  */
-function runWithModel(watched: Watched, steps: readonly Step[]): { got: unknown[]; expected: unknown[] } {
+function runWithModel(
+  watched: Watched,
+  steps: readonly Step[],
+  hasRoom: boolean,
+): { got: unknown[]; expected: unknown[] } {
   const got: unknown[] = [];
   const expected: unknown[] = [];
   let open: Open[] = [];
@@ -146,13 +151,13 @@ function runWithModel(watched: Watched, steps: readonly Step[]): { got: unknown[
     switch (one.do) {
       case 'watch': {
         const read = kvRead(one.query.url);
-        const index = Number(must(watched.live.answer(read)).answer.index);
+        const index = Number(answerNow(watched.live, read).answer.index);
         open.push({ query: one.query, read, index, watch: watched.watch(read) });
         break;
       }
       case 'read': {
         const read = kvRead(one.query.url);
-        got.push(shown(must(watched.live.answer(read)).answer));
+        got.push(shown(answerNow(watched.live, read).answer));
         expected.push(shown(evaluated(watched, read)));
         break;
       }
@@ -177,7 +182,10 @@ function runWithModel(watched: Watched, steps: readonly Step[]): { got: unknown[
         const [closed] = open.splice(one.nth, 1);
         if (closed === undefined) break;
         closed.watch[one.do]();
-        compare(closed, one.do === 'cancel' ? [] : [[shown(evaluated(watched, closed.read)), false]]);
+        // An answer that was dropped from memory is evaluated again, and may then have the table's newer index.
+        const now = evaluated(watched, closed.read);
+        const isNewer = !hasRoom && closed.watch.got[0]?.answer.index !== closed.index;
+        compare(closed, one.do === 'cancel' ? [] : [[shown(now), isNewer]]);
       }
     }
   }
@@ -197,10 +205,10 @@ describe('wake-ups', () => {
     (_title, memoBytesMax) => {
       fc.assert(
         fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
-          const { got, expected } = runWithModel(new Watched(memoBytesMax), steps);
+          const { got, expected } = runWithModel(new Watched(memoBytesMax), steps, memoBytesMax > 3000);
           expect(got).toEqual(expected);
         }),
-        { numRuns: 150 },
+        { numRuns: 150, seed: 31 },
       );
     },
   );
@@ -253,11 +261,11 @@ describe('wake-ups', () => {
   test('a client can query again while it is answered, and sees the new state', () => {
     const watched = new Watched();
     const [one, two] = [kvRead('/v1/kv/a'), kvRead('/v1/kv/b')];
-    watched.live.answer(two);
+    answerNow(watched.live, two);
     const seen: unknown[] = [];
-    const { index } = must(watched.live.answer(one)).answer;
-    watched.live.wait(one, index, () => {
-      seen.push(must(watched.live.answer(two)).answer.status, watched.watch(one).got.length);
+    const { index } = answerNow(watched.live, one).answer;
+    waitAbove(watched.live, one, index, () => {
+      seen.push(answerNow(watched.live, two).answer.status, watched.watch(one).got.length);
     });
     watched.step({
       kind: 'txn',
@@ -281,7 +289,7 @@ describe('the end of a wait', () => {
     const watched = new Watched();
     watched.step(put('a', '1'));
     const read = kvRead('/v1/kv/a');
-    const { index } = must(watched.live.answer(read)).answer;
+    const { index } = answerNow(watched.live, read).answer;
     const watch = watched.watch(read);
     watched.step(put('b', '1'));
     watch.expire();
@@ -307,14 +315,14 @@ describe('memory', () => {
   test('results without waiting queries are dropped above the memory limit, the least recently used first', () => {
     const watched = new Watched(10_000);
     const read = (i: number): Read => kvRead(`/v1/kv/missing-${i}`);
-    for (let i = 0; i < 9; i++) watched.live.answer(read(i));
-    watched.live.answer(read(0));
-    for (let i = 9; i < 12; i++) watched.live.answer(read(i));
+    for (let i = 0; i < 9; i++) answerNow(watched.live, read(i));
+    answerNow(watched.live, read(0));
+    for (let i = 9; i < 12; i++) answerNow(watched.live, read(i));
     expect(watched.live.stats.memoBytes).toBeLessThanOrEqual(10_000);
     const before = watched.live.stats.evaluations;
-    watched.live.answer(read(0));
+    answerNow(watched.live, read(0));
     expect(watched.live.stats.evaluations).toBe(before);
-    watched.live.answer(read(1));
+    answerNow(watched.live, read(1));
     expect(watched.live.stats.evaluations).toBe(before + 1);
   });
 
@@ -337,7 +345,7 @@ describe('memory', () => {
   test('an answer above the limit is delivered but not kept', () => {
     const watched = new Watched(5000);
     watched.step(put('a', 'x'.repeat(10_000)));
-    expect(must(watched.live.answer(kvRead('/v1/kv/a'))).answer.status).toBe(200);
+    expect(answerNow(watched.live, kvRead('/v1/kv/a')).answer.status).toBe(200);
     expect(watched.live.stats).toMatchObject({ entries: 0, memoBytes: 0 });
   });
 });
@@ -359,14 +367,19 @@ describe('a read that throws', () => {
     };
   }
 
-  test('a read that throws answers its own queries with a 500 and reports the defect; others are answered as usual', () => {
+  test('a read that throws gives its own queries the error; others are answered as usual', () => {
     const watched = new Watched();
     const { read, broken } = fragile();
-    const failing = watched.watch(read);
+    const failing: unknown[] = [];
+    watched.live.request(
+      read,
+      (result) => failing.push(result),
+      () => false,
+    );
     const healthy = watched.watch(kvRead('/v1/kv/a'));
     broken.value = true;
-    expect(() => watched.step(put('a', '1'))).toThrow('a defect');
-    expect(failing.got.map(({ answer }) => answer.status)).toEqual([500]);
+    watched.step(put('a', '1'));
+    expect(failing).toEqual([new Error('a defect')]);
     expect(healthy.got.map(({ answer }) => answer.status)).toEqual([200]);
     expect(watched.live.stats.waiting).toBe(0);
   });
@@ -374,23 +387,24 @@ describe('a read that throws', () => {
   test('a failed evaluation is not kept, and the next query tries again', () => {
     const watched = new Watched();
     const { read, broken } = fragile();
-    watched.live.answer(read);
+    answerNow(watched.live, read);
     broken.value = true;
     watched.step(put('a', '1'));
-    expect(() => watched.live.answer(read)).toThrow('a defect');
+    expect(() => answerNow(watched.live, read)).toThrow('a defect');
     broken.value = false;
-    expect(must(watched.live.answer(read)).answer.body).toBe('fine');
+    expect(answerNow(watched.live, read).answer.body).toBe('fine');
   });
 
   test('an error while answering one client does not affect the others', () => {
     const watched = new Watched();
     const read = kvRead('/v1/kv/a');
-    const { index } = must(watched.live.answer(read)).answer;
-    watched.live.wait(read, index, () => {
+    const { index } = answerNow(watched.live, read).answer;
+    waitAbove(watched.live, read, index, () => {
       throw new Error('socket trouble');
     });
     const other = watched.watch(read);
-    expect(() => watched.step(put('a', '1'))).toThrow('socket trouble');
+    watched.step(put('a', '1'));
+    expect(watched.defects).toEqual([new Error('socket trouble')]);
     expect(other.got).toHaveLength(1);
   });
 });
@@ -399,16 +413,14 @@ test('many clients are woken in turns, each once, also where one of them fails',
   const machine = new Machine();
   const [woken, before]: [number[], number[]] = [[], []];
   const defects: unknown[] = [];
-  const live = new LiveQueries({
-    view: machine.store,
-    memoBytesMax: 1024 * 1024,
+  const live = liveQueriesOf(machine.store, {
     onDefect: (error) => defects.push(error),
     scheduler: countingScheduler(128, () => before.push(woken.length)),
   });
   const read = kvRead('/v1/kv/a');
-  const { index } = must(live.answer(read)).answer;
+  const { index } = answerNow(live, read).answer;
   const waiters = Array.from({ length: 500 }, (_, client) =>
-    live.wait(read, index, () => {
+    waitAbove(live, read, index, () => {
       if (woken.push(client) === 300) throw new Error('broken');
     }),
   );

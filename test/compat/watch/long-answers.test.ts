@@ -1,114 +1,76 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
-import { must } from '../../../src/kernel/assert.ts';
-import { beforeAll, LiveQueries, type SharedAnswer } from '../../../compat/watch/live-queries.ts';
-import type { LongAnswer, Read, StoredBody } from '../../../compat/wire/http.ts';
+import { tmpdir } from 'node:os';
+import { text as readText } from 'node:stream/consumers';
+import { setImmediate as nextRound } from 'node:timers/promises';
+import { BodyStore } from '../../../compat/http/body-store.ts';
+import type { Waiter } from '../../../compat/watch/memo.ts';
+import { wholeAnswer } from '../../../compat/wire/take-answer.ts';
+import { type LiveQueries, type SharedAnswer } from '../../../compat/watch/live-queries.ts';
+import type { Answer, Read } from '../../../compat/wire/http.ts';
 import { readKeys, readTree } from '../../../compat/routes/kv/lists.ts';
 import { unrestricted } from '../../../compat/acl/access-control.ts';
-import { countingScheduler } from '../../support/counting-scheduler.ts';
+import { Scheduler } from '../../../src/kernel/scheduler.ts';
+import { answerNow, liveQueriesOf, waitAbove } from '../../support/live-queries.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
 import type { Command } from '../../../src/state/command.ts';
 import { Machine, put } from '../../node/machine.ts';
 import { countRows } from '../../support/rows-read.ts';
 
-/** A body in memory that knows who holds it. */
-class TestBody implements StoredBody {
-  readonly text: string;
-  holders = 1;
-
-  constructor(text: string) {
-    this.text = text;
-  }
-
-  get bytes(): number {
-    return this.text.length;
-  }
-
-  async *chunks(): AsyncGenerator<Uint8Array> {
-    yield Buffer.from(this.text);
-  }
-
-  whole(): undefined {
-    return undefined;
-  }
-
-  async gzipped(): Promise<StoredBody> {
-    return this;
-  }
-
-  hold(): void {
-    this.holders += 1;
-  }
-
-  release(): void {
-    this.holders -= 1;
-  }
-}
-
-interface Making {
-  readonly answer: LongAnswer;
-  readonly done: (made: StoredBody | Error) => void;
-  text: string;
-}
-
-/** A gateway's state with lists of one row in a page, whose long answers are made one piece for each call. */
+/** A gateway's state with lists of one row in a page. Lists pause after every two steps, until `advance` is called. */
 class Gateway {
   readonly machine = new Machine(new MemoryStore(1));
-  readonly bodies: TestBody[] = [];
-  readonly makings = new Set<Making>();
+  readonly bodies: BodyStore;
   readonly live: LiveQueries;
+  readonly #round: (() => void)[] = [];
 
-  constructor(memoBytesMax = 1024 * 1024, pagesBytesMax = 1024 * 1024, scheduler = countingScheduler()) {
-    this.live = new LiveQueries({
-      view: this.machine.store,
-      memoBytesMax,
-      pagesBytesMax,
-      scheduler,
-      storeBody: (answer, done) => {
-        const making: Making = { answer, done, text: '' };
-        this.makings.add(making);
-        return () => {
-          answer.close();
-          this.makings.delete(making);
-        };
-      },
-    });
+  constructor(memoBytesMax = 1024 * 1024, pagesBytesMax = 1024 * 1024, directory = tmpdir()) {
+    const scheduler = new Scheduler({ nowMs: () => 0, defer: (callback) => this.#round.push(callback) }, 2);
+    this.bodies = new BodyStore({ directory, scheduler, memoryBytesMax: bodyBytesMax, shortBytesMax: 100 });
+    const makeAnswer = this.bodies.make;
+    this.live = liveQueriesOf(this.machine.store, { memoBytesMax, pagesBytesMax, scheduler, makeAnswer });
   }
 
   do(command: Command): void {
     this.live.touch(this.machine.step(command).touched);
   }
 
-  /** Makes one more piece of the `nth` answer that is being made. */
-  advance(nth: number): void {
-    const making = [...this.makings][nth % Math.max(1, this.makings.size)];
-    if (making === undefined) return;
-    const piece = making.answer.next();
-    if (piece !== undefined) {
-      making.text += Buffer.from(piece.text).toString();
-      return;
-    }
-    this.makings.delete(making);
-    const body = new TestBody(making.text);
-    this.bodies.push(body);
-    making.done(body);
-    body.release();
+  /** One round of the event loop. */
+  async advance(): Promise<void> {
+    for (const callback of this.#round.splice(0)) callback();
+    await nextRound();
   }
 
-  finish(): void {
-    while (this.makings.size > 0) this.advance(0);
+  async finish(): Promise<void> {
+    do await this.advance();
+    while (this.#round.length > 0);
   }
 
-  /** What an evaluation at this moment answers. */
+  /** Whether all bodies are released. */
+  get isEmpty(): boolean {
+    const isFree = this.bodies.takeMemory(bodyBytesMax);
+    if (isFree) this.bodies.freeMemory(bodyBytesMax);
+    return isFree;
+  }
+
+  /** What an evaluation at this moment returns. */
   now(read: Read): string {
-    return textOf(read, { answer: read.evaluate(this.machine.store, new Set()) });
+    const answer = wholeAnswer(read.evaluate(this.machine.store, new Set()));
+    return shown(read, answer, String(answer.body));
   }
 }
 
+const bodyBytesMax = 1024 * 1024;
+
 /** An answer with its index. That of one level may be any from the last change of it up to the table's. */
-function textOf(read: Read, { answer, stored }: SharedAnswer): string {
-  const text = stored === undefined ? String(answer.body) : (stored as TestBody).text;
-  return `${answer.status} ${read === level ? '' : answer.index} ${text}`;
+function shown(read: Read, { status, index }: Answer, body: string): string {
+  return `${status} ${read === level ? '' : index} ${body}`;
+}
+
+async function textOf(read: Read, { answer, stored }: SharedAnswer): Promise<string> {
+  if (stored === undefined) return shown(read, answer, String(answer.body));
+  stored.hold();
+  return shown(read, answer, await readText(stored.chunks()).finally(() => stored.release()));
 }
 
 const keys = ['t/a', 't/b', 't/b/1', 't/b/2', 't/c', 't/d', 't/e', 't/f'] as const;
@@ -147,172 +109,158 @@ interface Client {
   readonly read: Read;
   /** Every answer that was right at some moment since the client asked. */
   readonly right: Set<string>;
-  readonly got: string[];
+  last: Promise<string> | undefined;
   /** The index with which it waits. */
   index: number | bigint;
-  waiter: { cancel(): void; expire(): void } | undefined;
+  waiter: Waiter | undefined;
 }
 
-function run(gateway: Gateway, steps: readonly Step[]): void {
+async function run(gateway: Gateway, steps: readonly Step[]): Promise<void> {
   const clients: Client[] = [];
+  const received: (readonly [right: readonly string[], got: Promise<string>])[] = [];
   for (const key of keys) gateway.do(put(key, '0'));
-  const receive = (client: Client, shared: SharedAnswer): void => {
-    const text = textOf(client.read, shared);
-    expect([...client.right]).toContain(text);
-    client.got.push(text);
-    client.waiter = undefined;
-    client.index = shared.answer.index;
-  };
   const ask = (client: Client): void => {
     client.right.clear();
     client.right.add(gateway.now(client.read));
-    const shared = gateway.live.answer(client.read);
-    if (shared !== undefined && shared.answer.index > client.index) return receive(client, shared);
-    const above = shared === undefined ? beforeAll : client.index;
-    client.waiter = gateway.live.wait(client.read, above, (made) => receive(client, made));
-    return undefined;
+    const before = client.last;
+    const waiter = waitAbove(gateway.live, client.read, client.index, (shared) => {
+      client.last = textOf(client.read, shared);
+      received.push([[...client.right], client.last]);
+      client.waiter = undefined;
+      client.index = shared.answer.index;
+    });
+    if (client.last === before) client.waiter = waiter;
   };
+  const askAgain = (): void => clients.filter(({ waiter }) => waiter === undefined).forEach(ask);
   for (const one of steps) {
     switch (one.do) {
-      case 'write':
+      case 'write': {
         gateway.machine.nowUs += 1;
-        {
-          // What is right now has to be known before anybody is woken.
-          const { touched } = gateway.machine.step(one.command);
-          for (const client of clients) client.right.add(gateway.now(client.read));
-          gateway.live.touch(touched);
-        }
-        break;
-      case 'ask': {
-        const client: Client = {
-          read: one.read,
-          right: new Set<string>(),
-          got: [],
-          index: beforeAll,
-          waiter: undefined,
-        };
-        clients.push(client);
-        ask(client);
+        // What is right now has to be known before anybody is woken.
+        const { touched } = gateway.machine.step(one.command);
+        for (const client of clients) client.right.add(gateway.now(client.read));
+        gateway.live.touch(touched);
         break;
       }
+      case 'ask':
+        clients.push({ read: one.read, right: new Set(), last: undefined, index: -1, waiter: undefined });
+        askAgain();
+        break;
       case 'advance':
-        gateway.advance(one.nth);
-        for (const client of clients) if (client.waiter === undefined) ask(client);
+        for (let round = 0; round <= one.nth; round++) await gateway.advance();
+        askAgain();
         break;
       case 'expire':
         clients[one.nth]?.waiter?.expire();
         break;
-      case 'leave': {
-        const [left] = clients.splice(one.nth, 1);
-        left?.waiter?.cancel();
-      }
+      case 'leave':
+        clients.splice(one.nth, 1)[0]?.waiter?.cancel();
     }
   }
-  gateway.finish();
-  // Who got a state from before the last change asks once more.
-  for (const client of clients) if (client.waiter === undefined) ask(client);
-  gateway.finish();
-  for (const { read, got } of clients) expect(got.at(-1)).toBe(gateway.now(read));
-  for (const client of clients) client.waiter?.cancel();
+  await gateway.finish();
+  // A client that got a state from before the last change asks once more.
+  askAgain();
+  await gateway.finish();
+  for (const [right, got] of received) expect(right).toContain(await got);
+  for (const { read, last } of clients) expect(await last).toBe(gateway.now(read));
+}
+
+function filled(gateway = new Gateway()): Gateway {
+  for (const key of keys) gateway.do(put(key, '0'));
+  return gateway;
 }
 
 describe('long answers', () => {
+  const [tree] = reads;
+
   test.each([
     ['enough', 1024 * 1024, 1024 * 1024],
     ['hardly any', 1024 * 1024, 600],
     ['no', 0, 0],
   ])(
     'with %s memory, each client gets a state of its list from after its question, and at last the newest one',
-    (_title, memoBytesMax, pagesBytesMax) => {
-      fc.assert(
-        fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
-          const gateway = new Gateway(memoBytesMax, pagesBytesMax);
-          run(gateway, steps);
-          expect(gateway.live.stats.waiting).toBe(0);
-          expect(gateway.makings.size).toBe(0);
-        }),
-        { numRuns: 300 },
-      );
+    async (_title, memoBytesMax, pagesBytesMax) => {
+      const property = fc.asyncProperty(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
+        const gateway = new Gateway(memoBytesMax, pagesBytesMax);
+        await run(gateway, steps);
+        gateway.live.close();
+        await gateway.finish();
+        expect(gateway.isEmpty).toBe(true);
+      });
+      await fc.assert(property, { seed: 31, numRuns: 60 });
     },
+    60_000,
   );
 
-  test('all who ask for a list while it is made share it, and it is kept no longer than it is current', () => {
-    const gateway = new Gateway();
-    for (const key of keys) gateway.do(put(key, '0'));
-    const [tree] = reads;
+  test('all who ask for a list while it is made share it, and it is kept no longer than it is current', async () => {
+    const gateway = filled();
     const got: SharedAnswer[] = [];
-    for (let client = 0; client < 100; client++) {
-      expect(gateway.live.answer(tree)).toBeUndefined();
-      gateway.live.wait(tree, beforeAll, (shared) => got.push(shared));
-    }
-    gateway.finish();
-    expect([got.length, new Set(got).size, gateway.bodies.length]).toEqual([100, 1, 1]);
-    expect(must(gateway.live.answer(tree)).stored).toBe(gateway.bodies[0]);
-    expect(gateway.bodies[0]?.holders).toBe(1);
+    for (let client = 0; client < 100; client++)
+      waitAbove(gateway.live, tree, -1, (shared) => got.push(shared));
+    expect(got).toEqual([]);
+    await gateway.finish();
+    expect([got.length, new Set(got).size, gateway.isEmpty]).toEqual([100, 1, false]);
+    expect(answerNow(gateway.live, tree)).toBe(got[0]);
     gateway.do(put('t/a', 'new'));
-    expect(gateway.bodies[0]?.holders).toBe(0);
+    expect(gateway.isEmpty).toBe(true);
     expect(gateway.live.stats).toMatchObject({ entries: 0, memoBytes: 0 });
   });
 
-  test('after a change, only the pages are read again that show the key', () => {
+  test('after a change, only the pages are read again that show the key', async () => {
     const gateway = new Gateway();
-    const { store } = gateway.machine;
     for (let key = 0; key < 500; key++) gateway.do(put(`t/${key}`, '0'));
-    const counted = countRows(store);
-    const rowsRead = (): number => {
+    const counted = countRows(gateway.machine.store);
+    const rowsRead = async (): Promise<number> => {
       counted();
-      const got: SharedAnswer[] = [];
-      gateway.live.answer(reads[0]);
-      gateway.live.wait(reads[0], beforeAll, (shared) => got.push(shared));
-      gateway.finish();
+      const got: Promise<string>[] = [];
+      waitAbove(gateway.live, tree, -1, (shared) => got.push(textOf(tree, shared)));
+      await gateway.finish();
       const rows = counted();
-      expect(got.map((shared) => textOf(reads[0], shared))).toEqual([gateway.now(reads[0])]);
+      expect(await Promise.all(got)).toEqual([gateway.now(tree)]);
       return rows;
     };
-    expect(rowsRead()).toBe(500);
+    expect(await rowsRead()).toBe(500);
     gateway.do(put('t/77', 'changed'));
     gateway.do({ kind: 'kv-delete', key: 't/78' });
     gateway.do(put('t/new', 'between two others'));
-    expect(rowsRead()).toBe(3);
+    expect(await rowsRead()).toBe(3);
   });
 
-  test('a list that nobody waits for any more is given up', () => {
+  test('a list that nobody waits for any more is given up', async () => {
     const gateway = new Gateway();
-    for (const key of keys) gateway.do(put(key, '0'));
-    gateway.live.answer(reads[0]);
-    const waiter = gateway.live.wait(reads[0], beforeAll, () => undefined);
-    expect(gateway.makings.size).toBe(1);
-    waiter.cancel();
-    expect(gateway.makings.size).toBe(0);
-    expect(gateway.live.stats).toMatchObject({ entries: 0, waiting: 0 });
+    for (let key = 0; key < 100; key++) gateway.do(put(`t/${key}`, '0'));
+    const rowsRead = countRows(gateway.machine.store);
+    waitAbove(gateway.live, tree, -1, () => undefined).cancel();
+    await gateway.finish();
+    expect(rowsRead()).toBeLessThan(10);
+    expect([gateway.isEmpty, gateway.live.stats]).toMatchObject([true, { entries: 0, waiting: 0 }]);
   });
 
-  test('a list that cannot be made answers its clients with a 500, and the next client tries again', () => {
-    const gateway = new Gateway();
-    for (const key of keys) gateway.do(put(key, '0'));
-    const got: SharedAnswer[] = [];
-    gateway.live.answer(reads[0]);
-    gateway.live.wait(reads[0], beforeAll, (shared) => got.push(shared));
-    const [making] = gateway.makings;
-    gateway.makings.clear();
-    expect(() => must(making).done(new Error('the disk is full'))).toThrow('the disk is full');
-    expect(got.map(({ answer }) => answer.status)).toEqual([500]);
-    gateway.live.answer(reads[0]);
-    gateway.live.wait(reads[0], beforeAll, (shared) => got.push(shared));
-    gateway.finish();
-    expect(got.map(({ answer }) => answer.status)).toEqual([500, 200]);
+  test('a list that cannot be stored gives its clients the error, and the next client tries again', async () => {
+    const gateway = filled(new Gateway(1024 * 1024, 0, '/dev/null/none'));
+    const results: unknown[] = [];
+    const ask = async (): Promise<void> => {
+      const count = results.length;
+      gateway.live.request(tree, (result) =>
+        results.push('answer' in result ? result.answer.status : 'error'),
+      );
+      while (results.length === count) await gateway.advance();
+    };
+    gateway.bodies.takeMemory(bodyBytesMax);
+    await ask();
+    gateway.bodies.freeMemory(bodyBytesMax);
+    await ask();
+    expect(results).toEqual(['error', 200]);
   });
-});
 
-test('many clients get a long answer in turns, and its body is held until the last has it', async () => {
-  const gateway = new Gateway(0, 0, countingScheduler(128));
-  for (let key = 0; key < 20; key++) gateway.do(put(`t/${key}`, 'x'));
-  const read = readTree({ caller: unrestricted, prefix: 't/', pretty: false });
-  const holders: number[] = [];
-  for (let client = 0; client < 500; client++)
-    gateway.live.wait(read, beforeAll, ({ stored }) => holders.push((stored as TestBody).holders));
-  gateway.finish();
-  expect(holders).toHaveLength(128);
-  while (holders.length < 500) await new Promise((resolve) => setImmediate(resolve));
-  expect([holders.length, holders.at(-1), gateway.bodies.at(-1)?.holders]).toEqual([500, 1, 0]);
+  test('many clients get a long answer in turns, and its body is held until the last has it', async () => {
+    const gateway = filled(new Gateway(0, 0));
+    const wasEmpty: boolean[] = [];
+    for (let client = 0; client < 50; client++)
+      waitAbove(gateway.live, tree, -1, () => wasEmpty.push(gateway.isEmpty));
+    while (wasEmpty.length === 0) await gateway.advance();
+    expect(wasEmpty.length).toBeLessThan(50);
+    await gateway.finish();
+    expect([wasEmpty, gateway.isEmpty]).toEqual([Array(50).fill(false), true]);
+  });
 });

@@ -8,6 +8,7 @@ import type { RouteContext } from '../../../compat/routes/context.ts';
 import { callerOf } from '../../../compat/routes/rights.ts';
 import { routeTable } from '../../../compat/routes/table.ts';
 import type { Method, Reply } from '../../../compat/wire/http.ts';
+import { wholeAnswer } from '../../../compat/wire/take-answer.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import type { Store } from '../../../src/state/store.ts';
 import { apiRequest } from '../../support/state.ts';
@@ -116,7 +117,7 @@ export class AclProcess {
       case 'deferred':
         return shown(await result.reply);
       case 'read':
-        return shown(result.evaluate(this.context.view, new Set()));
+        return shown(wholeAnswer(result.evaluate(this.context.view, new Set())));
       case 'write':
         return { status: 200, text: '' };
       default:

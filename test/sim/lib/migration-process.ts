@@ -7,6 +7,7 @@ import { answerHere } from '../../../compat/routes/answer-here.ts';
 import type { RouteContext } from '../../../compat/routes/context.ts';
 import { routeTable } from '../../../compat/routes/table.ts';
 import type { Method, Reply } from '../../../compat/wire/http.ts';
+import { wholeAnswer } from '../../../compat/wire/take-answer.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import type { CommandOutcome } from '../../../src/state/command.ts';
 import { apiRequest } from '../../support/state.ts';
@@ -142,7 +143,7 @@ export class MigrationProcess {
           const { kind } = await this.#process.port.confirm({ kind: 'key', key: match.rest });
           if (kind !== 'confirmed') return { status: 500, text: 'No cluster leader' };
         }
-        return answerOf(result.evaluate(this.#gateway.store, new Set()));
+        return answerOf(wholeAnswer(result.evaluate(this.#gateway.store, new Set())));
       }
       default:
         throw new Error(`a ${result.kind} cannot be simulated`);

@@ -3,10 +3,12 @@ import type { Method, Read, RouteResult } from '../../../compat/wire/http.ts';
 import { answerHere } from '../../../compat/routes/answer-here.ts';
 import { Router } from '../../../compat/http/router.ts';
 import { parseGoDuration } from '../../../compat/wire/go-duration.ts';
+import { wholeAnswer } from '../../../compat/wire/take-answer.ts';
 import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { kvEntry } from '../../../src/state/kv/kv.ts';
 import { keyOfTopic } from '../../../src/state/topics.ts';
+import { waitAbove } from '../../support/live-queries.ts';
 import { apiRequest, StateFixture } from '../../support/state.ts';
 import type { EventQueue } from './event-queue.ts';
 
@@ -142,7 +144,7 @@ export class SimSource {
   }
 
   #read(read: Read): { readonly index: number; readonly reply: SourceReply } {
-    const { status, body, contentType, index } = read.evaluate(this.#state.store, new Set());
+    const { status, body, contentType, index } = wholeAnswer(read.evaluate(this.#state.store, new Set()));
     const shown = Math.max(1, Number(index));
     return { index: shown, reply: replyOf(status, body, contentType, shown) };
   }
@@ -150,7 +152,6 @@ export class SimSource {
   #wait(read: Read, index: number, wait: string, reply: (answer: SourceReply) => void): () => void {
     const parsed = parseGoDuration(wait === '' ? '300s' : wait);
     const { live } = this.#state;
-    live.answer(read);
     let isOver = false;
     const end = (): void => {
       if (isOver) return;
@@ -158,7 +159,7 @@ export class SimSource {
       waiter.cancel();
       reply(this.#read(read).reply);
     };
-    const waiter = live.wait(read, index, end);
+    const waiter = waitAbove(live, read, index, end);
     this.#queue.after(parsed.ok ? parsed.value / 1e6 : 300_000, end);
     return () => {
       isOver = true;

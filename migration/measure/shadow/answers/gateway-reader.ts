@@ -3,16 +3,22 @@ import { answerHere } from '../../../../compat/routes/answer-here.ts';
 import { Router } from '../../../../compat/http/router.ts';
 import type { RouteContext } from '../../../../compat/routes/context.ts';
 import type { Route } from '../../../../compat/routes/route.ts';
-import type { Answer, ApiRequest, LongAnswer, Method, RouteResult } from '../../../../compat/wire/http.ts';
-import { piecesOf } from '../../../../compat/wire/list-body.ts';
+import {
+  jsonType,
+  type Answer,
+  type AnswerSteps,
+  type ApiRequest,
+  type Method,
+  type RouteResult,
+} from '../../../../compat/wire/http.ts';
 import { Query } from '../../../../compat/wire/query.ts';
+import { abandon, take } from '../../../../compat/wire/take-answer.ts';
 import { scheduler } from '../../../../src/runtime/scheduler.ts';
 import { concatChunks } from '../../../source/http/bodies.ts';
 import type { Requester, WireAnswer, WireRequest } from '../../../source/http/connection.ts';
 import type { GatewayPort } from '../../../ports/gateway-port.ts';
 import { unpackedBytesMax } from '../limits.ts';
 import type { SideAnswer } from './normalize.ts';
-import { beginAlone } from '../../../../compat/routes/begin-alone.ts';
 
 /** How this gateway would answer, asked inside the process: its own routes over its own state. */
 export interface GatewayReader {
@@ -64,14 +70,14 @@ export function openGatewayReader({ gateway, routes, context }: GatewayReaderOpt
   ): Promise<SideAnswer | undefined> => {
     const result = handle(method, path, Buffer.from(body ?? ''), caller);
     if (result?.kind === 'read') {
-      const begun = beginAlone(result, gateway.view);
-      const answer = 'kind' in begun ? await inPieces(begun, bytesMax) : begun;
+      const begun = result.evaluate(gateway.view, new Set());
+      const answer = 'body' in begun ? begun : await made(begun, bytesMax);
       return sideAnswer(answer, Math.max(1, Number(answer.index)));
     }
     // A transaction is a command, also where it only reads.
     if (result?.kind === 'write') {
-      const begun = result.begin?.() ?? result.reply(await gateway.propose(result.command));
-      return sideAnswer('body' in begun ? begun : await inPieces(begun, bytesMax), 0);
+      const begun = result.evaluate?.() ?? result.reply(await gateway.propose(result.command));
+      return sideAnswer('body' in begun ? begun : await made(begun, bytesMax), 0);
     }
     return result?.kind === 'reply' ? sideAnswer(result, 0) : undefined;
   };
@@ -105,18 +111,10 @@ function sideAnswer(
   return { status, index, body, contentType };
 }
 
-/** Makes an answer piece by piece. It stops once the body has more than `bytesMax`. */
-async function inPieces(answer: LongAnswer, bytesMax: number): Promise<Answer> {
-  const pieces: Uint8Array[] = [];
-  let bytes = 0;
-  try {
-    for await (const piece of scheduler.paced(piecesOf(answer))) {
-      pieces.push(piece);
-      bytes += piece.length;
-      if (bytes > bytesMax) break;
-    }
-    return { ...answer.end(), body: await concatChunks(pieces) };
-  } finally {
-    answer.close();
-  }
+/** It stops once the body has more than `bytesMax`. Only its length then says anything. */
+async function made(steps: AnswerSteps, bytesMax: number): Promise<Answer> {
+  const { pieces, head } = await scheduler.run('comparing a shadow read', take(steps, bytesMax));
+  abandon(steps);
+  const body = await concatChunks(pieces.map(({ text }) => text));
+  return { status: 200, contentType: jsonType, index: 0, ...head, body };
 }

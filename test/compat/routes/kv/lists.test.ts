@@ -5,6 +5,7 @@ import { authorizerOf } from '../../../../compat/acl/authorizer.ts';
 import { parseRules } from '../../../../compat/acl/rules.ts';
 import { kvRoutes } from '../../../../compat/routes/kv/kv.ts';
 import type { Answer, Reply } from '../../../../compat/wire/http.ts';
+import { wholeAnswer } from '../../../../compat/wire/take-answer.ts';
 import { put } from '../../../node/machine.ts';
 import { apiRequest, StateFixture } from '../../../support/state.ts';
 
@@ -14,7 +15,7 @@ function ask(state: StateFixture, url: string, caller: Caller = unrestricted): A
     { ...request, rest: request.path.slice('/v1/kv/'.length), caller },
     state.context,
   );
-  if (result?.kind === 'read') return result.evaluate(state.store, new Set());
+  if (result?.kind === 'read') return wholeAnswer(result.evaluate(state.store, new Set()));
   return result as Reply;
 }
 
