@@ -23,7 +23,7 @@ import { Others } from './others.ts';
 import { holdsOf, probed } from './probe.ts';
 
 // Everything that a gateway does with a whole tree, once for each number of keys among the arguments: how long it takes, and
-// for how long it holds the event loop at most. The slowest GET of another client shows what comes of that.
+// the longest stall of the event loop. Up to 100,000 keys the run fails if another client's slowest GET takes 50 ms or more.
 //
 //   GRAPEVINE_BENCH_HOLDS  `serving`, `collecting`, `catalog`, `moving` or `movingCatalog` alone
 //   GRAPEVINE_BENCH_WRITES writes a second during a cutover and a way back (10)
@@ -38,6 +38,10 @@ const keysPerNode = 100;
 
 /** The time of each work with the first number of keys. */
 const firstMs = new Map<string, number>();
+
+const [judgedKeysMax, slowestGetMsMax] = [100_000, 50];
+/** The operations beside which a GET was too slow, for the present number of keys. */
+const tooSlow: string[] = [];
 
 type Work = () => Promise<unknown>;
 
@@ -56,6 +60,10 @@ for (const keys of process.argv.slice(2).map(Number)) {
   for (const [name, part] of Object.entries({ serving, collecting, catalog, moving, movingCatalog })) {
     if (only === undefined || only === name) await part(keys);
   }
+  const missed = tooSlow.splice(0);
+  if (keys > judgedKeysMax || missed.length === 0) continue;
+  console.log(`\nA GET took ${slowestGetMsMax} ms or more beside: ${missed.join('; ')}.`);
+  process.exitCode = 1;
 }
 
 async function serving(keys: number): Promise<void> {
@@ -235,6 +243,7 @@ async function measure(
     const ms = performance.now() - beganMs;
     const { heldMs, ownMs } = await holdsOf(gateway);
     const { slowestGetMs } = await others.noticed();
+    if (slowestGetMs >= slowestGetMsMax) tooSlow.push(name);
     const first = firstMs.get(name);
     firstMs.set(name, first ?? ms);
     const growth = first === undefined ? '' : (ms / first).toFixed(1);

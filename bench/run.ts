@@ -123,10 +123,10 @@ async function compare(scenario: Scenario, gateway: Target, consul: Target): Pro
   });
 }
 
-function compareMemory(name: string, gateway: Target, consul: Target): boolean {
+function compareMemory(name: string, gateway: Target, consul: Target, goal?: Goal): boolean {
   const [ours, theirs] = [residentMib(gateway.agent.pid), residentMib(consul.agent.pid)];
   const compared = { gateway: ours, consul: theirs, ratio: theirs / ours };
-  return printRow({ name, unit: 'MiB', goal: { timesConsul: 1 }, ...compared });
+  return printRow({ name, unit: 'MiB', ...(goal && { goal }), ...compared });
 }
 
 /** Answers whether all goals were reached. */
@@ -149,7 +149,7 @@ async function againstConsul(): Promise<boolean> {
       await fillTree(gateway.agent);
       reached = printRow({ ...joining, gateway: await joiningMs(gateway.agent) }) && reached;
     }
-    return compareMemory('resident memory after all that', gateway, consul) && reached;
+    return compareMemory('resident memory after all that', gateway, consul, { timesConsul: 1 }) && reached;
   } finally {
     stopOthers();
     await Promise.all([gateway.agent.stop(), consul.agent.stop()]);

@@ -10,7 +10,8 @@ export interface Row {
   readonly consul?: number;
   /** How many times as good as Consul the gateway is. */
   readonly ratio?: number;
-  readonly goal: Goal;
+  /** Left out: the figure is only reported. */
+  readonly goal?: Goal;
   /** For how long the gateway served nobody at once, at most. */
   readonly held?: string;
 }
@@ -29,9 +30,12 @@ export function printRow({ name, unit, gateway, consul, ratio, goal, held }: Row
     return `${text} ${unit}`;
   };
   const [wanted, reached] =
-    'atMost' in goal
-      ? [`${goal.atMost.toLocaleString('en')} ${unit}`, goal.atMost / gateway]
-      : [`${goal.timesConsul} ×`, (ratio ?? 0) / goal.timesConsul];
+    goal === undefined
+      ? ['', 1]
+      : 'atMost' in goal
+        ? [`${goal.atMost.toLocaleString('en')} ${unit}`, goal.atMost / gateway]
+        : [`${goal.timesConsul} ×`, (ratio ?? 0) / goal.timesConsul];
+  const verdict = reached >= 1 ? 'reached' : `missed by ${Math.ceil((1 - reached) * 100)} %`;
   printLine([
     name,
     figure(gateway),
@@ -39,7 +43,7 @@ export function printRow({ name, unit, gateway, consul, ratio, goal, held }: Row
     ratio === undefined ? '' : ratio.toFixed(2),
     wanted,
     held ?? '',
-    reached >= 1 ? 'reached' : `missed by ${Math.ceil((1 - reached) * 100)} %`,
+    goal === undefined ? '' : verdict,
   ]);
   return reached >= 1;
 }
