@@ -27,8 +27,3 @@ export function* filterEach<T>(items: Iterable<T>, isKept: (item: T) => boolean)
   yield* forEach(items, (item) => isKept(item) && kept.push(item));
   return kept;
 }
-
-/** Deprecated: use `forEach`. */
-export function eachInSlices<T>(items: Iterable<T>, _size: number, use: (item: T) => void): Steps<void> {
-  return forEach(items, use);
-}

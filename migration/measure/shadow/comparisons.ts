@@ -1,5 +1,5 @@
+import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { Clock } from '../../ports/clock.ts';
-import { stepByStep } from '../../ports/slices.ts';
 import type { Evidence } from '../evidence/evidence.ts';
 import { ageTimesMs, type CellKey, type ClientRef, type SampleOutcome } from '../evidence/snapshot.ts';
 import { firstSegment, type Redactor } from '../rules/redactor.ts';
@@ -147,7 +147,7 @@ export class Comparisons {
     const source = await bothSides.readSource(question, at);
     if (source === undefined) return undefined;
     this.#countStaleness(at, question, answer, startMs);
-    const verdict = await stepByStep(compareAnswers(source, answer, source));
+    const verdict = await scheduler.run('comparing a shadow read', compareAnswers(source, answer, source));
     if (!needsAnotherLook(verdict)) return { source, here: answer, verdict, atMs: startMs };
     const look = await bothSides.look(question, at, source);
     if (look === undefined || needsAnotherLook(look.verdict)) return look;
@@ -174,7 +174,10 @@ export class Comparisons {
     const { evidence, clock, recheckDelaysMs, onCompared } = this.#options;
     onCompared(client);
     if (question.blocking) {
-      const isMissed = await stepByStep(this.#missedWakes.check(question.id, here, atMs));
+      const isMissed = await scheduler.run(
+        'comparing a shadow read',
+        this.#missedWakes.check(question.id, here, atMs),
+      );
       if (isMissed !== undefined) evidence.indexStep(at, isMissed);
     }
     switch (verdict.kind) {

@@ -3,10 +3,10 @@ import { gunzip, gunzipSync } from 'node:zlib';
 import { observedBytesMax } from '../../../compat/http/interceptor.ts';
 import type { ApiRequest } from '../../../compat/wire/http.ts';
 import { atOnce, type Steps } from '../../../src/kernel/steps.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { authorityOf, isCompared, isDual, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { AcknowledgedWrite, ObservedRead, Phases } from '../../ports/parts.ts';
-import { stepByStep } from '../../ports/slices.ts';
 import type { Evidence } from '../evidence/evidence.ts';
 import type { CellKey } from '../evidence/snapshot.ts';
 import type { Redactor } from '../rules/redactor.ts';
@@ -49,9 +49,6 @@ export interface IntakeOptions {
 const waitingMax = 4_096;
 /** Unpacked bytes of the answers whose comparison has not ended. Long ones get no room in the second half. */
 const [heldBytesMax, longBytesMin] = [32 * 1024 * 1024, 64 * 1024];
-/** How many answers are taken apart in one turn of the event loop, and for how long at most. */
-const turnMax = 64;
-const turnMs = 1;
 
 /** An answer that waits to be taken apart and compared. Times are monotonic milliseconds. */
 interface WaitingAnswer {
@@ -219,21 +216,15 @@ export class Intake {
     this.#heldBytes += answer.bytes;
     if (this.#isDraining) return;
     this.#isDraining = true;
-    // After what the event loop has to do for clients.
-    setImmediate(() => this.#drain());
+    void this.#drain();
   }
 
-  #drain(): void {
-    const { monoMs } = this.#options.gateway;
-    const endMs = monoMs() + turnMs;
-    for (let turn = 0; turn < turnMax && monoMs() < endMs; turn += 1) {
-      const answer = this.#waiting.shift();
-      if (answer === undefined) break;
+  async #drain(): Promise<void> {
+    // Clients are answered first.
+    await scheduler.nextTurn();
+    for (let answer = this.#waiting.shift(); answer !== undefined; answer = this.#waiting.shift()) {
       void this.#takeApart(answer);
-    }
-    if (this.#waiting.length > 0) {
-      setImmediate(() => this.#drain());
-      return;
+      if (this.#waiting.length > 0) await scheduler.pause();
     }
     this.#isDraining = false;
     this.#tellIdle();
@@ -267,7 +258,10 @@ export class Intake {
       encoding === undefined
         ? body
         : await promisify(gunzip)(body, { maxOutputLength: unpackedBytesMax }).catch(() => undefined);
-    const answer = plain === undefined ? undefined : await stepByStep(this.#normalize(read, question, plain));
+    const answer =
+      plain === undefined
+        ? undefined
+        : await scheduler.run('comparing a shadow read', this.#normalize(read, question, plain));
     if (answer === undefined) {
       evidence.failed(at, answeredBy, gateway.clock.now());
       return undefined;

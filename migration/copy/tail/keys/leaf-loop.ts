@@ -1,7 +1,7 @@
 import { must } from '../../../../src/kernel/assert.ts';
+import { scheduler } from '../../../../src/runtime/scheduler.ts';
 import type { PhaseRule } from '../../../../src/state/migration/phases.ts';
 import { isLiveHere } from '../../../ports/names-here.ts';
-import { nextTurn } from '../../../ports/slices.ts';
 import type { ReadMeta, Waiting } from '../../../source/read/consul-reader.ts';
 import { encodeEntry, type EncodedEntry } from '../../../source/read/decode-kv.ts';
 import { gatewayKeys } from '../../../source/rules/gateway-keys.ts';
@@ -159,7 +159,7 @@ async function round(host: LeafHost, leaf: LeafState, signal: AbortSignal): Prom
   const everyMs = isBusy ? untilNextMs(host, leaf) : host.coldMs * (0.75 + gateway.random() / 2);
   await gateway.clock.sleep(everyMs, signal);
   // The pauses of many leaves may end at once.
-  if (!isBusy) await nextTurn();
+  if (!isBusy) await scheduler.pause();
   if (signal.aborted || leaf.isReplaced || host.isComparing(leaf)) return;
   if (isBusy || !leaf.tree) await compare(host, leaf, undefined, signal);
   else if (await mayHaveChanged(host, leaf, signal))

@@ -1,6 +1,5 @@
 import { createHash } from 'node:crypto';
-import { eachInSlices, type Steps } from '../../../../src/kernel/steps.ts';
-import { namesAtOnce } from '../../../ports/slices.ts';
+import { forEach, type Steps } from '../../../../src/kernel/steps.ts';
 import type { MismatchKind } from '../../evidence/snapshot.ts';
 import type { NormalizedEntry, NormalizedAnswer } from './normalize.ts';
 
@@ -102,9 +101,9 @@ export function* compareAnswers(
         (source) => entryDifference(source.entries.get(id), here.entries.get(id), source.index),
         (side) => fingerprintOf(side.entries.get(id)),
       );
-    yield* eachInSlices(before.entries.keys(), namesAtOnce, compareEntry);
+    yield* forEach(before.entries.keys(), compareEntry);
     // An entry that the source alone has, and only in its later answer, is no difference.
-    yield* eachInSlices(here.entries.keys(), namesAtOnce, (id) => {
+    yield* forEach(here.entries.keys(), (id) => {
       if (!before.entries.has(id)) compareEntry(id);
     });
     // A key that is absent on one side has another status there: it is found missing or extra already.
@@ -176,12 +175,12 @@ function isRefused({ status }: NormalizedAnswer): boolean {
 function* isSameOrder(a: NormalizedAnswer, b: NormalizedAnswer): Steps<boolean> {
   if (!a.isOrdered || !b.isOrdered) return true;
   const shared: string[] = [];
-  yield* eachInSlices(a.entries.keys(), namesAtOnce, (id) => {
+  yield* forEach(a.entries.keys(), (id) => {
     if (b.entries.has(id)) shared.push(id);
   });
   // All of them are found only if they come in this order.
   let found = 0;
-  yield* eachInSlices(b.entries.keys(), namesAtOnce, (id) => {
+  yield* forEach(b.entries.keys(), (id) => {
     if (id === shared[found]) found += 1;
   });
   return found === shared.length;
