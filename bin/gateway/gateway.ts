@@ -121,7 +121,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     memoBytesMax,
     pagesBytesMax,
     scheduler,
-    makeAnswer: bodies.make,
+    storeBody: bodies.store,
     onDefect: defect,
   });
   const keyChanges = new KeyChanges({

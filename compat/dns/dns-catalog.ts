@@ -11,7 +11,7 @@ import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values
 import type { CheckedInstance } from '../prepared-query/instances.ts';
 import type { Caller } from '../acl/access-control.ts';
 import { ipText, parseIp, type IpBytes } from './addresses.ts';
-import type { CatalogMemo } from '../watch/catalog-memo.ts';
+import type { TopicMemo } from '../watch/topic-memo.ts';
 
 /** An instance of a service that is healthy enough for answers. */
 export interface Endpoint {
@@ -46,7 +46,7 @@ interface Reads {
 }
 
 /** This gateway's catalog, for one question. What takes many steps to read is missing until `reads` has it. */
-export function dnsCatalog(view: ReadView, memo: CatalogMemo, reads: Reads): DnsCatalog {
+export function dnsCatalog(view: ReadView, memo: TopicMemo, reads: Reads): DnsCatalog {
   const group = <T>(memoKey: string, read: ReadGroups<T>, key: string): readonly T[] =>
     reads.result(memoKey, () => memo.get(memoKey, read))?.get(key) ?? [];
   return {

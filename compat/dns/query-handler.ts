@@ -13,7 +13,7 @@ import { RemoteCatalogs, QuestionReads, type AskRemote } from './remote-catalog.
 import { executeRemote, resultOf } from './query-results.ts';
 import { resolve, type QueryResult, type Resolution } from './resolver.ts';
 import type { Executed } from '../prepared-query/execution.ts';
-import { CatalogMemo } from '../watch/catalog-memo.ts';
+import { TopicMemo } from '../watch/topic-memo.ts';
 
 export interface QueryHandlerOptions {
   readonly config: DnsConfig;
@@ -67,7 +67,7 @@ interface Asked {
 /** Turns the packet of a question into the packet of its answer, for UDP and TCP. */
 export class QueryHandler {
   readonly #options: QueryHandlerOptions;
-  readonly #memo: CatalogMemo;
+  readonly #memo: TopicMemo;
   readonly #recursor: Recursor;
   readonly #remote: RemoteCatalogs;
   #config: DnsConfig;
@@ -75,7 +75,7 @@ export class QueryHandler {
   constructor(options: QueryHandlerOptions) {
     this.#options = options;
     this.#config = options.config;
-    this.#memo = new CatalogMemo(options.view, memoRowsMax, options.scheduler);
+    this.#memo = new TopicMemo(options.view, memoRowsMax, options.scheduler);
     this.#remote = new RemoteCatalogs(options.monoMs);
     this.#recursor = new Recursor({
       config: () => this.#config,

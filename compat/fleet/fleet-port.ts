@@ -2,6 +2,7 @@ import type { OriginId } from '../../src/crdt/log-entry.ts';
 import type { Coordinate } from '../../src/state/catalog/coordinates.ts';
 import type { MemberFacts, MemberState } from '../../src/swim/member.ts';
 import type { Endpoint } from '../../src/wire/endpoint.ts';
+import type { ReadScope } from '../wire/read-scope.ts';
 
 // What the HTTP API, the agent and the command line need from the fleet: interfaces only. Gateways are named by
 // their node names.
@@ -72,16 +73,6 @@ export interface OriginView {
   /** Whether the gateway logs under this origin now. False for its earlier origins. */
   readonly active: boolean;
 }
-
-/** What a read depends on. It decides which gateways' writes must have arrived for the read to be up to date. */
-export type ReadScope =
-  | { readonly kind: 'key'; readonly key: string }
-  /** // All keys with this prefix: the enclosing zone and all zones below the prefix. */
-  | { readonly kind: 'prefix'; readonly prefix: string }
-  /** // Nodes, services, checks and coordinates. Every live gateway writes those of its own node. */
-  | { readonly kind: 'catalog' }
-  /** // Sessions. Each belongs to the gateway that created it. */
-  | { readonly kind: 'sessions' };
 
 /** How up to date this replica is, for the headers KnownLeader and LastContact. */
 export interface Freshness {

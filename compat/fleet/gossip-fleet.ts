@@ -9,6 +9,7 @@ import type { Coordinate } from '../../src/state/catalog/coordinates.ts';
 import { externalNodes, zoneOfKey } from '../../src/state/zones/zones.ts';
 import type { Swim } from '../../src/swim/swim.ts';
 import { sameEndpoint, type Endpoint } from '../../src/wire/endpoint.ts';
+import type { ReadScope } from '../wire/read-scope.ts';
 import { notOwnedText } from '../wire/refusal-reply.ts';
 import { dropConflicts, replayConflicts, type ConflictContext } from './conflict-replay.ts';
 import type { UserEvent } from '../events/user-event.ts';
@@ -27,7 +28,6 @@ import type {
   OriginView,
   Pool,
   QuarantineView,
-  ReadScope,
   ZonePort,
   ZoneView,
 } from './fleet-port.ts';

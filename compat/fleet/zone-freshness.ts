@@ -1,5 +1,6 @@
 import type { ZoneValue } from '../../src/state/values.ts';
-import type { Freshness, ReadScope } from './fleet-port.ts';
+import type { ReadScope } from '../wire/read-scope.ts';
+import type { Freshness } from './fleet-port.ts';
 import { isOfEveryGateway, zonesInScope } from './zones-in-scope.ts';
 
 export interface FreshnessSource {

@@ -1,6 +1,6 @@
 import type { ZoneValue } from '../../src/state/values.ts';
 import { externalNodes, zoneOfKey, zonesUnder } from '../../src/state/zones/zones.ts';
-import type { ReadScope } from './fleet-port.ts';
+import type { ReadScope } from '../wire/read-scope.ts';
 
 type Prefixed = Pick<ZoneValue, 'prefix' | 'ownerId' | 'term'>;
 

@@ -54,10 +54,10 @@ export class BodyStore {
     this.#scheduler = options.scheduler ?? processScheduler;
   }
 
-  readonly make: MakeAnswer = (steps, isAbandoned) => {
+  readonly store: MakeAnswer = (steps, isAbandoned) => {
     const rest = (first: Taken): SharedAnswer | Promise<SharedAnswer> =>
       first.head === undefined
-        ? this.#store(first, steps, isAbandoned)
+        ? this.#storeLong(first, steps, isAbandoned)
         : { answer: { ...first.head, body: joined(first.pieces) } };
     const first = this.#take(steps);
     return first instanceof Promise ? first.then(rest) : rest(first);
@@ -91,7 +91,7 @@ export class BodyStore {
     return this.#scheduler.run(task, take(steps, this.#shortBytesMax));
   }
 
-  async #store(first: Taken, steps: AnswerSteps, isAbandoned: () => boolean): Promise<SharedAnswer> {
+  async #storeLong(first: Taken, steps: AnswerSteps, isAbandoned: () => boolean): Promise<SharedAnswer> {
     const stored = new Body(this);
     try {
       for (let { pieces, head } = first; ; { pieces, head } = await this.#take(steps)) {

@@ -1,7 +1,8 @@
-import type { Confirmation, Freshness, ReadScope, Unconfirmed } from '../fleet/fleet-port.ts';
+import type { Confirmation, Freshness, Unconfirmed } from '../fleet/fleet-port.ts';
 import type { Read } from '../wire/http.ts';
 import { backendHeader, unansweredHeaders } from '../wire/query-meta.ts';
 import type { ReadOptions } from '../wire/read-options.ts';
+import type { ReadScope } from '../wire/read-scope.ts';
 import type { FlatHeaders } from './reply-writer.ts';
 
 // Decides whether a read needs a confirmation by the owners of its keys before it is answered here, and writes the

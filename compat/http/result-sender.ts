@@ -2,12 +2,13 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Propose } from '../../src/state/command.ts';
 import type { AccessControl } from '../acl/access-control.ts';
 import type { DefaultPolicy } from '../acl/authorizer.ts';
-import type { ReadScope, Unconfirmed } from '../fleet/fleet-port.ts';
+import type { Unconfirmed } from '../fleet/fleet-port.ts';
 import { waitMsMax } from '../watch/index-trust.ts';
 import { endsWait, type LiveQueries, type SharedAnswer } from '../watch/live-queries.ts';
 import type { Waiter } from '../watch/memo.ts';
 import { failure, type Read, type Reply, type RouteResult, type Write } from '../wire/http.ts';
 import { waitJitterFraction, type ReadOptions } from '../wire/read-options.ts';
+import type { ReadScope } from '../wire/read-scope.ts';
 import { roundsTo } from '../wire/rounded-index.ts';
 import { notOwnedText } from '../wire/refusal-reply.ts';
 import { AnswerObservers } from './answer-observers.ts';
@@ -182,7 +183,7 @@ export class ResultSender {
     const isGone = (): boolean => exchange.req.socket.destroyed;
     const send = ({ answer: made, stored }: SharedAnswer): void =>
       this.guard(exchange, () => this.reply(exchange, { ...made, ...(stored && { stored }), kind: 'reply' }));
-    const made = live.makeAnswer(answer, isGone);
+    const made = live.storeBody(answer, isGone);
     if (!(made instanceof Promise)) return send(made);
     made.then(send, (error: unknown) => (isGone() ? undefined : this.fail(exchange, error)));
     return undefined;

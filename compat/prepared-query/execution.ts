@@ -9,7 +9,7 @@ import type { ReadView, RowView } from '../../src/state/store.ts';
 import { topic, type Dependencies } from '../../src/state/topics.ts';
 import type { PreparedQueryValue, ServiceQuery } from '../../src/state/values.ts';
 import type { Caller } from '../acl/access-control.ts';
-import { CatalogMemo } from '../watch/catalog-memo.ts';
+import { TopicMemo } from '../watch/topic-memo.ts';
 import { isJsonObject } from '../wire/go-json.ts';
 import { decodeJsonBody } from '../wire/json-body.ts';
 import { askInOrder, failoverOrder, mayFailOver, type After } from './failover.ts';
@@ -75,11 +75,11 @@ const nearestLooked = 10;
 /** Executes prepared queries: here, and in other datacenters where this one has no healthy instance. */
 export class PreparedQueries {
   readonly #ports: ExecutionPorts;
-  readonly #memo: CatalogMemo;
+  readonly #memo: TopicMemo;
 
   constructor(ports: ExecutionPorts) {
     this.#ports = ports;
-    this.#memo = new CatalogMemo(ports.view, memoRowsMax, ports.scheduler);
+    this.#memo = new TopicMemo(ports.view, memoRowsMax, ports.scheduler);
   }
 
   /** Forgets what depends on these topics. Call it after each commit. */

@@ -28,7 +28,7 @@ export interface LiveQueriesOptions {
   readonly memoBytesMax: number;
   /** For pages of long lists. */
   readonly pagesBytesMax: number;
-  readonly makeAnswer: MakeAnswer;
+  readonly storeBody: MakeAnswer;
   readonly scheduler: Scheduler;
   readonly onDefect: (error: unknown) => void;
 }
@@ -41,13 +41,13 @@ const storedShare = 1 / 64;
 
 /** The reads of the HTTP API, in a `Memo` of their rendered answers. A blocking query is a request that rejects the present one. */
 export class LiveQueries {
-  readonly makeAnswer: MakeAnswer;
+  readonly storeBody: MakeAnswer;
   readonly #view: ReadView;
   readonly #memo: Memo<SharedAnswer>;
   readonly #pages: KeptPages;
 
-  constructor({ view, memoBytesMax, pagesBytesMax, makeAnswer, scheduler, onDefect }: LiveQueriesOptions) {
-    this.makeAnswer = makeAnswer;
+  constructor({ view, memoBytesMax, pagesBytesMax, storeBody, scheduler, onDefect }: LiveQueriesOptions) {
+    this.storeBody = storeBody;
     this.#view = view;
     this.#pages = new KeptPages(pagesBytesMax);
     this.#memo = new Memo({
@@ -80,7 +80,7 @@ export class LiveQueries {
       key: read.key,
       evaluate: (dependencies, isAbandoned) => {
         const answer = read.evaluate(this.#view, dependencies, this.#pages);
-        return 'body' in answer ? { answer } : this.makeAnswer(answer, isAbandoned);
+        return 'body' in answer ? { answer } : this.storeBody(answer, isAbandoned);
       },
     };
     return this.#memo.request(query, deliver, accepts);

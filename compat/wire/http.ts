@@ -2,10 +2,10 @@ import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import type { Caller } from '../acl/access-control.ts';
 import type { ReadView } from '../../src/state/store.ts';
-import type { ReadScope } from '../fleet/fleet-port.ts';
 import type { PageCache } from './list-pages.ts';
 import type { Query } from './query.ts';
 import { renderJson } from './go-json.ts';
+import type { ReadScope } from './read-scope.ts';
 
 export type Method = 'GET' | 'PUT' | 'POST' | 'DELETE';
 

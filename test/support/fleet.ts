@@ -11,11 +11,11 @@ import type {
   MemberView,
   OriginView,
   QuarantineView,
-  ReadScope,
   ReplayResult,
   ZoneView,
 } from '../../compat/fleet/fleet-port.ts';
 import { serverTags } from '../../compat/agent/server-tags.ts';
+import type { ReadScope } from '../../compat/wire/read-scope.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import type { Coordinate } from '../../src/state/catalog/coordinates.ts';
 import type { Endpoint } from '../../src/wire/endpoint.ts';

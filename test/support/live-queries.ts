@@ -20,7 +20,7 @@ export function liveQueriesOf(view: ReadView, options: Partial<LiveQueriesOption
     scheduler,
     memoBytesMax: 1024 * 1024,
     pagesBytesMax: 1024 * 1024,
-    makeAnswer: new BodyStore({ directory: tmpdir(), scheduler, shortBytesMax: Infinity }).make,
+    storeBody: new BodyStore({ directory: tmpdir(), scheduler, shortBytesMax: Infinity }).store,
     onDefect: (error) => {
       throw error;
     },

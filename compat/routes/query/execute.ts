@@ -1,4 +1,4 @@
-import type { Freshness, ReadScope } from '../../fleet/fleet-port.ts';
+import type { Freshness } from '../../fleet/fleet-port.ts';
 import { renderDefinition } from '../../prepared-query/definition.ts';
 import type { Executed } from '../../prepared-query/execution.ts';
 import { lookUp } from '../../prepared-query/lookup.ts';
@@ -6,6 +6,7 @@ import { indentJson } from '../../wire/go-indent.ts';
 import { renderJson, renderJsonString } from '../../wire/go-json.ts';
 import { failure, jsonType, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { backendHeader, queryMetaFields, unansweredHeaders } from '../../wire/query-meta.ts';
+import type { ReadScope } from '../../wire/read-scope.ts';
 import { notOwnedText } from '../../wire/refusal-reply.ts';
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';

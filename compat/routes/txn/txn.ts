@@ -14,7 +14,7 @@ import {
   type TxnResult,
 } from '../../../src/state/kv/txn.ts';
 import { readZones, zoneOfKey } from '../../../src/state/zones/zones.ts';
-import type { Freshness, ReadScope } from '../../fleet/fleet-port.ts';
+import type { Freshness } from '../../fleet/fleet-port.ts';
 import { renderCheck, renderNode, renderNodeService } from '../../wire/catalog-json.ts';
 import { indentJson } from '../../wire/go-indent.ts';
 import { renderJson, renderJsonString } from '../../wire/go-json.ts';
@@ -29,6 +29,7 @@ import {
 } from '../../wire/http.ts';
 import { renderKvEntry } from '../../wire/kv-json.ts';
 import { queryMetaFields } from '../../wire/query-meta.ts';
+import type { ReadScope } from '../../wire/read-scope.ts';
 import { refusalReply } from '../../wire/refusal-reply.ts';
 import { answerInSteps, each, eachLive, enclosed, type JsonSteps } from '../../wire/stepped-answer.ts';
 import type { RouteContext } from '../context.ts';

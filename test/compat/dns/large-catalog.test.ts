@@ -2,7 +2,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { Resolver } from 'node:dns/promises';
 import type { DnsServer } from '../../../compat/dns/dns-server.ts';
 import { instancesHere } from '../../../compat/prepared-query/instances.ts';
-import { CatalogMemo } from '../../../compat/watch/catalog-memo.ts';
+import { TopicMemo } from '../../../compat/watch/topic-memo.ts';
 import { countingScheduler } from '../../support/counting-scheduler.ts';
 import { countRows } from '../../support/rows-read.ts';
 import { CatalogFixture, serve } from './catalog-fixture.ts';
@@ -40,7 +40,7 @@ test.each([
 });
 
 test('questions share a long read, unless a commit between them has changed its result', async () => {
-  const memo = new CatalogMemo(catalog.view, 10_000, scheduler);
+  const memo = new TopicMemo(catalog.view, 10_000, scheduler);
   catalog.onCommit((touched) => memo.touch(touched));
   const ask = async () => memo.get('web', (view, topics) => instancesHere(view, topics, 'web', 'dc1'));
   const before = [ask(), ask()];

@@ -5,7 +5,7 @@ import { isEncodable, parseTarget, RecordType } from '../../../compat/dns/query-
 import { ResponseCode } from '../../../compat/dns/records.ts';
 import { QuestionReads, RemoteCatalogs } from '../../../compat/dns/remote-catalog.ts';
 import { resolve, type Resolution, type ResolverContext } from '../../../compat/dns/resolver.ts';
-import { CatalogMemo } from '../../../compat/watch/catalog-memo.ts';
+import { TopicMemo } from '../../../compat/watch/topic-memo.ts';
 import { serviceTtlSeconds } from '../../../compat/dns/ttl.ts';
 import { countingScheduler } from '../../support/counting-scheduler.ts';
 import { CatalogFixture, defaultDnsConfig, type Registration } from './catalog-fixture.ts';
@@ -22,7 +22,7 @@ function resolverOf(
 ) {
   const own = new Map<string, () => DnsCatalog>();
   for (const [datacenter, catalog] of Object.entries(catalogs)) {
-    const memo = new CatalogMemo(catalog.view, 1000, countingScheduler());
+    const memo = new TopicMemo(catalog.view, 1000, countingScheduler());
     catalog.onCommit((touched) => memo.touch(touched));
     own.set(datacenter, () => dnsCatalog(catalog.view, memo, new QuestionReads(new RemoteCatalogs(() => 0))));
   }
@@ -258,7 +258,7 @@ describe('TTLs', () => {
 
 describe('the memo', () => {
   test('the memo has a limit and forgets entries whose topic changed', () => {
-    const memo = new CatalogMemo(new CatalogFixture().view, 30, countingScheduler());
+    const memo = new TopicMemo(new CatalogFixture().view, 30, countingScheduler());
     for (let i = 0; i < 1000; i++) {
       void memo.get(`name-${i}`, function* (_, dependencies) {
         dependencies.add(`topic-${i}`);

@@ -1,9 +1,10 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
-import type { Confirmation, Freshness, ReadScope } from '../../../compat/fleet/fleet-port.ts';
+import type { Confirmation, Freshness } from '../../../compat/fleet/fleet-port.ts';
 import { catalogRoutes } from '../../../compat/routes/catalog/catalog.ts';
 import { kvRoutes } from '../../../compat/routes/kv/kv.ts';
 import { sessionRoutes } from '../../../compat/routes/session/session.ts';
 import { txnRoutes } from '../../../compat/routes/txn/txn.ts';
+import type { ReadScope } from '../../../compat/wire/read-scope.ts';
 import { HttpFixture, type Response } from './http-fixture.ts';
 
 let gateway: HttpFixture;

@@ -54,7 +54,7 @@ export class HttpFixture {
       readonly dispatcher?: Partial<DispatcherOptions>;
       readonly server?: Partial<HttpServerOptions>;
       /** Default: long answers are kept in memory. */
-      readonly makeAnswer?: MakeAnswer;
+      readonly storeBody?: MakeAnswer;
       readonly keyChanges?: Partial<KeyChangesOptions>;
     } = {},
   ) {
@@ -66,7 +66,7 @@ export class HttpFixture {
       memoBytesMax: 1024 * 1024,
       pagesBytesMax: 1024 * 1024,
       scheduler,
-      makeAnswer: options.makeAnswer ?? new BodyStore({ directory: tmpdir() }).make,
+      storeBody: options.storeBody ?? new BodyStore({ directory: tmpdir() }).store,
       onDefect,
     });
     this.loop = new DriveLoop({

@@ -58,7 +58,7 @@ test('a list of 200 keys is a short one: it is kept as it is sent, and none of i
   const read = readTree({ caller: unrestricted, prefix: 't/', pretty: false });
   const pages = new KeptPages(1024 * 1024);
   const steps = read.evaluate(machine.store, new Set(), pages) as AnswerSteps;
-  const { answer, stored } = await new BodyStore({ directory: tmpdir() }).make(steps, () => false);
+  const { answer, stored } = await new BodyStore({ directory: tmpdir() }).store(steps, () => false);
   expect([answer.status, stored, pages.bytes]).toEqual([200, undefined, 0]);
 });
 
@@ -88,8 +88,8 @@ describe('a long list', () => {
     'a list kept %s arrives compressed and indented, too',
     async (where) => {
       const memoryBytesMax = where === 'in memory' ? Infinity : 0;
-      const makeAnswer = new BodyStore({ directory: tmpdir(), memoryBytesMax }).make;
-      const fixture = await gatewayWith(2000, { makeAnswer });
+      const storeBody = new BodyStore({ directory: tmpdir(), memoryBytesMax }).store;
+      const fixture = await gatewayWith(2000, { storeBody });
       const headers = { 'Accept-Encoding': 'gzip' };
       const [plain, gzipped, pretty] = await Promise.all([
         fixture.request('/v1/kv/t/?recurse'),
@@ -121,8 +121,8 @@ describe('a long list', () => {
 
   test('a client that stops reading in the middle is closed in the end, and its file with it', async () => {
     const timeouts = { headersMs: 10_000, requestMs: 10_000, stalledMs: 300 };
-    const makeAnswer = new BodyStore({ directory: tmpdir(), memoryBytesMax: 1e6 }).make;
-    const fixture = await gatewayWith(40_000, { server: { timeouts }, makeAnswer });
+    const storeBody = new BodyStore({ directory: tmpdir(), memoryBytesMax: 1e6 }).store;
+    const fixture = await gatewayWith(40_000, { server: { timeouts }, storeBody });
     const client = await fixture.raw();
     client.write(get('/v1/kv/t/?recurse'));
     await client.until((text) => text.includes('"Key"'));
@@ -152,14 +152,14 @@ describe('a long list', () => {
       release: () => undefined,
     };
     const fixture = await gatewayWith(2000, {
-      makeAnswer: (steps) => ({ answer: { ...wholeAnswer(steps), body: '' }, stored: broken }),
+      storeBody: (steps) => ({ answer: { ...wholeAnswer(steps), body: '' }, stored: broken }),
     });
     await expect(fixture.request('/v1/kv/t/?recurse')).rejects.toThrow('aborted');
   });
 
   test('where there is no room for a long list, its client is told so and others are served', async () => {
-    const makeAnswer = new BodyStore({ directory: '/dev/null/none', memoryBytesMax: 0 }).make;
-    const fixture = await gatewayWith(2000, { makeAnswer });
+    const storeBody = new BodyStore({ directory: '/dev/null/none', memoryBytesMax: 0 }).store;
+    const fixture = await gatewayWith(2000, { storeBody });
     expect((await fixture.request('/v1/kv/t/?recurse')).status).toBe(500);
     expect(fixture.defects).toHaveLength(1);
     expect((await fixture.request('/v1/kv/t/1')).status).toBe(200);

@@ -27,8 +27,8 @@ class Gateway {
   constructor(memoBytesMax = 1024 * 1024, pagesBytesMax = 1024 * 1024, directory = tmpdir()) {
     const scheduler = new Scheduler({ nowMs: () => 0, defer: (callback) => this.#round.push(callback) }, 2);
     this.bodies = new BodyStore({ directory, scheduler, memoryBytesMax: bodyBytesMax, shortBytesMax: 100 });
-    const makeAnswer = this.bodies.make;
-    this.live = liveQueriesOf(this.machine.store, { memoBytesMax, pagesBytesMax, scheduler, makeAnswer });
+    const storeBody = this.bodies.store;
+    this.live = liveQueriesOf(this.machine.store, { memoBytesMax, pagesBytesMax, scheduler, storeBody });
   }
 
   do(command: Command): void {

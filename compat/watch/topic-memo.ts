@@ -12,7 +12,7 @@ type Rows = readonly unknown[] | ReadonlyMap<unknown, unknown>;
 const overheadRows = 2;
 
 /** The reads of DNS and of prepared queries, in a `Memo` of their decoded rows. */
-export class CatalogMemo {
+export class TopicMemo {
   readonly #view: ReadView;
   readonly #scheduler: Scheduler;
   readonly #memo: Memo<Rows>;
