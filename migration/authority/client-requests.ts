@@ -1,5 +1,6 @@
 import type { Zones } from '../../src/state/zones/zones.ts';
 import type { SessionStrategy } from '../copy-back/sessions/session-pairs.ts';
+import { UsageCounts } from '../measure/usage/usage-counts.ts';
 import type { MigrationPart, PartContext } from '../ports/parts.ts';
 import { DualWriter } from './dual-write/dual-writer.ts';
 import { serveRuleTerms } from './dual-write/fleet-term.ts';
@@ -18,6 +19,8 @@ export interface ClientRequestsParts {
 export class ClientRequests implements MigrationPart {
   readonly interceptor: PhaseInterceptor;
   readonly intents: IntentLog;
+  /** Who uses which keys through this gateway. */
+  readonly usage = new UsageCounts();
   /** Undefined: this gateway has no source. */
   readonly dual: DualWriter | undefined;
   readonly #proxy: PartContext['proxy'];
@@ -28,7 +31,7 @@ export class ClientRequests implements MigrationPart {
     this.intents = new IntentLog(gateway);
     serveRuleTerms(gateway, context.phases, holds);
     this.dual = proxy && new DualWriter(context, proxy, this.intents, zones);
-    this.interceptor = new PhaseInterceptor(context, { holds, sessions, dual: this.dual });
+    this.interceptor = new PhaseInterceptor(context, { holds, sessions, dual: this.dual, usage: this.usage });
   }
 
   start(): void {

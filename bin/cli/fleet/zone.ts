@@ -223,7 +223,8 @@ function covering(zones: readonly ZoneRow[], prefix: string, flags: ZoneFlags): 
     .toSorted((a, b) => b.Prefix.length - a.Prefix.length)[0];
 }
 
-async function delegate(
+/** Delegates a zone, and waits until its new owner serves it. */
+export async function delegate(
   client: GatewayClient,
   prefix: string,
   gateway: string,

@@ -7,6 +7,7 @@ import {
   type Verification,
 } from '../../../migration/authority/operators/verification.ts';
 import type { Gate } from '../../../migration/authority/steps/gates.ts';
+import { usageLines } from '../../../migration/measure/usage/usage-text.ts';
 import { uncopiedText, type UncopiedKeys } from '../../../migration/source/rules/uncopied-keys.ts';
 import { duration, shellWord } from '../../../migration/terminal/format.ts';
 import { phases } from '../../../src/state/migration/phases.ts';
@@ -288,6 +289,9 @@ export function renderPlan(plan: Plan): string {
     ...((plan.leftBehind ?? []).length === 0
       ? []
       : ['Left behind:', ...(plan.leftBehind ?? []).map((line) => `  - ${printable(line)}`)]),
+    ...(plan.usage === undefined
+      ? []
+      : ['Who uses what:', ...usageLines(plan.usage, 5).map((line) => `  ${printable(line)}`)]),
     'Biggest prefixes:',
     ...plan.prefixes.map(({ prefix, keys }) => `  ${String(keys).padStart(9)}  ${printable(prefix)}`),
     ...(plan.remarks.length === 0

@@ -11,6 +11,7 @@ import { registerCopying } from './live-copying.ts';
 import { registerLiveReport } from './live-report.ts';
 import { sendOrder, showAnswer, type MigrateFlags } from './live-request.ts';
 import { renderPlan, renderStatus, renderStep, type StatusBody } from './live-text.ts';
+import { registerZones } from './live-zones.ts';
 import { registerRun } from './run.ts';
 
 // The commands that move a live Consul: operators order them of a running gateway, over its HTTP API.
@@ -40,6 +41,7 @@ export function registerMigrateLive(migrate: Command): void {
   registerPhase(migrate);
   registerStatus(migrate);
   registerLiveReport(migrate);
+  registerZones(migrate);
   registerCopying(migrate);
   registerComparisons(migrate);
 }

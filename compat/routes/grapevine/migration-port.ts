@@ -4,6 +4,7 @@ import type { Caller } from '../../acl/access-control.ts';
 export type MigrationQuestion =
   | 'status'
   | 'gates'
+  | 'usage'
   | 'plan'
   | 'quarantine'
   | 'report'

@@ -72,6 +72,7 @@ export const migrationRoutes: readonly Route[] = [
   { path: `${base}/report`, methods: { GET: question('report') }, ...own, note },
   { path: `${base}/report/restart`, methods: { PUT: order('report-restart') }, ...own, note },
   { path: `${base}/report/probe`, methods: { PUT: order('report-probe') }, ...own, note },
+  { path: `${base}/usage`, methods: { GET: question('usage') }, ...own, note },
   { path: `${base}/samples`, methods: { GET: question('samples') }, ...own, note },
   { path: `${base}/acl-check`, methods: { GET: question('acl-check') }, ...own, guard: needsAclWrite, note },
   { path: `${base}/quarantine`, methods: { GET: question('quarantine') }, ...own, note },

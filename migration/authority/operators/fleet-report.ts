@@ -23,6 +23,7 @@ import type { ConsulReader } from '../../source/read/consul-reader.ts';
 import type { Peers } from '../fleet/peers.ts';
 import type { Gate } from '../steps/gates.ts';
 import { ChangedSinceSweep, ofThisHistory } from './changed-since-sweep.ts';
+import { openFleetUsage, type FleetUsage } from './fleet-usage.ts';
 import { LagSamples } from './lag-samples.ts';
 import { schemaProblem, type probeOrder, type restartOrder } from './orders.ts';
 import { Probes } from './probes.ts';
@@ -54,6 +55,7 @@ export interface FleetReport extends MigrationPart {
     query: Readonly<Record<string, string>>,
     caller: Caller,
   ): Promise<MigrationAnswer>;
+  readonly usage: FleetUsage;
   restart(order: z.infer<typeof restartOrder>): Promise<MigrationAnswer>;
   probe(order: z.infer<typeof probeOrder>): Promise<MigrationAnswer>;
   /** The gates of the report for a step to `local-reads` or `cutover`. With `evidenceMs` a cutover probes first. */
@@ -82,6 +84,7 @@ const stepSettleMs = 6000;
 export function openFleetReport(context: PartContext, parts: FleetReportParts): FleetReport {
   const { gateway, phases, settings, copier } = context;
   const lags = new LagSamples();
+  const usage = openFleetUsage(context, parts.requests.usage);
   const probes = new Probes(context, parts.shadow);
   /** The calls of refused endpoints that had been counted when this process heard of a restart, by its time. */
   let refused = new Map<number, Readonly<Record<string, number>>>();
@@ -243,6 +246,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
 
   return {
     gathered: () => gathered(),
+    usage,
     answer: async (what, parameters, caller) => {
       const query = reportQuery.safeParse(parameters);
       if (!query.success) return { status: 400, body: schemaProblem(query.error) };
@@ -250,7 +254,13 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
         return { status: 400, body: 'from is in the future; times without a zone are UTC' };
       return scoped(query.data, async (scope) => {
         const made = await report(scope, query.data, caller);
-        if (what === 'report') return { status: 200, body: await withDescriptions(context, caller, made) };
+        if (what === 'report') {
+          const used =
+            scope?.of === 'catalog'
+              ? undefined
+              : await usage(caller, query.data.reveal === true ? 'short' : 'redacted');
+          return { status: 200, body: { ...(await withDescriptions(context, caller, made)), usage: used } };
+        }
         const { samplesText } = await import('../../measure/report/samples.ts');
         return { status: 200, body: samplesText(made) };
       });

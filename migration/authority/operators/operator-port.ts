@@ -196,14 +196,17 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     status: async () => done(await fleetStatus()),
     gates: async () => done(await overview.read()),
     // With `progress` it answers how far a plan is that somebody else waits for.
-    plan: (query, handedOn) =>
-      doAt(copier.nodeName, 'plan', { body: query, handedOn }, async () => {
+    plan: async (query, handedOn, caller) => {
+      const answer = await doAt(copier.nodeName, 'plan', { body: query, handedOn }, async () => {
         if (query['progress'] !== undefined) return done(planned ?? null);
         if (reader === undefined) return noSource;
         const endpoints = await unsupportedEndpoints();
         const plan = planMigration(context, reader, endpoints, (progress) => (planned = progress));
         return done(await plan.finally(() => (planned = undefined)));
-      }),
+      });
+      if (handedOn || answer.status !== 200 || query['progress'] !== undefined) return answer;
+      return done({ ...(answer.body as object), usage: await report.usage(caller, 'short') });
+    },
     quarantine: (query, handedOn) => {
       const { prefix = '', after = '' } = query;
       return doAt(ownerOf(prefix), 'quarantine', { body: query, handedOn }, async () =>
@@ -217,6 +220,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
         { body: query, handedOn },
         async () => done(await parts.checkTakeOver()),
       ),
+    usage: async (_query, _handedOn, caller) => done(await report.usage(caller, 'full')),
     report: (query, _, caller) => report.answer('report', query, caller),
     samples: (query, _, caller) => report.answer('samples', query, caller),
   };

@@ -14,6 +14,7 @@ import { queryRemark } from '../../source/rules/query-remarks.ts';
 import { LeafSizer, namesOfReader, planLeaves } from '../../source/read/plan-leaves.ts';
 import type { PlannedLeaf } from '../../source/rules/leaves.ts';
 import { copiedValueBytesMax } from '../../source/rules/uncopied-keys.ts';
+import type { UsageSummary } from '../../measure/usage/usage-model.ts';
 import { plural } from '../../terminal/format.ts';
 import type { Phase } from '../../../src/state/migration/phases.ts';
 import { missingRights } from '../../copy-back/rights.ts';
@@ -43,6 +44,8 @@ export interface Plan {
   readonly needs?: readonly { readonly phase: Phase; readonly what: string }[];
   /** What no step moves, and what to do about it. Gateways of earlier releases do not say it. */
   readonly leftBehind?: readonly string[];
+  /** Who uses which keys, and the zones that would suit them. The gateway that was asked adds it. */
+  readonly usage?: UsageSummary;
   /** What is odd about keys: how often, and a few of them. */
   readonly remarks: readonly {
     readonly what: string;

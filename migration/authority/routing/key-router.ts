@@ -11,6 +11,8 @@ import { authorityOf, isDual, readerOf, type PhaseRule } from '../../../src/stat
 import { getSession } from '../../../src/state/sessions/sessions.ts';
 import { isReadOnly, type TxnOp } from '../../../src/state/kv/txn.ts';
 import type { SessionStrategy } from '../../copy-back/sessions/session-pairs.ts';
+import { countKeyRequest, countTxn } from '../../measure/usage/count-request.ts';
+import type { UsageCounts } from '../../measure/usage/usage-counts.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { ownReply } from '../../source/proxy/replies.ts';
 import { isGatewayKey } from '../../source/rules/gateway-keys.ts';
@@ -46,6 +48,7 @@ export interface KeyRouterParts {
   readonly source: SourcePass;
   readonly writes: WriteAdmission;
   readonly underWay: RequestsUnderWay;
+  readonly usage: UsageCounts;
 }
 
 /** Routes requests about keys, `/v1/kv/` and `/v1/txn`, by the phases of their rules (the table of docs/migration.md). */
@@ -82,6 +85,7 @@ export class KeyRouter {
   read(asked: Asked): Routed {
     const { request } = asked;
     const routing = this.#routingOfRead(request);
+    if (isMigrating(routing.rules)) countKeyRequest(this.#parts.usage, request);
     if (needsOneSide(request) && routing.authority !== 'here') return failure(409, notYet(request.rest));
     if (routing.reader === undefined) return this.#list(request);
     if (this.#isReadHere(request, routing)) return undefined;
@@ -102,6 +106,7 @@ export class KeyRouter {
     const isTree = method === 'DELETE' && query.has('recurse');
     const { rules, authority } = isTree ? routingBelow(phases, key) : routingOfKey(phases, key);
     if (rules.length === 0) return undefined;
+    if (isMigrating(rules)) countKeyRequest(this.#parts.usage, asked.request);
     return this.#parts.writes.admit(asked, {
       held: this.#parts.holds.held('kv', key),
       rules,
@@ -125,6 +130,7 @@ export class KeyRouter {
     if (ops.length === 0) return undefined;
     const routings = ops.map((op) => this.#routingOfOp(op));
     const { rules, authority, reader } = joinRoutings(routings);
+    if (isMigrating(rules)) countTxn(this.#parts.usage, request, ops);
     const keys = ops.flatMap((op) => (op.kind === 'kv' ? [op.key] : []));
     if (isReadOnly(own.command)) {
       if (authority !== 'source') return authority === undefined ? mixedTxn(ops, routings) : own;
@@ -307,4 +313,8 @@ function lockingSessions(command: Command): readonly string[] {
   if (command.kind === 'kv-put') return command.mode.kind === 'acquire' ? [command.mode.session] : [];
   if (command.kind !== 'txn') return [];
   return command.ops.flatMap((op) => (op.kind === 'kv' && op.verb === 'lock' ? [op.session] : []));
+}
+
+function isMigrating(rules: readonly PhaseRule[]): boolean {
+  return rules.some(({ phase }) => phase !== 'final');
 }

@@ -11,6 +11,7 @@ import {
   type PhaseRule,
 } from '../../../src/state/migration/phases.ts';
 import type { SessionStrategy } from '../../copy-back/sessions/session-pairs.ts';
+import type { UsageCounts } from '../../measure/usage/usage-counts.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import type { DualWriter } from '../dual-write/dual-writer.ts';
 import { answerHere, type Asked } from '../../../compat/routes/answer-here.ts';
@@ -27,6 +28,7 @@ import type { WriteHolds } from './write-holds.ts';
 
 export interface PhaseInterceptorParts {
   readonly holds: Pick<WriteHolds, 'held'>;
+  readonly usage: UsageCounts;
   /** Undefined: this gateway has no source. */
   readonly dual: DualWriter | undefined;
   /** Routes `/v1/session/*`. Undefined: this gateway has no source. */

@@ -1,4 +1,5 @@
 import { count, plural } from '../../terminal/format.ts';
+import { clientText } from './client-text.ts';
 import { differencesOf } from './differences.ts';
 import { upperOf } from './gates.ts';
 import type { Report, ReportDifference } from './model.ts';
@@ -164,11 +165,8 @@ export function whenText({ state, beganAt, lastSeenAt, endedAt }: ReportDifferen
 
 export function whoText({ reads, clients, foundBy }: ReportDifference): string {
   if (clients.length === 0) return foundBy === 'read' ? '' : 'no client read it';
-  const names = clients.map(({ accessor, address, description }) => {
-    if (accessor === '') return address;
-    return `${address} (token ${accessor.slice(0, 8)}${description ? ` ${JSON.stringify(description)}` : ''})`;
-  });
-  return `${plural(reads ?? 0, 'read')} by ${names.join(', ')}`;
+  const others = clients.length > 3 ? ' and others' : '';
+  return `${plural(reads ?? 0, 'read')} by ${clients.slice(0, 3).map(clientText).join(', ')}${others}`;
 }
 
 /** The window of a report, with its restarts. */

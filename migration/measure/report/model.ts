@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { usageModel } from '../usage/usage-model.ts';
 import { coverage, operations, run } from './model-run.ts';
 import {
   count,
@@ -290,13 +291,14 @@ export const reportModel = z.object({
     .optional(),
   operations: operations.optional(),
   probes: probes.optional(),
+  usage: usageModel.optional(),
   differences: z.array(difference).optional(),
   samples: z.array(sample),
   gate: z.array(gate).optional(),
   notes: z.array(z.string()),
 });
 
-type Immutable<T> = T extends (infer Item)[]
+export type Immutable<T> = T extends (infer Item)[]
   ? number extends T['length']
     ? readonly Immutable<Item>[]
     : { readonly [K in keyof T]: Immutable<T[K]> }

@@ -1,4 +1,5 @@
 import { count, plural } from '../../terminal/format.ts';
+import { usageInReport } from '../usage/usage-text.ts';
 import { decisionReasons, decisionText, verdictWord } from './decision.ts';
 import type { Comparison, RunRef } from './diff.ts';
 import { differencesOf, keyText } from './differences.ts';
@@ -27,6 +28,7 @@ export function reportText(report: Report): string {
       'What to do next',
       nextCommands(report).map(({ command, why }) => `${command}   # ${why}`),
     ),
+    ...block('Who uses what, in the whole datacenter', usageInReport(report, 3)),
     ...block('About this report', [
       ...windowTexts(report),
       `${run.source.address} (${run.source.version || 'version unknown'}) against ${run.target.address || run.target.node}; ${plural(notes.length, 'caveat')} in the HTML and JSON forms`,

@@ -204,4 +204,30 @@ describeRealConsul('the report of two gateways before a Consul with ACLs', () =>
     },
     testMsMax,
   );
+
+  test(
+    'suggests zones for the prefixes that the other region writes, and applies them',
+    async () => {
+      const set = (Key: string) => ({ KV: { Verb: 'set', Key, Value: '' } });
+      for (let at = 0; at < 20; at += 1) {
+        await json(`${g2.agent.url}/v1/kv/orders/${at}`, 'x');
+        await json(`${g1.agent.url}/v1/kv/config/${at}`, 'x');
+      }
+      await json(`${g2.agent.url}/v1/txn`, [set('orders/0'), set('stock/0')]);
+      expect((await migrate('plan')).stdout).toContain(`orders/ to ${g2.name} (us)`);
+      expect((await report()).usage).toMatchObject({
+        zones: [{ prefix: 'orders/' }, { prefix: 'stock/' }],
+        tied: [['orders/', 'stock/']],
+      });
+      expect((await migrate('zones')).stdout).toMatch(/app\/ .*"the app token"\) +eu /);
+
+      const hidden = await ask(`${g2.agent.url}${base}/usage`, 'GET', operator);
+      expect([hidden.status, hidden.text]).toEqual([200, expect.not.stringMatching(/orders|the app token/)]);
+      expect((await migrate('zones', '-apply')).code).toBe(0);
+      await fleet.untilOwner('orders/', g2.name);
+      expect((await report()).usage).toMatchObject({ zones: [], localShare: { present: 1 } });
+      await json(`${g1.agent.url}/v1/txn`, [set('orders/1'), set('stock/1')]);
+    },
+    testMsMax,
+  );
 });

@@ -1,4 +1,5 @@
 import { count, plural } from '../../../terminal/format.ts';
+import { usageInReport } from '../../usage/usage-text.ts';
 import { verdictWord } from '../decision.ts';
 import type { Report } from '../model.ts';
 import { rateText } from '../number-text.ts';
@@ -35,6 +36,7 @@ export function reportHtml(report: Report): string {
     differences(report),
     nextSteps(report),
     timeline(report),
+    usage(report),
     html`<h2 class="part">Details</h2>`,
     gates(report),
     prefixes(report),
@@ -72,6 +74,13 @@ function gates(report: Report): Child {
         </details>`,
     ])
   );
+}
+
+function usage(report: Report): Child {
+  const lines = usageInReport(report, 10).map((line) =>
+    line.startsWith(' ') ? html`<p class="item">${line.trim()}</p>` : html`<p>${line}</p>`,
+  );
+  return lines.length > 0 && section('usage', 'Who uses what, in the whole datacenter', lines);
 }
 
 function timeline(report: Report): Child {

@@ -28,6 +28,7 @@ section,.more{scroll-margin-top:8px}
 .verdict .headline{font-size:17px;margin:2px 0 8px}
 .verdict .word.headline{font-size:25px;line-height:1.25;margin:0 0 4px}
 section>ul{margin:4px 0;padding-left:20px}
+.item{margin:2px 0 2px 20px;display:list-item}
 .part{margin:26px 2px 0;color:var(--muted);font-size:15px}
 .command{background:var(--soft);border-radius:6px;padding:3px 8px;overflow-wrap:anywhere}
 .verdict ul{margin:6px 0;padding-left:20px}

@@ -1,0 +1,82 @@
+import type { Command } from 'commander';
+import { clientText } from '../../../migration/measure/report/client-text.ts';
+import { usageKinds } from '../../../migration/measure/usage/usage-counts.ts';
+import type { UsageSummary } from '../../../migration/measure/usage/usage-model.ts';
+import { prefixText, usageLines } from '../../../migration/measure/usage/usage-text.ts';
+import { err, ok, type Result } from '../../../src/kernel/result.ts';
+import { askJson, jsonFlag, withGateway } from '../fleet/fleet-client.ts';
+import { delegate } from '../fleet/zone.ts';
+import { addClientFlags } from '../shared/client-flags.ts';
+import { boolFlag } from '../shared/flags.ts';
+import type { GatewayClient } from '../shared/http-client.ts';
+import { columns } from '../shared/table.ts';
+import type { MigrateFlags } from './live-request.ts';
+
+const rowsShown = 20;
+
+export function registerZones(migrate: Command): void {
+  addClientFlags(
+    migrate
+      .command('zones')
+      .summary('Who uses which keys, and the zones that would suit them')
+      .description(
+        'Shows who has read and written under which prefix since the gateways were started, and suggests zones that keep\n' +
+          'writes in the region of their clients. Only requests through the gateways are seen.',
+      )
+      .addOption(boolFlag('apply', 'Delegate the suggested zones.'))
+      .addOption(jsonFlag()),
+  )
+    .addHelpText(
+      'after',
+      '\nExit codes: 0 shown, or applied; 1 refused, or applied in part (the output says how far); 2 usage.',
+    )
+    .action(async (flags: MigrateFlags & { readonly apply?: boolean }) => {
+      process.exitCode = await withGateway(flags, 'Error', async (client) => {
+        const usage = await askJson<UsageSummary>(client, 'GET', '/v1/grapevine/migration/usage');
+        if (!usage.ok) return usage;
+        const text = flags.apply === true ? await apply(client, usage.value) : ok(render(usage.value));
+        return text.ok && flags.json === true ? ok(JSON.stringify(usage.value, null, 2)) : text;
+      });
+    });
+}
+
+function render(usage: UsageSummary): string {
+  const rows = usage.clients
+    .slice(0, rowsShown)
+    .map((row) => [
+      prefixText(row.prefix),
+      clientText(row),
+      row.region,
+      ...usageKinds.map((kind) => String(row.uses[kind])),
+    ]);
+  const more = usage.clients.length > rowsShown ? ['(the busiest; -json has more)'] : [];
+  const table =
+    rows.length === 0 ? [] : [columns([['prefix', 'client', 'region', ...usageKinds], ...rows]), ...more, ''];
+  return [...table, ...usageLines(usage, Infinity)].join('\n');
+}
+
+async function apply(
+  client: GatewayClient,
+  { zones, isComplete, notes }: UsageSummary,
+): Promise<Result<string, string>> {
+  if (!isComplete)
+    return err(
+      `no zone was changed, since the suggestion may be incomplete. ${notes.join(' ')} "grapevine zone delegate" makes single zones`,
+    );
+  if (zones.length === 0) return ok('No other zones are suggested.');
+  const done: string[] = [];
+  for (const { prefix, owner } of zones) {
+    // oxlint-disable-next-line no-await-in-loop -- a zone is delegated by the owner of the one around it
+    const delegated = await delegate(client, prefix, owner, {});
+    if (!delegated.ok)
+      return err(
+        [`${JSON.stringify(prefix)}: ${delegated.error}. Run the command again to go on.`, ...done].join(
+          '\n',
+        ),
+      );
+    done.push(delegated.value);
+  }
+  const hint =
+    'Migrate each zone as a prefix of its own: a cutover does not span the zones of several owners.';
+  return ok([...done, hint].join('\n'));
+}

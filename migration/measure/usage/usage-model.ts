@@ -1,0 +1,52 @@
+import { z } from 'zod';
+
+// Who uses which keys, and what follows for zones, as operators get it: alone, in a plan, and in a report.
+
+const count = z.int().min(0);
+const client = { accessor: z.string(), address: z.string(), description: z.string().optional() };
+
+export const usesModel = z.object({
+  reads: count,
+  consistent: count,
+  stale: count,
+  blocking: count,
+  writes: count,
+  locks: count,
+  transactions: count,
+});
+
+export const usageModel = z
+  .object({
+    since: z.string().describe('When the gateway that has counted longest was started.'),
+    writes: count,
+    localShare: z
+      .object({ present: z.number(), suggested: z.number() })
+      .describe('The share of writes whose owner is in the region of their client.'),
+    zones: z
+      .array(z.object({ prefix: z.string(), owner: z.string(), region: z.string() }))
+      .describe('Suggested delegations.'),
+    shared: z
+      .array(
+        z.object({ prefix: z.string(), writes: z.array(z.object({ region: z.string(), writes: count })) }),
+      )
+      .describe('Prefixes that several regions write.'),
+    tied: z
+      .array(z.array(z.string()))
+      .describe('Prefixes that transactions or deleted trees tie to one owner.'),
+    affected: z
+      .array(z.object({ ...client, prefix: z.string(), reliesOn: z.string(), text: z.string() }))
+      .describe('Clients that rely on something that changes: own-writes, consistent-reads or locks.'),
+    clients: z
+      .array(z.object({ ...client, prefix: z.string(), region: z.string(), uses: usesModel }))
+      .describe('The busiest first.'),
+    isComplete: z
+      .boolean()
+      .describe('The suggestion rests on all gateways and all ties, and none of it is hidden.'),
+    notes: z.array(z.string()),
+  })
+  .meta({
+    id: 'usage',
+    description: 'Who uses which keys since the gateways were started, whatever the window.',
+  });
+
+export type UsageSummary = z.infer<typeof usageModel>;
