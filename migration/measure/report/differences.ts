@@ -50,7 +50,10 @@ export function listDifferences(
     return [row];
   });
   const isOngoing = ({ state }: ReportDifference): number => Number(state === 'ongoing');
-  const ofEarlierReleases = ofSamples(samplesOf(parts.filter((part) => part.differences === undefined)));
+  // Earlier releases kept only samples, and an upgraded gateway goes on from these.
+  const ofEarlierReleases = ofSamples(
+    samplesOf(parts.filter(({ differences = [] }) => differences.length === 0)),
+  );
   return [...rows, ...ofEarlierReleases]
     .toSorted((a, b) => isOngoing(b) - isOngoing(a) || (b.lastSeenAt ?? '').localeCompare(a.lastSeenAt ?? ''))
     .slice(0, differencesMax);

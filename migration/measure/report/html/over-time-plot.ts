@@ -92,7 +92,7 @@ export function overTimePlot(report: Report): Markup {
       ...bins.map((bin, index) => [index, of(bin)] as const),
       [size, of(bins.at(-1) ?? emptyBin())],
     ]) ?? '';
-  const marks = (report.marks ?? [])
+  const marks = withoutRepeats(report.marks ?? [], (end - start) / 4)
     .filter((mark) => Date.parse(mark.at) >= start && Date.parse(mark.at) <= end)
     .slice(-marksMax);
   const bottom = frame.height - frame.bottom;
@@ -194,6 +194,17 @@ export function overTimePlot(report: Report): Markup {
         ${marks.map((mark) => html`<li><time>${markTime(mark.at, end - start)}</time> <b>${mark.what}</b> ${mark.detail} <span class="hint">${mark.gateway}</span></li>`)}
       </ol>`
     }`;
+}
+
+/** Leaves out a write that bypassed the gateways within `gapMs` of one that is shown: hundreds would displace all other marks. */
+function withoutRepeats(marks: NonNullable<Report['marks']>, gapMs: number): NonNullable<Report['marks']> {
+  let shownMs = -Infinity;
+  return marks.filter(({ what, at }) => {
+    if (what !== 'bypass') return true;
+    if (Date.parse(at) - shownMs < gapMs) return false;
+    shownMs = Date.parse(at);
+    return true;
+  });
 }
 
 /** Groups marks that are too close to have a label each. `places` ascend. */

@@ -119,21 +119,17 @@ function tiles(report: Report): Child {
   return html`<div class="tiles">
     ${[
       (lasting > 0 || totals.compared >= samplesMin) &&
-        tile('Lasting differences', count(lasting), bound === undefined ? '' : `under ${bound}`),
+        tile('Lasting', count(lasting), bound === undefined ? 'differences' : `differences; under ${bound}`),
       tile(
         'Reads compared',
         count(totals.compared),
         `of ${count(coverage.reads ?? totals.compared)} by clients`,
       ),
       totals.compared >= samplesMin &&
-        tile(
-          'Brief differences',
-          percent(totals.transient / totals.compared),
-          plural(totals.transient, 'read'),
-        ),
+        tile('Brief', percent(totals.transient / totals.compared), plural(totals.transient, 'difference')),
       spread !== undefined &&
         tile(
-          'Changes arrive within',
+          'Changes spread in',
           spread.withinMs === Infinity ? 'over 1 min' : msText(spread.withinMs),
           `99 % of ${spread.of}`,
         ),

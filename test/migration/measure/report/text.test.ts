@@ -95,14 +95,14 @@ describe('a report as text', () => {
     expect(reportText(report)).toContain(
       'No lasting difference in 990,000 reads. 1 difference is still being re-checked.',
     );
-    expect(reportHtml(report)).toContain('Lasting differences</span><b>0</b>');
+    expect(reportHtml(report)).toContain('Lasting</span><b>0</b>');
   });
 
   test('states no figure that rests on a handful of samples', () => {
     const tvis = good.tvis?.map((bin) => ({ ...bin, n: 1, fresh: 1, unknown: 0, probability: 1 }));
     expect(reportText({ ...good, tvis })).toContain('Too few writes were seen');
-    expect(reportHtml({ ...good, tvis })).not.toContain('Changes arrive within');
-    expect(reportHtml(good)).toContain('Changes arrive within');
+    expect(reportHtml({ ...good, tvis })).not.toContain('Changes spread in');
+    expect(reportHtml(good)).toContain('Changes spread in');
     expect(reportHtml(good).match(/class="tile"/g)?.length).toBeLessThanOrEqual(6);
   });
 
@@ -203,6 +203,18 @@ describe('a report as a page', () => {
     expect(page.match(/class="mark-number"[^>]*>\s*([^<]*?)\s*</g)?.at(-1)).toMatch(/\d+–\d+/);
     expect(page).toContain('nothing to judge by.');
     expect(page).not.toContain('nothing to judge by operations');
+  });
+
+  test('shows a pause among hundreds of writes that bypassed the gateways', () => {
+    const mark = (what: string, at: number) => ({
+      atMs: endMs - 3_600_000 + at,
+      what,
+      detail: `${what} ${at}`,
+      gateway: 'gw-1',
+    });
+    const marks = [mark('pause', 0), ...Array.from({ length: 300 }, (_, at) => mark('bypass', at + 1))];
+    const page = reportHtml(buildReport(syntheticEvidence(), facts({ marks })));
+    expect([page.includes('pause 0'), page.match(/<b>bypass<\/b>/g)?.length]).toEqual([true, 1]);
   });
 
   test('names both sides, also where a gateway has no address', () => {

@@ -108,6 +108,22 @@ describe('the evidence of a fleet', () => {
     await b.stop();
   });
 
+  test('gets the secret of its oldest gateway, also where gateways meet only after their start', async () => {
+    const fleet = new FakeFleet();
+    const time = new FakeTime();
+    fleet.silent.add('old').add('new');
+    const old = await new Rig({ fleet, time, name: 'old' }).start();
+    const young = await new Rig({ fleet, time, name: 'new' }).start();
+    const secretOf = (rig: Rig): string => rig.shadow.ownEvidence().redaction.secretId;
+    const first = secretOf(old);
+    expect(secretOf(young)).not.toBe(first);
+    fleet.silent.clear();
+    await time.advance(3_000);
+    expect([secretOf(old), secretOf(young)]).toEqual([first, first]);
+    await old.stop();
+    await young.stop();
+  });
+
   test('names gateways that did not answer, and makes no complete report then', async () => {
     const [a, b, fleet] = await pair();
     fleet.silent.add('gw-b');
@@ -157,6 +173,28 @@ describe('a gateway that is started again', () => {
       open: 0,
     });
     await second.stop();
+  });
+
+  test('keeps what a release without periods had counted, until a window is restarted', async () => {
+    const store = disk();
+    const time = new FakeTime();
+    const first = await new Rig({ disk: store, time }).start();
+    first.source.put('k', 'only at Consul');
+    await first.reads('/v1/kv/k');
+    await time.advance(40_000);
+    await first.stop();
+    const { secret, part } = JSON.parse(store.text ?? '') as { secret: string; part: object };
+    store.text = JSON.stringify({ secret, part: { ...part, differences: undefined, probes: undefined } });
+    const { shadow } = await new Rig({ disk: store, time }).start();
+    expect(sumCells(shadow.ownEvidence().cells).counts.persistent).toBe(1);
+    expect(
+      buildReport({ schema: 'evidence/1', parts: [shadow.ownEvidence()], absent: [] }, facts()).differences,
+    ).toHaveLength(1);
+    const atMs = time.clock.now() + 5;
+    shadow.splitAt([atMs]);
+    const restarts = [{ rule: null, atMs, reason: 'fixed', by: 'gateway' }];
+    expect(shadow.ownEvidence({ fromMs: atMs, toMs: null, restarts }).cells).toEqual([]);
+    await time.until(shadow.stop());
   });
 
   test('has lost no more than half a minute of evidence after a crash', async () => {
