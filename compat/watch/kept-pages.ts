@@ -1,3 +1,4 @@
+import { countLeading } from '../../src/kernel/binary-search.ts';
 import { compareUtf8 } from '../../src/kernel/utf8-order.ts';
 import { keyOfTopic, prefixOfManyKeys } from '../../src/state/topics.ts';
 import type { Gap, ListReading, Page, PageCache } from '../wire/list-pages.ts';
@@ -151,11 +152,5 @@ function holds({ from, to }: Gap, key: string): boolean {
 
 /** Index of the last page that begins at the key or before it; -1: there is none. */
 function lastNotAfter(pages: readonly Page[], key: string): number {
-  let [low, high] = [0, pages.length];
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if (compareUtf8((pages[middle] as Page).from, key) <= 0) low = middle + 1;
-    else high = middle;
-  }
-  return low - 1;
+  return countLeading(pages, (page) => compareUtf8(page.from, key) <= 0) - 1;
 }
