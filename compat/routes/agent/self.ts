@@ -68,7 +68,7 @@ export const agentSelfRoutes: readonly Route[] = [
       'Version is that of the Consul that is followed, Revision names Grapevine; DebugConfig has the keys that mean ' +
       'something here, and Stats `grapevine` in place of `raft`.',
   },
-  { path: '/v1/agent/version', methods: { GET: version }, common: 'none', state: 'same' },
+  { path: '/v1/agent/version', methods: { GET: version }, ignoresToken: true, common: 'none', state: 'same' },
   {
     path: '/v1/agent/host',
     guard: needsOperator,
