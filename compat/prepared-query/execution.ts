@@ -7,7 +7,7 @@ import { sortedByDistance } from '../../src/state/catalog/coordinates.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { ReadView, RowView } from '../../src/state/store.ts';
 import { topic, type Dependencies } from '../../src/state/topics.ts';
-import type { PreparedQueryValue, ServiceQuery } from '../../src/state/values.ts';
+import type { PreparedQueryValue } from '../../src/state/values.ts';
 import type { Caller } from '../acl/access-control.ts';
 import { TopicMemo } from '../watch/topic-memo.ts';
 import { isJsonObject } from '../wire/go-json.ts';
@@ -63,6 +63,8 @@ export type Executed =
       readonly datacenter: string;
       /** How many other datacenters were asked. */
       readonly failovers: number;
+      /** The token may not see some instances of this datacenter. */
+      readonly isFiltered: boolean;
     }
   | { readonly kind: 'unknown' }
   | { readonly kind: 'failed'; readonly status: 403 | 500; readonly message: string };
@@ -111,19 +113,26 @@ export class PreparedQueries {
     );
     return whenKnown(here, (all) =>
       whenKnown(this.#nearNode(execution.near || query.service.near, execution.clientIp), (from) => {
-        const instances = this.#sorted(this.#wanted(all, caller, query.service), from);
-        return this.#orFailOver(limited(instances, execution.limit), query, execution);
+        const { rights } = caller;
+        const wanted = all.filter((instance) => isWanted(instance, query.service));
+        const seen = wanted.filter(
+          ({ service, node }) =>
+            rights.allows('service', service.service, 'read') && rights.allows('node', node.node, 'read'),
+        );
+        const instances = limited(this.#sorted(shuffled(seen, this.#ports.random), from), execution.limit);
+        // As in Consul, the anonymous token is not told.
+        const isFiltered = seen.length < wanted.length && caller.accessorId !== '';
+        return this.#orFailOver(
+          { kind: 'done', query, instances, datacenter, failovers: 0, isFiltered },
+          execution,
+        );
       }),
     );
   }
 
-  #orFailOver(
-    instances: readonly CheckedInstance[],
-    query: PreparedQueryValue,
-    execution: Execution,
-  ): Executed | Promise<Executed> {
-    const { gateway, otherDatacenters } = this.#ports;
-    const done = { kind: 'done', query, instances, datacenter: gateway.datacenter, failovers: 0 } as const;
+  #orFailOver(done: Extract<Executed, { kind: 'done' }>, execution: Execution): Executed | Promise<Executed> {
+    const { otherDatacenters } = this.#ports;
+    const { instances, query } = done;
     if (instances.length > 0) return done;
     const { failover } = query.service;
     if (!mayFailOver(failover)) return done;
@@ -131,21 +140,6 @@ export class PreparedQueries {
       const order = failoverOrder(failover, known);
       return order.length === 0 ? done : this.#failOver(done, order, execution);
     });
-  }
-
-  /** In random order. */
-  #wanted(
-    all: readonly CheckedInstance[],
-    { rights }: Caller,
-    query: ServiceQuery,
-  ): readonly CheckedInstance[] {
-    const wanted = all.filter(
-      (instance) =>
-        isWanted(instance, query) &&
-        rights.allows('service', instance.service.service, 'read') &&
-        rights.allows('node', instance.node.node, 'read'),
-    );
-    return shuffled(wanted, this.#ports.random);
   }
 
   #sorted(instances: readonly CheckedInstance[], from: string): readonly CheckedInstance[] {

@@ -53,7 +53,7 @@ function executedReply(executed: Executed, request: ApiRequest, context: RouteCo
     `{"Service":${renderJsonString(query.service.service)},"Nodes":[${nodes}],` +
     `"DNS":${renderJson({ TTL: query.dnsTtl })},"Datacenter":${renderJsonString(datacenter)},` +
     `"PeerName":"","Failovers":${failovers}`;
-  return withFreshness(body, request, context);
+  return withFreshness(body, request, context, executed.isFiltered);
 }
 
 /** GET /v1/query/:id-or-name/explain — the query that a name leads to, with its template rendered. */
@@ -111,12 +111,17 @@ function refusedRead(status: number, message: string): Reply {
 }
 
 /** Ends a body with how fresh it is, and says the same in headers. `body` lacks its last bracket. */
-function withFreshness(body: string, { query }: ApiRequest, { freshness }: RouteContext): Reply {
+function withFreshness(
+  body: string,
+  { query }: ApiRequest,
+  { freshness }: RouteContext,
+  isFiltered = false,
+): Reply {
   const { knownLeader, lastContactMs }: Freshness = query.has('consistent')
     ? { knownLeader: true, lastContactMs: 0 }
     : (freshness?.(catalogScope) ?? { knownLeader: true, lastContactMs: 0 });
   const level = query.has('consistent') ? 'consistent' : query.has('stale') ? 'stale' : 'leader';
-  const meta = { index: 1, lastContactMs, knownLeader, consistency: level, isFiltered: false };
+  const meta = { index: 1, lastContactMs, knownLeader, consistency: level, isFiltered };
   const whole = `${body},${queryMetaFields(meta)}}`;
   return {
     kind: 'reply',
@@ -129,6 +134,7 @@ function withFreshness(body: string, { query }: ApiRequest, { freshness }: Route
       'X-Consul-Lastcontact': String(lastContactMs),
       'X-Consul-Effective-Consistency': level,
       ...backendHeader,
+      ...(isFiltered ? { 'X-Consul-Results-Filtered-By-ACLs': 'true' } : {}),
     },
   };
 }

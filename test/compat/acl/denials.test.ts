@@ -131,6 +131,7 @@ describe('a read shows nothing that is hidden', () => {
 
   test.each([
     ['event/list', 'true'],
+    ['query/web/execute', 'true'],
     ['catalog/nodes?node-meta=rack:none', null],
     ['catalog/service/web?node-meta=rack:none', null],
     ['catalog/service/web?tag=shown', null],
