@@ -1,7 +1,7 @@
+import type { AclGrants } from '../../src/state/acl/values.ts';
 import { nodeIdentityRules, serviceIdentityRules } from './identities.ts';
 import type { Rules } from './rules.ts';
 import { templates } from './templates.ts';
-import type { Grants } from './token-record.ts';
 
 /** The policy that an identity or a templated policy stands for. */
 export interface SyntheticPolicy {
@@ -12,7 +12,7 @@ export interface SyntheticPolicy {
 }
 
 /** The synthetic policies of a token and its roles, in that order. An unknown template grants nothing. */
-export function syntheticPolicies(all: readonly Grants[]): readonly SyntheticPolicy[] {
+export function syntheticPolicies(all: readonly AclGrants[]): readonly SyntheticPolicy[] {
   const services = mergedServiceIdentities(all.flatMap((each) => each.serviceIdentities));
   const nodes = all.flatMap((each) => each.nodeIdentities);
   const templated = distinctTemplatedPolicies(all.flatMap((each) => each.templatedPolicies));
@@ -45,8 +45,8 @@ export function syntheticPolicies(all: readonly Grants[]): readonly SyntheticPol
  * for all datacenters to `dc2`.
  */
 export function mergedServiceIdentities(
-  identities: Grants['serviceIdentities'],
-): Grants['serviceIdentities'] {
+  identities: AclGrants['serviceIdentities'],
+): AclGrants['serviceIdentities'] {
   return [...Map.groupBy(identities, ({ name }) => name)]
     .map(([name, same]) => ({
       name,
@@ -56,7 +56,9 @@ export function mergedServiceIdentities(
 }
 
 /** As in Consul the first link to a template with the same variable counts, whatever datacenters the others name. */
-export function distinctTemplatedPolicies(links: Grants['templatedPolicies']): Grants['templatedPolicies'] {
+export function distinctTemplatedPolicies(
+  links: AclGrants['templatedPolicies'],
+): AclGrants['templatedPolicies'] {
   const groups = Map.groupBy(links, ({ template, name }) =>
     templates.get(template)?.isName === undefined ? template : `${template} ${name}`,
   );

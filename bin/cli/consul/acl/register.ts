@@ -1,7 +1,8 @@
 import type { Command } from 'commander';
 import { Misuse, during } from '../../shared/failure.ts';
 import { boolFlag } from '../../shared/flags.ts';
-import { addConsulCommand, addGroup } from '../command.ts';
+import type { ApiFlags } from '../api.ts';
+import { addConsulCommand, addGroup, warnOfDatacenterFlags } from '../command.ts';
 import { readDataSource } from '../data-source.ts';
 import { addAuthMethod } from './auth-method.ts';
 import { addBindingRule } from './binding-rule.ts';
@@ -39,14 +40,15 @@ export function registerAcl(program: Command): void {
       return { text: shownToken(token), json: asStruct('bootstrapToken', token) };
     },
   });
-  addConsulCommand<object>(acl, 'set-agent-token', {
+  addConsulCommand<ApiFlags>(acl, 'set-agent-token', {
     summary: 'Give a gateway a token of its own',
     description:
       'Sets a token that the gateway itself uses. TYPE is default, agent, recovery, replication, dns or\n' +
       'config_file_service_registration. TOKEN is the secret, @file, or - for stdin.',
     operands: 'TYPE TOKEN',
-    asks: 'agent',
-    run: async ({ operands, api }) => {
+    asks: 'datacenter',
+    run: async ({ flags, operands, api }) => {
+      warnOfDatacenterFlags(flags);
       if (operands.length === 0) throw new Misuse('Error! Missing TYPE and TOKEN arguments');
       const [type = '', given, ...more] = operands;
       if (given === undefined)
