@@ -51,7 +51,7 @@ beforeAll(async () => {
   await put('catalog/register', { ...other, Service: { Service: 'db' }, Checks });
   await put('catalog/register', { ...other, Service: { Service: 'web', Tags: ['hidden'] } });
   await put('event/fire/deploy', {});
-  await ask(master, 'POST query', { Name: 'web', Service: { Service: 'web' } });
+  await ask(master, 'POST query', { Name: 'web', Service: { Service: 'web', IgnoreCheckIDs: ['disk'] } });
 }, 90_000);
 afterAll(() => gateway.stop(), 60_000);
 

@@ -120,7 +120,12 @@ test('Terraform reads what it wrote, attaches a policy by writing that back, and
     Local: true,
   });
   const path = `/v1/acl/token/${token.AccessorID}?dc=dc1`;
-  expect(await gateway.json(path)).toEqual({ ...token, TemplatedPolicies });
+  const shown = {
+    TemplateID: expect.any(String),
+    TemplateName: 'builtin/service',
+    TemplateVariables: { name: 'web' },
+  };
+  expect(await gateway.json(path)).toEqual({ ...token, TemplatedPolicies: [shown] });
   expect(await statusesOf(token)).toEqual([403, 200]);
   await gateway.json(path, { ...token, Policies });
   expect(await statusesOf(token)).toEqual([200, 200]);
