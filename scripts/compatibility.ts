@@ -99,6 +99,8 @@ const text = [
   "- A service's `Proxy`, `Connect`, `Locality` and `AI` are stored and shown, and have no effect.",
   '- A DNS answer to a client that uses EDNS always has the OPT record. Consul drops it when it shortens an answer.',
   '- A CNAME to a service is followed to at most `udp_answer_limit` addresses, as in Consul 1.8.',
+  '- An unknown token gets 403 `ACL not found` also where Consul answers 500: when it fires an event, or is `allow`, `deny` or `manage`.',
+  '- `/v1/catalog/node-services/` shows a node that ACLs hide like a missing one, with `"Services":null`. Consul has `[]` there.',
   '- An HTTP check reads its URL and headers as Go does. It speaks HTTP/1.1, and does not use `HTTP_PROXY` or `HTTPS_PROXY`.',
   '- Without `telemetry.prometheus_retention_time`, `/v1/agent/metrics?format=prometheus` is a 415 with the reason. Consul sends an',
   '  empty 200.',

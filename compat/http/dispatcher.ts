@@ -5,7 +5,15 @@ import { isOtherDatacenter, noPathToDatacenter } from '../routes/datacenter.ts';
 import { untilComplete } from '../routes/readiness.ts';
 import { callerOf, renewed, withCaller } from '../routes/rights.ts';
 import type { Route } from '../routes/route.ts';
-import { failure, type ApiRequest, type Method, type Read, type Reply } from '../wire/http.ts';
+import {
+  empty,
+  failure,
+  textType,
+  type ApiRequest,
+  type Method,
+  type Read,
+  type Reply,
+} from '../wire/http.ts';
 import { Query } from '../wire/query.ts';
 import { enterpriseRefusal, parseReadOptions, type ReadOptions } from '../wire/read-options.ts';
 import { bodyTooLarge } from '../wire/refusal-reply.ts';
@@ -114,7 +122,8 @@ export class Dispatcher {
     const handler = methods.includes(method) ? route.methods[method as Method] : undefined;
     if (handler === undefined) return this.#sender.reply(exchange, methodReply(route, method));
     const query = Query.parse(rawQuery);
-    if (query === undefined) return this.#sender.reply(exchange, failure(500, ''));
+    if (query === undefined)
+      return this.#sender.reply(exchange, { ...failure(500, ''), contentType: textType });
     if (method !== 'GET' && !this.#options.mayWrite(req.socket.remoteAddress ?? '')) {
       return this.#sender.reply(exchange, failure(403, 'Access is restricted'));
     }
@@ -278,7 +287,7 @@ function splitUrl(url: string): { readonly rawPath: string; readonly rawQuery: s
 
 /** The answer to OPTIONS, and to a method that the route does not have. */
 function methodReply(route: Route, method: string): Reply {
-  const reply = method === 'OPTIONS' ? failure(200, '') : failure(405, `method ${method} not allowed`);
+  const reply = method === 'OPTIONS' ? empty : failure(405, `method ${method} not allowed`);
   return { ...reply, headers: { Allow: ['OPTIONS', ...Object.keys(route.methods)].join(',') } };
 }
 

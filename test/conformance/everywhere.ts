@@ -40,11 +40,9 @@ const matchers: Partial<Record<KnownDifferenceId, Matches>> = {
     consul.answer.status === 409 &&
     headerOf(consul.answer, 'X-Consul-Knownleader') === 'false' &&
     ['body $.Index', 'body $.KnownLeader', 'header X-Consul-Knownleader'].includes(at),
-  'type-of-nothing': ({ at }, { step, answer }) =>
-    at === 'header Content-Type' &&
-    answer.body.length === 0 &&
-    (answer.status === 500 || ('method' in step && step.method === 'OPTIONS')),
-  'acl-filtered-header': ({ at }) => at === 'header X-Consul-Results-Filtered-By-ACLs',
+  'acl-filtered-header': ({ at }, consul) =>
+    at === 'header X-Consul-Results-Filtered-By-ACLs' &&
+    (isHealthOfService(consul) || consul.step.headers?.['X-Consul-Token'] === 'anonymous'),
   'member-tags': ({ at }) => /\.Tags\.(ft_si|acl_server)$/.test(at),
   'empty-tags': ({ at, detail }, { step }) =>
     /\/execute|^\/v1\/txn/.test(step.path) &&

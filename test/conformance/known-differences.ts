@@ -208,9 +208,10 @@ export const knownDifferences = {
   },
   'error-headers': {
     area: 'Errors',
-    subject: 'The headers of an error of `/v1/health/service/`',
-    consul: 'There are no `X-Consul-` headers about the read.',
-    gateway: 'They are sent, as with the errors of all other reads.',
+    subject: 'The `X-Consul-` headers of a read that fails',
+    consul:
+      'They are missing from errors of `/v1/health/service/`, and sent with many refusals of an unknown token.',
+    gateway: 'It is the other way round.',
     why: 'Clients do not read the headers of an error.',
     everywhere: true,
   },
@@ -305,19 +306,11 @@ export const knownDifferences = {
     why: 'Only people read them.',
     everywhere: true,
   },
-  'type-of-nothing': {
-    area: 'Transport',
-    subject: 'The Content-Type of the empty answer to OPTIONS, or to a query with an invalid escape',
-    consul: 'There is one.',
-    gateway: 'There is none.',
-    why: 'There is no content.',
-    everywhere: true,
-  },
   'acl-filtered-header': {
     area: 'Access control',
     subject: 'The header `X-Consul-Results-Filtered-By-ACLs`',
     consul:
-      'It is missing from some filtered reads of `/v1/health/service/`, and sent for the token `anonymous`.',
+      'It is missing from some filtered reads of `/v1/health/service/` and `/v1/internal/ui/node/`, and sent for the token `anonymous`.',
     gateway: 'It is sent with every filtered answer to a client that is not anonymous.',
     why: 'It is only a hint for people.',
     everywhere: true,
