@@ -129,7 +129,7 @@ export class BodyStore {
     this.#fileReaders += 1;
     try {
       for (let at = 0; at < file.bytes;) {
-        const share = readBytesMax / this.#fileReaders;
+        const share = Math.floor(readBytesMax / this.#fileReaders);
         const chunk = await file.read(at, Math.min(Math.max(share, chunkBytesMin), chunkBytesMax));
         at += chunk.length;
         yield chunk;
