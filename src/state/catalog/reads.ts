@@ -11,17 +11,7 @@ import { decodeValue, type CheckValue, type NodeValue, type ServiceValue } from 
 // Reads of the catalog. Each collects the index of its answer: the highest modify index of the rows that the
 // answer depends on, with tombstones and index floors. So the index grows with every change of the answer and with
 // no other. Where no such row ever was, it is the index of the table. They take a step for each row, so their view
-// has to be a frozen one.
-
-/** The kinds that they read. */
-export const catalogKinds = [
-  Kind.node,
-  Kind.service,
-  Kind.check,
-  Kind.memberHealth,
-  Kind.coordinate,
-  Kind.indexFloor,
-];
+// has to be a snapshot.
 
 /** The highest index of the rows looked at so far. */
 export class IndexMax {
