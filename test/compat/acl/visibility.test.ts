@@ -45,10 +45,11 @@ describeRealConsul('what a token shows and changes', () => {
       },
     });
     const asker: SourceAsker = {
-      ask: async ({ method, path, token }) => {
+      ask: async ({ method, path, token, body: sent }) => {
         const response = await fetch(`${consul.url}${path}`, {
           method,
           headers: { 'X-Consul-Token': token },
+          body: sent ?? null,
         });
         const body = Buffer.from(await response.arrayBuffer());
         const header = (name: string): string | undefined => response.headers.get(name) ?? undefined;
@@ -85,7 +86,7 @@ describeRealConsul('what a token shows and changes', () => {
     for (const [method, path, body] of contents) {
       // oxlint-disable-next-line no-await-in-loop -- in this order on both sides
       const both = await Promise.all([atConsul(method, path, body), atGateway(method, path, body)]);
-      expect(both.map(({ status }) => status)).toEqual([200, 200]);
+      expect(both.filter(({ status }) => status !== 200)).toEqual([]);
     }
   });
   afterAll(async () => {
