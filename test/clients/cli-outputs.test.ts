@@ -85,7 +85,7 @@ const scripts: Record<string, readonly Command[]> = {
   ],
   'kv: a lock without a session': [
     { args: ['kv', 'put', '-acquire', 'locks/a', 'x'] },
-    { args: ['kv', 'put', '-acquire', '-session=no-uuid', 'locks/a', 'x'] },
+    { args: ['kv', 'put', '-acquire', '-session=11111111-2222-3333-4444-555555555555', 'locks/a', 'x'] },
     { args: ['kv', 'put', '-acquire', '-session=6e4bba3d-1d0e-4e6f-9d3e-3a1f2a6b8f00', 'locks/a', 'x'] },
     { args: ['kv', 'put', '-release', '-session=6e4bba3d-1d0e-4e6f-9d3e-3a1f2a6b8f00', 'locks/a', 'x'] },
   ],
