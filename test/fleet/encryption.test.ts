@@ -26,7 +26,7 @@ describe('encrypted gossip', () => {
       const stranger = await fleet.add({ name: 'stranger', region: 'eu', config });
       await fleet.until('it hears nothing', async () => /Join cluster failed/.test(stranger.agent.output()));
       expect([...(await stranger.members()).keys()]).toEqual(['stranger']);
-      expect(await stranger.keys('')).toEqual(new Map());
+      expect((await stranger.get('/v1/kv/?recurse')).text).toContain('does not have the data');
       await fleet.remove(stranger);
       for (const gateway of fleet.gateways) {
         expect([...(await gateway.members()).keys()].toSorted()).toEqual(['g1', 'g2', 'g3']);

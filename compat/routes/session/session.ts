@@ -20,7 +20,7 @@ import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
 import { lacks, Visible } from '../rights.ts';
 import type { Route } from '../route.ts';
 import { decodeSession, sessionTtlMs } from './decode.ts';
-import { onceFound } from './renewals.ts';
+import { onceFound } from './once-found.ts';
 
 /** The node by which rights on a session go: of one that came from the source of a migration, its node there. */
 function nodeOfRights(row: ScannedRow): string {

@@ -79,7 +79,7 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'answers and messages are sent before the transaction is on disk',
-    seed: '1',
+    seed: '3',
     faults: ['crash-before-commit'],
     machine: (_machine, { store: { disk } }) => {
       const { transact } = disk;
