@@ -12,11 +12,9 @@ import { gatewayCommand, type GatewayProcess, startGateway } from '../support/ga
 // - `eu` and `us`: data directories of two gateways, stopped in the middle of a migration: `app/` is in cutover, and `app/us/`
 //   was delegated to the gateway `us`;
 // - what `eu` answered: all keys below `app/`, its zones, the migration's status, and a report;
-// - `archive.tgz`: an archive of another gateway, with keys, a held lock and services.
-const commit = 'de4e47c';
+// - of `de4e47c` also `archive.tgz`: an archive of another gateway, with keys, a held lock and services.
 /** Exit code of `report diff`. */
 const tooLittleData = 4;
-const stored = join(import.meta.dirname, commit);
 
 interface Pair {
   readonly Key: string;
@@ -37,7 +35,10 @@ interface Rule {
   readonly term: number;
 }
 
-describe(`what gateways of ${commit} stored`, () => {
+describe.each(['de4e47c', '64beaa3b'])('what gateways of %s stored', (commit) => {
+  const stored = join(import.meta.dirname, commit);
+  const read = async <T>(file: string): Promise<T> =>
+    JSON.parse(await readFile(join(stored, file), 'utf8')) as T;
   let place: string;
   let eu: GatewayProcess;
   let us: GatewayProcess;
@@ -106,7 +107,9 @@ describe(`what gateways of ${commit} stored`, () => {
   });
 });
 
-describe(`an archive of ${commit}`, () => {
+describe('an archive of de4e47c', () => {
+  const stored = join(import.meta.dirname, 'de4e47c');
+
   test('is restored whole', async () => {
     // Of the same name as the gateway whose archive it is: sessions belong to its node.
     const gateway = await startGateway({ config: { node_name: 'g1' } });
@@ -140,10 +143,6 @@ function leaderlessConsul(): Promise<Server> {
     response.writeHead(aboutAcl ? 401 : 500).end(aboutAcl ? 'ACL support disabled' : 'No cluster leader');
   });
   return new Promise((resolve) => server.listen(0, '127.0.0.1', () => resolve(server)));
-}
-
-async function read<T>(file: string): Promise<T> {
-  return JSON.parse(await readFile(join(stored, file), 'utf8')) as T;
 }
 
 async function ask(url: string): Promise<unknown> {

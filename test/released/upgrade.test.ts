@@ -10,12 +10,12 @@ import { FleetProcess } from '../support/fleet-process.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
 import { hasCommit, releasedProgram } from '../support/released.ts';
 
-const commit = 'de4e47c';
+const commits = ['de4e47c', '64beaa3b'];
 
-// A shallow clone lacks the program of that commit.
-const describeUpgrade = hasCommit(commit) ? describe : describe.skip;
+// A shallow clone lacks the programs of these commits.
+const describeUpgrade = commits.every(hasCommit) ? describe : describe.skip;
 
-describeUpgrade(`a fleet that is upgraded from ${commit}, one gateway after the other`, () => {
+describeUpgrade.each(commits)('a fleet that is upgraded from %s, one gateway after the other', (commit) => {
   let place: string;
   let fleet: FleetProcess;
   let old: readonly string[];
@@ -77,9 +77,11 @@ describeUpgrade(`a fleet that is upgraded from ${commit}, one gateway after the 
     await fleet.add({ name: 'g3', region: 'ap', program: gatewayCommand() });
     await fleet.untilTogether();
     await writeEverywhere('joined');
-    // The owner does not know prepared queries yet.
-    const refused = expect.stringContaining('g1 runs an older version');
-    expect(await makeQuery()).toMatchObject({ status: 500, text: refused });
+    if (commit === 'de4e47c') {
+      // The owner does not know prepared queries yet.
+      const refused = expect.stringContaining('g1 runs an older version');
+      expect(await makeQuery()).toMatchObject({ status: 500, text: refused });
+    }
     for (const name of ['g2', 'g1']) {
       const gateway = fleet.gateway(name);
       await gateway.terminate();
