@@ -5,6 +5,9 @@ import { anonymousSecret, isServed, keyVerdicts, unnamed } from './ask-servers.t
 import { namedIn } from './named-in-grants.ts';
 import { MissingRight, SourceTokens } from './source-tokens.ts';
 
+/** The asked agent has no ACLs, and the servers cannot be asked, for example because they have no leader. */
+export class OnlyAgentAnswered extends Error {}
+
 /**
  * Whether Consul's servers enforce ACLs, and what they do where no rule applies. It is learned from what they do, since the
  * asked agent may be configured otherwise. Rejects when Consul does not respond.
@@ -15,7 +18,10 @@ export async function readSourceAcl(source: SourceAsker, ownToken: string): Prom
   const text = answer.body.toString();
   if (answer.status === 401 || text.includes('ACL support disabled')) {
     // An agent without ACLs forwards tokens all the same, and servers with ACLs refuse one that does not exist.
-    return (await isServed(source, unnamed, `/v1/kv/${unnamed}`)) ? 'off' : 'deny';
+    const isOpen = await isServed(source, unnamed, `/v1/kv/${unnamed}`).catch((error: Error) => {
+      throw new OnlyAgentAnswered(error.message);
+    });
+    return isOpen ? 'off' : 'deny';
   }
   if (answer.status >= 500) throw new Error(`the source does not tell its ACLs: ${text.slice(0, 200)}`);
   const shown =

@@ -13,6 +13,7 @@ import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { Phases } from '../../ports/parts.ts';
 import { storedDatacenter } from '../../source/cluster/source-fit.ts';
 import type { AclOrigin } from './acl-origin.ts';
+import { OnlyAgentAnswered } from './read-acl.ts';
 
 export interface SourceAccessOptions {
   readonly gateway: Pick<GatewayPort, 'datacenter' | 'monoMs' | 'clock'>;
@@ -52,6 +53,7 @@ export class SourceAccess implements AccessControl {
   readonly #options: SourceAccessOptions;
   /** What this gateway learned from the source itself. */
   #found: SourceAcl | undefined;
+  #agentHasNoAcls = false;
   #asked: Promise<void> | undefined;
   #askedAtMs = -Infinity;
   /** The wait of the first requests; null: it is over. */
@@ -110,14 +112,17 @@ export class SourceAccess implements AccessControl {
     if (this.#endedUnenforced) return noAccessControl.resolve(secret);
     return this.#ask().then(
       () => this.#resolve(secret, tokensOf),
-      (error: Error): Resolution => ({ kind: 'unavailable', message: error.message, standsAlone: true }),
+      (error: Error): Resolution | Promise<Resolution> =>
+        this.#stored === undefined
+          ? { kind: 'unavailable', message: error.message, standsAlone: true }
+          : this.#resolve(secret, tokensOf),
     );
   }
 
   /** Returns what a request has to wait for, if anything. */
   #confirmStored(): Promise<void> | undefined {
-    const { phases, gateway, hasSource } = this.#options;
-    const stored = phases.source?.acl;
+    const { gateway, hasSource } = this.#options;
+    const stored = this.#stored;
     if (stored === undefined || stored === 'deny' || stored === this.#found) return undefined;
     if (gateway.monoMs() - this.#askedAtMs >= askEveryMs && hasSource() !== false) {
       const done = new AbortController();
@@ -137,12 +142,22 @@ export class SourceAccess implements AccessControl {
     this.#asked ??= this.#options.origin
       .acl()
       .then((found) => void (this.#found = found))
+      .catch((error: Error) => {
+        this.#agentHasNoAcls ||= error.cause instanceof OnlyAgentAnswered;
+        throw error;
+      })
       .finally(() => (this.#asked = undefined));
     return this.#asked;
   }
 
+  /** The first release stored no setting and enforced none. The agent's word stands in for one until the servers respond. */
+  get #stored(): SourceAcl | undefined {
+    const { source } = this.#options.phases;
+    return source?.acl ?? (source !== undefined && this.#agentHasNoAcls ? 'off' : undefined);
+  }
+
   get #acl(): SourceAcl | undefined {
-    const stored = this.#options.phases.source?.acl;
+    const stored = this.#stored;
     const found = this.#found;
     if (stored === undefined || found === undefined) return stored ?? found;
     return stored === 'deny' || found === 'off' ? stored : found;
