@@ -6,7 +6,7 @@ import {
 } from '../../source/rules/uncopied-keys.ts';
 import { keepWritten, type Baseline, type Change } from './copy-back-store.ts';
 import { keyPairs } from './key-pairs.ts';
-import type { KeyVerdicts } from './key-verdicts.ts';
+import { Unnameable, type KeyVerdicts } from './key-verdicts.ts';
 import { Trouble, type SourceContinuityOptions } from './source-continuity.ts';
 import type { HeldLock } from './source-locks.ts';
 
@@ -64,8 +64,12 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
       if (verdict.kind !== 'contested') onDiffering(key);
       else {
         // oxlint-disable-next-line no-await-in-loop -- rare
-        const change = await verdicts.recheck(key);
+        const change = await verdicts.recheck(key).catch((error: unknown) => {
+          if (error instanceof Unnameable) return { key, why: 'unnameable' } as const;
+          throw error;
+        });
         if (change === undefined) onDiffering(key);
+        else if ('why' in change) uncopied.push(change);
         else {
           bypassed += 1;
           changes.push(change);

@@ -107,10 +107,10 @@ describeRealConsul('a newer Consul', () => {
     for (const key of ['/new', 'new#1', 'new 2', 'new/3']) await put(key);
     part.start();
     expect(await part.drained('', 20_000)).toBe(true);
-    // One is new here, the other is at the source alone.
     const at = (key: string): Promise<string> => ask(consul.url, `/v1/kv/${encodeURIComponent(key)}?raw`);
     expect(await Promise.all(['new#1', 'new 2', 'new/3'].map(at))).toEqual(['ours', 'ours', 'ours']);
-    expect(gateway.complaints.filter((text) => text.includes('no request that names'))).toHaveLength(2);
+    expect(gateway.complaints.filter((text) => text.includes('no request that names'))).toHaveLength(1);
+    expect(part.state('')?.uncopied.some).toEqual([{ key: '/x', why: 'unnameable' }]);
     await part.stop();
     proxy.close();
   });
