@@ -34,11 +34,11 @@ test('a step shows what blocks it first, and the command that follows', () => {
 });
 
 test.each<readonly [Partial<StepReport>, string]>([
-  [{ result: 'blocked' }, "When that is mended: grapevine migrate phase 'my app/' dual"],
+  [{ result: 'blocked' }, "When that is fixed: grapevine migrate phase 'my app/' dual"],
   [{ result: 'would', gates: [] }, "Next: grapevine migrate phase 'my app/' dual"],
   [
     { kind: 'catalog', prefix: '', result: 'called-off' },
-    "When that is mended: grapevine migrate phase '' dual -kind=catalog",
+    "When that is fixed: grapevine migrate phase '' dual -kind=catalog",
   ],
   [{ from: 'cutover', to: 'local-reads' }, 'Next: grapevine migrate status'],
   [{ from: 'cutover', to: 'final' }, 'Next: grapevine migrate status'],

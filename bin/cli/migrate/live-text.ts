@@ -113,7 +113,7 @@ function nextCommand({ kind, prefix, from, to, result, gates }: StepReport): rea
       return gates.every(({ state }) => state === 'green') ? [`Next: ${step(to)}`] : [];
     case 'blocked':
     case 'called-off':
-      return [`When that is mended: ${step(to)}`];
+      return [`When that is fixed: ${step(to)}`];
     case 'waiting':
       return ['Next: grapevine migrate status'];
     case 'done':

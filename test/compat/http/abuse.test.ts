@@ -116,7 +116,7 @@ describe('misbehaving clients', () => {
       client.socket.write(putText('/v1/kv/large', body), (error) => (error ? reject(error) : resolve()));
     });
     client.socket.resume();
-    await client.until((text) => text.includes('See https://www.consul.io'));
+    await client.until((text) => text.includes('#kv_max_value_size'));
     expect(client.text).toMatch(/^HTTP\/1\.1 413 /);
     expect(client.text).toContain('Request body(4000000 bytes) too large');
     await client.closed;

@@ -155,7 +155,7 @@ describe('KV over HTTP', () => {
   ])('%s %s is %d %s', async (method, path, status, text) => {
     const got = await gateway.request(path, { method });
     expect([got.status, got.text]).toEqual([status, text]);
-    expect(got.headers['content-type']).toBe(text === '' ? undefined : 'text/plain; charset=utf-8');
+    expect(got.headers['content-type']).toBe('text/plain; charset=utf-8');
   });
 
   test('the parameter ns is refused like in the Community Edition', async () => {

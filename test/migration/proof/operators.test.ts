@@ -261,7 +261,12 @@ describeRealConsul('operators of a migration with three gateways', () => {
       await g1.putKey('cut/after', 'here');
       await g1.untilKey('app/some/new', undefined);
       await foreign.untilKey('cut/before', 'here');
-      await foreign.untilKey('cut/foreign/0', undefined);
+      // No client deleted the keys that only the other cluster has, so an operator decides.
+      const theirs = [0, 1, 2, 3, 4].map((n) => `cut/foreign/${n}`);
+      await statusSays(/5 CONTESTED/);
+      expect(await foreign.keys('cut/foreign/')).toHaveProperty('size', 5);
+      await migrate(g2, 'quarantine', ...theirs.map((key) => `-keep-here=${key}`));
+      for (const key of theirs) await foreign.untilKey(key, undefined);
       await statusSays(/other-cluster|another cluster/, false);
       await step('cut/', 'local-reads');
       expect((await g2.cli('migrate', 'verify')).code).toBe(0);

@@ -83,7 +83,7 @@ export async function copyCommand(flags: CopyFlags, host: Host): Promise<ExitCod
     }
     host.complain(error instanceof Error ? error.message : String(error));
     host.complain(
-      `Whatever was copied before this stays. When that is mended, run it again and it goes on from there: ${again}`,
+      `Whatever was copied before this stays. When that is fixed, run it again and it goes on from there: ${again}`,
     );
     return 2;
   } finally {

@@ -160,6 +160,8 @@ describeRealConsul('a prefix of a live Consul', () => {
       expect(would.gates.map(({ name, state }) => `${name} ${state}`)).toEqual([
         'gateways-act-on-this-step green',
         'source-reachable green',
+        'source-datacenter green',
+        'source-edition green',
       ]);
       const status = await g1.json<{ rules: { prefix: string }[] }>(`${base}/status`);
       expect(status.rules.map(({ prefix }) => prefix)).toEqual(['', '']);
@@ -246,7 +248,7 @@ describeRealConsul('a prefix of a live Consul', () => {
       const { gates } = await step('cutover', { prefix, dryRun: true });
       expect(gates.find(({ name }) => name === 'report-sweep')).toMatchObject({
         state: 'green',
-        detail: expect.stringMatching(/^1 of 1 rules, .*; 5 keys changed since \(wanted: every rule/),
+        detail: expect.stringMatching(/^1 of 1 rules, .*; 5 keys changed since \(required: every rule/),
       });
       writers = new Writers([fleet.gateway('g2')], prefix);
       const order = { prefix, phase: 'cutover', override: true, reason: 'test' };
