@@ -8,7 +8,8 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { findTarget, openClient, parseAnswer, type GatewayClient } from '../../bin/cli/shared/http-client.ts';
+import { findTarget, openClient } from '../../bin/cli/shared/http-client.ts';
+import { Api, jsonOf } from '../../bin/cli/shared/api.ts';
 import type { ClientFlags } from '../../bin/cli/shared/client-flags.ts';
 import { TestAuthority } from '../support/certificates.ts';
 
@@ -70,16 +71,15 @@ describe('requests', () => {
     await rm(directory, { recursive: true });
   });
 
-  async function listening<T>(where: string | 0, use: (client: GatewayClient) => Promise<T>): Promise<T> {
+  async function listening<T>(where: string | 0, use: (api: Api) => Promise<T>): Promise<T> {
     server.listen(...((where === 0 ? [0, '127.0.0.1'] : [where]) as [number, string]));
     await once(server, 'listening');
     const httpAddr = where === 0 ? `127.0.0.1:${(server.address() as AddressInfo).port}` : `unix://${where}`;
     const tokenFile = join(directory, 'token');
     await writeFile(tokenFile, 'from-file\n');
-    const client = openClient({ httpAddr, tokenFile }, { CONSUL_HTTP_AUTH: 'user:pass' });
+    const api = new Api({ httpAddr, tokenFile }, { CONSUL_HTTP_AUTH: 'user:pass' });
     try {
-      if (!client.ok) throw new Error(client.error);
-      return await use(client.value);
+      return await use(api);
     } finally {
       server.close();
       server.closeAllConnections();
@@ -88,15 +88,14 @@ describe('requests', () => {
   }
 
   test('carry token and login', async () => {
-    const body = await listening(0, (client) => client.expectOk('GET', '/'));
-    expect(body.ok && parseAnswer(body.value)).toMatchObject({
-      ok: true,
-      value: { 'x-consul-token': 'from-file', authorization: `Basic ${btoa('user:pass')}` },
+    expect(await listening(0, (api) => api.json('GET', '/'))).toMatchObject({
+      'x-consul-token': 'from-file',
+      authorization: `Basic ${btoa('user:pass')}`,
     });
   });
 
   test('go over a socket, and may be streams', async () => {
-    const body = await listening(join(directory, 'x.sock'), async (client) => {
+    const body = await listening(join(directory, 'x.sock'), async ({ client }) => {
       const opened = await client.open('PUT', '/', Readable.from(['a', 'b']));
       return opened.ok ? (await opened.value.toArray()).join('') : opened.error;
     });
@@ -104,10 +103,10 @@ describe('requests', () => {
   });
 
   test('that are refused name the status and the reason', async () => {
-    expect(await listening(0, (client) => client.expectOk('GET', '/fail'))).toEqual({
-      ok: false,
-      error: 'Unexpected response code: 500 (it broke)',
-    });
+    await expect(listening(0, (api) => api.done('GET', '/fail'))).rejects.toThrow(
+      'Unexpected response code: 500 (it broke)',
+    );
+    await expect(listening(0, (api) => api.own('GET', '/fail'))).rejects.toThrow(/^it broke$/);
   });
 
   test('that reach nobody say so in the words of the consul command line, and what to do', async () => {
@@ -130,8 +129,8 @@ describe('requests', () => {
     const httpAddr = `https://127.0.0.1:${(secure.address() as AddressInfo).port}`;
     const ask = async (flags: ClientFlags): Promise<string> => {
       const client = openClient({ httpAddr, ...flags }, {});
-      const answer = client.ok ? await client.value.expectOk('GET', '/') : client;
-      return answer.ok ? answer.value.toString() : answer.error;
+      const answer = client.ok ? await client.value.request('GET', '/') : client;
+      return answer.ok ? answer.value.body.toString() : answer.error;
     };
     try {
       expect(await ask({ caFile: authority.caFile })).toBe('here');
@@ -146,9 +145,6 @@ describe('requests', () => {
   });
 
   test('answers that are no JSON are shown', () => {
-    expect(parseAnswer(Buffer.from('<html>'))).toEqual({
-      ok: false,
-      error: 'the answer is not JSON: "<html>"',
-    });
+    expect(() => jsonOf(Buffer.from('<html>'))).toThrow('the answer is not JSON: "<html>"');
   });
 });

@@ -2,9 +2,8 @@ import type { Command } from 'commander';
 import type { MemberRow } from '../../../compat/fleet/fleet-json.ts';
 import { addConsulCommand } from '../consul/command.ts';
 import { CommandFailure, during, Misuse } from '../shared/failure.ts';
-import { askJson } from '../fleet/fleet-client.ts';
 import { boolFlag } from '../shared/flags.ts';
-import type { GatewayClient } from '../shared/http-client.ts';
+import type { Api } from '../shared/api.ts';
 import { count } from '../shared/table.ts';
 import { readZones, zoneName } from '../fleet/zone.ts';
 
@@ -23,7 +22,7 @@ export function registerLeave(program: Command): void {
     run: async ({ flags, operands, api: open }) => {
       if (operands.length > 0) throw new Misuse(`Error found unexpected args: [${operands.join(' ')}]`);
       const api = open();
-      const owned = flags.force === true ? [] : await ownedZones(api.client);
+      const owned = flags.force === true ? [] : await ownedZones(api).catch(() => []);
       if (owned.length > 0) {
         throw new CommandFailure(
           `Error leaving: it owns ${count(owned.length, 'zone')} to which nobody could write then: ${owned.join(', ')}. ` +
@@ -36,13 +35,12 @@ export function registerLeave(program: Command): void {
   });
 }
 
-/** Of the gateway that is asked; none where it is the only one, or no gateway. */
-async function ownedZones(client: GatewayClient): Promise<readonly string[]> {
-  const members = await askJson<readonly MemberRow[]>(client, 'GET', '/v1/grapevine/members');
-  const zones = members.ok ? await readZones(client) : members;
-  if (!members.ok || !zones.ok) return [];
-  const self = members.value.find(({ Self }) => Self);
-  const others = members.value.filter(({ Self, Status }) => !Self && Status === 1);
+/** Of the gateway that is asked; none where it is the only one. */
+async function ownedZones(api: Api): Promise<readonly string[]> {
+  const members = await api.own<readonly MemberRow[]>('GET', '/v1/grapevine/members');
+  const zones = await readZones(api);
+  const self = members.find(({ Self }) => Self);
+  const others = members.filter(({ Self, Status }) => !Self && Status === 1);
   if (others.length === 0) return [];
-  return zones.value.filter(({ OwnerID }) => OwnerID === self?.ID).map(zoneName);
+  return zones.filter(({ OwnerID }) => OwnerID === self?.ID).map(zoneName);
 }

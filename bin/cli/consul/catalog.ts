@@ -9,7 +9,7 @@ import {
   warnOfDatacenterFlags,
   type Printed,
 } from './command.ts';
-import type { ApiFlags } from './api.ts';
+import type { ApiFlags } from '../shared/api.ts';
 import { readDataSource } from './data-source.ts';
 
 interface NodeRow {

@@ -3,7 +3,7 @@ import { CommandFailure, Misuse, warnNoEffect } from '../shared/failure.ts';
 import { FlagsFirstCommand } from '../shared/flags-first.ts';
 import { boolFlag, formatFlag, textFlag, type Format } from '../shared/flags.ts';
 import { addClientFlags } from '../shared/client-flags.ts';
-import type { Api, ApiFlags } from './api.ts';
+import type { Api, ApiFlags } from '../shared/api.ts';
 
 /** What a command prints at its end. */
 export interface Printed {
@@ -84,7 +84,7 @@ async function runCommand<Flags extends object>(
 ): Promise<number> {
   try {
     // Who asks nobody starts without all that HTTP needs.
-    const openApi = spec.asks === 'nobody' ? undefined : (await import('./api.ts')).openApi;
+    const openApi = spec.asks === 'nobody' ? undefined : (await import('../shared/api.ts')).openApi;
     const printed = await spec.run({
       flags,
       operands,

@@ -9,7 +9,7 @@ import { formatGoDuration, nsPerMs } from '../../../compat/wire/go-duration.ts';
 import { renderJson } from '../../../compat/wire/go-json.ts';
 import { CommandFailure, during, Misuse } from '../shared/failure.ts';
 import { boolFlag, durationFlag, listFlag, textFlag } from '../shared/flags.ts';
-import { jsonOf, type Api } from './api.ts';
+import { jsonOf, type Api } from '../shared/api.ts';
 import { addConsulCommand } from './command.ts';
 import { peersTable, type RaftConfiguration } from './operator/raft.ts';
 

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { Misuse, during } from '../shared/failure.ts';
 import { boolFlag, textFlag } from '../shared/flags.ts';
-import type { Api } from './api.ts';
+import type { Api } from '../shared/api.ts';
 import { addConsulCommand, type Printed } from './command.ts';
 
 interface MaintFlags {

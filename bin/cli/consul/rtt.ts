@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { vivaldiSeconds, type Coordinate } from '../../../src/state/catalog/coordinates.ts';
 import { CommandFailure, Misuse, during } from '../shared/failure.ts';
 import { boolFlag } from '../shared/flags.ts';
-import type { Api } from './api.ts';
+import type { Api } from '../shared/api.ts';
 import { addConsulCommand } from './command.ts';
 
 interface CoordinateRow {

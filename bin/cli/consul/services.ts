@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { CommandFailure, Misuse, during, warnNoEffect } from '../shared/failure.ts';
 import { intFlag, listFlag, pairsFlag, textFlag } from '../shared/flags.ts';
 import { columns } from '../shared/table.ts';
-import type { Api, ApiFlags } from './api.ts';
+import type { Api, ApiFlags } from '../shared/api.ts';
 import { addConsulCommand, addGroup, warnOfDatacenterFlags } from './command.ts';
 import { addRefused } from './refused.ts';
 

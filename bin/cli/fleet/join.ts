@@ -3,7 +3,7 @@ import { count } from '../shared/table.ts';
 import { addConsulCommand, partitionFlag } from '../consul/command.ts';
 import { CommandFailure, during, Misuse } from '../shared/failure.ts';
 import { boolFlag } from '../shared/flags.ts';
-import type { GatewayClient } from '../shared/http-client.ts';
+import type { Api } from '../shared/api.ts';
 import { readZones } from './zone.ts';
 
 export function registerJoin(program: Command): void {
@@ -77,16 +77,16 @@ export function registerForceLeave(program: Command): void {
         'Error force leaving',
         api.done('PUT', `/v1/agent/force-leave/${encodeURIComponent(node)}`, { query }),
       );
-      const zones = await zonesOf(api.client, node);
+      const zones = await zonesOf(api, node);
       return { text: zones === 0 ? undefined : stillOwns(node, zones), json: { Node: node, Zones: zones } };
     },
   });
 }
 
 /** How many zones the member still owns; 0 where that cannot be known. */
-async function zonesOf(client: GatewayClient, node: string): Promise<number> {
-  const zones = await readZones(client);
-  return zones.ok ? zones.value.filter(({ Owner }) => Owner === node).length : 0;
+async function zonesOf(api: Api, node: string): Promise<number> {
+  const zones = await readZones(api).catch(() => []);
+  return zones.filter(({ Owner }) => Owner === node).length;
 }
 
 function stillOwns(node: string, zones: number): string {

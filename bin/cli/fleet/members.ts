@@ -1,12 +1,12 @@
 import type { Command } from 'commander';
 import type { MemberRow } from '../../../compat/fleet/fleet-json.ts';
 import { compileGoRegexp } from '../../../compat/filter/go-regexp.ts';
-import { ok } from '../../../src/kernel/result.ts';
 import { partitionFlag } from '../consul/command.ts';
-import { askJson, jsonFlag, type JsonFlag } from './fleet-client.ts';
+import { jsonFlag, type JsonFlag } from './fleet-client.ts';
 import { boolFlag, formatFlag, textFlag, type Format } from '../shared/flags.ts';
 import { addClientFlags, type ClientFlags } from '../shared/client-flags.ts';
-import { openClient, parseAnswer } from '../shared/http-client.ts';
+import { Api } from '../shared/api.ts';
+import { during, exitCodeOf } from '../shared/failure.ts';
 import { calledAsConsul } from '../shared/program-name.ts';
 import { columns, roundTrip } from '../shared/table.ts';
 
@@ -59,7 +59,7 @@ Examples:
   $ grapevine members -status=failed -http-addr=10.0.0.1:8500`,
     )
     .action(async (flags: MembersFlags) => {
-      process.exitCode = await members(flags);
+      process.exitCode = await exitCodeOf(() => members(flags));
     });
 }
 
@@ -69,34 +69,25 @@ async function members(flags: MembersFlags): Promise<number> {
     console.error(`Failed to compile status regexp: ${wanted.error.text}`);
     return 1;
   }
-  const client = openClient(flags);
-  if (!client.ok) {
-    console.error(client.error);
-    return 1;
-  }
-  const query = new URLSearchParams({
+  const api = new Api(flags);
+  const query = {
     segment: flags.segment ?? '_all',
-    ...(flags.wan === true ? { wan: '1' } : {}),
-    ...(flags.filter ? { filter: flags.filter } : {}),
-    ...(flags.partition ? { partition: flags.partition } : {}),
-  });
-  const answer = await client.value.expectOk('GET', `/v1/agent/members?${query.toString()}`);
-  const all = answer.ok ? parseAnswer<readonly Member[]>(answer.value) : answer;
-  if (!all.ok) {
-    console.error(`Error retrieving members: ${all.error}`);
-    return 1;
-  }
-  const shown = all.value.filter((member) => wanted.value.matcher(statusName(member.Status)).find());
+    wan: flags.wan === true ? '1' : undefined,
+    filter: flags.filter || undefined,
+  };
+  const all = await during(
+    'Error retrieving members',
+    api.json<readonly Member[]>('GET', '/v1/agent/members', { query }),
+  );
+  const shown = all.filter((member) => wanted.value.matcher(statusName(member.Status)).find());
   if (shown.length === 0) return 2;
-  const more = calledAsConsul()
-    ? ok([])
-    : await askJson<readonly MemberRow[]>(
-        client.value,
-        'GET',
-        `/v1/grapevine/members${flags.wan === true ? '?wan' : ''}`,
-      );
   // A Consul has no more to say.
-  const known = new Map((more.ok ? more.value : []).map((row) => [row.Name, row]));
+  const more = calledAsConsul()
+    ? []
+    : await api
+        .own<readonly MemberRow[]>('GET', `/v1/grapevine/members${flags.wan === true ? '?wan' : ''}`)
+        .catch(() => []);
+  const known = new Map(more.map((row) => [row.Name, row]));
   if (flags.json === true || flags.format === 'json') {
     const rows = shown.map((member) => known.get(member.Name) ?? member);
     console.log(JSON.stringify(rows, null, 2));

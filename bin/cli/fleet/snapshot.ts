@@ -4,7 +4,7 @@ import { extname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
 import type { SnapshotMeta } from '../../../compat/snapshot/archive-format.ts';
-import { jsonOf, unexpected, type Api } from '../consul/api.ts';
+import { jsonOf, unexpected, type Api } from '../shared/api.ts';
 import { addConsulCommand, addGroup, expectOperands } from '../consul/command.ts';
 import { addRefused } from '../consul/refused.ts';
 import { CommandFailure, during, Misuse, warnNoEffect } from '../shared/failure.ts';

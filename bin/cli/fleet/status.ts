@@ -2,11 +2,11 @@ import { setTimeout } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { parseGoDuration } from '../../../compat/wire/go-duration.ts';
 import { terminalText } from '../../../migration/terminal/format.ts';
-import { err, ok, type Result } from '../../../src/kernel/result.ts';
-import { askJson, askShownJson, jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
+import { jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
 import { boolFlag, textFlag } from '../shared/flags.ts';
 import { addClientFlags, type ClientFlags } from '../shared/client-flags.ts';
-import type { GatewayClient } from '../shared/http-client.ts';
+import { CommandFailure } from '../shared/failure.ts';
+import type { Api } from '../shared/api.ts';
 import { migrationTroubles, type StatusBody } from '../migrate/live-text.ts';
 import { renderStatus, type StatusView } from './render-status.ts';
 
@@ -48,50 +48,47 @@ const attentionExitCode = 3;
 
 async function once(flags: StatusFlags): Promise<number> {
   let attention = false;
-  const code = await withGateway(flags, 'Error reading the status', async (client) => {
-    if (flags.json === true) return askShownJson(client, '/v1/grapevine/status');
-    const shown = await read(client);
-    if (!shown.ok) return shown;
-    ({ attention } = shown.value);
-    return ok(shown.value.text);
+  const code = await withGateway(flags, 'Error reading the status', async (api) => {
+    if (flags.json === true) return api.ownText('/v1/grapevine/status');
+    const shown = await read(api);
+    ({ attention } = shown);
+    return shown.text;
   });
   return code === 0 && attention ? attentionExitCode : code;
 }
 
-async function read(client: GatewayClient): Promise<Result<ReturnType<typeof renderStatus>, string>> {
-  const answer = await askJson<StatusView>(client, 'GET', '/v1/grapevine/status');
-  if (!answer.ok) return answer;
-  const { value } = answer;
+async function read(api: Api): Promise<ReturnType<typeof renderStatus>> {
+  const value = await api.own<StatusView>('GET', '/v1/grapevine/status');
   // A gateway that migrates nothing need not load what does.
   const migrates = value.Zones.some(({ Cause }) => Cause === 'lent' || Cause === 'taken-back');
-  const migration = migrates
-    ? await askJson<StatusBody>(client, 'GET', '/v1/grapevine/migration/status')
-    : undefined;
-  const troubles =
-    migration === undefined
-      ? []
-      : migration.ok
-        ? migrationTroubles(migration.value)
-        : [`the migration does not tell its state: ${migration.error}`];
-  return ok(renderStatus(value, Date.now(), troubles));
+  const troubles = migrates
+    ? await api
+        .own<StatusBody>('GET', '/v1/grapevine/migration/status')
+        .then(migrationTroubles, (error: Error) => [
+          `the migration does not tell its state: ${error.message}`,
+        ])
+    : [];
+  return renderStatus(value, Date.now(), troubles);
 }
 
 async function watch(flags: StatusFlags): Promise<number> {
   const interval = parseGoDuration(flags.interval ?? '2s');
-  return withGateway(flags, 'Error reading the status', async (client) => {
+  return withGateway(flags, 'Error reading the status', async (api) => {
     if (!interval.ok || interval.value <= 0)
-      return err(`invalid -interval ${JSON.stringify(flags.interval)}`);
+      throw new CommandFailure(`invalid -interval ${JSON.stringify(flags.interval)}`);
     const ended = new AbortController();
     const end = (): void => ended.abort();
     process.once('SIGINT', end).once('SIGTERM', end);
     while (!ended.signal.aborted) {
-      const shown = await read(client);
       // A gateway that is away now may be back the next time.
-      const text = shown.ok ? shown.value.text : `Error reading the status: ${shown.error}`;
+      const text = await read(api).then(
+        (shown) => shown.text,
+        (error: Error) => `Error reading the status: ${error.message}`,
+      );
       process.stdout.write(`${process.stdout.isTTY ? clearScreen : ''}${terminalText(text)}\n`);
       await setTimeout(interval.value / 1e6, undefined, { signal: ended.signal }).catch(() => undefined);
     }
-    return ok('');
+    return '';
   });
 }
 

@@ -1,8 +1,7 @@
 import type { Command } from 'commander';
 import type { OriginRow, ZoneRow } from '../../../compat/fleet/fleet-json.ts';
 import { duration } from '../../../migration/terminal/format.ts';
-import { ok } from '../../../src/kernel/result.ts';
-import { askJson, askShownJson, jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
+import { jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
 import { addClientFlags, type ClientFlags } from '../shared/client-flags.ts';
 import { gapText } from './render-status.ts';
 import { ago, count, printable } from '../shared/table.ts';
@@ -54,10 +53,9 @@ Example:
     )
     .action(async (key: string, flags: ClientFlags & JsonFlag) => {
       const path = `/v1/grapevine/why/kv/${key.split('/').map(encodeURIComponent).join('/')}`;
-      process.exitCode = await withGateway(flags, 'Error asking why', async (client) => {
-        if (flags.json === true) return askShownJson(client, path);
-        const why = await askJson<Why>(client, 'GET', path);
-        return why.ok ? ok(renderWhy(why.value, Date.now())) : why;
+      process.exitCode = await withGateway(flags, 'Error asking why', async (api) => {
+        if (flags.json === true) return api.ownText(path);
+        return renderWhy(await api.own<Why>('GET', path), Date.now());
       });
     });
 }

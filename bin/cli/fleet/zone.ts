@@ -1,11 +1,11 @@
 import type { Command } from 'commander';
 import { parseGoDuration } from '../../../compat/wire/go-duration.ts';
 import type { ConflictRow, ZoneRow } from '../../../compat/fleet/fleet-json.ts';
-import { err, ok, type Result } from '../../../src/kernel/result.ts';
-import { askJson, askShownJson, jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
+import { jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
 import { boolFlag, listFlag, textFlag } from '../shared/flags.ts';
 import { addClientFlags, type ClientFlags } from '../shared/client-flags.ts';
-import type { GatewayClient } from '../shared/http-client.ts';
+import { CommandFailure } from '../shared/failure.ts';
+import type { Api } from '../shared/api.ts';
 import { ago, columns, count, printable } from '../shared/table.ts';
 
 interface ZoneFlags extends ClientFlags, JsonFlag {
@@ -61,10 +61,9 @@ function registerList(zone: Command): void {
       .description('Lists the zones as one gateway knows them.')
       .addOption(jsonFlag()),
   ).action(async (flags: ClientFlags & JsonFlag) => {
-    process.exitCode = await withGateway(flags, 'Error listing zones', async (client) => {
-      if (flags.json === true) return askShownJson(client, '/v1/grapevine/zones');
-      const zones = await readZones(client);
-      return zones.ok ? ok(renderZones(zones.value, Date.now())) : zones;
+    process.exitCode = await withGateway(flags, 'Error listing zones', async (api) => {
+      if (flags.json === true) return api.ownText('/v1/grapevine/zones');
+      return renderZones(await readZones(api), Date.now());
     });
   });
 }
@@ -97,8 +96,8 @@ Examples:
 Exit codes: 0 the new owner serves; 1 refused, or delegated but not serving yet (the message says which).`,
     )
     .action(async (prefix: string, gateway: string, flags: DelegateFlags) => {
-      process.exitCode = await withGateway(flags, 'Error delegating', (client) =>
-        delegate(client, prefix, gateway, flags),
+      process.exitCode = await withGateway(flags, 'Error delegating', (api) =>
+        delegate(api, prefix, gateway, flags),
       );
     });
 }
@@ -129,9 +128,7 @@ Example:
   $ grapevine zone takeover eu/ -reason='gw-frankfurt burnt down' -http-addr=gw-paris:8500`,
     )
     .action(async (prefix: string, flags: TakeoverFlags) => {
-      process.exitCode = await withGateway(flags, 'Error taking over', (client) =>
-        takeover(client, prefix, flags),
-      );
+      process.exitCode = await withGateway(flags, 'Error taking over', (api) => takeover(api, prefix, flags));
     });
 }
 
@@ -165,14 +162,12 @@ Every gateway keeps a list of its own: replay on one, then drop on each.
 Exit codes: 0 done; 1 failed, or something could not be replayed.`,
     )
     .action(async (flags: ConflictFlags) => {
-      process.exitCode = await withGateway(flags, 'Error with conflicts', (client) =>
-        conflicts(client, flags),
-      );
+      process.exitCode = await withGateway(flags, 'Error with conflicts', (api) => conflicts(api, flags));
     });
 }
 
-export async function readZones(client: GatewayClient): Promise<Result<readonly ZoneRow[], string>> {
-  return askJson<readonly ZoneRow[]>(client, 'GET', '/v1/grapevine/zones');
+export function readZones(api: Api): Promise<readonly ZoneRow[]> {
+  return api.own<readonly ZoneRow[]>('GET', '/v1/grapevine/zones');
 }
 
 /** By prefix; what is wrong with a zone stands at the end of its line. */
@@ -225,63 +220,53 @@ function covering(zones: readonly ZoneRow[], prefix: string, flags: ZoneFlags): 
 
 /** Delegates a zone, and waits until its new owner serves it. */
 export async function delegate(
-  client: GatewayClient,
+  api: Api,
   prefix: string,
   gateway: string,
   flags: DelegateFlags,
-): Promise<Result<string, string>> {
+): Promise<string> {
   const wait = parseGoDuration(flags.wait ?? '30s');
-  if (!wait.ok) return err(`invalid -wait ${JSON.stringify(flags.wait)}`);
+  if (!wait.ok) throw new CommandFailure(`invalid -wait ${JSON.stringify(flags.wait)}`);
   const order = { ...named(prefix, flags), Gateway: gateway };
-  const answer = await askJson<ZoneRow | null>(client, 'PUT', '/v1/grapevine/zones/delegate', order);
-  if (!answer.ok) return answer;
+  let zone = await api.own<ZoneRow | null>('PUT', '/v1/grapevine/zones/delegate', order);
   const deadlineMs = performance.now() + wait.value / 1e6;
-  let zone = answer.value;
   while (zone?.Ready !== true && performance.now() < deadlineMs) {
     await new Promise((resolve) => setTimeout(resolve, pollMs));
-    const zones = await readZones(client);
-    if (!zones.ok) return zones;
-    const now = covering(zones.value, prefix, flags);
+    const zones = await readZones(api);
+    const now = covering(zones, prefix, flags);
     zone = now === undefined || now.ExternalNodes !== (flags.externalNodes === true) ? null : now;
   }
   if (zone?.Ready !== true) {
-    return err(
+    throw new CommandFailure(
       `delegated to ${gateway}, which does not serve it yet: ${zone?.Problem ?? 'its zone is not known here'}`,
     );
   }
-  if (flags.json === true) return ok(JSON.stringify(zone, null, 2));
-  return ok(`${zoneName(zone)} is owned by ${ownerName(zone)}, since term ${zone.Term}.`);
+  if (flags.json === true) return JSON.stringify(zone, null, 2);
+  return `${zoneName(zone)} is owned by ${ownerName(zone)}, since term ${zone.Term}.`;
 }
 
 /** A handoff takes about a round trip. */
 const pollMs = 200;
 
-async function takeover(
-  client: GatewayClient,
-  prefix: string,
-  flags: TakeoverFlags,
-): Promise<Result<string, string>> {
-  const zones = await readZones(client);
-  if (!zones.ok) return zones;
-  const before = covering(zones.value, prefix, flags);
+async function takeover(api: Api, prefix: string, flags: TakeoverFlags): Promise<string> {
+  const zones = await readZones(api);
+  const before = covering(zones, prefix, flags);
   if (before?.Reachable === true && before.Ready && flags.force !== true) {
     const owner = ownerName(before);
-    return err(
+    throw new CommandFailure(
       `${owner} owns ${zoneName(before)} and can be reached: \`grapevine zone delegate\` loses nothing. ` +
         'To take over all the same, add -force',
     );
   }
   const order = { ...named(prefix, flags), Reason: flags.reason };
-  const answer = await askJson<ZoneRow | null>(client, 'PUT', '/v1/grapevine/zones/takeover', order);
-  if (!answer.ok) return answer;
-  if (flags.json === true) return ok(JSON.stringify(answer.value, null, 2));
-  const zone = answer.value;
-  if (zone === null) return ok('Taken over.');
+  const zone = await api.own<ZoneRow | null>('PUT', '/v1/grapevine/zones/takeover', order);
+  if (flags.json === true) return JSON.stringify(zone, null, 2);
+  if (zone === null) return 'Taken over.';
   const left =
     before === undefined
       ? ''
       : ` What ${ownerName(before)} had written and nobody had seen turns up in \`grapevine zone conflicts\` when it returns.`;
-  return ok(`${zoneName(zone)} is owned by ${ownerName(zone)}, since term ${zone.Term}.${left}`);
+  return `${zoneName(zone)} is owned by ${ownerName(zone)}, since term ${zone.Term}.${left}`;
 }
 
 interface Replayed {
@@ -291,55 +276,46 @@ interface Replayed {
   readonly Error: string;
 }
 
-async function conflicts(client: GatewayClient, flags: ConflictFlags): Promise<Result<string, string>> {
-  if (flags.export === true) return exportAll(client);
+async function conflicts(api: Api, flags: ConflictFlags): Promise<string> {
+  if (flags.export === true) return exportAll(api);
   if (flags.replay === true || flags.drop === true) {
-    if (flags.replay === flags.drop) return err('-replay and -drop at once: replay first, look, then drop');
+    if (flags.replay === flags.drop)
+      throw new CommandFailure('-replay and -drop at once: replay first, look, then drop');
     const verb = flags.replay === true ? 'replay' : 'drop';
-    if (flags.all === true && verb === 'replay') return err('-all goes with -drop');
-    const ids = flags.all === true ? await allIds(client) : ok(flags.id);
-    if (!ids.ok) return ids;
-    if (ids.value?.length === 0) return ok('No conflicts.');
-    const order = ids.value === undefined ? { All: true } : { IDs: ids.value };
-    const answer = await askJson<readonly Replayed[]>(
-      client,
-      'PUT',
-      `/v1/grapevine/zones/conflicts/${verb}`,
-      order,
-    );
-    return answer.ok ? renderDone(answer.value, verb) : answer;
+    if (flags.all === true && verb === 'replay') throw new CommandFailure('-all goes with -drop');
+    const ids = flags.all === true ? await allIds(api) : flags.id;
+    if (ids?.length === 0) return 'No conflicts.';
+    const order = ids === undefined ? { All: true } : { IDs: ids };
+    const answer = await api.own<readonly Replayed[]>('PUT', `/v1/grapevine/zones/conflicts/${verb}`, order);
+    return renderDone(answer, verb);
   }
-  if (flags.id !== undefined) return err('-id goes with -replay or -drop');
-  if (flags.json === true) return askShownJson(client, '/v1/grapevine/zones/conflicts');
-  const answer = await askJson<readonly ConflictRow[]>(client, 'GET', '/v1/grapevine/zones/conflicts');
-  return answer.ok ? ok(renderConflicts(answer.value)) : answer;
+  if (flags.id !== undefined) throw new CommandFailure('-id goes with -replay or -drop');
+  if (flags.json === true) return api.ownText('/v1/grapevine/zones/conflicts');
+  const answer = await api.own<readonly ConflictRow[]>('GET', '/v1/grapevine/zones/conflicts');
+  return renderConflicts(answer);
 }
 
-async function allIds(client: GatewayClient): Promise<Result<readonly string[], string>> {
+async function allIds(api: Api): Promise<readonly string[]> {
   const ids: string[] = [];
   for (;;) {
     const after = encodeURIComponent(ids.at(-1) ?? '');
     const path = `/v1/grapevine/zones/conflicts?limit=1000&after=${after}`;
-    const page = await askJson<readonly ConflictRow[]>(client, 'GET', path);
-    if (!page.ok) return page;
-    if (page.value.length === 0) return ok(ids);
-    ids.push(...page.value.map(({ ID }) => ID));
+    const page = await api.own<readonly ConflictRow[]>('GET', path);
+    if (page.length === 0) return ids;
+    ids.push(...page.map(({ ID }) => ID));
   }
 }
 
-async function exportAll(client: GatewayClient): Promise<Result<string, string>> {
-  const opened = await client.open('GET', '/v1/grapevine/zones/conflicts?export');
-  if (!opened.ok) return opened;
-  if (opened.value.statusCode !== 200) {
-    opened.value.resume();
-    return err(`Unexpected response code: ${opened.value.statusCode ?? 0}`);
-  }
+async function exportAll(api: Api): Promise<string> {
+  const exported = await api.stream('GET', '/v1/grapevine/zones/conflicts', { query: { export: '' } });
   try {
-    for await (const chunk of opened.value) process.stdout.write(chunk as Buffer);
+    for await (const chunk of exported) process.stdout.write(chunk as Buffer);
   } catch (error) {
-    return err(`the export broke off: ${error instanceof Error ? error.message : String(error)}`);
+    throw new CommandFailure(
+      `the export broke off: ${error instanceof Error ? error.message : String(error)}`,
+    );
   }
-  return ok('');
+  return '';
 }
 
 export function renderConflicts(rows: readonly ConflictRow[]): string {
@@ -365,11 +341,11 @@ function byteLength(base64: string): number {
   return Buffer.from(base64, 'base64').length;
 }
 
-function renderDone(rows: readonly Replayed[], verb: 'replay' | 'drop'): Result<string, string> {
+function renderDone(rows: readonly Replayed[], verb: 'replay' | 'drop'): string {
   const past = verb === 'replay' ? 'replayed' : 'dropped';
   const failed = rows.filter(({ Applied }) => !Applied);
   const applied = rows.length - failed.length;
-  if (failed.length === 0) return ok(`${count(applied, 'conflict')} ${past}.`);
+  if (failed.length === 0) return `${count(applied, 'conflict')} ${past}.`;
   const lines = failed.map(({ ID, Key, Error: why }) => `\n  ${ID} ${printable(Key)}: ${why}`);
-  return err(`${past} ${applied} of ${rows.length}; these not:${lines.join('')}`);
+  throw new CommandFailure(`${past} ${applied} of ${rows.length}; these not:${lines.join('')}`);
 }

@@ -7,7 +7,7 @@ import { addClientFlags } from '../shared/client-flags.ts';
 import { CommandFailure } from '../shared/failure.ts';
 import { boolFlag, listFlag, textFlag } from '../shared/flags.ts';
 import { runOn } from './run-on.ts';
-import { orStopped, say, StepRunner, type StepFlags } from './step-runner.ts';
+import { runSteps, type StepRunner, type StepFlags } from './step-runner.ts';
 
 interface FinishFlags extends StepFlags {
   readonly from?: string;
@@ -53,6 +53,7 @@ export function registerFinish(migrate: Command): void {
         ),
       )
       .addOption(boolFlag('yes', 'Do not ask.'))
+      .addOption(boolFlag('json', 'Print the steps that were made as JSON, and the progress on stderr.'))
       .addOption(listFlag('skip', 'gate', 'Go on although this gate is not green. Needs -reason.'))
       .addOption(textFlag('reason', 'text', 'Why. Kept with each rule.')),
   )
@@ -60,11 +61,10 @@ export function registerFinish(migrate: Command): void {
       'after',
       '\nExit codes: 0 Consul can be turned off; 1 it cannot yet, and the output says why; 2 usage.',
     )
-    .action((flags: FinishFlags) => orStopped(finish(flags)));
+    .action((flags: FinishFlags) => runSteps(flags, (runner) => finish(runner, flags)));
 }
 
-async function finish(flags: FinishFlags): Promise<void> {
-  const runner = new StepRunner(flags);
+async function finish(runner: StepRunner, flags: FinishFlags): Promise<void> {
   const readStatus = (): Promise<Status> => runner.ask<Status>('GET', 'status');
   const before = await readStatus();
   const rules = before.rules.filter(({ rehearsal }) => rehearsal !== true);
@@ -81,12 +81,12 @@ async function finish(flags: FinishFlags): Promise<void> {
     // oxlint-disable-next-line no-await-in-loop -- one after the other is gentle to Consul
     await runner.untilGreen({ ...rule, phase: 'final' });
   }
-  if (hasAcls) await importAcls(flags, true);
+  if (hasAcls) await importAcls(runner, flags, true);
 
   const subjects = subjectsOf(rules, [], undefined);
   if (hasAcls || rules.some(({ phase }) => phase !== 'final')) await runner.confirm('final', subjects);
   await runner.all(subjects, 'final');
-  if (hasAcls) await importAcls(flags, false);
+  if (hasAcls) await importAcls(runner, flags, false);
   const after = await untilSessionsMoved(readStatus);
   await removeServers(runner, after.source?.servers ?? []);
 
@@ -99,10 +99,10 @@ async function finish(flags: FinishFlags): Promise<void> {
         'Consul stops: "grapevine migrate plan" lists it',
     );
   }
-  say('Consul can be turned off.');
+  runner.say('Consul can be turned off.');
 }
 
-async function importAcls(flags: FinishFlags, dryRun: boolean): Promise<void> {
+async function importAcls(runner: StepRunner, flags: FinishFlags, dryRun: boolean): Promise<void> {
   const { from, fromTokenFile, httpAddr, token, tokenFile, caFile, skip = [] } = flags;
   if (from === undefined)
     throw new CommandFailure('Consul has ACLs, which must be imported: name one of its servers with -from');
@@ -117,7 +117,10 @@ async function importAcls(flags: FinishFlags, dryRun: boolean): Promise<void> {
   };
   const set = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
   await runOn((host) =>
-    aclCommand({ ...set, dryRun, skip: skip.filter((name) => name === 'acl-verdicts') }, host),
+    aclCommand(
+      { ...set, dryRun, skip: skip.filter((name) => name === 'acl-verdicts') },
+      { ...host, print: (text) => runner.say(text) },
+    ),
   );
   // With 1 the command has named what it leaves out, and imports the rest.
   const isRefused = process.exitCode === 2;
@@ -161,7 +164,7 @@ async function removeServers(runner: StepRunner, ids: readonly string[]): Promis
       '/v1/catalog/deregister',
       others.length === 0 ? { Node } : { Node, ServiceID: 'consul' },
     );
-    say(
+    runner.say(
       others.length === 0
         ? `Removed Consul's server ${Node} from the catalog`
         : `Warning: the node of Consul's server ${Node} stays, because it has ${others.join(', ')}. Nobody updates their health now`,

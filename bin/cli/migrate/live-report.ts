@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
 import type { FetchedFlags } from '../../../migration/measure/report/command.ts';
-import { err, type Result } from '../../../src/kernel/result.ts';
-import { askJson, askShownJson, jsonFlag } from '../fleet/fleet-client.ts';
+import { jsonFlag } from '../fleet/fleet-client.ts';
 import { addClientFlags } from '../shared/client-flags.ts';
+import { CommandFailure, during, exitCodeOf } from '../shared/failure.ts';
 import { boolFlag, textFlag } from '../shared/flags.ts';
-import { openClient } from '../shared/http-client.ts';
+import { Api } from '../shared/api.ts';
 import type { MigrateFlags } from './live-request.ts';
 import { reportHost } from './report.ts';
 
@@ -79,21 +79,17 @@ Examples:
 Exit codes: 0 shown, whatever it says ("grapevine report gate" judges it); 1 refused, or no gateway; 2 usage or I/O.`,
     )
     .action(async (prefix: string | undefined, flags: ReportFlags) => {
-      process.exitCode = await run(prefix, flags);
+      process.exitCode = await exitCodeOf(() => run(prefix, flags));
     });
 }
 
 async function run(prefix: string | undefined, flags: ReportFlags): Promise<number> {
+  const failed = `Error ${flags.restart === true ? 'restarting the window' : 'fetching the report'}`;
   const wrong = usageProblem(flags);
-  const fetched = wrong === undefined ? await fetchReport(prefix, flags) : err(wrong);
-  if (!fetched.ok) {
-    reportHost.complain(
-      `Error ${flags.restart === true ? 'restarting the window' : 'fetching the report'}: ${fetched.error}`,
-    );
-    return wrong === undefined ? 1 : 2;
-  }
+  if (wrong !== undefined) throw new CommandFailure(`${failed}: ${wrong}`, 2);
+  const fetched = await during(failed, fetchReport(prefix, flags));
   const { fetchedCommand } = await import('../../../migration/measure/report/command.ts');
-  return fetchedCommand(fetched.value, flags, reportHost);
+  return fetchedCommand(fetched, flags, reportHost);
 }
 
 function usageProblem({ restart, reason, since, from, to }: ReportFlags): string | undefined {
@@ -106,9 +102,8 @@ function usageProblem({ restart, reason, since, from, to }: ReportFlags): string
 }
 
 /** Sends the commands that the flags ask for, and returns the report as JSON text. */
-async function fetchReport(prefix: string | undefined, flags: ReportFlags): Promise<Result<string, string>> {
-  const client = openClient(flags);
-  if (!client.ok) return client;
+async function fetchReport(prefix: string | undefined, flags: ReportFlags): Promise<string> {
+  const api = new Api(flags);
   const { kind, since, from, to, evidence, reason, settle = '6s' } = flags;
   const commands = [
     flags.restart === true && (['restart', { prefix, kind, reason }] as const),
@@ -116,24 +111,17 @@ async function fetchReport(prefix: string | undefined, flags: ReportFlags): Prom
   ].filter((each) => each !== false);
   for (const [name, body] of commands) {
     // oxlint-disable-next-line no-await-in-loop -- probes belong to the new window
-    const done = await askJson<{ readonly problems: readonly string[] }>(
-      client.value,
-      'PUT',
-      `${path}/${name}`,
-      body,
-    );
-    if (!done.ok) return done;
-    for (const problem of done.value.problems) reportHost.complain(problem);
+    const done = await api.own<{ readonly problems: readonly string[] }>('PUT', `${path}/${name}`, body);
+    for (const problem of done.problems) reportHost.complain(problem);
   }
   const asked = { since, from, to, evidence, reveal: flags.reveal === true ? 'true' : undefined };
   const given = (values: object): [string, string][] =>
     Object.entries(values).filter(([, value]) => value !== undefined);
-  const text = await askShownJson(
-    client.value,
+  const text = await api.ownText(
     `${path}?${new URLSearchParams(given({ prefix, kind, settle, ...asked })).toString()}`,
   );
-  if (!text.ok || given(asked).length === 0 || text.value.includes('"window": {')) return text;
-  return err(
+  if (given(asked).length === 0 || text.includes('"window": {')) return text;
+  throw new CommandFailure(
     `this gateway is of an earlier release, which does not know -${given(asked)[0]?.[0]}: ask an upgraded one`,
   );
 }

@@ -1,5 +1,4 @@
-import { ok } from '../../../src/kernel/result.ts';
-import { askJson, askShownJson, withGateway, type JsonFlag } from '../fleet/fleet-client.ts';
+import { withGateway, type JsonFlag } from '../fleet/fleet-client.ts';
 import type { ClientFlags } from '../shared/client-flags.ts';
 
 export type MigrateFlags = ClientFlags & JsonFlag;
@@ -18,10 +17,9 @@ export function showAnswer<T>(
   render: (body: T) => string,
 ): Promise<number> {
   const path = `${base}/${question}`;
-  return withGateway(flags, failed, async (client) => {
-    if (flags.json === true) return askShownJson(client, path);
-    const answer = await askJson<T>(client, 'GET', path);
-    return answer.ok ? ok(render(answer.value)) : answer;
+  return withGateway(flags, failed, async (api) => {
+    if (flags.json === true) return api.ownText(path);
+    return render(await api.own<T>('GET', path));
   });
 }
 
@@ -35,11 +33,10 @@ export async function sendOrder<T>(
   isDone: (answer: T) => boolean = () => true,
 ): Promise<number> {
   let done = true;
-  const code = await withGateway(flags, failed, async (client) => {
-    const answer = await askJson<T>(client, 'PUT', `${base}/${order}`, body);
-    if (!answer.ok) return answer;
-    done = isDone(answer.value);
-    return ok(flags.json === true ? JSON.stringify(answer.value, null, 2) : render(answer.value));
+  const code = await withGateway(flags, failed, async (api) => {
+    const answer = await api.own<T>('PUT', `${base}/${order}`, body);
+    done = isDone(answer);
+    return flags.json === true ? JSON.stringify(answer, null, 2) : render(answer);
   });
   return code === 0 && !done ? notDone : code;
 }

@@ -3,12 +3,12 @@ import { clientText } from '../../../migration/measure/report/client-text.ts';
 import { usageKinds } from '../../../migration/measure/usage/usage-counts.ts';
 import type { UsageSummary } from '../../../migration/measure/usage/usage-model.ts';
 import { prefixText, usageLines } from '../../../migration/measure/usage/usage-text.ts';
-import { err, ok, type Result } from '../../../src/kernel/result.ts';
-import { askJson, jsonFlag, withGateway } from '../fleet/fleet-client.ts';
+import { jsonFlag, withGateway } from '../fleet/fleet-client.ts';
 import { delegate } from '../fleet/zone.ts';
 import { addClientFlags } from '../shared/client-flags.ts';
+import { CommandFailure } from '../shared/failure.ts';
 import { boolFlag } from '../shared/flags.ts';
-import type { GatewayClient } from '../shared/http-client.ts';
+import type { Api } from '../shared/api.ts';
 import { columns } from '../shared/table.ts';
 import type { MigrateFlags } from './live-request.ts';
 
@@ -31,11 +31,10 @@ export function registerZones(migrate: Command): void {
       '\nExit codes: 0 shown, or applied; 1 refused, or applied in part (the output says how far); 2 usage.',
     )
     .action(async (flags: MigrateFlags & { readonly apply?: boolean }) => {
-      process.exitCode = await withGateway(flags, 'Error', async (client) => {
-        const usage = await askJson<UsageSummary>(client, 'GET', '/v1/grapevine/migration/usage');
-        if (!usage.ok) return usage;
-        const text = flags.apply === true ? await apply(client, usage.value) : ok(render(usage.value));
-        return text.ok && flags.json === true ? ok(JSON.stringify(usage.value, null, 2)) : text;
+      process.exitCode = await withGateway(flags, 'Error', async (api) => {
+        const usage = await api.own<UsageSummary>('GET', '/v1/grapevine/migration/usage');
+        const text = flags.apply === true ? await apply(api, usage) : render(usage);
+        return flags.json === true ? JSON.stringify(usage, null, 2) : text;
       });
     });
 }
@@ -55,28 +54,23 @@ function render(usage: UsageSummary): string {
   return [...table, ...usageLines(usage, Infinity)].join('\n');
 }
 
-async function apply(
-  client: GatewayClient,
-  { zones, isComplete, notes }: UsageSummary,
-): Promise<Result<string, string>> {
+async function apply(api: Api, { zones, isComplete, notes }: UsageSummary): Promise<string> {
   if (!isComplete)
-    return err(
+    throw new CommandFailure(
       `no zone was changed, since the suggestion may be incomplete. ${notes.join(' ')} "grapevine zone delegate" makes single zones`,
     );
-  if (zones.length === 0) return ok('No other zones are suggested.');
+  if (zones.length === 0) return 'No other zones are suggested.';
   const done: string[] = [];
   for (const { prefix, owner } of zones) {
     // oxlint-disable-next-line no-await-in-loop -- a zone is delegated by the owner of the one around it
-    const delegated = await delegate(client, prefix, owner, {});
-    if (!delegated.ok)
-      return err(
-        [`${JSON.stringify(prefix)}: ${delegated.error}. Run the command again to go on.`, ...done].join(
-          '\n',
-        ),
+    const delegated = await delegate(api, prefix, owner, {}).catch((error: Error) => {
+      throw new CommandFailure(
+        [`${JSON.stringify(prefix)}: ${error.message}. Run the command again to go on.`, ...done].join('\n'),
       );
-    done.push(delegated.value);
+    });
+    done.push(delegated);
   }
   const hint =
     'Migrate each zone as a prefix of its own: a cutover does not span the zones of several owners.';
-  return ok([...done, hint].join('\n'));
+  return [...done, hint].join('\n');
 }

@@ -2,8 +2,8 @@ import type { Command } from 'commander';
 import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
 import type { PlanProgress } from '../../../migration/authority/operators/plan.ts';
 import { systemClock } from '../../../migration/ports/clock.ts';
-import { openClient } from '../shared/http-client.ts';
-import { askJson, jsonFlag } from '../fleet/fleet-client.ts';
+import { Api } from '../shared/api.ts';
+import { jsonFlag } from '../fleet/fleet-client.ts';
 import { boolFlag, listFlag, textFlag } from '../shared/flags.ts';
 import { addClientFlags } from '../shared/client-flags.ts';
 import { registerComparisons } from './live-compare.ts';
@@ -68,8 +68,6 @@ function registerPlan(migrate: Command): void {
 
 /** Shows on stderr how far the reading is, until it is over. */
 async function showPlanProgress(flags: MigrateFlags, over: AbortSignal): Promise<void> {
-  const client = openClient(flags);
-  if (!client.ok) return;
   const { progressDisplay } = await import('./progress-display.ts');
   const { isTTY } = process.stderr;
   const display = progressDisplay({ isTTY, stream: process.stderr }, systemClock);
@@ -78,16 +76,16 @@ async function showPlanProgress(flags: MigrateFlags, over: AbortSignal): Promise
     await systemClock.sleep(progressMs, over);
     if (over.aborted) break;
     // oxlint-disable-next-line no-await-in-loop -- as above
-    const asked = await askJson<PlanProgress | null>(
-      client.value,
-      'GET',
-      '/v1/grapevine/migration/plan?progress',
-    );
+    const asked = await readProgress(flags).catch(() => undefined);
     // A gateway of an earlier release answers with another plan.
-    if (!asked.ok || (asked.value !== null && asked.value.total === undefined)) break;
-    if (asked.value !== null) display.step({ phase: 'keys', ...asked.value, detail: '' });
+    if (asked === undefined || (asked !== null && asked.total === undefined)) break;
+    if (asked !== null) display.step({ phase: 'keys', ...asked, detail: '' });
   }
   display.end();
+}
+
+async function readProgress(flags: MigrateFlags): Promise<PlanProgress | null> {
+  return new Api(flags).own('GET', '/v1/grapevine/migration/plan?progress');
 }
 
 function registerPhase(migrate: Command): void {

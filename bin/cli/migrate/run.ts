@@ -4,7 +4,7 @@ import { phases } from '../../../src/state/migration/phases.ts';
 import { addClientFlags } from '../shared/client-flags.ts';
 import { Misuse } from '../shared/failure.ts';
 import { boolFlag, durationFlag, listFlag, textFlag } from '../shared/flags.ts';
-import { orStopped, StepRunner, type StepFlags } from './step-runner.ts';
+import { runSteps, type StepRunner, type StepFlags } from './step-runner.ts';
 
 interface RunFlags extends StepFlags {
   readonly to?: string;
@@ -24,6 +24,7 @@ export function registerRun(migrate: Command): void {
       .addOption(textFlag('to', 'phase', `The goal: ${phases.join(', ')}. An earlier phase rolls back.`))
       .addOption(textFlag('kind', 'kv|catalog', 'Only keys, or only the catalog.'))
       .addOption(boolFlag('yes', 'Do not ask before a cutover, or before final.'))
+      .addOption(boolFlag('json', 'Print the steps that were made as JSON, and the progress on stderr.'))
       .addOption(listFlag('skip', 'gate', 'Go on although this gate is not green. Needs -reason.'))
       .addOption(textFlag('reason', 'text', 'Why. Kept with each rule.'))
       .addOption(
@@ -47,15 +48,16 @@ Examples:
 
 Exit codes: 0 everything is in the phase; 1 stopped, and the output says why; 2 usage.`,
     )
-    .action((prefixes: readonly string[], flags: RunFlags) => orStopped(runCommand(prefixes, flags)));
+    .action((prefixes: readonly string[], flags: RunFlags) =>
+      runSteps(flags, (runner) => runCommand(runner, prefixes, flags)),
+    );
 }
 
-async function runCommand(prefixes: readonly string[], flags: RunFlags): Promise<void> {
+async function runCommand(run: StepRunner, prefixes: readonly string[], flags: RunFlags): Promise<void> {
   const to = phases.find((phase) => phase === flags.to);
   if (to === undefined) throw new Misuse(`-to must name a phase: ${phases.join(', ')}`);
   const kind = (['kv', 'catalog'] as const).find((each) => each === flags.kind);
   if (kind !== flags.kind) throw new Misuse('-kind must be kv or catalog');
   if (kind === 'catalog' && prefixes.length > 0) throw new Misuse('the catalog has no prefixes');
-  const run = new StepRunner(flags);
   await run.all(subjectsOf(await run.rules(), prefixes, kind), to);
 }

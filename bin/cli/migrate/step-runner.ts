@@ -13,10 +13,9 @@ import type { StepReport } from '../../../migration/authority/steps/step-coordin
 import { systemClock } from '../../../migration/ports/clock.ts';
 import { duration, terminalText } from '../../../migration/terminal/format.ts';
 import { phases, type Phase } from '../../../src/state/migration/phases.ts';
-import { askJson } from '../fleet/fleet-client.ts';
 import type { ClientFlags } from '../shared/client-flags.ts';
-import { CommandFailure } from '../shared/failure.ts';
-import { openClient, type GatewayClient } from '../shared/http-client.ts';
+import { CommandFailure, during, exitCodeOf } from '../shared/failure.ts';
+import { Api } from '../shared/api.ts';
 import { renderRehearsal, renderVerification } from './live-text.ts';
 
 export interface StepFlags extends ClientFlags {
@@ -25,6 +24,7 @@ export interface StepFlags extends ClientFlags {
   readonly reason?: string;
   readonly hold?: string;
   readonly patience?: number;
+  readonly json?: boolean;
 }
 
 const pollMs = 1000;
@@ -36,16 +36,21 @@ const attemptsMax = 3;
 
 /** Makes steps through a gateway's HTTP API, and tells the operator what happens. */
 export class StepRunner {
-  readonly #client: GatewayClient;
+  /** The steps that were made. */
+  readonly steps: StepReport[] = [];
+  readonly #api: Api;
   readonly #flags: StepFlags;
   readonly #confirmed = new Set<Phase>();
   readonly #warned = new Set<string>();
 
   constructor(flags: StepFlags) {
-    const client = openClient(flags);
-    if (!client.ok) throw new CommandFailure(client.error);
-    this.#client = client.value;
+    this.#api = new Api(flags);
     this.#flags = flags;
+  }
+
+  /** With `-json` standard output has only the result. */
+  say(text: string): void {
+    (this.#flags.json === true ? console.error : console.log)(terminalText(text));
   }
 
   async rules(): Promise<readonly RuleAt[]> {
@@ -62,20 +67,22 @@ export class StepRunner {
       if (phases.indexOf(from) < phases.indexOf(to)) await this.confirm(next.value.phase, subjects);
       await this.#make(next.value);
     }
-    say(`Done. In phase ${to}: ${subjects.map(subjectText).join(', ')}.`);
+    this.say(`Done. In phase ${to}: ${subjects.map(subjectText).join(', ')}.`);
   }
 
   async #make(step: RuleAt): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
-      const { result, from, to, heldMs, message } = await this.#step(step, false);
+      const report = await this.#step(step, false);
+      const { result, from, to, heldMs, message } = report;
       if (result === 'done') {
-        say(
+        this.steps.push(report);
+        this.say(
           `${subjectText(step)}: ${from} -> ${to}${heldMs === null ? '' : `, writes paused for ${heldMs} ms`}`,
         );
         return;
       }
-      if (result === 'waiting' || attempt === attemptsMax) throw new CommandFailure(terminalText(message));
-      say(`${subjectText(step)}: ${message}. Trying again`);
+      if (result === 'waiting' || attempt === attemptsMax) throw new CommandFailure(message);
+      this.say(`${subjectText(step)}: ${message}. Trying again`);
       await this.untilGreen(step);
     }
   }
@@ -111,28 +118,28 @@ export class StepRunner {
         throw stopped(step, blocking, `Nothing has changed for ${duration(patienceMs)}. Fix that`);
       if (nowMs - last.toldMs >= tellEveryMs) {
         last.toldMs = nowMs;
-        say(`${subjectText(step)}: waiting before ${step.phase}\n${text}`);
+        this.say(`${subjectText(step)}: waiting before ${step.phase}\n${text}`);
       }
       await systemClock.sleep(pollMs);
     }
   }
 
   async #rehearse(): Promise<void> {
-    say('Rehearsing a cutover and a rollback');
+    this.say('Rehearsing a cutover and a rollback');
     const report = await this.ask<RehearsalReport>('PUT', 'rehearse', {});
-    if (!report.ok) throw new CommandFailure(terminalText(renderRehearsal(report)));
+    if (!report.ok) throw new CommandFailure(renderRehearsal(report));
   }
 
   async #verify(subject: Subject): Promise<void> {
-    say(`Comparing ${subjectText(subject)} with Consul`);
+    this.say(`Comparing ${subjectText(subject)} with Consul`);
     const { kind, prefix } = subject;
     const found = await this.ask<Verification>('PUT', 'verify', kind === 'kv' ? { kind, prefix } : { kind });
-    if (!isEqual(found)) throw new CommandFailure(terminalText(renderVerification(found)));
+    if (!isEqual(found)) throw new CommandFailure(renderVerification(found));
   }
 
   #warn(gates: readonly Gate[]): void {
     for (const { detail, warns } of gates) {
-      if (warns === true && !this.#warned.has(detail)) say(`Warning: ${detail}`);
+      if (warns === true && !this.#warned.has(detail)) this.say(`Warning: ${detail}`);
       this.#warned.add(detail);
     }
   }
@@ -142,7 +149,7 @@ export class StepRunner {
     if ((phase !== 'cutover' && phase !== 'final') || this.#flags.yes === true || this.#confirmed.has(phase))
       return;
     const what = subjects.map(subjectText).join(', ');
-    say(
+    this.say(
       phase === 'cutover'
         ? `The gateways will become authoritative for ${what}. Type "yes" to cut over:`
         : `Reverse replication of ${what} will end, and with it the rollback. Type "yes" to go on:`,
@@ -158,20 +165,10 @@ export class StepRunner {
   }
 
   /** `what`: a path below `/v1/grapevine/migration/`, or one that starts with a slash. */
-  async ask<T>(method: string, what: string, body?: object): Promise<T> {
-    const answer = await askJson<T>(
-      this.#client,
-      method,
-      what.startsWith('/') ? what : `/v1/grapevine/migration/${what}`,
-      body,
-    );
-    if (!answer.ok) throw new CommandFailure(terminalText(`Error migrating: ${answer.error}`));
-    return answer.value;
+  ask<T>(method: string, what: string, body?: object): Promise<T> {
+    const path = what.startsWith('/') ? what : `/v1/grapevine/migration/${what}`;
+    return during('Error migrating', this.#api.own<T>(method, path, body));
   }
-}
-
-export function say(text: string): void {
-  console.log(terminalText(text));
 }
 
 function gateLine({ name, detail }: Gate): string {
@@ -198,13 +195,14 @@ async function readLine(): Promise<string> {
   }
 }
 
-/** Prints why a command stopped, and sets the exit code. */
-export async function orStopped(work: Promise<void>): Promise<void> {
-  try {
-    await work;
-  } catch (error) {
-    if (!(error instanceof CommandFailure)) throw error;
-    console.error(error.message);
-    process.exitCode = error.exitCode;
-  }
+/** Runs a command, and sets the exit code. With `-json` it prints whether it is done, and the steps that it made. */
+export async function runSteps(
+  flags: StepFlags,
+  command: (runner: StepRunner) => Promise<void>,
+): Promise<void> {
+  let runner: StepRunner | undefined;
+  const code = await exitCodeOf(() => command((runner = new StepRunner(flags))));
+  if (flags.json === true)
+    console.log(JSON.stringify({ done: code === 0, steps: runner?.steps ?? [] }, null, 2));
+  process.exitCode = code;
 }

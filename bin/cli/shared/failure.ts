@@ -1,3 +1,4 @@
+import { terminalText } from '../../../migration/terminal/format.ts';
 import { calledAsConsul } from './program-name.ts';
 
 /** A command could not do what it was asked to. The message is what stderr shows. */
@@ -18,6 +19,17 @@ export async function during<T>(what: string, work: Promise<T>): Promise<T> {
     if (error instanceof CommandFailure)
       throw new CommandFailure(`${what}: ${error.message}`, error.exitCode);
     throw error;
+  }
+}
+
+/** The exit code that the work returns, 0 if it returns none, or that of its failure, which is printed. */
+export async function exitCodeOf(work: () => Promise<number | void>): Promise<number> {
+  try {
+    return (await work()) ?? 0;
+  } catch (error) {
+    if (!(error instanceof CommandFailure)) throw error;
+    console.error(terminalText(error.message));
+    return error.exitCode;
   }
 }
 

@@ -42,8 +42,6 @@ export interface GatewayClient {
     body?: string | Buffer,
     signal?: AbortSignal,
   ): Promise<Result<Answer, string>>;
-  /** As `request`, and every status but 200 is an error that names the status and the body. */
-  expectOk(method: string, path: string, body?: string | Buffer): Promise<Result<Buffer, string>>;
   /** Sends a request, which may be a stream, and hands over the answer as a stream. */
   open(
     method: string,
@@ -230,23 +228,7 @@ function clientOf(target: Target, tls: RequestOptions): GatewayClient {
     }
   };
 
-  const expectOk: GatewayClient['expectOk'] = async (method, path, body) => {
-    const answer = await request(method, path, body);
-    if (!answer.ok) return answer;
-    if (answer.value.status === 200) return ok(answer.value.body);
-    return err(`Unexpected response code: ${answer.value.status} (${answer.value.body.toString().trim()})`);
-  };
-
-  return { target, request, expectOk, open };
-}
-
-/** The JSON in an answer. What answered may be no gateway at all, and then the error says so. */
-export function parseAnswer<T>(body: Buffer): Result<T, string> {
-  try {
-    return ok(JSON.parse(body.toString()) as T);
-  } catch {
-    return err(`the answer is not JSON: ${JSON.stringify(body.toString().slice(0, 80))}`);
-  }
+  return { target, request, open };
 }
 
 /** Go's text of a failed request, and for the commonest failure what to do about it. */

@@ -9,7 +9,7 @@ import {
 import { formatGoDuration, nsPerMs } from '../../../../compat/wire/go-duration.ts';
 import { CommandFailure, Misuse, during } from '../../shared/failure.ts';
 import { boolFlag, durationFlag, textFlag } from '../../shared/flags.ts';
-import { jsonOf, type Api } from '../api.ts';
+import { jsonOf, type Api } from '../../shared/api.ts';
 import { addConsulCommand, addGroup } from '../command.ts';
 import { readDataSource } from '../data-source.ts';
 import { asStruct } from './json.ts';

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { CommandFailure, Misuse, during } from '../../shared/failure.ts';
 import { boolFlag, pairsFlag, textFlag } from '../../shared/flags.ts';
-import { jsonOf, type Api } from '../api.ts';
+import { jsonOf, type Api } from '../../shared/api.ts';
 import { addConsulCommand, addGroup } from '../command.ts';
 import { fullId, rules } from './ids.ts';
 import { asStruct, variableOf, type Variables } from './json.ts';

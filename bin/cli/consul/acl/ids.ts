@@ -1,7 +1,7 @@
 import { builtInPolicies } from '../../../../src/state/acl/built-in.ts';
 import { anonymousTokenId } from '../../../../src/state/acl/values.ts';
 import { CommandFailure } from '../../shared/failure.ts';
-import type { Api } from '../api.ts';
+import type { Api } from '../../shared/api.ts';
 
 /** Where the things of one kind are listed, and how messages name them. */
 export interface Kind {

@@ -1,7 +1,7 @@
 import type { Option } from 'commander';
 import { Misuse, during } from '../../shared/failure.ts';
 import { listFlag } from '../../shared/flags.ts';
-import type { Api } from '../api.ts';
+import type { Api } from '../../shared/api.ts';
 import { fullId, policies, roles, type Kind } from './ids.ts';
 import { variableOf } from './json.ts';
 import {

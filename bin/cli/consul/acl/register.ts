@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { Misuse, during } from '../../shared/failure.ts';
 import { boolFlag } from '../../shared/flags.ts';
-import type { ApiFlags } from '../api.ts';
+import type { ApiFlags } from '../../shared/api.ts';
 import { addConsulCommand, addGroup, warnOfDatacenterFlags } from '../command.ts';
 import { readDataSource } from '../data-source.ts';
 import { addAuthMethod } from './auth-method.ts';

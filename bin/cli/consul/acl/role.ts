@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
 import { CommandFailure, Misuse, during } from '../../shared/failure.ts';
 import { boolFlag, textFlag } from '../../shared/flags.ts';
-import type { Api } from '../api.ts';
-import { jsonOf } from '../api.ts';
+import type { Api } from '../../shared/api.ts';
+import { jsonOf } from '../../shared/api.ts';
 import { addConsulCommand, addGroup } from '../command.ts';
 import { fullId, idOfName, roles } from './ids.ts';
 import { asStruct } from './json.ts';

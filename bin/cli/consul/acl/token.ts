@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { nsPerMs, formatGoDuration } from '../../../../compat/wire/go-duration.ts';
 import { Misuse, during } from '../../shared/failure.ts';
 import { boolFlag, durationFlag, textFlag } from '../../shared/flags.ts';
-import type { Api } from '../api.ts';
+import type { Api } from '../../shared/api.ts';
 import { addConsulCommand, addGroup } from '../command.ts';
 import { expandedLines, type Expansion } from './expanded-token.ts';
 import { fullId, tokens } from './ids.ts';

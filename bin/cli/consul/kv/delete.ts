@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { CommandFailure, Misuse, during } from '../../shared/failure.ts';
 import { boolFlag, uintFlag } from '../../shared/flags.ts';
-import { keyPath } from '../api.ts';
+import { keyPath } from '../../shared/api.ts';
 import { addConsulCommand, expectOperands } from '../command.ts';
 import { withoutSlash } from './entry.ts';
 

@@ -1,6 +1,6 @@
 import { CommandFailure, during } from '../../shared/failure.ts';
 import { calledAsConsul } from '../../shared/program-name.ts';
-import { jsonOf, keyPath, unexpected, type Api } from '../api.ts';
+import { jsonOf, keyPath, unexpected, type Api } from '../../shared/api.ts';
 import { namesAndValues } from '../tabbed.ts';
 
 /** An entry of `/v1/kv`. */

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { CommandFailure, Misuse, warnNoEffect } from '../../shared/failure.ts';
 import { boolFlag, textFlag } from '../../shared/flags.ts';
-import type { Api } from '../api.ts';
+import type { Api } from '../../shared/api.ts';
 import { addConsulCommand, expectOperands, type Printed } from '../command.ts';
 import { detailsOf, readKeys, valueOf, withoutSlash, type KvEntry } from './entry.ts';
 

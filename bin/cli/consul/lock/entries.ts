@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
 import { CommandFailure } from '../../shared/failure.ts';
-import { jsonOf, keyPath, type Api } from '../api.ts';
+import { jsonOf, keyPath, type Api } from '../../shared/api.ts';
 import type { KvEntry } from '../kv/entry.ts';
 
 export interface Found {

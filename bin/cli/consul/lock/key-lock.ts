@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
 import { CommandFailure } from '../../shared/failure.ts';
-import type { Api } from '../api.ts';
+import type { Api } from '../../shared/api.ts';
 import { deleteEntry, readEntries, untilLost, writeEntry } from './entries.ts';
 import { Deadline, lockDelayMs, waitMs, type AcquireLimits, type Lock, type LockOptions } from './holding.ts';
 import { HeldSession } from './session.ts';

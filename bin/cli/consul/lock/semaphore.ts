@@ -1,5 +1,5 @@
 import { CommandFailure } from '../../shared/failure.ts';
-import { keyPath, type Api } from '../api.ts';
+import { keyPath, type Api } from '../../shared/api.ts';
 import { valueOf, type KvEntry } from '../kv/entry.ts';
 import { deleteEntry, readEntries, untilLost, writeEntry } from './entries.ts';
 import { Deadline, waitMs, type AcquireLimits, type Lock, type LockOptions } from './holding.ts';

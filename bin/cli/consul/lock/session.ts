@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
 import { CommandFailure } from '../../shared/failure.ts';
-import type { Api } from '../api.ts';
+import type { Api } from '../../shared/api.ts';
 
 const ttlMs = 15_000;
 

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { renderJson, type JsonValue } from '../../../../compat/wire/go-json.ts';
 import { CommandFailure, Misuse, during } from '../../shared/failure.ts';
 import { boolFlag, boolTextFlag, listFlag, textFlag } from '../../shared/flags.ts';
-import { jsonOf, unexpected, type Api } from '../api.ts';
+import { jsonOf, unexpected, type Api } from '../../shared/api.ts';
 import { startChild, type Child } from '../child.ts';
 import { addConsulCommand } from '../command.ts';
 import { viewOf, watchTypes, type View, type WatchFlags } from './views.ts';

@@ -1,9 +1,9 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Readable } from 'node:stream';
 import { parseJson, renderJson } from '../../../compat/wire/go-json.ts';
-import { CommandFailure } from '../shared/failure.ts';
-import type { ClientFlags } from '../shared/client-flags.ts';
-import { openClient, type GatewayClient } from '../shared/http-client.ts';
+import { CommandFailure } from './failure.ts';
+import type { ClientFlags } from './client-flags.ts';
+import { openClient, type GatewayClient } from './http-client.ts';
 
 export interface ApiFlags extends ClientFlags {
   readonly datacenter?: string;
@@ -30,7 +30,7 @@ export interface StreamRequest extends Omit<ApiRequest, 'body'> {
   readonly body?: Readable;
 }
 
-/** Consul's HTTP API, as a command asks it. Everything that goes wrong is a CommandFailure in the words of Consul's. */
+/** A gateway's HTTP API, as a command asks it. Everything that goes wrong is a CommandFailure. */
 export class Api {
   readonly client: GatewayClient;
   readonly #flags: ApiFlags;
@@ -91,6 +91,35 @@ export class Api {
     return jsonOf<T>(await this.done(method, path, request));
   }
 
+  /** The JSON of one of Grapevine's own endpoints. They take no datacenter or namespace, and their refusals are sentences. */
+  async own<T>(method: string, path: string, body?: object): Promise<T> {
+    const bytes = await this.#own(method, path, body);
+    try {
+      return JSON.parse(bytes.toString()) as T;
+    } catch {
+      throw notJson(bytes);
+    }
+  }
+
+  /** The same indented, for `-json`. It stays text, so that no number is rounded. */
+  async ownText(path: string): Promise<string> {
+    return (await this.#own('GET', `${path}${path.includes('?') ? '&' : '?'}pretty`)).toString().trimEnd();
+  }
+
+  async #own(method: string, path: string, body?: object): Promise<Buffer> {
+    const answer = await this.client.request(method, path, body && JSON.stringify(body));
+    if (!answer.ok) throw new CommandFailure(answer.error);
+    const { status, body: bytes } = answer.value;
+    if (status === 200) return bytes;
+    const said = bytes.toString().trim();
+    if (status === 404 && (said === '' || /not a recognized HTTP API endpoint/.test(said))) {
+      throw new CommandFailure(
+        'what answers there is no Grapevine gateway, or an older one: it does not know this request',
+      );
+    }
+    throw new CommandFailure(said === '' ? `Unexpected response code: ${status}` : said);
+  }
+
   #target(method: string, path: string, request: Pick<ApiRequest, 'query'>): string {
     const { datacenter, namespace, partition, stale } = this.#flags;
     const query = new URLSearchParams();
@@ -124,7 +153,11 @@ export function openApi(flags: ApiFlags): Api {
 export function jsonOf<T>(body: Buffer): T {
   const parsed = parseJson(body.toString());
   if (parsed.ok) return parsed.value as T;
-  throw new CommandFailure(`the answer is not JSON: ${JSON.stringify(body.toString().slice(0, 80))}`);
+  throw notJson(body);
+}
+
+function notJson(body: Buffer): CommandFailure {
+  return new CommandFailure(`the answer is not JSON: ${JSON.stringify(body.toString().slice(0, 80))}`);
 }
 
 /** Of a key or a prefix. Slashes stay, since they are part of the path. */
