@@ -98,8 +98,14 @@ export async function loadAgentConfig(
   });
 }
 
-/** Checks can use the files of `tls.internal_rpc`, which otherwise has no effect as a whole. */
+/**
+ * Turning gRPC off gives what was asked for. Checks can use the files of `tls.internal_rpc`, which otherwise has no effect as
+ * a whole.
+ */
 function partsWithoutEffect(key: string, given: Fragment): readonly string[] {
+  const isOff = (name: 'grpc' | 'grpc_tls'): boolean =>
+    key === `ports.${name}` && (given.ports?.[name] ?? 0) < 0;
+  if (isOff('grpc') || isOff('grpc_tls')) return [];
   if (key !== 'tls.internal_rpc' || given.enable_agent_tls_for_checks !== true) return [key];
   const used = ['ca_file', 'ca_path', 'cert_file', 'key_file', 'tls_min_version'];
   return Object.keys(given.tls?.internal_rpc ?? {}).flatMap((name) =>

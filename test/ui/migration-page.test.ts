@@ -190,9 +190,9 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
     await mirror('gates/');
     const gates = (of: string, to: string) =>
       card(of).getByRole('region', { name: `Gates of ${of} to ${to}`, exact: true });
-    await gates('gates/', 'dual').getByText('all 6 gates are green').waitFor();
+    await gates('gates/', 'dual').getByText('all 8 gates are green').waitFor();
     const names = card('gates/').locator('[aria-label="Green gates of gates/ before dual"]');
-    expect(await names.locator('li').count()).toBe(6);
+    expect(await names.locator('li').count()).toBe(8);
     expect(await names.isVisible()).toBe(false);
   });
 

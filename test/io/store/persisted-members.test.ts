@@ -50,7 +50,7 @@ describe('stored members', () => {
   test('are not given to a gateway that left on purpose, unless it is configured to rejoin', () => {
     const store = kept(persisted('a'));
     store.transact(() => rememberLeaving(store, true));
-    expect(loadMembers(store, false)).toEqual({ incarnation: 7, members: [] });
+    expect(loadMembers(store, false)).toEqual({ incarnation: 7, members: [], hasLeft: true });
     expect(loadMembers(store, true).members.length).toBe(1);
   });
 
