@@ -25,6 +25,13 @@ export function registerRun(migrate: Command): void {
       .addOption(textFlag('kind', 'kv|catalog', 'Only keys, or only the catalog.'))
       .addOption(boolFlag('yes', 'Do not ask before a cutover, or before final.'))
       .addOption(boolFlag('json', 'Print the steps that were made as JSON, and the progress on stderr.'))
+      .addOption(
+        textFlag(
+          'evidence',
+          'duration',
+          'Gather evidence actively, and accept this much of it for a cutover. Default: report_window.',
+        ),
+      )
       .addOption(listFlag('skip', 'gate', 'Go on although this gate is not green. Needs -reason.'))
       .addOption(textFlag('reason', 'text', 'Why. Kept with each rule.'))
       .addOption(
@@ -43,7 +50,7 @@ export function registerRun(migrate: Command): void {
       `
 Examples:
   $ grapevine migrate run -to shadow
-  $ grapevine migrate run app/ web/ -to cutover
+  $ grapevine migrate run app/ web/ -to cutover -evidence 30m
   $ grapevine migrate run app/ -to local-reads     # roll back
 
 Exit codes: 0 everything is in the phase; 1 stopped, and the output says why; 2 usage.`,

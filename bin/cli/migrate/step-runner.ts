@@ -23,6 +23,7 @@ export interface StepFlags extends ClientFlags {
   readonly skip?: readonly string[];
   readonly reason?: string;
   readonly hold?: string;
+  readonly evidence?: string;
   readonly patience?: number;
   readonly json?: boolean;
 }
@@ -160,8 +161,8 @@ export class StepRunner {
   }
 
   #step({ kind, prefix, phase }: RuleAt, dryRun: boolean): Promise<StepReport> {
-    const { skip, reason, hold } = this.#flags;
-    return this.ask<StepReport>('PUT', 'step', { kind, prefix, phase, dryRun, skip, reason, hold });
+    const { skip, reason, hold, evidence } = this.#flags;
+    return this.ask<StepReport>('PUT', 'step', { kind, prefix, phase, dryRun, skip, reason, hold, evidence });
   }
 
   /** `what`: a path below `/v1/grapevine/migration/`, or one that starts with a slash. */

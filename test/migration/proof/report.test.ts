@@ -194,10 +194,10 @@ describeRealConsul('the report of two gateways before a Consul with ACLs', () =>
       });
       expect(judged.totals.compared).toBeLessThanOrEqual(judged.coverage.reads ?? 0);
 
-      const { code, stdout } = await migrate('phase', 'app/', 'cutover', '-evidence', '30s', '-json');
+      const { code, stdout } = await migrate('run', 'app/', '-to=cutover', '-evidence=30s', '-yes', '-json');
       expect([code, JSON.parse(stdout)]).toEqual([
         0,
-        expect.objectContaining({ result: 'done', overridden: [] }),
+        { done: true, steps: [expect.objectContaining({ to: 'cutover', overridden: [] })] },
       ]);
       const left = await json<readonly string[]>(`${consul.url}/v1/kv/?keys`);
       expect(left.filter((key) => key.includes('probe'))).toEqual([]);
