@@ -336,8 +336,9 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       freshness: (scope) => fleet.port.freshness(scope),
       remote: (datacenter) =>
         datacenter === config.datacenter
-          ? migration.catalogElsewhere()
-          : askDatacenter(fleet.port, datacenter, { token: config.acl.dnsToken }),
+          ? migration.catalogElsewhere(datacenter)
+          : (askDatacenter(fleet.port, datacenter, { token: config.acl.dnsToken }) ??
+            migration.catalogElsewhere(datacenter)),
       access: acl.access,
       preparedQueries,
       metrics: agent.metrics,

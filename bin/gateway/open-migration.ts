@@ -25,7 +25,7 @@ export interface Migration {
   readonly access: AccessControl;
   readonly port: MigrationPort;
   /** Reads the source's catalog by path, for DNS; undefined while this gateway answers by its own. */
-  catalogElsewhere(): AskRemote | undefined;
+  catalogElsewhere(datacenter: string): AskRemote | undefined;
   /** The other datacenters as the source reaches them; undefined: no source is asked. */
   datacentersElsewhere(): DatacentersElsewhere | undefined;
   /** The index from which the source needs tombstones; undefined: it needs none. */
@@ -90,7 +90,7 @@ export function openMigration(parts: MigrationOptions): Migration {
       ask: async (...question) => (await load()).port.ask(...question),
       order: async (...order) => (await load()).port.order(...order),
     },
-    catalogElsewhere: () => running?.catalogElsewhere(),
+    catalogElsewhere: (datacenter) => running?.catalogElsewhere(datacenter),
     datacentersElsewhere: () => running?.datacentersElsewhere(),
     tombstonesNeededFrom: () => running?.tombstonesNeededFrom(),
     serve: async (body, from) => (await load()).serve(body, from),

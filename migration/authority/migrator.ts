@@ -58,8 +58,8 @@ export interface Migrator {
   readonly port: MigrationPort;
   /** What the source's ACLs allow the callers of this gateway. */
   readonly access: AccessControl;
-  /** Reads the source's catalog by path, for DNS; undefined while this gateway answers by its own. */
-  catalogElsewhere(): ((path: string, clientIp?: string) => Promise<Reply>) | undefined;
+  /** Reads a datacenter's catalog at the source, for DNS; undefined where the source is not asked for it. */
+  catalogElsewhere(datacenter: string): ((path: string, clientIp?: string) => Promise<Reply>) | undefined;
   /** The other datacenters as the source reaches them; undefined: there is no source, or it is not asked any more. */
   datacentersElsewhere(): Pick<SourceDatacenters, 'names' | 'ask'> | undefined;
   /** The index from which the source needs tombstones; undefined: it needs none. They are not to be removed before. */
@@ -213,9 +213,13 @@ export function openMigrator(
     access,
     interceptor: requests.interceptor,
     port,
-    catalogElsewhere: () => {
+    catalogElsewhere: (datacenter) => {
       const rule = phases.catalog;
-      if (proxy === undefined || rule === undefined || readerOf(rule.phase) === 'here') return undefined;
+      if (proxy === undefined || rule === undefined) return undefined;
+      if (datacenter !== gateway.datacenter) {
+        return rule.phase === 'final' ? undefined : datacenters?.catalogOf(datacenter, settings.acl.dnsToken);
+      }
+      if (readerOf(rule.phase) === 'here') return undefined;
       return async (path, clientIp) => {
         const client = clientIp === undefined ? {} : { clientIp };
         const answer = await proxy.ask({ method: 'GET', path, token: settings.acl.dnsToken, ...client });

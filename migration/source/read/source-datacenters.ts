@@ -1,3 +1,4 @@
+import { jsonType, type Reply } from '../../../compat/wire/http.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { inTime } from '../../ports/in-time.ts';
 import type { SourceAsker } from '../proxy/source-proxy.ts';
@@ -51,6 +52,17 @@ export class SourceDatacenters {
     const answer = await this.#source.ask({ method: 'GET', path: at, token });
     if (answer.kind !== 'answer') throw new Error(answer.why);
     return answer;
+  }
+
+  /** Reads the catalog of a datacenter by path. One that the source does not know has an empty catalog. */
+  catalogOf(datacenter: string, token: string): (path: string) => Promise<Reply> {
+    return async (path) => {
+      const isKnown = (await this.names()).includes(datacenter);
+      const { status, body } = isKnown
+        ? await this.ask(datacenter, path, token)
+        : { status: 200, body: '[]' };
+      return { kind: 'reply', status, body, contentType: jsonType };
+    };
   }
 
   async #read(): Promise<readonly string[]> {
