@@ -63,10 +63,10 @@ describe('a new gateway', () => {
   );
 
   test(
-    'answers with all keys from the moment when it has joined',
+    'answers with all keys from the moment when it stops refusing',
     async () => {
       founder.resume();
-      await late.untilAnswer('/v1/agent/members', ({ text }) => text.includes('g1'));
+      expect((await late.untilAnswer('/v1/kv/app/config', ({ status }) => status !== 500)).status).toBe(200);
       expect((await late.key('app/config'))?.value).toBe('value');
       expect((await late.get('/v1/grapevine/ready')).status).toBe(200);
     },

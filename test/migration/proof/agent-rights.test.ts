@@ -64,6 +64,8 @@ const writes = [
 
 /** The status, and which of the entries above an answer names. */
 function gist({ status, text }: Answer): unknown {
+  // Consul 1.8 denies the keyring with 500, newer ones with 403.
+  if (status === 500 && /keyring denied/i.test(text)) return [403, true];
   if (status !== 200) return [status, /denied/i.test(text)];
   const found = text.matchAll(/"(?:Service|ServiceName|CheckID|Name)":"((?:own-|of-)?[ab]|on-node)"/g);
   return [status, [...new Set([...found].map(([, name]) => name))].toSorted()];
@@ -110,7 +112,9 @@ describeRealConsul('rights at an agent', () => {
 
   test("a gateway's agent shows and does what Consul's agent shows and does, whatever the policy", async () => {
     let made = 0;
-    const rules = fc.array(fc.oneof({ weight: 4, arbitrary: rule }, plainRule), { maxLength: 8 });
+    // Today's Consul refuses a policy that sets an attribute twice.
+    const plainRules = fc.uniqueArray(plainRule, { selector: (text) => text.split(' ')[0], maxLength: 2 });
+    const rules = fc.tuple(fc.array(rule, { maxLength: 7 }), plainRules).map((both) => both.flat());
     const property = fc.asyncProperty(rules, async (all) => {
       const policy = { Name: `p${(made += 1)}`, Rules: all.join('\n') };
       const { ID } = JSON.parse((await ask(consul.url, 'PUT', '/v1/acl/policy', policy)).text) as {

@@ -194,9 +194,12 @@ describeRealConsul('rights while a Consul with ACLs is moved', () => {
 
   test('in the end no endpoint shows anything to a stranger, or does what one asks', async () => {
     const [{ agent }] = fleet.gateways as [FleetGateway];
+    const { text: created } = await ask(agent.url, 'PUT', '/v1/session/create', {});
+    const { ID: session } = JSON.parse(created) as { readonly ID: string };
     const endless = /^\/v1\/agent\/(?:monitor|metrics\/stream)$/;
     for (const { path, methods } of routeTable.filter((route) => !endless.test(route.path))) {
-      const url = path.endsWith('/') ? `${path}needle-1` : path;
+      // Destroying a session that does not exist succeeds for anybody, as in Consul.
+      const url = path.endsWith('/') ? path + (path === '/v1/session/destroy/' ? session : 'needle-1') : path;
       const all = Object.keys(methods).flatMap<readonly [method: string, query: string]>((method) =>
         method === 'GET' && path === '/v1/kv/'
           ? ['?recurse', '?keys', ''].map((query) => [method, query] as const)

@@ -156,8 +156,13 @@ function startClient(server: AgentProcess, config: object): Promise<AgentProcess
         retry_join: [`127.0.0.1:${server.ports.serfLan}`],
         ports: { http: ports.http, dns: -1, serf_lan: ports.serfLan, ...withoutGrpc() },
       }),
-      isServing: async (url, signal) =>
-        (await (await fetch(`${url}/v1/status/leader`, { signal })).text()).includes('127.0.0.1:'),
+      isServing: async (url, signal) => {
+        const leader = await (await fetch(`${url}/v1/status/leader`, { signal })).text();
+        const headers = { 'X-Consul-Token': root };
+        const members = await (await fetch(`${server.url}/v1/agent/members`, { headers, signal })).text();
+        // A client of Consul 1.8 starts with legacy ACLs, which its tag shows, and caches what it cannot resolve meanwhile.
+        return leader.includes('127.0.0.1:') && !/"acls":\s*"2"/.test(members);
+      },
     },
     { config },
   );
