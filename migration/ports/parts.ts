@@ -49,6 +49,8 @@ export interface MigrationSettings {
 export interface Copier {
   /** Whether it is this one. */
   readonly isHere: boolean;
+  /** A gateway that would come first has not been asked yet whether it has a source. So it is right after a join. */
+  readonly isProvisional?: boolean;
   /** Undefined: no gateway that lives has a source. */
   readonly nodeName: string | undefined;
   /** Answers how to stop. */

@@ -93,9 +93,12 @@ export class Peers {
     });
   }
 
-  hasSource(nodeId: string): boolean {
+  /** Undefined: that gateway has not been asked yet. */
+  hasSource(nodeId: string): boolean | undefined {
     const { gateway, hasSource } = this.#options;
-    return nodeId === gateway.nodeId ? hasSource : this.#known.get(nodeId)?.facts?.hasSource === true;
+    if (nodeId === gateway.nodeId) return hasSource;
+    const known = this.#known.get(nodeId);
+    return known === undefined ? undefined : known.facts?.hasSource === true;
   }
 
   /** Calls after each round of answers. Answers how to stop. */

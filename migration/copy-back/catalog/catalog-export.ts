@@ -1,6 +1,8 @@
 import { isJsonObject } from '../../../compat/wire/go-json.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
-import { gatewayNodeMeta } from '../../source/rules/gateway-nodes.ts';
+import { gatewayNodeMeta, gatewayNodePrefix } from '../../source/rules/gateway-nodes.ts';
+import { catalogKey } from '../../../src/state/catalog/key.ts';
+import { isGatewayVersion } from '../../../src/state/catalog/own-node-version.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { topic } from '../../../src/state/topics.ts';
 import type { Row } from '../../../src/state/store.ts';
@@ -16,6 +18,8 @@ import { describeAnswer, SourceEntries } from './source-entries.ts';
 const settleMs = 200;
 /** Everything is compared with the source this often, whatever was sent before. Guess: Consul's agents do it each minute. */
 const verifyMs = 60_000;
+/** The node of a gateway that this fleet has never heard of stays at the source for so long. Guess. */
+const unknownNodeMs = 10 * 60_000;
 const retryMs = 2000;
 /** The same while a step waits for it. */
 const waitedRetryMs = 100;
@@ -76,6 +80,8 @@ class CatalogExport implements CatalogExportPart {
   #again = false;
   #stopped = false;
   #verifiedMs = -Infinity;
+  /** Nodes of gateways at the source that are no members here. */
+  #missedSinceMs: ReadonlyMap<string, number> = new Map();
   #problem: string | undefined;
   /** Since when the source may lack a change. */
   #behindMs: number | undefined;
@@ -198,6 +204,11 @@ class CatalogExport implements CatalogExportPart {
       this.#behindMs = undefined;
       return;
     }
+    if (copier.isProvisional === true) {
+      // What a gateway knows of the others just after a restart is outdated. A critical check of then would end sessions.
+      this.#again = true;
+      return;
+    }
     const before = this.#behindMs;
     const highestIndex = this.#context.gateway.view.highestIndex();
     this.#rounds += 1;
@@ -240,15 +251,12 @@ class CatalogExport implements CatalogExportPart {
     // A node stays while its gateway is a member, even without services: removing it would end its sessions.
     const own = gateway
       .gateways()
-      .flatMap(({ nodeName }) => gatewayNode(gateway.view, nodeName) ?? [])
+      .flatMap((member) => gatewayNode(gateway.view, member) ?? [])
       .filter(({ name, services }) => services.size > 0 || isThere.has(name.toLowerCase()));
     await someAtOnce([...own, ...(changed?.nodes ?? [])], (wanted) => this.#entries.registerNode(wanted));
     for (const wanted of own) await this.#entries.removeExtras(wanted);
     const wantedNames = new Set(own.map(({ name }) => name.toLowerCase()));
-    for (const name of named) {
-      if (wantedNames.has(name.toLowerCase())) continue;
-      await this.#entries.removeNode(name);
-    }
+    await this.#removeGone(named.filter((name) => !wantedNames.has(name.toLowerCase())));
     // Nodes go first. Consul removes everything on them, so that it need not be removed by itself.
     const removed = changed?.removed ?? [];
     for (const isNode of [true, false]) {
@@ -256,6 +264,22 @@ class CatalogExport implements CatalogExportPart {
       await someAtOnce(these, (each) => this.#entries.remove(each));
     }
     if (all) await this.#queries.round(this.#options.isDecidedHere);
+  }
+
+  /**
+   * Removing a node ends its sessions. A gateway that has not joined yet sees no other member, and takes itself for the copier.
+   * So a node goes at once only where the catalog says that its gateway is gone.
+   */
+  async #removeGone(names: readonly string[]): Promise<void> {
+    const { gateway } = this.#context;
+    const nowMs = gateway.monoMs();
+    this.#missedSinceMs = new Map(names.map((name) => [name, this.#missedSinceMs.get(name) ?? nowMs]));
+    for (const [name, sinceMs] of this.#missedSinceMs) {
+      const row = gateway.view.get(Kind.node, catalogKey(name.slice(gatewayNodePrefix.length)));
+      const isGone =
+        row === undefined ? nowMs - sinceMs >= unknownNodeMs : row.value === null || !isGatewayVersion(row);
+      if (isGone) await this.#entries.removeNode(name);
+    }
   }
 
   /** The nodes at the source that gateways registered, those of gateways that are gone among them. */

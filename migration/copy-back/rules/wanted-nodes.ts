@@ -13,7 +13,6 @@ import {
   servicesOfNode,
   serviceValue,
 } from '../../../src/state/catalog/catalog.ts';
-import { serfHealth } from '../../../src/state/catalog/find-check.ts';
 import { decodeJsonBody } from '../../../compat/wire/json-body.ts';
 import type { ReadView, Row, RowView } from '../../../src/state/store.ts';
 import type { NodeValue } from '../../../src/state/values.ts';
@@ -32,22 +31,24 @@ export interface WantedNode {
  * The node of a gateway, with the services of its agent. Its name is not the gateway's own: an agent of the source may still
  * have that name, and would remove within a minute what it does not know.
  */
-export function gatewayNode(view: ReadView, nodeName: string): WantedNode | undefined {
+export function gatewayNode(
+  view: ReadView,
+  { nodeName, alive }: { readonly nodeName: string; readonly alive: boolean },
+): WantedNode | undefined {
   const row = getNode(view, nodeName);
   if (row === undefined) return undefined;
   const value = nodeValue(row);
   const name = `${gatewayNodePrefix}${nodeName}`;
   // As for external services: no agent reports the health of this node, so it is registered as a check.
   const Meta = { 'external-node': 'true', [gatewayNodeMeta]: nodeName };
-  const health = serfHealth(view, nodeName);
-  const isUp = health === undefined || health.status === 'passing';
   const checks = entries(checksOfNode(view, nodeName), name, (each) => checkValue(each).checkId);
   checks.set(gatewayHealthCheck, {
     Node: name,
     CheckID: gatewayHealthCheck,
     Name: `Gateway ${nodeName} answers`,
-    Status: isUp ? 'passing' : 'critical',
-    Output: health?.output ?? '',
+    // Its serfHealth follows a moment later, and would end the first sessions of a gateway that has just come back.
+    Status: alive ? 'passing' : 'critical',
+    Output: alive ? 'Agent alive and reachable' : 'Agent not live or unreachable',
   });
   const services = entries(servicesOfNode(view, nodeName), name, (each) => serviceValue(each).id);
   for (const [id, service] of services) if (service['Service'] === 'consul') services.delete(id);

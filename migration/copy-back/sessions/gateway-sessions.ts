@@ -142,7 +142,8 @@ export class GatewaySessions {
   /** Registers a gateway's node at Consul now. From then on the export of the catalog keeps it up to date. */
   async #register(nodeName: string): Promise<boolean> {
     const { gateway } = this.#context;
-    const wanted = gatewayNode(gateway.view, nodeName);
+    const member = gateway.gateways().find((each) => each.nodeName === nodeName);
+    const wanted = member && gatewayNode(gateway.view, member);
     if (wanted === undefined) return false;
     this.#entries.verify();
     try {

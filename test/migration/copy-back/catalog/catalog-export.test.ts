@@ -6,6 +6,7 @@ import {
 import { decodeDefinition } from '../../../../compat/prepared-query/definition.ts';
 import { GoFields } from '../../../../compat/wire/go-json.ts';
 import { SourceProxy } from '../../../../migration/source/proxy/source-proxy.ts';
+import { gatewayNodeMeta } from '../../../../migration/source/rules/gateway-nodes.ts';
 import { getPreparedQuery } from '../../../../src/state/catalog/prepared-queries.ts';
 import type { Phase } from '../../../../src/state/migration/phases.ts';
 import { putCatalog } from './put-catalog.ts';
@@ -74,6 +75,21 @@ describeRealConsul('the export of the catalog to a real Consul', () => {
     // Sessions may be on it.
     const { text } = await untilAtSource('/v1/catalog/nodes', () => true);
     expect(text).toContain('grapevine-gateway');
+  });
+
+  test('keeps the node and the sessions of a gateway that it has not met yet', async () => {
+    const Node = 'grapevine-unmet';
+    const NodeMeta = { [gatewayNodeMeta]: 'unmet' };
+    await source.json('/v1/catalog/register', { Node, Address: '192.0.2.1', NodeMeta });
+    const { ID } = await source.json<{ ID: string }>('/v1/session/create', {
+      Node,
+      Checks: [],
+      NodeChecks: [],
+    });
+    exported.start();
+    expect(await exported.drained(20_000)).toBe(true);
+    expect(await source.json(`/v1/session/info/${ID}`)).toMatchObject([{ Node }]);
+    await source.json('/v1/catalog/deregister', { Node });
   });
 
   test('a source that is too old for several ports is told the default one', async () => {
