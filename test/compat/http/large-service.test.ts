@@ -94,7 +94,7 @@ test.each([
   ['internal/ui/node/hub?', '"CheckID"', size],
   ['session/node/hub?', '"ID"', size],
   ['grapevine/locks?', '"Keys":["m', size],
-  ['operator/usage?', `"Nodes":${size + 1},"Services":${size + 1},"ServiceInstances":${2 * size}`, 1],
+  ['operator/usage?', `"BillableServiceInstances":${2 * size},"Nodes":${size + 1}`, 1],
 ])('/v1/%s is read some hundred rows at a time, and shows one moment', (path, part, times) => {
   const { body, index } = atOnce(`/v1/${path}`);
   expect(String(body).split(part)).toHaveLength(times + 1);

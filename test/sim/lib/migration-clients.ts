@@ -173,7 +173,8 @@ export class MigrationClients {
     const isHolder = client.held !== undefined;
     const key = client.held ?? wanted;
     if (session === undefined) {
-      const body = JSON.stringify({ LockDelay: '0s', Checks: [], NodeChecks: [] });
+      // On Consul's node: a session on a gateway's node ends when that gateway leaves.
+      const body = JSON.stringify({ Node: 'gateway', LockDelay: '0s', Checks: [], NodeChecks: [] });
       const made = ({ status, text }: HttpAnswer): void => {
         if (status === 200) client.session = (JSON.parse(text) as { ID: string }).ID;
         next();
