@@ -115,8 +115,10 @@ export function openDatabase(options: SqliteOptions): OpenDatabase {
       // Savepoints spill into temporary files, and no other directory may be writable. This counts for the whole process.
       db.pragma(`temp_store_directory = '${dirname(resolve(file)).replaceAll("'", "''")}'`);
     }
+    // First, or the change of the journal mode would flush the whole archive.
+    if (options.isArchive === true) db.pragma('synchronous = OFF');
     db.pragma('journal_mode = WAL');
-    db.pragma(options.isArchive === true ? 'synchronous = OFF' : 'synchronous = FULL');
+    if (options.isArchive !== true) db.pragma('synchronous = FULL');
     // On macOS a plain fsync leaves the data in the drive's cache. Node's own flushes already go further.
     db.pragma('fullfsync = ON');
     db.pragma('foreign_keys = ON');

@@ -53,6 +53,8 @@ export class SqliteStore implements Store {
     this.#db = open.db;
     this.#file = new SqliteFile(open);
     this.#connection = new SqliteConnection(open.db, options.rowsPerPage);
+    // Finding them reads all rows at once, and a restore uses no index of an archive.
+    if (options.isArchive === true) this.#connection.tableIndexes = [];
     const { disk } = this.#file;
     this.disk = disk && {
       transact: (work, done) => this.#transactInBackground(work, done),
