@@ -1,6 +1,6 @@
 // The layering of docs/ARCHITECTURE.md, checked. Arrows point one way; the core does no I/O.
 const pure =
-  '^(src/(kernel|crdt|state|wire|swim|replication|node)|compat/(wire|filter|prepared-query|routes|watch)|migration/(source/rules|copy/rules|copy-back/rules|measure/(evidence|rules)))/';
+  '^(src/(kernel|crdt|state|wire|swim|replication|group|node)|compat/(wire|filter|prepared-query|routes|watch)|migration/(source/rules|copy/rules|copy-back/rules|measure/(evidence|rules)))/';
 
 /** Belongs to the process, as the event loop does, and not to a gateway. */
 const scheduler = '^src/runtime/scheduler';
@@ -64,6 +64,13 @@ module.exports = {
       to: { pathNot: '^src/(kernel|crdt|wire|swim)/' },
     },
     {
+      name: 'group-on-wire',
+      severity: 'error',
+      comment: 'A group agrees on batches of opaque records: it knows neither membership nor replication.',
+      from: { path: '^src/group/' },
+      to: { pathNot: '^src/(kernel|crdt|wire|group)/' },
+    },
+    {
       name: 'replication-on-wire',
       severity: 'error',
       comment:
@@ -75,7 +82,7 @@ module.exports = {
       name: 'node-on-all-machines',
       severity: 'error',
       from: { path: '^src/node/' },
-      to: { pathNot: '^src/(kernel|crdt|state|wire|swim|replication|node)/' },
+      to: { pathNot: '^src/(kernel|crdt|state|wire|swim|replication|group|node)/' },
     },
     {
       name: 'src-knows-no-upper-layer',
@@ -134,7 +141,7 @@ module.exports = {
         'A migration asks the gateway around it through migration/ports, and meets HTTP at the interceptor.',
       from: { path: '^migration/' },
       to: {
-        path: '^(compat/(agent|checks|config|dns|fleet|watch)|src/(io|runtime|node|swim|replication)|bin|test)/',
+        path: '^(compat/(agent|checks|config|dns|fleet|watch)|src/(io|runtime|node|swim|replication|group)|bin|test)/',
         pathNot: scheduler,
       },
     },

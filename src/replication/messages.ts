@@ -1,5 +1,6 @@
-import { originForm, registersPerEntryMax, type OriginId, type ReplicatedRecord } from '../crdt/log-entry.ts';
+import { originForm, registersPerEntryMax, type OriginId } from '../crdt/log-entry.ts';
 import type { SeqRange } from '../crdt/seq-ranges.ts';
+import { keyCharsMax, record, valueBytesMax } from '../wire/record.ts';
 import {
   bytes,
   flag,
@@ -154,9 +155,6 @@ const originId = hexId<OriginId>(originForm);
 const seq = uint();
 const uint16 = uint(0xffff);
 const uint32 = uint(0xffff_ffff);
-/** Consul's largest value is 512 KiB by default, and can be configured to more. */
-const valueBytesMax = 64 * 1024 * 1024;
-const keyCharsMax = 64 * 1024;
 
 /** Limits that senders keep and receivers check. */
 export const entriesPerMessageMax = 4096;
@@ -172,16 +170,6 @@ export const auditOriginsMax = 128;
 /** Hashes are signed 32-bit numbers here, and unsigned in messages. */
 export const unsigned = (hash: number): number => hash >>> 0;
 
-const record: Schema<ReplicatedRecord> = struct<ReplicatedRecord>({
-  kind: uint16,
-  key: text(keyCharsMax),
-  term: uint(),
-  timeline: uint(),
-  stamp: uint(),
-  value: nullable(bytes(valueBytesMax)),
-  born: uint(),
-  ix: nullable(text(keyCharsMax)),
-});
 const bodyFields = struct<Required<EntryBody>>({
   seq,
   records: list(record, registersPerEntryMax),

@@ -1,0 +1,65 @@
+import type { Offer } from './messages.ts';
+import type { Server } from './server.ts';
+import { isOlder, type Seat, type Slot } from './slot.ts';
+
+/** A standby's side of one ballot. It is dropped when the ballot rises, and with it an offer that was not taken. */
+export class Follower {
+  readonly kind = 'follower';
+  readonly leader: Seat;
+  readonly #server: Server;
+  /** An offer that waits for what it rests on. */
+  #kept: Slot | undefined;
+  #chosen = 0;
+  #round = 0;
+
+  constructor(server: Server, leader: Seat) {
+    this.#server = server;
+    this.leader = leader;
+  }
+
+  offered({ round, chosen, acknowledged, slot }: Offer): void {
+    const server = this.#server;
+    if (acknowledged > this.#taken) return server.port.lostSlot();
+    this.#round = Math.max(this.#round, round);
+    this.#chosen = Math.max(this.#chosen, chosen);
+    this.#mergeIfChosen();
+    // Rule 3: a late offer must not replace a newer slot.
+    if (slot !== null && isOlder(this.#kept ?? server.slot, slot)) this.#kept = slot;
+    this.#takeKept();
+    this.#answer();
+  }
+
+  advance(): void {
+    if (this.#takeKept()) this.#answer();
+  }
+
+  /** The number of the slot, if it is of this ballot. */
+  get #taken(): number {
+    const { slot, ballot } = this.#server;
+    return slot?.ballot === ballot ? slot.number : 0;
+  }
+
+  /** Rules 4 and 5: the slot that is overwritten may be a needed copy, until the log has its entries. */
+  #takeKept(): boolean {
+    if (this.#kept === undefined || !this.#server.port.hasBasis(this.#kept, this.leader)) return false;
+    this.#server.take(this.#kept);
+    this.#kept = undefined;
+    this.#mergeIfChosen();
+    return true;
+  }
+
+  /** Rule 6: only on the leader's word, which says nothing about a slot of another ballot. */
+  #mergeIfChosen(): void {
+    if (this.#taken > 0 && this.#taken <= this.#chosen) this.#server.mergeChosen();
+  }
+
+  #answer(): void {
+    this.#server.send(this.leader, {
+      kind: 'held',
+      round: this.#round,
+      taken: this.#taken,
+      received: this.#kept?.number ?? this.#taken,
+      mayLead: this.#server.port.mayLead(),
+    });
+  }
+}

@@ -1,0 +1,253 @@
+import { must, unreachable } from '../kernel/assert.ts';
+import { Follower } from './follower.ts';
+import { HeadQuestions } from './head-questions.ts';
+import { Leader, type Standby } from './leader.ts';
+import type { GroupMessage, Offer } from './messages.ts';
+import { Server, type GroupOptions } from './server.ts';
+import { hasMajority, isOlder, isSeated, seatsOf, type Seat, type Slot, type SlotId } from './slot.ts';
+import { leaderlessMsMax, patience, presentMs, silenceMsMax, silenceMsMin } from './timing.ts';
+
+interface Candidate {
+  readonly kind: 'candidate';
+  readonly isTrial: boolean;
+  readonly votes: Set<string>;
+}
+
+/**
+ * One server's part in a group. The group agrees on one batch at a time, and nothing enters its log before a majority has it on
+ * disk. The election is Raft's, over a log of length one: the slot. Older batches are ordinary log entries, which replication
+ * brings to whoever lacks them.
+ *
+ * This file has the ballots and the election; `Leader` and `Follower` have the rest. The comments cite these rules:
+ *
+ *  1. One vote per ballot, on disk first.
+ *  2. Vote only for a slot that is at least as new as yours. So the winner has every chosen batch.
+ *  3. Refuse earlier ballots and older offers.
+ *  4. Take a slot only if you have the group's log up to it.
+ *  5. Take it only if you have what it rests on in other logs.
+ *  6. Merge only what is chosen, the leader first.
+ *  7. A new leader offers its slot again under its own ballot, and serves once that is chosen.
+ *  8. A consistent read needs a majority's answer to a round that began after the read came.
+ *  9. Seats change in two batches: the old and the new ones together, then the new ones.
+ * 10. A seat is a random id in the database. A wiped server counts for nothing until rule 9 gives it a seat.
+ *
+ * The gateway keeps two more:
+ *
+ * 11. A forwarded command names its ballot and leaves a receipt, from which a later leader answers its repetition.
+ * 12. A command that comes from a leader's timers, or from its view of the members, ends with its ballot.
+ */
+export class Group {
+  readonly #server: Server;
+  readonly #random: () => number;
+  readonly #headQuestions: HeadQuestions;
+  /** In the present ballot. Undefined: it waits for a leader. */
+  #role: Leader | Follower | Candidate | undefined;
+  /** The ballots since this server last knew that its slot was chosen. */
+  #elections = 0;
+  /** When a leader was last heard, and when this server stands unless one is: both on the listening clock. */
+  #ledMs = 0;
+  #standMs = 0;
+
+  constructor(options: GroupOptions) {
+    this.#server = new Server(options);
+    this.#random = options.random;
+    this.#headQuestions = new HeadQuestions(this.#server, options.random);
+    const isFounder = options.slot?.ballot === 0;
+    if (!isFounder) this.#wait();
+  }
+
+  get id(): string {
+    return this.#server.groupId;
+  }
+
+  get ballot(): number {
+    return this.#server.ballot;
+  }
+
+  get slot(): Slot | undefined {
+    return this.#server.slot;
+  }
+
+  /** Who leads the present ballot, as far as this server knows. */
+  get leader(): Seat | undefined {
+    if (this.#role?.kind === 'leader') return this.#server.self;
+    return this.#role?.kind === 'follower' && this.#silentMs < silenceMsMax ? this.#role.leader : undefined;
+  }
+
+  /** Whether this server leads, and has all that was ever chosen. */
+  get isServing(): boolean {
+    return this.#leading?.head !== undefined;
+  }
+
+  /** Whether this server leads, and waits for a majority to take its slot. */
+  get hasOpenBatch(): boolean {
+    return this.#leading !== undefined && !this.#server.isChosen;
+  }
+
+  /** Whether a chosen slot has no seat for this server. Until it is chosen, the others may need this server as their leader. */
+  get isRetired(): boolean {
+    const { slot, isChosen, self } = this.#server;
+    return slot !== undefined && isChosen && !isSeated(slot.seating, self.id);
+  }
+
+  /** At a serving leader: no other server had served in a later ballot at this time of the monotonic clock. */
+  get confirmedAtMs(): number | undefined {
+    return this.#leading?.confirmedAtMs;
+  }
+
+  /** When `advance` must be called at the latest, on the monotonic clock. */
+  get nextTickMs(): number {
+    const { port, clock } = this.#server;
+    return clock.nextTickMs(port.isReady() ? (this.#leading?.dueMs ?? this.#standMs) : Infinity);
+  }
+
+  get #leading(): Leader | undefined {
+    return this.#role?.kind === 'leader' ? this.#role : undefined;
+  }
+
+  get #silentMs(): number {
+    return this.#leading === undefined ? this.#server.clock.ms - this.#ledMs : 0;
+  }
+
+  /** Empty unless this server leads. */
+  standbys(): readonly Standby[] {
+    return this.#leading?.standbys() ?? [];
+  }
+
+  /** `done` gets true once this server has merged all that was chosen before this call; false if it does not lead. */
+  confirm(done: (isConfirmed: boolean) => void): void {
+    if (this.#leading === undefined) done(false);
+    else this.#leading.confirm(done);
+  }
+
+  /** `done` gets the seq up to which the leader has merged the log, without a majority's word; undefined if none answers. */
+  askHead(done: (head: number | undefined) => void): void {
+    this.#headQuestions.ask(done);
+  }
+
+  /** Returns false if this server does not serve, if a change is under way, or if too few of these seats answer. */
+  changeSeats(seats: readonly Seat[]): boolean {
+    return this.#leading?.changeSeats(seats) === true;
+  }
+
+  receive(message: GroupMessage, nowMs: number): void {
+    const server = this.#server;
+    server.clock.read(nowMs);
+    // Rule 10: the message may be for the database that this server had before.
+    if (message.group !== server.groupId || message.to !== server.self.id || !server.port.isReady()) return;
+    if (message.ballot > server.ballot) this.#enterBallot(message.ballot, null);
+    // Rule 3.
+    if (message.ballot === server.ballot) this.#handle(message);
+    else if (message.kind !== 'outdated') server.send(message.from, { kind: 'outdated' });
+  }
+
+  /** Does what is due. Call it for each tick, and at the end of each transaction. */
+  advance(nowMs: number): void {
+    const server = this.#server;
+    server.clock.read(nowMs);
+    if (server.port.isReady()) {
+      if (this.#role?.kind === 'follower') this.#role.advance();
+      if (this.#leading === undefined && server.clock.ms >= this.#standMs) this.#stand(true);
+      if (this.#leading?.advance() === false) this.#become(undefined);
+      if (server.isChosen && server.slot?.ballot === server.ballot) this.#elections = 0;
+    }
+    const head = this.#leading?.head;
+    if (head !== undefined || this.#silentMs >= leaderlessMsMax) this.#headQuestions.answerAll(head);
+    this.#headQuestions.advance(this.#role?.kind === 'follower' ? this.#role.leader : undefined);
+  }
+
+  #handle(message: GroupMessage): void {
+    const { from } = message;
+    switch (message.kind) {
+      case 'offer':
+        return this.#offered(from, message);
+      case 'held':
+        return this.#leading?.held(from, message);
+      case 'candidacy':
+        return this.#consider(from, message.slot, message.isTrial);
+      case 'vote':
+        return this.#countVote(from, message.isTrial);
+      case 'handover':
+        return this.#stand(false);
+      case 'head-ask': {
+        const head = this.#leading?.head;
+        if (head !== undefined) this.#server.send(from, { kind: 'head-tell', id: message.id, head });
+        return undefined;
+      }
+      case 'head-tell':
+        return this.#headQuestions.told(message.id, message.head);
+      case 'outdated':
+        return undefined;
+      default:
+        return unreachable(message);
+    }
+  }
+
+  #offered(leader: Seat, offer: Offer): void {
+    const follower = this.#role?.kind === 'follower' ? this.#role : new Follower(this.#server, leader);
+    this.#become(follower);
+    this.#ledMs = this.#server.clock.ms;
+    if (offer.chosen > 0) this.#elections = 0;
+    this.#wait();
+    follower.offered(offer);
+  }
+
+  /** A trial comes first, so that a server that was cut off does not depose a leader whom the others hear. */
+  #stand(isTrial: boolean): void {
+    const server = this.#server;
+    const { slot, self, port } = server;
+    if (slot === undefined || this.isRetired || !port.mayLead()) return this.#wait();
+    if (!isTrial) this.#enterBallot(server.ballot + 1, self.id);
+    this.#become({ kind: 'candidate', isTrial, votes: new Set() });
+    this.#wait();
+    for (const seat of seatsOf(slot.seating)) {
+      if (seat.id !== self.id)
+        server.send(seat, { kind: 'candidacy', isTrial, slot: { ballot: slot.ballot, number: slot.number } });
+    }
+    this.#countVote(self, isTrial);
+  }
+
+  #consider(candidate: Seat, slot: SlotId, isTrial: boolean): void {
+    const server = this.#server;
+    // Rule 2.
+    if (isOlder(slot, server.slot)) return;
+    if (isTrial) {
+      if (this.leader !== undefined && this.#silentMs < presentMs) return;
+    } else {
+      // Rule 1.
+      if (server.votedFor !== null && server.votedFor !== candidate.id) return;
+      server.vote(server.ballot, candidate.id);
+      this.#wait();
+    }
+    server.send(candidate, { kind: 'vote', isTrial });
+  }
+
+  #countVote(voter: Seat, isTrial: boolean): void {
+    const role = this.#role;
+    if (role?.kind !== 'candidate' || role.isTrial !== isTrial) return;
+    role.votes.add(voter.id);
+    if (!hasMajority(must(this.#server.slot).seating, (id) => role.votes.has(id))) return;
+    if (isTrial) this.#stand(false);
+    else this.#become(new Leader(this.#server, patience(this.#elections)));
+  }
+
+  #enterBallot(ballot: number, votedFor: string | null): void {
+    this.#server.vote(ballot, votedFor);
+    this.#elections += 1;
+    this.#become(undefined);
+  }
+
+  #become(role: Leader | Follower | Candidate | undefined): void {
+    const deposed = this.#leading;
+    this.#role = role;
+    if (deposed === undefined) return;
+    this.#ledMs = this.#server.clock.ms;
+    this.#wait();
+    deposed.end();
+  }
+
+  #wait(): void {
+    const silenceMs = silenceMsMin + (silenceMsMax - silenceMsMin) * this.#random();
+    this.#standMs = this.#server.clock.ms + silenceMs * patience(this.#elections);
+  }
+}
