@@ -1,6 +1,8 @@
 import { join } from 'node:path';
 import { decode, encode } from '@msgpack/msgpack';
 import type { Metrics } from '../../compat/agent/metrics.ts';
+import { knownDatacenters } from '../../compat/fleet/datacenters.ts';
+import { askDatacenter } from '../../compat/fleet/other-datacenter.ts';
 import { isLive } from '../../compat/fleet/member-status.ts';
 import type { GatewayFacts, RouteContext } from '../../compat/routes/context.ts';
 import { notOwnedText } from '../../compat/wire/refusal-reply.ts';
@@ -108,6 +110,10 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
           alive: isLive(member),
         })),
     onGatewaysChanged: (listener) => port.onMembersChanged(listener),
+    wan: {
+      datacenters: () => knownDatacenters(gateway.datacenter, port).slice(1),
+      ask: (datacenter, token) => askDatacenter(port, datacenter, { token }),
+    },
     call: async (nodeName, topic, body, waitMs) => {
       if (nodeName === gateway.nodeName) {
         const handler = handlers.get(topic);

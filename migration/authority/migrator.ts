@@ -60,7 +60,7 @@ export interface Migrator {
   readonly access: AccessControl;
   /** Reads a datacenter's catalog at the source, for DNS; undefined where the source is not asked for it. */
   catalogElsewhere(datacenter: string): ((path: string, clientIp?: string) => Promise<Reply>) | undefined;
-  /** The other datacenters as the source reaches them; undefined: there is no source, or it is not asked any more. */
+  /** The other datacenters as the source reaches them; undefined: nothing is migrated from a source. */
   datacentersElsewhere(): Pick<SourceDatacenters, 'names' | 'ask'> | undefined;
   /** The index from which the source needs tombstones; undefined: it needs none. They are not to be removed before. */
   tombstonesNeededFrom(): number | undefined;
@@ -112,6 +112,7 @@ export function openMigrator(
     settings,
     copier,
     proxy,
+    datacenters,
     openGateways: openPeers(phases, peers),
     callerOf: (secret) => {
       const resolution = access.resolve(secret);
@@ -208,6 +209,8 @@ export function openMigrator(
     sweep: (of, prefix, onDone) => shadow.verify(of, prefix, onDone),
   });
   const stops: (() => void)[] = [];
+  const federated = (): SourceDatacenters | undefined =>
+    phases.rules.length === 0 ? undefined : datacenters;
 
   return {
     access,
@@ -215,11 +218,8 @@ export function openMigrator(
     port,
     catalogElsewhere: (datacenter) => {
       const rule = phases.catalog;
-      if (proxy === undefined || rule === undefined) return undefined;
-      if (datacenter !== gateway.datacenter) {
-        return rule.phase === 'final' ? undefined : datacenters?.catalogOf(datacenter, settings.acl.dnsToken);
-      }
-      if (readerOf(rule.phase) === 'here') return undefined;
+      if (datacenter !== gateway.datacenter) return federated()?.catalogOf(datacenter, settings.acl.dnsToken);
+      if (proxy === undefined || rule === undefined || readerOf(rule.phase) === 'here') return undefined;
       return async (path, clientIp) => {
         const client = clientIp === undefined ? {} : { clientIp };
         const answer = await proxy.ask({ method: 'GET', path, token: settings.acl.dnsToken, ...client });
@@ -227,7 +227,7 @@ export function openMigrator(
         return { kind: 'reply', status: answer.status, body: answer.body.toString(), contentType: jsonType };
       };
     },
-    datacentersElsewhere: () => (phases.catalog?.phase === 'final' ? undefined : datacenters),
+    datacentersElsewhere: federated,
     tombstonesNeededFrom: () => {
       const needed = [untoldRemovalsFrom(context, peers, exported), reverse.tombstonesNeededFrom()].filter(
         (index) => index !== undefined,

@@ -1,5 +1,5 @@
 import type { KeepBody } from '../../compat/http/body-store.ts';
-import type { Read } from '../../compat/wire/http.ts';
+import type { Read, Reply } from '../../compat/wire/http.ts';
 import type { Logger } from '../../src/kernel/logger.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import type { ReadView } from '../../src/state/store.ts';
@@ -25,6 +25,8 @@ export interface GatewayPort {
   gateways(): readonly GatewayMember[];
   /** Answers how to stop. */
   onGatewaysChanged(listener: () => void): () => void;
+  /** The gateways of other datacenters. Left out: there are none. */
+  readonly wan?: WanPort;
   /** Asks the migration of a gateway, which may be this one. Rejects with an Error whose message is for people. */
   call(nodeName: string, topic: string, body: unknown, waitMs: number): Promise<unknown>;
   /** Answers calls; one handler for each topic. The handler must validate the body, which came over the network. */
@@ -47,6 +49,13 @@ export interface GatewayPort {
   readonly random: () => number;
   readonly log: Logger;
   readonly metrics: PartMetrics;
+}
+
+export interface WanPort {
+  /** The other datacenters whose gateways have joined and not left, the nearest first. */
+  datacenters(): readonly string[];
+  /** Reads paths of the HTTP API at a gateway there. Undefined: none is reachable. */
+  ask(datacenter: string, token: string): ((path: string) => Promise<Reply>) | undefined;
 }
 
 export interface GatewayMember {

@@ -75,6 +75,8 @@ export interface PartContext {
   readonly copier: Copier;
   /** The connections to the source, shared by all parts; undefined: this gateway has no source. */
   readonly proxy: SourceProxy | undefined;
+  /** The other datacenters that the source knows. Left out: this gateway has no source. */
+  readonly datacenters?: { names(): Promise<readonly string[]> } | undefined;
   readonly evidence: EvidenceSink;
   /** What a token of a client allows by now. Left out: everything. */
   readonly callerOf?: (token: string) => Caller | Promise<Caller>;

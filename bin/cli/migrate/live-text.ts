@@ -286,6 +286,9 @@ export function renderPlan(plan: Plan): string {
           'Before the steps:',
           ...(plan.needs ?? []).map(({ phase, what }) => `  ${phase}: ${printable(what)}`),
         ]),
+    ...((plan.datacenters ?? []).length === 0
+      ? []
+      : ['Other datacenters:', ...(plan.datacenters ?? []).map((line) => `  ${printable(line)}`)]),
     ...((plan.leftBehind ?? []).length === 0
       ? []
       : ['Left behind:', ...(plan.leftBehind ?? []).map((line) => `  - ${printable(line)}`)]),

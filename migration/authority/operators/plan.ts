@@ -20,6 +20,7 @@ import type { Phase } from '../../../src/state/migration/phases.ts';
 import { missingRights } from '../../copy-back/rights.ts';
 import { mayReadPolicies, readSourceAcl } from '../source-acl/read-acl.ts';
 import { judgeDatacenter, judgeEdition, readSourceFit } from '../steps/source-gates.ts';
+import { datacenterText, readFederation } from '../steps/federation.ts';
 import { leftBehindLines } from '../steps/left-behind.ts';
 import type { ConsulReader, KvEntry } from '../../source/read/consul-reader.ts';
 import type { PartContext } from '../../ports/parts.ts';
@@ -44,6 +45,8 @@ export interface Plan {
   readonly needs?: readonly { readonly phase: Phase; readonly what: string }[];
   /** What no step moves, and what to do about it. Gateways of earlier releases do not say it. */
   readonly leftBehind?: readonly string[];
+  /** The other datacenters of Consul's federation and their state, a line each. Left out by earlier releases. */
+  readonly datacenters?: readonly string[];
   /** Who uses which keys, and the zones that would suit them. The gateway that was asked adds it. */
   readonly usage?: UsageSummary;
   /** What is odd about keys: how often, and a few of them. */
@@ -162,6 +165,7 @@ export async function planMigration(
       note(remark, nameOfQuery({ id: stringOf(query, 'ID'), name: stringOf(query, 'Name') }));
     }
   }
+  const federation = await readFederation(context);
   const share = sample.keys === 0 ? 0 : keys / sample.keys;
   return {
     source: { address: reader.address, datacenter: self.datacenter, version: self.version },
@@ -182,7 +186,8 @@ export async function planMigration(
       prefixes: [...byPrefix.keys()].slice(0, prefixesShown),
       acl: self.aclsEnabled,
     }),
-    leftBehind: await leftBehindLines(context),
+    leftBehind: await leftBehindLines(context, federation),
+    datacenters: federation?.ok === true ? federation.value.map(datacenterText) : [],
     remarks: [...remarks].map(([what, { count, some }]) => ({ what, count, some })),
     refusedEndpoints,
     // Reading takes the time: entries are stored while the next ones are read.

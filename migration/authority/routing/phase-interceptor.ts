@@ -17,6 +17,7 @@ import type { DualWriter } from '../dual-write/dual-writer.ts';
 import { answerHere, type Asked } from '../../../compat/routes/answer-here.ts';
 import { type Routed } from './asked.ts';
 import { CatalogRouter } from './catalog-router.ts';
+import { DatacenterRouter } from './datacenter-router.ts';
 import { familyOf, type Family } from './endpoint-family.ts';
 import { KeyRouter } from './key-router.ts';
 import { QueryRouter } from './query-router.ts';
@@ -48,6 +49,7 @@ export class PhaseInterceptor implements Interceptor {
   readonly #keys: KeyRouter;
   readonly #catalog: CatalogRouter;
   readonly #queries: QueryRouter;
+  readonly #datacenters: DatacenterRouter;
   #stopSource = (): void => undefined;
 
   constructor(context: PartContext, parts: PhaseInterceptorParts) {
@@ -59,6 +61,7 @@ export class PhaseInterceptor implements Interceptor {
     this.#source = source;
     this.#keys = new KeyRouter(context, { ...parts, source, writes, underWay });
     this.#catalog = new CatalogRouter(context, parts.holds, source, writes);
+    this.#datacenters = new DatacenterRouter(context, source);
     this.#queries = new QueryRouter(context, { ...parts, source, writes, underWay });
   }
 
@@ -109,7 +112,8 @@ export class PhaseInterceptor implements Interceptor {
     if (family === 'own') return undefined;
     if (!phases.known) return failure(500, notHeard);
     const asked: Asked = { request, route, context };
-    if (isOtherDatacenter(request, context)) return this.#source.passUnruled(asked);
+    if (route.path === '/v1/catalog/datacenters') return this.#datacenters.list(asked);
+    if (isOtherDatacenter(request, context)) return this.#datacenters.route(asked);
     switch (family) {
       case 'kv':
         return request.method === 'GET' ? this.#keys.read(asked) : this.#keys.write(asked);

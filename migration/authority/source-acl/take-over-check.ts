@@ -1,4 +1,5 @@
 import type { PartContext } from '../../ports/parts.ts';
+import { readAclReplicationVerdict } from '../steps/federation.ts';
 import type { Gate } from '../steps/gates.ts';
 import { judgeDatacenter, readSourceFit } from '../steps/source-gates.ts';
 import type { AclOrigin } from './acl-origin.ts';
@@ -17,11 +18,16 @@ export async function checkTakeOver(
   origin: AclOrigin,
   askVerdicts: AskVerdicts,
 ): Promise<TakeOverCheck> {
-  const [fit, verdicts] = await Promise.all([readSourceFit(context), askVerdicts(0)]);
+  const [fit, verdicts, replication] = await Promise.all([
+    readSourceFit(context),
+    askVerdicts(0),
+    readAclReplicationVerdict(context),
+  ]);
   return {
     gates: [
       { name: 'source-datacenter', passedBy: 'nothing', ...judgeDatacenter(fit) },
       { name: 'acl-verdicts', passedBy: 'skip', ...judgeVerdicts(verdicts) },
+      { name: 'no-other-datacenters', passedBy: 'skip', ...replication },
     ],
     // After the comparison, in which every token had its chance to show it.
     keyListPolicy: verdicts.kind === 'compared' && (await origin.tokens.keyListPolicy('')),

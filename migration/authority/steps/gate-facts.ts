@@ -17,7 +17,8 @@ import type { ClientRequests } from '../client-requests.ts';
 import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
 import type { Peer, Peers } from '../fleet/peers.ts';
 import type { AccessFact, Gate, GateFacts, ReverseFact } from './gates.ts';
-import { isDnsTokenless, readLeftBehind, readOtherDatacenters } from './left-behind.ts';
+import { readFederation } from './federation.ts';
+import { isDnsTokenless, readLeftBehind } from './left-behind.ts';
 
 export interface GateFactParts {
   readonly peers: Peers;
@@ -222,7 +223,7 @@ export async function gatherGateFacts(
       source: Math.max(0, ...all.map(({ sourceIndex }) => sourceIndex)),
       lowestHere: Math.min(Infinity, ...all.map(({ highestIndex }) => highestIndex)),
     },
-    otherDatacenters: isLeavingConsul ? await readOtherDatacenters(context) : undefined,
+    federation: isLeavingConsul ? await readFederation(context) : undefined,
     leftBehind: isLeavingConsul && of === 'catalog' ? await readLeftBehind(context) : undefined,
     dnsTokenless: [...told].filter(([, facts]) => facts.dnsTokenless === true).map(([name]) => name),
     evidence,

@@ -13,14 +13,13 @@ import type { TailProgress } from '../../ports/parts.ts';
 import type { UncopiedKeys } from '../../source/rules/uncopied-keys.ts';
 import {
   clientAgentsVerdict,
-  datacentersVerdict,
   dnsTokenVerdict,
   meshVerdict,
   serversVerdict,
   uncopiedKeysVerdict,
   type LeftBehind,
-  type OtherDatacenters,
 } from './left-behind.ts';
+import { federationVerdict, type Federation } from './federation.ts';
 import type { Gate, Verdict } from './gate.ts';
 
 export type { Gate, Verdict };
@@ -61,7 +60,7 @@ export interface GateFacts {
   /** The highest index that the source has shown, and the lowest that a gateway would show. */
   readonly indexes: { readonly source: number; readonly lowestHere: number };
   /** Read only for a step into `cutover` or `final`. */
-  readonly otherDatacenters?: OtherDatacenters | undefined;
+  readonly federation?: Federation | undefined;
   /** Read only for such a step of the catalog. */
   readonly leftBehind?: LeftBehind | undefined;
   /** Gateways whose DNS has no token, while Consul denies by default. */
@@ -196,7 +195,7 @@ const gateRules: readonly GateRule[] = [
   {
     name: 'no-other-datacenters',
     forward: into('cutover', 'final'),
-    judge: ({ otherDatacenters }) => datacentersVerdict(otherDatacenters),
+    judge: ({ federation, to }) => federationVerdict(federation, to),
   },
   {
     name: 'consul-servers',

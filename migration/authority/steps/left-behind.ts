@@ -1,7 +1,8 @@
-import { ok, type Result } from '../../../src/kernel/result.ts';
+import type { Result } from '../../../src/kernel/result.ts';
 import type { PartContext } from '../../ports/parts.ts';
-import { readAgents, readDatacenters, readMesh, type Agents } from '../../source/read/inventory.ts';
+import { readAgents, readMesh, type Agents } from '../../source/read/inventory.ts';
 import { uncopiedText, type UncopiedKeys } from '../../source/rules/uncopied-keys.ts';
+import { federationVerdict, type Federation } from './federation.ts';
 import type { Verdict } from './gate.ts';
 
 // What a migration leaves at Consul, and what to do about it. The plan and the gates show the same texts.
@@ -13,8 +14,6 @@ export interface LeftBehind {
   readonly mesh: Awaited<ReturnType<typeof readMesh>>;
 }
 
-export type OtherDatacenters = Result<readonly string[], string>;
-
 const namesShown = 5;
 
 /** Undefined: this gateway has no source. */
@@ -25,30 +24,21 @@ export async function readLeftBehind({ proxy, settings }: PartContext): Promise<
   return { agents, mesh };
 }
 
-/** Undefined: this gateway has no source. */
-export async function readOtherDatacenters({
-  gateway,
-  proxy,
-  settings,
-}: PartContext): Promise<OtherDatacenters | undefined> {
-  if (proxy === undefined) return undefined;
-  const all = await readDatacenters({ source: proxy, token: settings.source?.token ?? '' });
-  if (!all.ok) return all;
-  return ok(all.value.length > 1 ? all.value.filter((name) => name !== gateway.datacenter) : []);
-}
-
 export function isDnsTokenless({ phases, settings }: PartContext): boolean {
   return phases.source?.acl === 'deny' && settings.acl.dnsToken === '';
 }
 
 /** The lines of the plan: all that a gate will stop at or warn of. */
-export async function leftBehindLines(context: PartContext): Promise<readonly string[]> {
+export async function leftBehindLines(
+  context: PartContext,
+  federation: Federation | undefined,
+): Promise<readonly string[]> {
   const left = await readLeftBehind(context);
   const dns = dnsTokenVerdict(isDnsTokenless(context) ? [context.gateway.nodeName] : []);
   return [
     clientAgentsVerdict(left),
     meshVerdict(left),
-    datacentersVerdict(await readOtherDatacenters(context)),
+    federationVerdict(federation, 'cutover'),
     dns,
     serversVerdict(left),
   ]
@@ -109,17 +99,6 @@ export function meshVerdict(left: LeftBehind | undefined): Verdict {
   return red(
     `Consul has ${found.map(({ sort, names }) => `${sort} (${listed(names)})`).join(', ')}. The gateways have no service mesh: ` +
       'sidecars get no configuration, and intentions are not enforced. Move these services off the mesh first, or keep Consul',
-  );
-}
-
-export function datacentersVerdict(datacenters: OtherDatacenters | undefined): Verdict {
-  if (datacenters === undefined) return noSource;
-  if (!datacenters.ok) return notChecked('other datacenters', datacenters.error);
-  const others = datacenters.value;
-  if (others.length === 0) return clean('Consul is not federated');
-  return red(
-    `Consul is federated with ${listed(others)}. What their clients write with ?dc= still goes to Consul, and the gateways ` +
-      'never see it. Put gateways in front of those clients, join them with "grapevine join -wan", then skip this gate',
   );
 }
 

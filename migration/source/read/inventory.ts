@@ -2,7 +2,7 @@ import { isJsonObject, type JsonObject } from '../../../compat/wire/go-json.ts';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import type { SourceAsker } from '../proxy/source-proxy.ts';
 import { decodeInSlices } from './decode-in-slices.ts';
-import { decodeNames, decodeObjects, stringOf } from './decode.ts';
+import { decodeNames, decodeObject, decodeObjects, stringOf } from './decode.ts';
 
 // What Consul has that no step of a migration moves. Each reader fails with a line that says why it could not look.
 
@@ -102,6 +102,17 @@ export async function readMesh(
 export async function readDatacenters(asker: Asker): Promise<Result<readonly string[], string>> {
   const body = await read(asker, '/v1/catalog/datacenters');
   return body.ok ? decodeNames(body.value.toString()) : body;
+}
+
+/** The datacenter from which another one replicates its ACLs; '' if it does not. */
+export async function readAclPrimary(asker: Asker, datacenter: string): Promise<Result<string, string>> {
+  const path = `/v1/acl/replication?dc=${encodeURIComponent(datacenter)}`;
+  const answer = await asker.source.ask({ method: 'GET', path, token: asker.token });
+  if (answer.kind !== 'answer') return err(answer.why);
+  if (answer.status !== 200) return err(`Consul responds ${answer.status}`);
+  const status = decodeObject(answer.body.toString());
+  if (!status.ok) return status;
+  return ok(status.value?.['Enabled'] === true ? stringOf(status.value, 'SourceDatacenter') : '');
 }
 
 async function readList(asker: Asker, path: string): Promise<Result<readonly JsonObject[], string>> {

@@ -14,7 +14,15 @@ const keptMs = 30_000;
 /** How long the first list may take. */
 const firstMsMax = 1000;
 
-type Gateway = Pick<GatewayPort, 'datacenter' | 'monoMs' | 'clock'>;
+type Gateway = Pick<GatewayPort, 'datacenter' | 'monoMs' | 'clock' | 'wan'>;
+
+/**
+ * Whether requests for a datacenter go through the source. One that has gateways is reached only through these, also while
+ * they are down: its Consul may be abandoned, and would acknowledge writes that nobody reads.
+ */
+export function isBehindSource({ wan }: Pick<GatewayPort, 'wan'>, datacenter: string): boolean {
+  return wan?.datacenters().includes(datacenter) !== true;
+}
 
 /** The other datacenters as the source reaches them: their servers may still be Consul's. */
 export class SourceDatacenters {
@@ -48,6 +56,8 @@ export class SourceDatacenters {
     path: string,
     token: string,
   ): Promise<{ readonly status: number; readonly body: Uint8Array }> {
+    if (!isBehindSource(this.#gateway, datacenter))
+      throw new Error(`no gateway in ${datacenter} is reachable`);
     const at = `${path}${path.includes('?') ? '&' : '?'}dc=${encodeURIComponent(datacenter)}`;
     const answer = await this.#source.ask({ method: 'GET', path: at, token });
     if (answer.kind !== 'answer') throw new Error(answer.why);

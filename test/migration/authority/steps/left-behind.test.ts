@@ -1,13 +1,12 @@
 import { expect, test } from '@jest/globals';
 import {
   clientAgentsVerdict,
-  datacentersVerdict,
   dnsTokenVerdict,
   meshVerdict,
   readLeftBehind,
-  readOtherDatacenters,
   type LeftBehind,
 } from '../../../../migration/authority/steps/left-behind.ts';
+import { federationVerdict, readFederation } from '../../../../migration/authority/steps/federation.ts';
 import type { Verdict } from '../../../../migration/authority/steps/gates.ts';
 import type { PartContext } from '../../../../migration/ports/parts.ts';
 import { SourceProxy } from '../../../../migration/source/proxy/source-proxy.ts';
@@ -21,7 +20,7 @@ async function readAt<T>(url: string, read: (context: PartContext) => Promise<T>
 }
 
 const datacentersAt = async (url: string): Promise<Verdict> =>
-  datacentersVerdict(await readAt(url, readOtherDatacenters));
+  federationVerdict(await readAt(url, readFederation), 'cutover');
 
 describeRealConsul('what stays at Consul', () => {
   test('another datacenter is red, and a Consul that has died only warns', async () => {
@@ -37,7 +36,7 @@ describeRealConsul('what stays at Consul', () => {
       await fetch(`${own.url}/v1/agent/join/127.0.0.1:${other.ports.serfWan}?wan=1`, { method: 'PUT' });
       let verdict = await datacentersAt(own.url);
       while (verdict.state === 'green') verdict = await datacentersAt(own.url);
-      expect(verdict).toMatchObject({ state: 'red', detail: expect.stringContaining('"dc2"') });
+      expect(verdict).toMatchObject({ state: 'red', detail: expect.stringContaining('dc2 has no gateways') });
       const left = await readAt(own.url, readLeftBehind);
       expect(left?.agents).toEqual({ ok: true, value: { servers: [own.nodeName], clients: [] } });
     } finally {
