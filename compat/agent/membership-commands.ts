@@ -1,5 +1,6 @@
 import { bytesEqual } from '../../src/kernel/codec.ts';
 import { getNode, nodeValue, type CatalogCommand } from '../../src/state/catalog/catalog.ts';
+import { isAttachedNode } from '../../src/state/catalog/attached-nodes.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { catalogKey, keySeparator } from '../../src/state/catalog/key.ts';
@@ -45,6 +46,10 @@ export function membershipCommands(view: ReadView, seen: MembershipView): readon
     const isItsNode = memberId !== undefined && memberId.toLowerCase() === id.toLowerCase();
     if (member !== undefined && isLive(member)) {
       commands.push(...healthCommands(view, node, aliveHealth(node)));
+    } else if (isAttachedNode(view, node)) {
+      // A light agent has the name now. A critical serfHealth is there because its gateway has failed, and stays.
+      if (healthCommands(view, node, aliveHealth(node)).length === 0)
+        commands.push(...healthCommands(view, node, undefined));
     } else if (ownsCatalog && isItsNode && isGone(member)) {
       // The owner of the zone may deregister the node only after it has become critical.
       commands.push(...healthCommands(view, node, deadHealth(node)), deregisterCommand(node, '', ''));

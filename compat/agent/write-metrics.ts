@@ -15,6 +15,7 @@ const nameOf: Readonly<Record<Command['kind'], string>> = {
   'prepared-query-delete': 'prepared-query.apply',
   'coordinate-update': 'grapevine.coordinate.apply',
   'member-health': 'grapevine.agent.apply',
+  'attached-node': 'grapevine.light_agents.apply',
   local: 'grapevine.agent.apply',
   'mirror-apply': 'grapevine.mirror.apply',
   restore: 'grapevine.restore.apply',

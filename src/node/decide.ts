@@ -1,6 +1,7 @@
 import { unreachable } from '../kernel/assert.ts';
 import { atOnce, type Steps } from '../kernel/steps.ts';
 import { applyAclCommand } from '../state/acl/commands.ts';
+import { applyAttachedNode } from '../state/catalog/attached-nodes.ts';
 import { applyCatalog } from '../state/catalog/catalog.ts';
 import { collectTombstones } from '../state/collect-tombstones.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
@@ -47,6 +48,8 @@ export function decide(core: ReplicaCore, scope: WriteScope, command: Command): 
         const value = applyCatalog(scope, command);
         return { keep: value.kind === 'catalog', value };
       });
+    case 'attached-node':
+      return applyAttachedNode(scope, command);
     case 'local':
       return scope.attempt(() => {
         const value = applyLocal(scope, command);

@@ -1,5 +1,6 @@
 import { unreachable } from '../kernel/assert.ts';
 import { getAcl } from '../state/acl/values.ts';
+import { isAttachedNode } from '../state/catalog/attached-nodes.ts';
 import { getNodeById, nodeValue } from '../state/catalog/catalog.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import { conflictById } from '../state/zones/conflicts.ts';
@@ -153,6 +154,7 @@ function claimsOf(core: ReplicaCore, command: Exclude<Command, Txn>): readonly C
     // These concern the gateway's own node, its sessions and its local registers, which no other gateway owns.
     case 'session-create':
     case 'member-health':
+    case 'attached-node':
     case 'local':
     case 'collect-tombstones':
     case 'zone-takeover':
@@ -217,7 +219,9 @@ function claimsOfNode(core: ReplicaCore, node: string, to: 'write' | 'delete'): 
   if (core.isOwnNode(key)) return [];
   const row = core.store.get(Kind.node, key);
   const gateway = row?.value && isGatewayVersion(row) ? row.ix : null;
-  if (gateway && gateway !== core.nodeId && (to === 'write' || isUp(core.store, node))) {
+  // Clients change a light agent's node like an external one. Its gateway then restores what the host has.
+  const isMember = gateway && gateway !== core.nodeId && !isAttachedNode(core.store, node);
+  if (isMember && (to === 'write' || isUp(core.store, node))) {
     return [{ zone: `node ${node}`, owner: gateway, ready: true, what: `node ${quoted(node)}` }];
   }
   const claim = claimOf(core, core.zones.ofExternalNodes(), 'the catalog of external nodes', Kind.node);

@@ -1,4 +1,5 @@
 import type { AclCommand, AclOutcome } from './acl/commands.ts';
+import type { AttachedNodeCommand } from './catalog/attached-nodes.ts';
 import type { CatalogCommand, CatalogOutcome } from './catalog/catalog.ts';
 import type { CollectTombstones, Collected } from './collect-tombstones.ts';
 import type { ConflictCommand, ConflictOutcome } from './zones/conflicts.ts';
@@ -21,6 +22,7 @@ export type Command =
   | SessionCreate
   | SessionDestroy
   | CatalogCommand
+  | AttachedNodeCommand
   | PreparedQueryCommand
   | LocalCommand
   | MirrorApply

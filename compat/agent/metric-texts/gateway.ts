@@ -25,6 +25,7 @@ export const gatewayTexts: MetricTexts = {
   'grapevine.store_bytes': gauge('Database and write-ahead log on disk.'),
   'grapevine.http.unknown_endpoint': counter('Requests for no endpoint, or with a method that it has not.'),
   'grapevine.agent.apply': sample('Changes of the own node: its services, checks and their results.'),
+  'grapevine.light_agents.apply': sample('Changes of the nodes of light agents.'),
   'grapevine.mirror.apply': sample('Batches of a copy.'),
   'grapevine.restore.apply': sample('Restored snapshots.'),
   'grapevine.coordinate.apply': sample('Coordinates of nodes.'),

@@ -11,15 +11,20 @@ const timelinesPerGeneration = 2 ** 20;
 const writerCount = 4;
 const writerCode = { gateway: 0, source: 1, zone: 2 } as const;
 
-function generationOf({ timeline }: Version): number {
+export function generationOf({ timeline }: Version): number {
   return Math.floor(timeline / (timelinesPerGeneration * writerCount));
+}
+
+/** The timeline of a gateway's writes in this generation. Each attachment of a light agent begins a generation. */
+export function firstTimelineOf(generation: number): number {
+  return generation * timelinesPerGeneration * writerCount;
 }
 
 function isOf(version: Version, owner: keyof typeof writerCode): boolean {
   return version.term === ownNodeTerm && version.timeline % writerCount === writerCode[owner];
 }
 
-/** Whether the version was written by the gateway of that name, or on its behalf after it had left. */
+/** Whether the version was written by the gateway of that name, for a light agent, or for either after it had left. */
 export function isGatewayVersion(version: Version): boolean {
   return isOf(version, 'gateway');
 }
@@ -41,9 +46,7 @@ export function sourceTimelineOf(version: Version): number | undefined {
 export function nextOwnNodeTimeline(held: Version | undefined, by: 'gateway' | 'zone'): number {
   if (held?.term !== ownNodeTerm) return 0;
   if (isOf(held, 'gateway') || isOf(held, by)) return held.timeline;
-  return by === 'gateway'
-    ? (generationOf(held) + 1) * timelinesPerGeneration * writerCount
-    : held.timeline + 1;
+  return by === 'gateway' ? firstTimelineOf(generationOf(held) + 1) : held.timeline + 1;
 }
 
 /**
