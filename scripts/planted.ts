@@ -31,10 +31,21 @@ function simulate(...args: readonly string[]): ReturnType<typeof node> {
 }
 
 function runTests([file, title]: readonly [string, string]): ReturnType<typeof node> {
-  const built = node('--import', 'tsx', 'scripts/build.ts');
-  if (!built.isOk) throw new Error(built.output);
+  // These tests start no process.
+  if (!/^(group|sim)\//.test(file)) {
+    const built = node('--import', 'tsx', 'scripts/build.ts');
+    if (!built.isOk) throw new Error(built.output);
+  }
   const flags = ['--runInBand', '--forceExit', '--testTimeout=30000', '-t', title];
   return node('node_modules/jest/bin/jest.js', `test/${file}.test.ts`, ...flags);
+}
+
+const soundResults = new Map<string, boolean>();
+
+function passesWithoutFault(tests: readonly [string, string]): boolean {
+  const isOk = soundResults.get(tests.join()) ?? runTests(tests).isOk;
+  soundResults.set(tests.join(), isOk);
+  return isOk;
 }
 
 /** Answers what caught the fault; undefined: nothing did, or it fails without the fault, too. */
@@ -45,8 +56,9 @@ function catcherOf({ file, change: [text, faulty], caughtBy }: PlantedFault): st
   const { output } = caughtBy === 'simulator' ? simulate('--seeds', `${seedsMax}`) : runTests(caughtBy);
   writeFileSync(path, sound);
   if (caughtBy !== 'simulator') {
-    return /^Tests:\s+\d+ failed/m.test(output) && runTests(caughtBy).isOk
-      ? `test/${caughtBy[0]}`
+    const seed = /^\s+(seed \S+: .{0,100})/m.exec(output)?.[1];
+    return /^Tests:\s+\d+ failed/m.test(output) && passesWithoutFault(caughtBy)
+      ? `test/${caughtBy[0]}${seed === undefined ? '' : `, ${seed}`}`
       : undefined;
   }
   const [, seed, problem = ''] = /^seed (\d+): FAILED.*\n\s*(.*)/m.exec(output) ?? [];

@@ -1,3 +1,5 @@
+import { groupFaults } from './group-faults.ts';
+
 /** A fault that gateways have had, as a change of one place in the code. */
 export interface PlantedFault {
   readonly name: string;
@@ -20,6 +22,7 @@ const askConsul = 'migration/authority/source-acl/ask-consul';
 
 /** `npm run planted` puts each of them back. */
 export const plantedFaults: readonly PlantedFault[] = [
+  ...groupFaults,
   // The tests of these four assert nothing but that the gate acl-verdicts is green: asking Consul is what notices them.
   {
     name: 'acl-verdicts: the default policy is taken from the asked agent',

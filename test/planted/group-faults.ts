@@ -1,0 +1,170 @@
+import type { PlantedFault } from './faults.ts';
+
+const group = 'src/group/group.ts';
+const leader = 'src/group/leader.ts';
+const follower = 'src/group/follower.ts';
+const server = 'src/group/server.ts';
+const model = ['group/model', 'random histories'] as const;
+const scripted = (title: string): PlantedFault['caughtBy'] => ['group/group', title];
+const rule = (number: number): PlantedFault['caughtBy'] => ['group/rules', `rule ${number}:`];
+
+function fault(
+  name: string,
+  file: string,
+  text: string,
+  faulty: string,
+  caughtBy: PlantedFault['caughtBy'] = model,
+): PlantedFault {
+  return { name: `group: ${name}`, file, change: [text, faulty], caughtBy };
+}
+
+/** Each rule of src/group/group.ts, removed. */
+export const groupFaults: readonly PlantedFault[] = [
+  fault(
+    'rule 1: a server votes twice in one ballot',
+    group,
+    'if (server.votedFor !== null && server.votedFor !== candidate.id) return;',
+    '',
+  ),
+  fault(
+    'rule 1: a restart forgets the vote',
+    server,
+    'saveVote(this.#vote)',
+    'saveVote({ ballot, votedFor: null })',
+    rule(1),
+  ),
+  fault('rule 2: a server votes for an older slot', group, 'if (isOlder(slot, server.slot)) return;', ''),
+  fault(
+    'rule 2: slots are compared without their ballots',
+    group,
+    'isOlder(slot, server.slot)',
+    'slot.number < (server.slot?.number ?? 0)',
+    rule(2),
+  ),
+  fault(
+    'rule 3: a server takes offers of an earlier ballot',
+    group,
+    'if (message.ballot === server.ballot) this.#handle(message);',
+    "if (message.ballot === server.ballot) this.#handle(message); else if (message.kind === 'offer' && message.slot && !this.#leading && isOlder(server.slot, message.slot) && server.port.hasBasis(message.slot, message.from)) { server.take(message.slot); server.port.send(message.from, { ...message, kind: 'held', from: server.self, to: message.from.id, taken: message.slot.number, received: message.slot.number, mayLead: true }, false); }",
+    rule(3),
+  ),
+  fault(
+    'rule 3: a late offer replaces a newer slot',
+    follower,
+    ' && isOlder(this.#kept ?? server.slot, slot)',
+    '',
+  ),
+  fault(
+    'rule 4: a server takes a slot without the log before it',
+    follower,
+    ' || !this.#server.port.hasBasis(this.#kept, this.leader)',
+    '',
+  ),
+  fault(
+    'rule 6: the leader merges before a majority holds the slot',
+    leader,
+    'this.#server.take(slot);',
+    'this.#server.take(slot); this.#server.port.merge(slot);',
+  ),
+  fault(
+    'rule 6: a standby merges once it and the leader are a majority',
+    follower,
+    'this.#taken <= this.#chosen',
+    '(this.#taken <= this.#chosen || this.#server.slot?.seating.flat().length === 3)',
+  ),
+  fault(
+    'rule 6: a standby merges on the word of another ballot',
+    follower,
+    'this.#taken > 0 && this.#taken <= this.#chosen',
+    '(this.#server.slot?.number ?? 0) <= this.#chosen',
+  ),
+  fault(
+    'rule 7: a new leader drops the entries of its slot',
+    leader,
+    'ballot: server.ballot };',
+    'ballot: server.ballot, ...(!server.isChosen && { entries: [] }) };',
+  ),
+  fault(
+    'rule 7: a new leader serves at once if it has merged its slot',
+    leader,
+    'this.#open(this.#inherited);',
+    'const { slot, isChosen } = server; this.#open(this.#inherited); if (isChosen && slot?.seating.length === 1) this.#chosen = slot;',
+    rule(7),
+  ),
+  fault(
+    'rule 8: the leader confirms a read without a round',
+    leader,
+    'round: this.#round + 1, done',
+    'round: 0, done',
+    rule(8),
+  ),
+  fault(
+    'rule 8: a round from before the read confirms it',
+    leader,
+    'round: this.#round + 1, done',
+    'round: this.#round, done',
+    rule(8),
+  ),
+  fault('rule 9: seats change in one step', leader, '[...seating, this.#wanted]', '[this.#wanted]'),
+  fault(
+    'rule 9: in the first step the new seats alone elect',
+    group,
+    'must(this.#server.slot).seating,',
+    'must(this.#server.slot).seating.slice(-1),',
+  ),
+  fault(
+    'rule 10: a wiped server keeps its seat',
+    'src/group/server.ts',
+    'this.self = options.self;',
+    'this.self = { ...options.self, id: `${options.self.id.slice(0, -1)}0` };',
+  ),
+  fault(
+    'an offer leaves before the ballot of its leader is on disk',
+    leader,
+    'isOffered && other.round > 0',
+    'isOffered',
+    scripted('loses power'),
+  ),
+  fault(
+    'a server votes before its startup check is over',
+    group,
+    ' || !server.port.isReady()) return;',
+    ') return;',
+    scripted('startup check'),
+  ),
+  fault(
+    'a restored disk goes unnoticed',
+    follower,
+    'if (acknowledged > this.#taken) return server.port.lostSlot();',
+    '',
+    scripted('restored'),
+  ),
+  fault(
+    'a server stands without a trial',
+    group,
+    'this.#standMs) this.#stand(true);',
+    'this.#standMs) this.#stand(false);',
+    scripted('cut off'),
+  ),
+  fault(
+    'a server that hears a leader says yes in a trial',
+    group,
+    'if (this.leader !== undefined && this.#silentMs < presentMs) return;',
+    '',
+    scripted('cut off'),
+  ),
+  fault(
+    'a stall of the loop counts as silence',
+    'src/group/timing.ts',
+    'Math.min(nowMs - this.realMs, 1.5 * heartbeatMs)',
+    'nowMs - this.realMs',
+    scripted('stall'),
+  ),
+  fault(
+    'waits do not grow after failed elections',
+    'src/group/timing.ts',
+    'return 2 **',
+    'return 1 **',
+    scripted('slow'),
+  ),
+];
