@@ -22,6 +22,9 @@ export const Kind = {
   acl: 10,
   /** The logs that the fleet is going to remove: see `src/node/log-removal.ts`. */
   logRemoval: 11,
+  /** As `lockDelay` and `lockIntent`, of a group: its next leader must know them. Keys begin with the group's id. */
+  groupLockDelay: 13,
+  groupLockIntent: 14,
 
   /** serfHealth of a member, derived from this gateway's view of the membership. */
   memberHealth: 64,

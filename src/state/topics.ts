@@ -32,6 +32,8 @@ export const topic = {
   sessions: 'sessions',
   session: (id: string) => `session/${id}`,
   sessionsOfNode: (node: string) => `sessions-of/${node.toLowerCase()}`,
+  /** The lock-delays and lock intents of groups. */
+  groupLocks: 'group-locks',
   coordinates: 'coordinates',
   coordinate: (node: string) => `coordinate/${node.toLowerCase()}`,
   preparedQueries: 'prepared-queries',
@@ -107,6 +109,10 @@ export function touchedTopics(before: Row | undefined, after: Row, into: Set<str
       return;
     case Kind.migration:
       into.add(topic.migration);
+      return;
+    case Kind.groupLockDelay:
+    case Kind.groupLockIntent:
+      into.add(topic.groupLocks);
       return;
     case Kind.logRemoval:
     case Kind.lockDelay:

@@ -254,6 +254,7 @@ const forms: Readonly<Record<number, Form>> = {
     lent: orLeftOut((value) => value === true),
     lockDelays: orLeftOut((value) => Array.isArray(value) && value.every(isLockDelay)),
   }),
+  [Kind.groupLockDelay]: fields({ delayMs: isNumber, endMs: isNumber }),
   [Kind.logRemoval]: fields({ id: isUint, after: isUint, logs: isFences }),
   [Kind.acl]: (value, key = '') => aclForms[tableOfKey(key)]?.(value),
   // The register of the source, or of a rule.

@@ -12,8 +12,27 @@ export interface KvValue {
   readonly value: Uint8Array;
 }
 
-export function encodeKv(kv: KvValue): Uint8Array {
-  return encode([narrow(kv.flags), kv.lockIndex, kv.session, kv.value]);
+/** What happens to a lock when its session ends. */
+export type LockTerms = Pick<SessionValue, 'lockDelayNs' | 'behavior'>;
+
+/** Consul's defaults. */
+const defaultLockTerms: LockTerms = { lockDelayNs: 15e9, behavior: 'release' };
+
+/**
+ * `terms` are stored beside a lock unless they are the defaults. The key's owner may learn only the tombstone of the
+ * session, which no longer has them.
+ */
+export function encodeKv(kv: KvValue, { lockDelayNs, behavior } = defaultLockTerms): Uint8Array {
+  const fields = [narrow(kv.flags), kv.lockIndex, kv.session, kv.value];
+  const isDefault = lockDelayNs === defaultLockTerms.lockDelayNs && behavior === defaultLockTerms.behavior;
+  return encode(isDefault ? fields : [...fields, lockDelayNs, behavior]);
+}
+
+/** The terms in the encoding of a locked key. */
+export function decodeLockTerms(bytes: Uint8Array): LockTerms {
+  const [lockDelayNs, behavior] = (decode(bytes) as unknown[]).slice(4);
+  if (typeof lockDelayNs !== 'number') return defaultLockTerms;
+  return { lockDelayNs, behavior: behavior === 'delete' ? 'delete' : 'release' };
 }
 
 export function decodeKv(bytes: Uint8Array): KvValue {

@@ -10,7 +10,7 @@ import type { ManyKeys } from './kv/many-keys.ts';
 import type { ReadView, Row, Store } from './store.ts';
 import { touchedTopics } from './topics.ts';
 
-/** When this process began to use the store. */
+/** When this process began to use the store or, in the draft of a group, to serve as its leader. */
 export interface ProcessStart {
   /** Rows of earlier processes have indexes up to this one. */
   readonly index: number;
@@ -68,6 +68,8 @@ export interface WriteRights {
    */
   writerOf?(row: Row): string | undefined;
   readonly nodeId?: string;
+  /** Set in the draft of a group. `nodeId` is then the same. */
+  readonly groupId?: string;
 }
 
 /**
@@ -138,6 +140,11 @@ export class WriteScope {
   /** Whether this gateway logged the row, also under an earlier origin of its own. */
   isOwn(row: Row): boolean {
     return this.writerOf(row) === this.#context.rights.nodeId;
+  }
+
+  /** Id of the group that this scope writes for; undefined if it writes for this gateway. */
+  get groupId(): string | undefined {
+    return this.#context.rights.groupId;
   }
 
   get touched(): ReadonlySet<string> {

@@ -231,6 +231,19 @@ describe('locks of a session of another gateway', () => {
     converge([a, b, c]);
     expect(a.state()).toEqual(c.state());
   });
+
+  test("keep their session's behavior for a new owner that has only its tombstone, also after a plain write", () => {
+    const [a, b, c] = fleet({ behavior: 'delete', lockDelayNs: 0 });
+    acquire(a, 'k');
+    a.do(put('k', 'written beside the lock'));
+    converge([a, b, c]);
+    b.do({ kind: 'session-destroy', id: session });
+    c.pull(b);
+    c.do({ kind: 'zone-takeover', prefix: '', reason: 'a is gone' });
+    expect(holder(c, 'k')).toBeUndefined();
+    c.do({ kind: 'session-create', session: sessionOf(c, { id: other }) });
+    expect(acquire(c, 'k', other)).toMatchObject(granted);
+  });
 });
 
 describe("a lock that the zone's new owner releases", () => {

@@ -2,10 +2,10 @@ import { pagesOf } from '../scan-rows.ts';
 import { Kind } from '../kinds.ts';
 import { refused, type Refusal } from '../refusal.ts';
 import { canonicalSessionId, sessionIdProblem } from '../sessions/id.ts';
-import { isSessionDead } from '../sessions/health.ts';
+import { isSessionDead, sessionValue } from '../sessions/health.ts';
 import type { ReadView, Row } from '../store.ts';
 import { forgetLockDelay, lockDelayLeftMs, lockDelayMsMax, startLockDelay } from './lock-delays.ts';
-import { decodeKv, encodeKv, type KvValue, type SessionValue } from '../values.ts';
+import { decodeKv, decodeLockTerms, encodeKv, type KvValue, type LockTerms } from '../values.ts';
 import type { WriteScope } from '../write-scope.ts';
 import { atOnce, type Steps } from '../../kernel/steps.ts';
 import { prefixEnd } from '../../kernel/utf8-order.ts';
@@ -124,10 +124,18 @@ function writeKey(
   session: string,
   lockIndex: number,
 ): KvOutcome {
-  const value = encodeKv({ flags: put.flags, lockIndex, session, value: put.value });
+  const terms = session === '' ? undefined : termsOf(scope.view, session, before);
+  const value = encodeKv({ flags: put.flags, lockIndex, session, value: put.value }, terms);
   // Consul lets a plain write keep the lock but forget how often it was taken (see consul-api, locks are advisory).
   const row = scope.replace(Kind.kv, put.key, before, value, session === '' ? null : session);
   return { kind: 'kv', applied: true, row };
+}
+
+/** The terms of a lock: those of its session or, where that is not here, those beside the lock. */
+function termsOf(view: ReadView, session: string, held: Row | undefined): LockTerms | undefined {
+  const row = view.get(Kind.session, session);
+  if (row?.value) return sessionValue(row);
+  return held?.value ? decodeLockTerms(held.value) : undefined;
 }
 
 export function deleteKv(scope: WriteScope, command: KvDelete): KvOutcome {
@@ -153,25 +161,20 @@ export function* deleteTree(scope: WriteScope, prefix: string): Steps<KvOutcome>
   return { kind: 'kv', applied: true };
 }
 
-type LockTerms = Pick<SessionValue, 'lockDelayNs' | 'behavior'>;
-
-/** Consul's defaults. */
-const defaultLockTerms: LockTerms = { lockDelayNs: 15e9, behavior: 'release' };
-
 /**
  * Releases or deletes every key that a session holds in this gateway's zones, and starts the lock-delay. The owners
- * of other zones do the same when they learn that the session ended. Without `session`, because its register never
- * arrived here, the keys are released.
+ * of other zones do the same when they learn that the session ended. Without `session`, because only its tombstone is
+ * here, the terms beside each lock apply.
  */
-export function releaseLocks(scope: WriteScope, id: string, session: LockTerms = defaultLockTerms): void {
-  const delayMs = Math.min(session.lockDelayNs / 1e6, lockDelayMsMax);
+export function releaseLocks(scope: WriteScope, id: string, session?: LockTerms): void {
   for (const row of [...scope.view.byIndex(Kind.kv, id)]) {
     if (row.value === null || !scope.mayWrite(Kind.kv, row.key)) continue;
-    if (session.behavior === 'delete') {
+    const { behavior, lockDelayNs } = session ?? decodeLockTerms(row.value);
+    if (behavior === 'delete') {
       scope.delete(Kind.kv, row.key);
     } else {
       scope.put(Kind.kv, row.key, encodeKv({ ...decodeKv(row.value), session: '' }), null);
     }
-    startLockDelay(scope, row.key, delayMs);
+    startLockDelay(scope, row.key, Math.min(lockDelayNs / 1e6, lockDelayMsMax));
   }
 }

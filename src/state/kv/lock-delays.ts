@@ -17,11 +17,15 @@ interface LockDelay {
   readonly endMs?: number;
 }
 
-/** Grants no lock on this key for so long, because the session that held it has ended. */
+/**
+ * Grants no lock on this key for so long, because the session that held it has ended. A gateway's lock-delays are local
+ * rows. Those of a group are replicated, so that its next leader has them.
+ */
 export function startLockDelay(scope: WriteScope, key: string, delayMs: number): void {
   if (delayMs <= 0) return;
   const value: LockDelay = { untilMs: scope.nowMs + delayMs, delayMs, endMs: scope.monoMs + delayMs };
-  scope.put(Kind.lockDelay, key, encodeValue(value));
+  if (scope.groupId === undefined) scope.put(Kind.lockDelay, key, encodeValue(value));
+  else scope.put(Kind.groupLockDelay, scope.groupId + key, encodeValue(value));
 }
 
 /** Goes on with the lock-delays of a zone that this gateway was granted. */
@@ -31,21 +35,27 @@ export function takeLockDelays(scope: WriteScope, { lockDelays = [] }: ZoneValue
 
 /** How long the lock-delay of a key still runs, in milliseconds; 0 when none does. */
 export function lockDelayLeftMs(scope: WriteScope, key: string): number {
-  const row = scope.view.get(Kind.lockDelay, key);
-  return row === undefined ? 0 : leftMs(scope, row);
+  const { view, groupId } = scope;
+  const ofGroup = groupId === undefined ? undefined : view.get(Kind.groupLockDelay, groupId + key);
+  // A group has local rows too: those that came with the grant of a zone.
+  return Math.max(leftMs(scope, view.get(Kind.lockDelay, key)), leftMs(scope, ofGroup));
 }
 
 /** The lock-delays that run for keys with this prefix. */
 export function runningLockDelays(scope: WriteScope, prefix: string): readonly GrantedLockDelay[] {
-  return [...scope.view.range(Kind.lockDelay, prefix, prefixEnd(prefix))].flatMap((row) => {
-    const left = leftMs(scope, row);
-    return left > 0 ? [{ key: row.key, leftMs: left }] : [];
-  });
+  const keys = new Set([
+    ...[...scope.view.range(Kind.lockDelay, prefix, prefixEnd(prefix))].map(({ key }) => key),
+    ...groupRows(scope, prefix).map(({ key }) => key.slice(scope.groupId?.length)),
+  ]);
+  return [...keys]
+    .map((key) => ({ key, leftMs: lockDelayLeftMs(scope, key) }))
+    .filter((delay) => delay.leftMs > 0);
 }
 
 /** Removes a lock-delay that has ended. If it stayed, it would run again after a restart. */
 export function forgetLockDelay(scope: WriteScope, key: string): void {
   if (scope.view.get(Kind.lockDelay, key) !== undefined) scope.removeRow(Kind.lockDelay, key);
+  if (scope.groupId !== undefined) scope.delete(Kind.groupLockDelay, scope.groupId + key);
 }
 
 /** Removes lock-delays that have ended, `limit` at most. */
@@ -55,9 +65,28 @@ export function removeEndedLockDelays(scope: WriteScope, limit: number): void {
   }
 }
 
-/** A monotonic clock says nothing about the time between two processes: after a restart the whole delay runs again. */
-function leftMs({ monoMs, start }: WriteScope, row: Row): number {
-  if (row.value === null) return 0;
+/** Deletes the ended lock-delays of the scope's group. Returns the milliseconds until the next one ends. */
+export function deleteEndedGroupLockDelays(scope: WriteScope): number {
+  let nextMs = Infinity;
+  for (const row of groupRows(scope, '')) {
+    const left = leftMs(scope, row);
+    if (left > 0) nextMs = Math.min(nextMs, left);
+    else scope.deleteHeld(row);
+  }
+  return nextMs;
+}
+
+function groupRows({ view, groupId }: WriteScope, prefix: string): readonly Row[] {
+  if (groupId === undefined) return [];
+  return [...view.range(Kind.groupLockDelay, groupId + prefix, prefixEnd(groupId + prefix))];
+}
+
+/**
+ * A monotonic clock says nothing about the time between two processes: after a restart, and under a group's new leader, the
+ * whole delay runs again.
+ */
+function leftMs({ monoMs, start }: WriteScope, row: Row | undefined): number {
+  if (!row?.value) return 0;
   const { delayMs = lockDelayMsMax, endMs } = decodeValue<LockDelay>(row.value);
   const isOfThisProcess = endMs !== undefined && row.modifyIndex > start.index;
   return Math.max(0, (isOfThisProcess ? endMs : start.monoMs + delayMs) - monoMs);
