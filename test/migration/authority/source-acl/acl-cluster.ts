@@ -30,7 +30,7 @@ export class AclCluster {
   readonly #proxies: SourceProxy[] = [];
   #made = 0;
 
-  async start(acl: object, clients: Readonly<Record<string, object>>): Promise<void> {
+  async start(acl: object, clients: Readonly<Record<string, { readonly acl?: object }>>): Promise<void> {
     // The default token lets the start see the server's health. It is taken away afterwards.
     const tokens = { master: root, agent: root, default: root };
     const config = { datacenter: 'prod', primary_datacenter: 'prod', acl: { enabled: true, ...acl, tokens } };
@@ -138,7 +138,9 @@ export interface AclGateway {
   gate(...used: readonly string[]): Promise<Verdict>;
 }
 
-function startClient(server: AgentProcess, config: object): Promise<AgentProcess> {
+function startClient(server: AgentProcess, own: { readonly acl?: object }): Promise<AgentProcess> {
+  // A client of Consul 1.8 that resolves a token before it knows a server remembers it as "not found" for `token_ttl`.
+  const config = own.acl === undefined ? own : { ...own, acl: { ...own.acl, token_ttl: '1ms' } };
   return startAgent(
     {
       command: consulBinary(),
