@@ -33,7 +33,7 @@ const types: Readonly<Record<string, string>> = {
 /** Allows a page its own scripts and styles and requests to this gateway, and forbids showing it in a frame. */
 const pageHeaders: Readonly<Record<string, string>> = {
   'Content-Security-Policy':
-    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; frame-src 'self'; " +
     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
   'X-Content-Type-Options': 'nosniff',
   'X-Frame-Options': 'DENY',
@@ -50,6 +50,19 @@ const reportHeaders = {
   ...pageHeaders,
   'Content-Security-Policy': "frame-ancestors 'none'",
   'Cache-Control': 'no-store',
+};
+
+/** The empty page into which the UI writes the report. */
+const frame: Reply = {
+  kind: 'reply',
+  status: 200,
+  body: '<!doctype html>',
+  contentType: types['html'],
+  headers: {
+    ...pageHeaders,
+    'Content-Security-Policy': "frame-ancestors 'self'",
+    'X-Frame-Options': 'SAMEORIGIN',
+  },
 };
 
 interface File {
@@ -69,7 +82,7 @@ export function createUi(options: UiOptions): RequestHandler {
     const file = files.get(fileOf(name));
     const isFront = name === '' && base !== '/';
     // With base `/` any unknown path may be an endpoint, so it is left to the next handler.
-    if (!isFront && file === undefined && name !== 'report' && name !== 'rights.json') return next();
+    if (!isFront && file === undefined && !['report', 'frame', 'rights.json'].includes(name)) return next();
     if (options.blockEndpoints.some((prefix) => path.startsWith(prefix))) {
       return send(req, res, failure(403, 'Endpoint is blocked by agent configuration'));
     }
@@ -83,6 +96,7 @@ export function createUi(options: UiOptions): RequestHandler {
         headers: { Location: `${base}${options.migrates ? 'migration' : 'services'}` },
       });
     if (name === 'report') return sendReport(req, res);
+    if (name === 'frame') return send(req, res, frame);
     if (file === undefined) return send(req, res, rights(req));
     return send(req, res, {
       kind: 'reply',
@@ -132,7 +146,7 @@ export function createUi(options: UiOptions): RequestHandler {
 
 /** The pages that `app.html` shows, and below the name of a datacenter those that Consul's console had. */
 const pagesOfApp =
-  /^(services|nodes|keys|locks|members|access|migration)(\/|$)|^[^/]+\/(services|nodes|kv|acls|intentions|lock-sessions|overview)(\/|$)/;
+  /^(services|nodes|keys|locks|members|access|migration|reports)(\/|$)|^[^/]+\/(services|nodes|kv|acls|intentions|lock-sessions|overview)(\/|$)/;
 
 /** The file that is served for a path below the base. */
 function fileOf(name: string): string {

@@ -186,6 +186,31 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
     expect(await card('copied/').locator('progress').count()).toBe(0);
   });
 
+  test('keeps the history of its charts over a reload', async () => {
+    await mirror('history/');
+    const line = card('history/').locator('path.spark-line').first();
+    const points = async (): Promise<number> => (await line.getAttribute('d'))?.match(/[ML]/g)?.length ?? 0;
+    await until(async () => (await points()) >= 4);
+    await page.reload();
+    expect(await points()).toBeGreaterThan(4);
+  });
+
+  test.each([
+    [{ persistent: 54, transient: 0, open: 0 }, '54 reads got another result at Consul'],
+    [{ persistent: 0, transient: 0, open: 54 }, '54 mismatches are being checked again'],
+    [{ persistent: 0, transient: 54, open: 0 }, '54 reads differed for a short time'],
+  ])('does not say that nothing is wrong beside the mismatches %j', async (found, text) => {
+    await page.route('**/migration/gates', async (route) => {
+      const { rules } = (await (await route.fetch()).json()) as { rules: readonly object[] };
+      const [first, ...others] = rules;
+      await route.fulfill({ json: { rules: [{ ...first, reads: { compared: 100, ...found } }, ...others] } });
+    });
+    await page.reload();
+    await page.getByText(text).waitFor();
+    expect(await page.locator('.headline').textContent()).not.toContain('Nothing is wrong');
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+  });
+
   test('shows the gates of the next step on the card of each rule', async () => {
     await mirror('gates/');
     const gates = (of: string, to: string) =>

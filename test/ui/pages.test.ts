@@ -49,7 +49,7 @@ describeBrowser('the pages of a gateway', describe, () => {
     async () => {
       await open('services');
       const row = page.getByRole('row').filter({ hasText: 'web' });
-      await row.getByText('2 passing').waitFor();
+      await row.getByText('1 passing').waitFor();
       await put('agent/check/fail/service:web?note=gone');
       await row.getByText('1 critical').waitFor();
       await page.getByRole('link', { name: 'web' }).click();
@@ -106,7 +106,7 @@ describeBrowser('the pages of a gateway', describe, () => {
       await page.getByRole('button', { name: 'Save', disabled: true }).waitFor();
       expect(await valueOf('app/name')).toBe('changed');
       await page.getByRole('button', { name: 'Delete' }).click();
-      await page.getByRole('button', { name: 'Delete for good?' }).click();
+      await page.getByRole('button', { name: 'Delete permanently?' }).click();
       await page.getByText('No keys here').waitFor();
       expect(await valueOf('app/name')).toBe('');
     },

@@ -16,6 +16,7 @@ export interface Check {
   readonly Notes: string;
   readonly Output: string;
   readonly ServiceID: string;
+  readonly ServiceName: string;
 }
 
 export interface Service {
@@ -61,6 +62,8 @@ export interface HeldSession {
   readonly TTL: string;
   readonly Behavior: string;
   readonly Keys: readonly string[];
+  /** False: it may hold more keys, of which the gateways have no copy. */
+  readonly KeysComplete?: boolean;
 }
 
 export interface Member {
@@ -101,17 +104,6 @@ export interface Why {
   readonly Writer: { readonly Node: string; readonly Region: string } | null;
   readonly Version: { readonly Written: string | null } | null;
   readonly LastContactMs: number | null;
-}
-
-export interface AclToken {
-  readonly AccessorID: string;
-  readonly Description: string;
-  readonly Policies?: readonly { readonly Name: string }[] | null;
-  readonly Roles?: readonly { readonly Name: string }[] | null;
-}
-
-export interface AclEntry {
-  readonly ID: string;
-  readonly Name: string;
-  readonly Description: string;
+  readonly Phase: string;
+  readonly DecidedBySource: boolean;
 }

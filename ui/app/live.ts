@@ -111,8 +111,8 @@ function pause(ms: number, stop: AbortSignal): Promise<void> {
   });
 }
 
-export type Answer =
-  | { readonly ok: true; readonly body: unknown; readonly index: string }
+export type Answer<T = unknown> =
+  | { readonly ok: true; readonly body: T; readonly index: string }
   | { readonly ok: false; readonly problem: Problem };
 
 interface Question {
@@ -126,8 +126,40 @@ interface Question {
   readonly timeoutMs?: number;
 }
 
-/** Asks the gateway once. Never rejects. */
+/** Asks for a path once, and again when `version` changes. Without a path nothing is asked. */
+export function useAnswer<T>(
+  path: string | undefined,
+  { version = '', timeoutMs = answerMsMax } = {},
+): Live<T> {
+  const [state, setState] = useState<{ readonly path?: string; readonly live: Live<T> }>({ live: {} });
+  const secret = token.use();
+  useEffect(() => {
+    if (path === undefined) return undefined;
+    const stop = new AbortController();
+    void ask(path, { secret, timeoutMs, signal: stop.signal }).then((answer) => {
+      if (stop.signal.aborted) return;
+      setState({ path, live: answer.ok ? { value: answer.body as T } : { problem: answer.problem } });
+    });
+    return () => stop.abort();
+  }, [path, secret, version, timeoutMs]);
+  return state.path === path ? state.live : {};
+}
+
+/** Asks the gateway once for JSON. Never rejects. */
 export async function ask(path: string, question: Question): Promise<Answer> {
+  const answer = await askText(path, question);
+  if (!answer.ok) return answer;
+  try {
+    return { ...answer, body: answer.body === '' ? null : JSON.parse(answer.body) };
+  } catch {
+    return {
+      ok: false,
+      problem: { status: 0, text: 'the response is not JSON: is a proxy in front of the gateway?' },
+    };
+  }
+}
+
+export async function askText(path: string, question: Question): Promise<Answer<string>> {
   const { secret, index = '', method = 'GET', body, signal, timeoutMs = answerMsMax } = question;
   const waits = index === '' ? '' : `${path.includes('?') ? '&' : '?'}index=${index}&wait=${waitSeconds}s`;
   // A connection may break without a word: then no answer and no error would ever come.
@@ -150,7 +182,7 @@ export async function ask(path: string, question: Question): Promise<Answer> {
       return { ok: false, problem: { status: response.status, text: text || `status ${response.status}` } };
     }
     const found = response.headers.get('X-Consul-Index') ?? '';
-    return { ok: true, body: text === '' ? null : JSON.parse(text), index: found };
+    return { ok: true, body: text, index: found };
   } catch {
     const text = late.aborted ? 'the gateway did not answer in time' : 'the gateway cannot be reached';
     return { ok: false, problem: { status: 0, text } };

@@ -7,6 +7,7 @@ import { KeysPage } from './pages/keys.tsx';
 import { LocksPage } from './pages/locks.tsx';
 import { MembersPage } from './pages/members.tsx';
 import { NodePage, NodesPage } from './pages/nodes.tsx';
+import { ReportPage } from './pages/report.tsx';
 import { ServicePage, ServicesPage } from './pages/services.tsx';
 import { Link } from './parts/link.tsx';
 import { visible } from './parts/text.ts';
@@ -22,6 +23,7 @@ const titles: Readonly<Record<PageName, string>> = {
   members: 'Gateways',
   access: 'Access',
   migration: 'Migration',
+  reports: 'Report',
 };
 
 function App() {
@@ -30,7 +32,7 @@ function App() {
   const main = useRef<HTMLElement>(null);
   const isFirst = useRef(true);
   useEffect(() => {
-    document.title = [place.name, titles[place.page], rights.node]
+    document.title = [place.page === 'access' ? '' : place.name, titles[place.page], rights.node]
       .filter((part) => part !== '')
       .map(visible)
       .join(' · ');
@@ -73,9 +75,11 @@ function App() {
   );
 }
 
-/** The page of a migration is shown where a Consul is migrated. */
+/** The pages of a migration are shown where a Consul is migrated. */
 function shownPages(migrates: boolean): readonly PageName[] {
-  return (Object.keys(titles) as PageName[]).filter((page) => migrates || page !== 'migration');
+  return (Object.keys(titles) as PageName[]).filter(
+    (page) => migrates || !['migration', 'reports'].includes(page),
+  );
 }
 
 function Page({ page, name }: Place) {
@@ -91,9 +95,11 @@ function Page({ page, name }: Place) {
     case 'members':
       return <MembersPage />;
     case 'access':
-      return <AccessPage />;
+      return <AccessPage name={name} />;
     case 'migration':
       return <MigrationPage />;
+    case 'reports':
+      return <ReportPage />;
   }
 }
 

@@ -11,7 +11,16 @@ export interface Place {
   readonly name: string;
 }
 
-const pageNames = ['services', 'nodes', 'keys', 'locks', 'members', 'access', 'migration'] as const;
+const pageNames = [
+  'services',
+  'nodes',
+  'keys',
+  'locks',
+  'members',
+  'access',
+  'migration',
+  'reports',
+] as const;
 export type PageName = (typeof pageNames)[number];
 
 /** Where Consul's own console had its pages, below the name of a datacenter. */
@@ -35,8 +44,9 @@ export function placeOf(path: string): Place {
   if (page === undefined) return { page: 'services', name: '' };
   const rest = segments.slice(2);
   if (page === 'keys') return { page, name: decoded(rest.at(-1) === 'edit' ? rest.slice(0, -1) : rest) };
+  if (page === 'access') return { page, name: decoded(rest).replace(/\/create$/, '/new') };
   // Below a service or node Consul had tabs such as `instances`.
-  return { page, name: page === 'access' ? '' : decoded(rest.slice(0, 1)) };
+  return { page, name: decoded(rest.slice(0, 1)) };
 }
 
 function decoded(segments: readonly string[]): string {

@@ -18,6 +18,7 @@ import { answerHere, type Asked } from '../../../compat/routes/answer-here.ts';
 import { type Routed } from './asked.ts';
 import { CatalogRouter } from './catalog-router.ts';
 import { DatacenterRouter } from './datacenter-router.ts';
+import { consulLocks } from './consul-locks.ts';
 import { familyOf, type Family } from './endpoint-family.ts';
 import { KeyRouter } from './key-router.ts';
 import { QueryRouter } from './query-router.ts';
@@ -125,6 +126,8 @@ export class PhaseInterceptor implements Interceptor {
         return this.#queries.route(asked);
       case 'session':
         return this.#session(asked);
+      case 'locks':
+        return this.#parts.sessions && consulLocks(asked, this.#parts.sessions, this.#context);
       case 'snapshot':
         return this.#snapshot(asked);
       case 'acl':

@@ -6,16 +6,17 @@ import { Confirm, type DialogProps } from './confirm.tsx';
 import { moment, ruleName } from './format.ts';
 import { fields, list, number, text } from './json-fields.ts';
 import type { Rule } from './status.ts';
-import { useAnswer } from './use-answer.ts';
+import { useMigrationAnswer } from './orders.ts';
 
 const keysMax = 50;
 
 /** Lists keys that were changed at the source after the cutover, and offers to write those of this fleet over them. */
 export function ContestedDialog(props: DialogProps & { readonly rule: Rule; readonly mayOrder: boolean }) {
   const { rule, mayOrder, onClose } = props;
-  const answer = useAnswer(`quarantine?prefix=${encodeURIComponent(rule.prefix)}`);
+  const { value, problem } = useMigrationAnswer(`quarantine?prefix=${encodeURIComponent(rule.prefix)}`);
+  const busy = value === undefined && problem === undefined;
   const [overwrite, setOverwrite] = useState(false);
-  const rows = answer?.ok === true ? list(answer.body).map(fields) : [];
+  const rows = list(value).map(fields);
   const keys = rows.slice(0, keysMax).map((row) => text(row['key']) ?? '');
   if (overwrite) return <OverwriteDialog {...props} keys={keys} />;
   return (
@@ -23,7 +24,7 @@ export function ContestedDialog(props: DialogProps & { readonly rule: Rule; read
       title={`Contested keys below ${ruleName(rule)}`}
       onClose={onClose}
       closeLabel="Close"
-      busy={answer === undefined}
+      busy={busy}
       buttons={
         mayOrder &&
         keys.length > 0 && (
@@ -33,8 +34,8 @@ export function ContestedDialog(props: DialogProps & { readonly rule: Rule; read
         )
       }
     >
-      {answer === undefined && <p class="hint">Looking…</p>}
-      {answer?.ok === false && <Trouble problem={answer.problem} />}
+      {busy && <p class="hint">Looking…</p>}
+      {problem !== undefined && <Trouble problem={problem} />}
       <p>These keys were changed at the source after the cutover. They are not copied back.</p>
       <ul class="lines">
         {rows.slice(0, keysMax).map((row) => {

@@ -44,7 +44,11 @@ export function moment(ms: number): string {
 }
 
 /** The name of a rule, by the keys that it is about. */
-export function ruleName({ kind, prefix }: { readonly kind: string; readonly prefix: string }): string {
+/** `hasOthers`: it stands in a list with the rules of prefixes. */
+export function ruleName(
+  { kind, prefix }: { readonly kind: string; readonly prefix: string },
+  hasOthers = false,
+): string {
   if (kind === 'catalog') return 'the catalog';
-  return prefix === '' ? 'all keys' : visible(prefix);
+  return prefix === '' ? `all ${hasOthers ? 'other ' : ''}keys` : visible(prefix);
 }

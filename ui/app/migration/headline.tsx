@@ -1,4 +1,4 @@
-import { count, ruleName } from './format.ts';
+import { counted, ruleName } from './format.ts';
 import { stoppingOf } from './gates.tsx';
 import type { RuleChecks } from './rule-checks.ts';
 import { ruleKey } from './rule-card.tsx';
@@ -18,7 +18,7 @@ export function Headline({ view, checks, troubles }: Props) {
       {rules.length === 0 ? 'Nothing is migrated yet.' : `Now: ${phasesText(rules)}.`}{' '}
       {troubles === 0
         ? quietText(rules, checks)
-        : `${troubles === 1 ? 'One thing needs' : `${troubles} things need`} somebody, see below.`}{' '}
+        : `${troubles === 1 ? 'One problem needs' : `${troubles} problems need`} attention, see below.`}{' '}
       {next(rules, checks)}
     </p>
   );
@@ -27,24 +27,30 @@ export function Headline({ view, checks, troubles }: Props) {
 /** The gates tell of differences, so without them nothing is known of these. */
 function quietText(rules: readonly Rule[], checks: ReadonlyMap<string, RuleChecks>): string {
   const compared = rules.filter(({ phase }) => phases[phase] === 'shadow' || phases[phase] === 'local-reads');
-  return compared.every((rule) => checks.has(ruleKey(rule)))
-    ? 'Nothing is wrong.'
-    : 'The comparison of reads is not known yet.';
+  if (!compared.every((rule) => checks.has(ruleKey(rule))))
+    return 'The comparison of reads is not known yet.';
+  const reads = rules.flatMap((rule) => checks.get(ruleKey(rule))?.reads ?? []);
+  const open = reads.reduce((sum, each) => sum + each.open, 0);
+  const cleared = reads.reduce((sum, each) => sum + (each.transient ?? 0), 0);
+  const found = [
+    open > 0 && `${counted(open, 'mismatch is', 'mismatches are')} being checked again.`,
+    cleared > 0 && `${counted(cleared, 'read')} differed for a short time.`,
+  ].filter(Boolean);
+  return found.length === 0 ? 'Nothing is wrong.' : found.join(' ');
 }
 
 /** How many keys are in which phase, the furthest first. Keys that are not copied were not counted. */
 function phasesText(rules: readonly Rule[]): string {
   const hasOthers = rules.some(({ kind, prefix }) => kind !== 'catalog' && prefix !== '');
-  const nameOf = (rule: Rule): string =>
-    hasOthers && rule.kind !== 'catalog' && rule.prefix === '' ? 'all other keys' : ruleName(rule);
   const parts = phases.flatMap((phase, i) => {
     const here = rules.filter((rule) => rule.phase === i);
     if (here.length === 0) return [];
     const keys = here
       .filter(({ kind }) => kind !== 'catalog')
       .reduce((sum, { tail }) => sum + (tail?.items ?? 0), 0);
-    const names = here.length > 3 ? `${here.length} rules` : here.map(nameOf).join(' and ');
-    return [`${names}${keys > 0 ? ` (${count(keys)} keys)` : ''} in ${phase}`];
+    const names =
+      here.length > 3 ? `${here.length} rules` : here.map((rule) => ruleName(rule, hasOthers)).join(' and ');
+    return [`${names}${keys > 0 ? ` (${counted(keys, 'key')})` : ''} in ${phase}`];
   });
   return parts.toReversed().join('; ');
 }

@@ -57,13 +57,39 @@ export function noticesOf(
   if (copying.paused !== null) add('Copying is paused', `“${copying.paused}”`);
   for (const rule of rules) {
     addOfRule(rule, trouble, add);
-    const found = checks.get(`${rule.kind} ${rule.prefix}`)?.ways.flatMap(({ gates }) => gates) ?? [];
+    const ofRule = checks.get(`${rule.kind} ${rule.prefix}`);
+    const found = ofRule?.ways.flatMap(({ gates }) => gates) ?? [];
+    // The gate has more to say, but only some steps have it.
+    if (
+      ofRule !== undefined &&
+      !found.some(({ name, state }) => name === 'report-persistent' && state === 'red')
+    )
+      addDifferences(rule, ofRule, add);
     for (const { name, state, detail } of found) {
       const title = reportTitles.get(name);
       if (state === 'red' && title !== undefined) add(`${title} in ${ruleName(rule)}`, detail);
     }
   }
   return notices;
+}
+
+function addDifferences(
+  rule: Rule,
+  { reads, sweep }: RuleChecks,
+  add: (title: string, text: string) => void,
+): void {
+  const [ofReads, ofEntries] = [reads?.persistent ?? 0, sweep?.persistent ?? 0];
+  const title = `Lasting differences in ${ruleName(rule)}`;
+  if (ofReads > 0)
+    add(
+      title,
+      `${counted(ofReads, 'read')} got another result at Consul than at the gateways. The report has samples.`,
+    );
+  if (ofEntries > 0)
+    add(
+      title,
+      `${counted(ofEntries, 'entry', 'entries')} differed in the last full comparison. Verify lists them.`,
+    );
 }
 
 function addOfRule(

@@ -49,26 +49,20 @@ function changes(before: View, now: View): readonly string[] {
   return said;
 }
 
-/** Lag and rates of the last minutes. Only this page remembers them. */
-export function useHistory(view: View | undefined): History {
-  const history = useRef(new History()).current;
+/** Lag and rates of the last minutes. `pointMs`: the time between two views. */
+export function useHistory(view: View | undefined, pointMs: number): History {
+  const [history] = useState(() => new History(pointMs));
   const seen = useRef<View>(undefined);
   if (view !== undefined && view !== seen.current) {
     seen.current = view;
-    const names = new Set<string>();
-    const add = (name: string, value: number | null): void => {
-      names.add(name);
-      history.add(name, value);
-    };
+    const points = new Map<string, number | null>();
     for (const rule of view.rules) {
       const key = ruleKey(rule);
-      if (rule.tail !== null) {
-        add(`lag ${key}`, rule.tail.lagMs);
-        add(`rate ${key}`, rule.tail.perSecond);
-      }
-      if (rule.reverse !== null) add(`back ${key}`, rule.reverse.pending);
+      if (rule.tail !== null)
+        points.set(`lag ${key}`, rule.tail.lagMs).set(`rate ${key}`, rule.tail.perSecond);
+      if (rule.reverse !== null) points.set(`back ${key}`, rule.reverse.pending);
     }
-    history.keep(names);
+    history.add(points);
   }
   return history;
 }

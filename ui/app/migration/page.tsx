@@ -14,7 +14,6 @@ import { order } from './orders.ts';
 import { Overview, type OverviewOrder } from './overview.tsx';
 import { useHistory, usePageLog } from './page-log.ts';
 import { PlanDialog } from './plan-dialog.tsx';
-import { ReportLink } from './report-link.tsx';
 import { readRuleChecks } from './rule-checks.ts';
 import { IdleRule, RuleCard, ruleKey, type RuleOrder, type RuleProps } from './rule-card.tsx';
 import { phases, readStatus, type Rule, type View } from './status.ts';
@@ -39,7 +38,7 @@ export function MigrationPage() {
       gates.value === undefined || gates.problem !== undefined ? new Map() : readRuleChecks(gates.value),
     [gates.value, gates.problem],
   );
-  const history = useHistory(view);
+  const history = useHistory(view, statusEveryMs);
   const { entries, log } = usePageLog(view);
   const { write: mayOrder } = useRights();
   const [dialog, setDialog] = useState<(props: DialogProps) => ComponentChildren>();
@@ -73,7 +72,6 @@ export function MigrationPage() {
         <p class="connection" data-state={status.problem === undefined ? 'live' : 'waiting'}>
           {status.problem === undefined ? 'live' : 'no new answers'}
         </p>
-        <ReportLink tell={log} />
         <button
           id="panic"
           type="button"

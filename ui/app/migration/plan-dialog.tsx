@@ -4,21 +4,17 @@ import { Trouble } from '../parts/loaded.tsx';
 import { visible } from '../parts/text.ts';
 import { bytes, count, counted, duration } from './format.ts';
 import { fields, list, number, text, texts, type Fields } from './json-fields.ts';
-import { useAnswer } from './use-answer.ts';
+import { useMigrationAnswer } from './orders.ts';
 
 /** What there is to be moved, and what stands in the way. */
 export function PlanDialog({ onClose }: { readonly onClose: () => void }) {
-  const answer = useAnswer('plan');
+  const { value, problem } = useMigrationAnswer('plan');
+  const busy = value === undefined && problem === undefined;
   return (
-    <Dialog
-      title="What there is to be moved"
-      onClose={onClose}
-      closeLabel="Close"
-      busy={answer === undefined}
-    >
-      {answer === undefined && <p class="hint">Reading the names of all keys at the source…</p>}
-      {answer?.ok === false && <Trouble problem={answer.problem} />}
-      {answer?.ok === true && <Plan plan={fields(answer.body)} />}
+    <Dialog title="What there is to be moved" onClose={onClose} closeLabel="Close" busy={busy}>
+      {busy && <p class="hint">Reading the names of all keys at the source…</p>}
+      {problem !== undefined && <Trouble problem={problem} />}
+      {value !== undefined && <Plan plan={fields(value)} />}
     </Dialog>
   );
 }

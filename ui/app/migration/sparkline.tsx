@@ -1,8 +1,7 @@
-import type { Series } from './history.ts';
+import { pointsMax, type Series } from './history.ts';
 
 const width = 160;
 const height = 32;
-const pointsMax = 180;
 
 /** A line of the last minutes, with the newest value at the right, and gaps where a value was not known. */
 export function Sparkline({ series, label }: { readonly series: Series; readonly label: string }) {

@@ -1,62 +1,81 @@
 import { useState } from 'preact/hooks';
-import type { AclEntry, AclToken } from '../consul.ts';
+import { Editor } from '../access/editor.tsx';
+import { aclKinds, grantsOf, idOf, singular, type AclEntry, type AclKind } from '../access/entries.ts';
 import { useLive } from '../live.ts';
-import { List } from '../parts/list.tsx';
+import { Link } from '../parts/link.tsx';
+import { List, Search } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
+import { Tags } from '../parts/meta.tsx';
 import { visible } from '../parts/text.ts';
+import { go } from '../place.ts';
+import { useRights } from '../rights.ts';
 
-const kinds = ['tokens', 'policies', 'roles'] as const;
-
-export function AccessPage() {
-  const [kind, setKind] = useState<(typeof kinds)[number]>('tokens');
-  const entries = useLive<readonly (AclToken | AclEntry)[]>(`/v1/acl/${kind}`);
-  // A datacenter without ACLs answers so.
-  const isOff = entries.problem?.status === 401;
+/** `name`: `tokens`, `policies` or `roles`, and below that an id or `new`. */
+export function AccessPage({ name }: { readonly name: string }) {
+  const [first, id = ''] = name.split('/');
+  const kind = aclKinds.find((each) => each === first) ?? 'tokens';
   return (
     <>
       <h2>Access</h2>
-      {isOff ? (
-        <p class="card">
-          This datacenter has no ACLs: everybody who reaches a gateway may read and write everything.
-        </p>
-      ) : (
-        <>
-          <p class="row">
-            {kinds.map((each) => (
-              <button key={each} type="button" aria-pressed={each === kind} onClick={() => setKind(each)}>
-                {each}
-              </button>
-            ))}
-          </p>
-          <Loaded of={entries}>
-            {(all) => (
-              <List
-                label={kind}
-                rows={all}
-                keyOf={idOf}
-                empty={`No ${kind}`}
-                columns={[
-                  {
-                    title: 'Name',
-                    cell: (entry) => ('Name' in entry ? visible(entry.Name) : linksOf(entry)),
-                  },
-                  { title: 'Description', cell: ({ Description }) => visible(Description) },
-                  { title: 'Id', cell: (entry) => <code>{idOf(entry)}</code> },
-                ]}
-              />
-            )}
-          </Loaded>
-        </>
-      )}
+      <nav aria-label="Access" class="pages item">
+        {aclKinds.map((each) => (
+          <Link key={each} to={{ page: 'access', name: each }} current={each === kind}>
+            {each}
+          </Link>
+        ))}
+      </nav>
+      {id === '' ? <Entries kind={kind} /> : <Editor kind={kind} id={id === 'new' ? undefined : id} />}
     </>
   );
 }
 
-function idOf(entry: AclToken | AclEntry): string {
-  return 'AccessorID' in entry ? entry.AccessorID : entry.ID;
-}
-
-/** A token has no name: its policies and roles tell what it is for. */
-function linksOf({ Policies, Roles }: AclToken): string {
-  return [...(Policies ?? []), ...(Roles ?? [])].map(({ Name }) => visible(Name)).join(', ');
+function Entries({ kind }: { readonly kind: AclKind }) {
+  const { write } = useRights();
+  const [search, setSearch] = useState('');
+  const entries = useLive<readonly AclEntry[] | null>(`/v1/acl/${kind}`);
+  // A datacenter without ACLs responds so.
+  if (entries.problem?.status === 401) {
+    return (
+      <p class="card">
+        This datacenter has no ACLs: everybody who reaches a gateway may read and write everything.
+      </p>
+    );
+  }
+  const matches = (entry: AclEntry): boolean =>
+    [idOf(entry), entry.Name ?? '', entry.Description ?? '', ...grantsOf(entry)].some((text) =>
+      text.toLowerCase().includes(search.toLowerCase()),
+    );
+  const link = (entry: AclEntry) => (
+    <Link to={{ page: 'access', name: `${kind}/${idOf(entry)}` }}>{visible(entry.Name ?? idOf(entry))}</Link>
+  );
+  return (
+    <Loaded of={entries}>
+      {(all) => (
+        <>
+          <Search label="Search" value={search} onChange={setSearch} />
+          <List
+            label={kind}
+            rows={(all ?? []).filter(matches)}
+            keyOf={idOf}
+            empty={search === '' ? `No ${kind}` : `No ${singular[kind]} matches`}
+            columns={[
+              { title: kind === 'tokens' ? 'Accessor ID' : 'Name', cell: link },
+              { title: 'Description', cell: ({ Description = '' }) => visible(Description) },
+              kind === 'policies'
+                ? {
+                    title: 'Datacenters',
+                    cell: ({ Datacenters }) => visible(Datacenters?.join(', ') || 'all'),
+                  }
+                : { title: 'Permissions from', cell: (entry) => <Tags of={grantsOf(entry)} /> },
+            ]}
+          />
+          {write && (
+            <button type="button" class="main" onClick={() => go({ page: 'access', name: `${kind}/new` })}>
+              New {singular[kind]}
+            </button>
+          )}
+        </>
+      )}
+    </Loaded>
+  );
 }

@@ -1,9 +1,10 @@
-import { useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import type { KeyEntry, Why } from '../consul.ts';
-import { ask, useLive, type Problem } from '../live.ts';
+import { ask, useAnswer, useLive, type Problem } from '../live.ts';
+import { DeleteButton } from '../parts/delete-button.tsx';
 import { Link } from '../parts/link.tsx';
 import { Loaded, Trouble } from '../parts/loaded.tsx';
-import { visible } from '../parts/text.ts';
+import { MetaList } from '../parts/meta.tsx';
 import { go } from '../place.ts';
 import { useRights } from '../rights.ts';
 import { token } from '../token.ts';
@@ -21,7 +22,7 @@ export function KeyPage({ name }: { readonly name: string }) {
       ) : (
         <Loaded of={entry}>{([found]) => <KeyCard key={found.Key} entry={found} />}</Loaded>
       )}
-      <Origin name={name} />
+      <Origin name={name} version={entry.value?.[0].ModifyIndex} />
     </>
   );
 }
@@ -115,56 +116,29 @@ function Editor({ entry, text }: { readonly entry: KeyEntry; readonly text: stri
   );
 }
 
-/** Deletes with the second press. */
-function DeleteButton({ onConfirm }: { readonly onConfirm: () => void }) {
-  const [asked, setAsked] = useState(false);
-  return (
-    <button
-      type="button"
-      class="danger quiet"
-      onClick={() => (asked ? onConfirm() : setAsked(true))}
-      onBlur={() => setAsked(false)}
-    >
-      {asked ? 'Delete for good?' : 'Delete'}
-    </button>
-  );
-}
-
-/** Who decides the key, and who wrote it last. Not shown to those who may not see the fleet. */
-function Origin({ name }: { readonly name: string }) {
-  const [why, setWhy] = useState<Why>();
-  const secret = token.use();
-  useEffect(() => {
-    setWhy(undefined);
-    const stop = new AbortController();
-    const path = `/v1/grapevine/why/kv/${escapedPath(name)}`;
-    void ask(path, { secret, signal: stop.signal }).then((answer) => {
-      if (answer.ok && !stop.signal.aborted) setWhy(answer.body as Why);
-    });
-    return () => stop.abort();
-  }, [name, secret]);
+/** Who owns the key, and who wrote it last. Not shown to those who may not see the fleet. */
+function Origin({ name, version }: { readonly name: string; readonly version: number | undefined }) {
+  const { value: why } = useAnswer<Why>(`/v1/grapevine/why/kv/${escapedPath(name)}`, {
+    version: String(version),
+  });
   if (why === undefined) return null;
-  const { Zone: zone, Writer: writer, Version: version } = why;
+  const { Zone: zone, Writer: writer, Version: written, Phase: phase, DecidedBySource: isConsuls } = why;
+  const owner = zone && `${zone.Owner}${zone.Region === '' ? '' : ` in ${zone.Region}`}`;
+  const unreachable = zone?.Reachable === false ? ', which cannot be reached: writes are refused' : '';
+  // What Consul wrote has no time, and its writer is only the gateway that copied it.
+  const lastWrite =
+    written?.Written && writer?.Node ? `${writer.Node}, ${new Date(written.Written).toLocaleString()}` : '';
+  const facts = {
+    'Owned by': isConsuls ? 'Consul' : owner && `${owner}${unreachable}`,
+    'Migration phase': phase,
+    'Owner after the cutover': isConsuls && owner,
+    'Last written at': !isConsuls && lastWrite,
+  };
   return (
-    <dl class="card meta">
-      {zone !== null && (
-        <div>
-          <dt>Decided by</dt>
-          <dd>
-            {visible(zone.Owner)} {zone.Region !== '' && `in ${visible(zone.Region)}`}
-            {!zone.Reachable && ', which cannot be reached: writes are refused'}
-          </dd>
-        </div>
-      )}
-      {writer !== null && writer.Node !== '' && (
-        <div>
-          <dt>Written last at</dt>
-          <dd>
-            {visible(writer.Node)}
-            {version?.Written && `, ${new Date(version.Written).toLocaleString()}`}
-          </dd>
-        </div>
-      )}
-    </dl>
+    <div class="card">
+      <MetaList
+        of={Object.fromEntries(Object.entries(facts).flatMap(([fact, text]) => (text ? [[fact, text]] : [])))}
+      />
+    </div>
   );
 }

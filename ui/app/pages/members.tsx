@@ -1,5 +1,6 @@
 import type { FleetStatus, Member, Zone } from '../consul.ts';
 import { useLive } from '../live.ts';
+import { OwnedByConsul } from '../migration/owned-by-consul.tsx';
 import { Chip } from '../parts/chip.tsx';
 import { List } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
@@ -34,6 +35,7 @@ export function MembersPage() {
             </section>
           ))}
           <h2>Zones</h2>
+          <OwnedByConsul />
           <p class="hint">The owner of a zone decides every write to its keys. All gateways can read them.</p>
           <List
             label="Zones"

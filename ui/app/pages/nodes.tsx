@@ -1,7 +1,7 @@
 import { useState } from 'preact/hooks';
-import type { WholeNode } from '../consul.ts';
+import type { Check, WholeNode } from '../consul.ts';
 import { useLive, wholeCatalogMs } from '../live.ts';
-import { CheckList, countsOf, Health } from '../parts/health.tsx';
+import { CheckList, countsOf, failingFirst, Health } from '../parts/health.tsx';
 import { Link } from '../parts/link.tsx';
 import { List, Search } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
@@ -22,7 +22,7 @@ export function NodesPage() {
         {(all) => (
           <List
             label="Nodes"
-            rows={all.filter(matches)}
+            rows={failingFirst(all.filter(matches), ({ Checks }) => Checks)}
             keyOf={({ Node }) => Node}
             empty={all.length === 0 ? 'No nodes' : 'No node matches'}
             columns={[
@@ -31,7 +31,7 @@ export function NodesPage() {
                 cell: ({ Node }) => <Link to={{ page: 'nodes', name: Node }}>{visible(Node)}</Link>,
               },
               { title: 'Address', cell: ({ Address }) => <code>{visible(Address)}</code> },
-              { title: 'Health', cell: ({ Checks }) => <Health counts={countsOf(Checks)} /> },
+              { title: 'Checks', cell: ({ Checks }) => <CheckCounts checks={Checks} /> },
               { title: 'Services', cell: ({ Services }) => Services.length },
             ]}
           />
@@ -39,6 +39,10 @@ export function NodesPage() {
       </Loaded>
     </>
   );
+}
+
+function CheckCounts({ checks }: { readonly checks: readonly Check[] }) {
+  return <Health counts={countsOf(checks.map(({ Status }) => Status))} />;
 }
 
 export function NodePage({ name }: { readonly name: string }) {
@@ -53,7 +57,7 @@ export function NodePage({ name }: { readonly name: string }) {
           <>
             <article class="card item">
               <p>
-                <code>{visible(Address)}</code> <Health counts={countsOf(Checks)} />
+                <code>{visible(Address)}</code> <CheckCounts checks={Checks} />
               </p>
               <MetaList of={Meta} />
               <CheckList checks={Checks} />

@@ -1,7 +1,7 @@
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import type { Instance, ServiceSummary } from '../consul.ts';
-import { useLive, wholeCatalogMs } from '../live.ts';
-import { CheckList, countsOf, Health } from '../parts/health.tsx';
+import { useAnswer, useLive, wholeCatalogMs } from '../live.ts';
+import { CheckList, countsOf, failingFirst, Health, StatusChip, statusOf } from '../parts/health.tsx';
 import { Link } from '../parts/link.tsx';
 import { List, Search } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
@@ -39,8 +39,7 @@ export function ServicesPage() {
                 title: 'Service',
                 cell: ({ Name }) => <Link to={{ page: 'services', name: Name }}>{visible(Name)}</Link>,
               },
-              { title: 'Health', cell: (service) => <Health counts={checksOf(service)} /> },
-              { title: 'Instances', cell: ({ InstanceCount }) => InstanceCount },
+              { title: 'Instances', cell: (service) => <Instances service={service} filter={filter} /> },
               { title: 'Tags', cell: ({ Tags: tags }) => <Tags of={tags} /> },
             ]}
           />
@@ -50,12 +49,31 @@ export function ServicesPage() {
   );
 }
 
-function checksOf(service: ServiceSummary) {
-  return {
-    passing: service.ChecksPassing,
-    warning: service.ChecksWarning,
-    critical: service.ChecksCritical,
-  };
+/** Checks can change their status without changing any count. */
+const recountMs = 10_000;
+
+/** The summary counts checks, not instances. So the instances of a service are read when one of its checks fails. */
+function Instances({ service, filter }: { readonly service: ServiceSummary; readonly filter: string }) {
+  const { Name, InstanceCount, ChecksPassing, ChecksWarning, ChecksCritical } = service;
+  const isFailing = ChecksWarning + ChecksCritical > 0;
+  const [round, setRound] = useState(0);
+  useEffect(() => {
+    if (!isFailing) return undefined;
+    const timer = setInterval(() => document.hidden || setRound((before) => before + 1), recountMs);
+    return () => clearInterval(timer);
+  }, [isFailing]);
+  const { value: instances, problem } = useAnswer<readonly Instance[]>(
+    isFailing ? `/v1/health/service/${encodeURIComponent(Name)}${filter}` : undefined,
+    { version: [round, InstanceCount, ChecksPassing, ChecksWarning, ChecksCritical].join() },
+  );
+  if (!isFailing) return <Health counts={{ passing: InstanceCount, warning: 0, critical: 0 }} />;
+  if (instances !== undefined)
+    return <Health counts={countsOf(instances.map(({ Checks }) => statusOf(Checks)))} />;
+  return (
+    <span class="hint">
+      {InstanceCount}, not all passing{problem && `: ${visible(problem.text)}`}
+    </span>
+  );
 }
 
 /** Services with critical checks come first, then those with warnings. */
@@ -76,7 +94,7 @@ export function ServicePage({ name }: { readonly name: string }) {
         {(all) => (
           <>
             <p class="hint">{plural(all.length, 'instance')}</p>
-            {all.map((instance) => (
+            {failingFirst(all, ({ Checks }) => Checks).map((instance) => (
               <InstanceCard key={`${instance.Node.Node} ${instance.Service.ID}`} instance={instance} />
             ))}
           </>
@@ -95,8 +113,8 @@ function InstanceCard({ instance }: { readonly instance: Instance }) {
         {visible(service.ID)} on <Link to={{ page: 'nodes', name: node.Node }}>{visible(node.Node)}</Link>
       </h3>
       <p>
-        <code>{visible(service.Port === undefined ? address : `${address}:${service.Port}`)}</code>{' '}
-        <Health counts={countsOf(checks)} />
+        <code>{visible(service.Port ? `${address}:${service.Port}` : address)}</code>{' '}
+        <StatusChip status={statusOf(checks)} />
       </p>
       <Tags of={service.Tags} />
       <MetaList of={service.Meta} />

@@ -2,24 +2,44 @@ import type { Check } from '../consul.ts';
 import { Chip, type Tone } from './chip.tsx';
 import { visible } from './text.ts';
 
-export interface CheckCounts {
+export interface StatusCounts {
   readonly passing: number;
   readonly warning: number;
   readonly critical: number;
 }
 
-export function countsOf(checks: readonly Check[]): CheckCounts {
-  const count = (status: string): number => checks.filter(({ Status }) => Status === status).length;
+const statuses = ['critical', 'warning', 'passing'] as const;
+type Status = (typeof statuses)[number];
+
+/** The status of an instance or node: that of its worst check. */
+export function statusOf(checks: readonly Check[] | null): Status {
+  return statuses.find((status) => checks?.some((check) => check.Status === status)) ?? 'passing';
+}
+
+export function countsOf(all: readonly string[]): StatusCounts {
+  const count = (status: Status): number => all.filter((each) => each === status).length;
   return { passing: count('passing'), warning: count('warning'), critical: count('critical') };
+}
+
+/** Critical ones come first, then those with warnings. The order stays otherwise. */
+export function failingFirst<T>(
+  all: readonly T[],
+  checksOf: (each: T) => readonly Check[] | null,
+): readonly T[] {
+  return statuses.flatMap((status) => all.filter((each) => statusOf(checksOf(each)) === status));
 }
 
 const toneOf = (status: string): Tone =>
   status === 'passing' ? 'good' : status === 'critical' ? 'bad' : 'unknown';
 
-/** How many checks are in which state. What is wrong comes first. */
-export function Health({ counts }: { readonly counts: CheckCounts }) {
-  const shown = (['critical', 'warning', 'passing'] as const).filter((status) => counts[status] > 0);
-  if (shown.length === 0) return <span class="hint">no checks</span>;
+export function StatusChip({ status }: { readonly status: string }) {
+  return <Chip tone={toneOf(status)}>{visible(status)}</Chip>;
+}
+
+/** How many instances or checks have which status. What is wrong comes first. */
+export function Health({ counts }: { readonly counts: StatusCounts }) {
+  const shown = statuses.filter((status) => counts[status] > 0);
+  if (shown.length === 0) return <span class="hint">none</span>;
   return (
     <span class="chips">
       {shown.map((status) => (
@@ -31,17 +51,22 @@ export function Health({ counts }: { readonly counts: CheckCounts }) {
   );
 }
 
+function subjectOf({ ServiceID, ServiceName }: Check): string {
+  if (ServiceID === '') return 'of the node';
+  return visible(`of the service ${ServiceName}${ServiceID === ServiceName ? '' : ` (${ServiceID})`}`);
+}
+
 /** Checks with what they said last. Those that pass are folded. */
 export function CheckList({ checks }: { readonly checks: readonly Check[] }) {
   if (checks.length === 0) return <p class="hint">No checks</p>;
   return (
     <ul class="checks">
-      {checks.map((check) => (
+      {failingFirst(checks, (check) => [check]).map((check) => (
         <li key={check.CheckID}>
           <details open={check.Status !== 'passing'}>
             <summary>
-              <Chip tone={toneOf(check.Status)}>{visible(check.Status)}</Chip>{' '}
-              {visible(check.Name || check.CheckID)}
+              <StatusChip status={check.Status} /> {visible(check.Name || check.CheckID)}{' '}
+              <span class="hint">{subjectOf(check)}</span>
             </summary>
             {check.Notes !== '' && <p class="hint">{visible(check.Notes)}</p>}
             <pre>{check.Output === '' ? 'no output' : check.Output.split('\n').map(visible).join('\n')}</pre>

@@ -1,0 +1,265 @@
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { source as accessibilityChecker } from 'axe-core';
+import type { Browser, Page } from 'playwright-core';
+import { reportGateNames } from '../../migration/measure/report/gate-names.ts';
+import { runCommand } from '../support/agent-process.ts';
+import { describeBrowser, startBrowser } from '../support/browser.ts';
+import { FleetProcess } from '../support/fleet-process.ts';
+import { gatewayCommand } from '../support/gateway-process.ts';
+import { describeRealConsul, startRealConsul, type RealConsul } from '../support/real-consul.ts';
+import { until } from '../support/until.ts';
+
+const root = '11111111-aaaa-bbbb-cccc-222222222222';
+const short = [
+  ...reportGateNames.map((name) => `-skip=report-${name}`),
+  '-skip=no-held-locks',
+  '-reason=a test is short',
+  '-hold=10s',
+];
+const violations =
+  'axe.run().then((found) => found.violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`))';
+/** A directory into which a picture of each page is saved, for a person to look at. */
+const screenshots = process.env['GRAPEVINE_SCREENSHOTS'];
+
+// One migration goes through the phases in the order of the tests.
+describeBrowser('the UI while a Consul with ACLs is migrated', describeRealConsul, () => {
+  let consul: RealConsul;
+  let fleet: FleetProcess;
+  let browser: Browser;
+  let page: Page;
+  let url = '';
+  const complaints: string[] = [];
+
+  const ask = async (method: string, path: string, body?: object): Promise<Record<string, unknown>> => {
+    const headers = { 'x-consul-token': root };
+    const answer = await fetch(`${url}/v1/${path}`, {
+      method,
+      headers,
+      ...(body && { body: JSON.stringify(body) }),
+    });
+    const text = await answer.text();
+    if (!answer.ok) throw new Error(`${path}: ${answer.status} ${text}`);
+    return JSON.parse(text) as Record<string, unknown>;
+  };
+  const migrate = async (...args: readonly string[]): Promise<void> => {
+    const [program, ...first] = gatewayCommand();
+    const env = { CONSUL_HTTP_ADDR: url, CONSUL_HTTP_TOKEN: root };
+    const { code, stdout, stderr } = await runCommand(program, [...first, 'migrate', ...args], { env });
+    if (code !== 0) throw new Error(`migrate ${args.join(' ')}:\n${stdout}${stderr}`);
+  };
+  const open = (path: string) => page.goto(`${url}/ui/${path}`);
+  const button = (name: string) => page.getByRole('button', { name, exact: true });
+  const field = (name: string) => page.getByRole('textbox', { name });
+  const row = (text: string) => page.getByRole('row').filter({ hasText: text });
+  const fact = (name: string) => page.locator(`dt:text-is("${name}") + dd`);
+
+  beforeAll(async () => {
+    const acl = { enabled: true, default_policy: 'deny' };
+    const tokens = { master: root, agent: root, default: root };
+    [consul, browser] = await Promise.all([
+      startRealConsul({ config: { acl: { ...acl, tokens } } }),
+      startBrowser(),
+    ]);
+    fleet = await FleetProcess.start({
+      regions: ['eu'],
+      config: {
+        acl: { ...acl, tokens: { default: root } },
+        migration: { source: consul.url, token: root, limits: { lag: '30s' } },
+      },
+    });
+    ({ url } = fleet.gateway('g1').agent);
+    const instances = [
+      ['a', 'api', 'passing'],
+      ['a', 'web-1', 'passing'],
+      ['a', 'web-2', 'warning'],
+      ['b', 'web-3', 'critical'],
+      ['b', 'web-4', 'critical'],
+    ] as const;
+    for (const [Node, ID, Status] of instances) {
+      const Checks = [
+        { CheckID: 'disk', Name: 'disk', Status: 'passing' },
+        { CheckID: `${ID}-http`, Name: 'http', ServiceID: ID, Status },
+        { CheckID: `${ID}-port`, Name: 'port', ServiceID: ID, Status: 'passing' },
+      ];
+      await ask('PUT', 'catalog/register', {
+        Node,
+        Address: '127.0.0.9',
+        Service: { ID, Service: ID.split('-')[0] },
+        Checks,
+      });
+    }
+    const { ID } = await ask('PUT', 'session/create', { Name: 'cron', TTL: '3600s' });
+    await ask('PUT', `kv/jobs/leader?acquire=${String(ID)}`, {});
+  });
+  beforeEach(async () => {
+    page = await browser.newPage({ viewport: { width: 1000, height: 800 } });
+    page.setDefaultTimeout(60_000);
+    page.on('pageerror', ({ message }) => complaints.push(message));
+    page.on(
+      'console',
+      (message) => /Content Security|Trusted/.test(message.text()) && complaints.push(message.text()),
+    );
+    await page.addInitScript(`sessionStorage.setItem('grapevine-token', '${root}')`);
+  });
+  afterEach(async () => {
+    await page?.close();
+    expect(complaints.splice(0)).toEqual([]);
+  });
+  afterAll(() => Promise.all([browser?.close(), fleet?.close(), consul?.stop()]));
+
+  test('in passthrough it lists the sessions, and reads their locks from Consul on request', async () => {
+    await open('locks');
+    await row('cron').getByText('not known').waitFor();
+    await button('Read all keys from Consul').click();
+    expect(await row('cron').locator('td a').filter({ hasText: '/' }).textContent()).toBe('jobs/leader');
+  });
+
+  describe.each([
+    { stage: 'in shadow', commands: [['run', '-to=shadow', ...short]], owner: 'Consul' },
+    {
+      stage: 'after finish',
+      commands: [
+        ['run', '-to=cutover', '-yes', ...short],
+        ['finish', '-yes'],
+      ],
+      owner: 'g1 in eu',
+    },
+  ])('$stage', ({ stage, commands, owner }) => {
+    beforeAll(async () => {
+      for (const args of commands)
+        await migrate(...args, ...(args[0] === 'finish' ? [`-from=${consul.url}`] : []));
+    });
+
+    test('it shows the held lock, and who owns its key', async () => {
+      await open('locks');
+      await row('cron').getByRole('link', { name: 'jobs/leader' }).click();
+      expect(await fact('Owned by').textContent()).toBe(owner);
+      if (owner !== 'Consul') return;
+      await open('members');
+      expect(await page.locator('.notice').textContent()).toContain(
+        'Consul still owns all keys, the catalog.',
+      );
+    });
+
+    test('it counts instances, shows failing ones first, and names the service of each check', async () => {
+      await open('services');
+      await row('web').getByText('2 critical').waitFor();
+      expect(await row('web').locator('.chip').allTextContents()).toEqual([
+        '2 critical',
+        '1 warning',
+        '1 passing',
+      ]);
+      expect(await row('api').locator('.chip').allTextContents()).toEqual(['1 passing']);
+      await page.getByRole('table').getByRole('link').first().click();
+      await page.getByRole('article').first().waitFor();
+      const headings = await page.getByRole('heading', { level: 3 }).allTextContents();
+      expect(headings).toEqual(['web-3 on b', 'web-4 on b', 'web-2 on a', 'web-1 on a']);
+      await open('nodes/a');
+      expect(await page.locator('summary').first().textContent()).toBe(
+        'warning http of the service web (web-2)',
+      );
+    });
+
+    test('it creates, edits and deletes a policy, a role and a token', async () => {
+      const remove = async (): Promise<void> => {
+        await button('Delete').click();
+        await button('Delete permanently?').click();
+        await page.getByRole('searchbox').waitFor();
+      };
+      await open('access/policies');
+      await button('New policy').click();
+      await field('Name').fill('reader');
+      await field('Rules').fill('key_prefix "" { policy = "raed" }');
+      await button('Create').click();
+      expect(await page.getByRole('alert').textContent()).toContain('Invalid');
+      await field('Rules').fill('key_prefix "" { policy = "read" }');
+      await button('Create').click();
+      await row('reader').waitFor();
+
+      await open('access/roles/new');
+      await field('Name').fill('readers');
+      await page.getByRole('checkbox', { name: 'reader', exact: true }).check();
+      await button('Create').click();
+      await row('readers').waitFor();
+
+      await open('access/tokens/new');
+      await field('Description').fill('for cron');
+      await page.getByRole('checkbox', { name: 'readers' }).check();
+      await field('Service identities').fill('web db:dc1');
+      await field('Expires after').fill('2h');
+      await button('Create').click();
+      await button('Show the secret').click();
+      const path = `acl/token/${await fact('Accessor ID').textContent()}`;
+      const made = await ask('GET', path);
+      expect(made).toMatchObject({
+        SecretID: await fact('Secret ID').textContent(),
+        Roles: [{ Name: 'readers' }],
+        ServiceIdentities: expect.arrayContaining([
+          { ServiceName: 'web' },
+          { ServiceName: 'db', Datacenters: ['dc1'] },
+        ]),
+        ExpirationTime: expect.any(String),
+      });
+
+      await page.getByRole('checkbox', { name: 'readers' }).uncheck();
+      await page.getByRole('checkbox', { name: 'reader', exact: true }).check();
+      await button('Save').click();
+      await row('for cron').getByRole('link').click();
+      const { Roles, ...changed } = await ask('GET', path);
+      const { SecretID, ServiceIdentities, ExpirationTime } = made;
+      expect(changed).toMatchObject({
+        SecretID,
+        ServiceIdentities,
+        ExpirationTime,
+        Policies: [{ Name: 'reader' }],
+      });
+      expect(Roles ?? []).toEqual([]);
+
+      await remove();
+      await expect(ask('GET', path)).rejects.toThrow(/40[34]/);
+      for (const [kind, name] of [
+        ['roles', 'readers'],
+        ['policies', 'reader'],
+      ] as const) {
+        await open(`access/${kind}`);
+        await page.getByRole('link', { name, exact: true }).click();
+        await remove();
+        expect(JSON.stringify(await ask('GET', `acl/${kind}`))).not.toContain('reader');
+      }
+    });
+
+    test('it shows the report, which needs a token', async () => {
+      await open('reports');
+      const report = page.frameLocator('iframe');
+      expect(await report.locator('#verdict .headline').textContent()).not.toBe('');
+      // Its own script has run.
+      expect(await report.locator('html').getAttribute('class')).toBe('js');
+    });
+
+    const pages = [
+      'services',
+      'services/web',
+      'nodes',
+      'nodes/a',
+      'keys',
+      'keys/jobs/leader',
+      'locks',
+      'members',
+    ];
+    test('every page loads without an error and passes an accessibility check, light and dark', async () => {
+      for (const path of [...pages, 'access', 'access/tokens/new', 'migration', 'reports']) {
+        await open(path);
+        await page.getByRole('heading', { level: 2 }).first().waitFor();
+        await until(async () => (await page.getByText('Asking the gateway…').count()) === 0);
+        expect([path, await page.getByRole('alert').allTextContents()]).toEqual([path, []]);
+        await page.evaluate(accessibilityChecker);
+        for (const colorScheme of ['light', 'dark'] as const) {
+          await page.emulateMedia({ colorScheme });
+          expect([path, await page.evaluate(violations)]).toEqual([path, []]);
+          const name = `${stage} ${path} ${colorScheme}`.replaceAll(/\W/g, '-');
+          if (screenshots !== undefined) await page.screenshot({ path: `${screenshots}/${name}.png` });
+        }
+      }
+    });
+  });
+});
