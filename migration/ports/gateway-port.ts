@@ -4,6 +4,7 @@ import type { Logger } from '../../src/kernel/logger.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { Clock } from './clock.ts';
+import type { Leadership } from './leadership.ts';
 import type { TlsSettings } from '../source/http/address.ts';
 
 // The gateway around a migration, and the source that it has configured.
@@ -31,8 +32,12 @@ export interface GatewayPort {
   call(nodeName: string, topic: string, body: unknown, waitMs: number): Promise<unknown>;
   /** Answers calls; one handler for each topic. The handler must validate the body, which came over the network. */
   serve(topic: string, handler: (body: unknown, from: string) => Promise<unknown>): void;
-  /** The node id of the owner of the zone that a prefix is in; undefined: there is no zone yet. */
+  /** The node id of the gateway that owns the zone of a prefix, or leads its group; undefined: no zone yet, or no leader. */
   ownerOf(prefix: string): string | undefined;
+  /** The groups that this gateway leads now. A change touches `topic.groups`. Left out: none. */
+  readonly leaderships?: () => readonly Leadership[];
+  /** The node names of a group's servers; undefined for an owner that is no group. Left out: there are no groups. */
+  readonly serversOf?: (ownerId: string) => readonly string[] | undefined;
   /** The origin of this gateway's log, and the seq of its newest entry. */
   ownHead(): { readonly origin: string; readonly seq: number };
   /** Resolves once this replica has a log up to `seq`; rejects after `waitMs`. */

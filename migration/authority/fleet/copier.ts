@@ -5,7 +5,7 @@ import type { Copier } from '../../ports/parts.ts';
 type HasSource = (nodeId: string) => boolean | undefined;
 
 /**
- * Chooses the gateway that copies from the source: the owner of the root zone if it lives and has a source, else the first
+ * Chooses the gateway that copies from the source: the owner of the root zone (or its leader) if it lives and has a source, else the first
  * by name that does. Gateways choose without agreement: two that copy at once do no harm.
  */
 export class CopierChoice implements Copier {
@@ -45,7 +45,8 @@ export class CopierChoice implements Copier {
 
   #first(isAble: (nodeId: string) => boolean): GatewayMember | undefined {
     const able = this.#gateway.gateways().filter(({ alive, nodeId }) => alive && isAble(nodeId));
-    const rootOwner = this.#gateway.ownerOf('');
+    // During an election the choice stays as it is.
+    const rootOwner = this.#gateway.ownerOf('') ?? this.#chosen?.nodeId;
     return (
       able.find(({ nodeId }) => nodeId === rootOwner) ??
       able.toSorted((a, b) => (a.nodeName < b.nodeName ? -1 : 1))[0]

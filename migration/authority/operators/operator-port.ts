@@ -7,6 +7,7 @@ import type {
   MigrationQuestion,
 } from '../../../compat/routes/grapevine/migration-port.ts';
 import { authorityOf, rehearsalPrefix } from '../../../src/state/migration/phases.ts';
+import { groupHeads } from '../../ports/leadership.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import type { ConsulReader } from '../../source/read/consul-reader.ts';
 import { keyTarget } from '../dual-write/write-target.ts';
@@ -118,7 +119,10 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     step: checked(stepOrder, async (order, asked) => {
       const owner = ownerOf(order.prefix);
       if (owner === undefined)
-        return { status: 409, body: 'the gateway that owns the zone of this prefix is no member' };
+        return {
+          status: 409,
+          body: 'the gateway that owns the zone of this prefix is no member, or its group has no leader: see "grapevine status"',
+        };
       return doAt(owner, 'step', asked, async () => {
         const result = await coordinator.step(order);
         return 'refused' in result ? { status: result.status, body: result.refused } : done(result);
@@ -238,7 +242,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     return {};
   });
   gateway.serve('used-endpoints', async () => requests.interceptor.unsupportedEndpoints);
-  gateway.serve('head', async () => gateway.ownHead());
+  gateway.serve('head', async () => ({ groupHeads: await groupHeads(gateway), ...gateway.ownHead() }));
   gateway.serve('facts', async (body) => {
     const { of, prefix } = ruleCall.parse(body);
     return ownGateFacts(context, parts, of, prefix);

@@ -227,7 +227,7 @@ export function openRehearsalCleanup(
 async function forgetRule({ gateway, phases }: PartContext): Promise<void> {
   const expectStep = ruleAt(phases, 'kv', rehearsalPrefix)?.step ?? 0;
   await gateway.propose({ kind: 'migration-forget', of: 'kv', prefix: rehearsalPrefix, expectStep });
-  const heads = [gateway.ownHead()];
+  const heads = [gateway.ownHead(), ...(gateway.leaderships?.() ?? []).map((each) => each.head())];
   const others = gateway.gateways().filter(({ alive, nodeId }) => alive && nodeId !== gateway.nodeId);
   // A gateway that still had the rule would take the first step of the next rehearsal for one that it acts on already.
   await Promise.all(

@@ -58,11 +58,17 @@ export interface MoveActions {
   /** Makes the step. `fences`: how far the log of each gateway counts under the old term. `head`: where the step is logged. */
   step(
     fences: readonly LogPosition[],
-  ): Promise<{ readonly rule: PhaseRule; readonly head: LogPosition } | { readonly refused: string }>;
+  ): Promise<{ readonly rule: PhaseRule; readonly head: LogPosition } | StepRefusal>;
   readonly monoMs: () => number;
   newId(): string;
   /** Is told of each stage as it begins. */
   stage(stage: MoveStage): void;
+}
+
+export interface StepRefusal {
+  readonly refused: string;
+  /** The leader of the zone's group was deposed with the step in its slot. Its successor may still make the step. */
+  readonly isInDoubt?: boolean;
 }
 
 export type MoveStage = 'prepare' | 'hold' | 'compare' | 'heads' | 'fence' | 'step' | 'done' | 'called-off';
@@ -75,7 +81,12 @@ export type MoveOutcome =
       readonly heldMs: number;
       readonly entries: number;
     }
-  | { readonly kind: 'called-off'; readonly at: MoveStage; readonly why: string; readonly heldMs: number };
+  | {
+      readonly kind: 'called-off' | 'in-doubt';
+      readonly at: MoveStage;
+      readonly why: string;
+      readonly heldMs: number;
+    };
 
 /** How long the work before the hold may take, milliseconds. A million keys take more than a minute. */
 const prepareMs = 300_000;
@@ -96,6 +107,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
   let at: MoveStage = 'prepare';
   let heldFromMs: number | undefined;
   let isTermKeyRaised = false;
+  let isInDoubt = false;
   const enter = (stage: MoveStage): void => {
     at = stage;
     actions.stage(stage);
@@ -146,9 +158,9 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     const holds = await Promise.all(participants.map((name) => actions.hold(name, id, move.holdMsMax)));
     const heads = new Map<string, LogPosition>();
     let lowestIndex = Infinity;
-    for (const [i, { open, head, highestIndex }] of holds.entries()) {
+    for (const [i, { open, head, groupHeads = [], highestIndex }] of holds.entries()) {
       if (open > 0) throw new CalledOff(`${participants[i] ?? ''} still had ${open} writes under way`);
-      heads.set(head.origin, head);
+      for (const each of [head, ...groupHeads]) heads.set(each.origin, each);
       lowestIndex = Math.min(lowestIndex, highestIndex);
     }
 
@@ -189,6 +201,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     enter('step');
     leftMs();
     const outcome = await actions.step(fences);
+    isInDoubt = 'refused' in outcome && outcome.isInDoubt === true;
     if ('refused' in outcome) throw new CalledOff(outcome.refused);
     // Until all gateways have heard of the step, some read at the side that decided before.
     await untilAllSee([outcome.head], learnMs).catch(() => {});
@@ -199,11 +212,13 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     const why = error instanceof Error ? error.message : String(error);
     const outcome = { kind: 'called-off', at, why, heldMs: heldMs() } as const;
     actions.stage('called-off');
+    // Only the next leader knows whether anything is to be undone. The holds end by themselves.
+    if (isInDoubt) return { ...outcome, kind: 'in-doubt' };
     if (isTermKeyRaised) await actions.restoreTermKey().catch(() => {});
     if (isBack && heldFromMs !== undefined) await actions.releaseLocksAtSource().catch(() => {});
     return outcome;
   } finally {
-    if (heldFromMs !== undefined) {
+    if (heldFromMs !== undefined && !isInDoubt) {
       await Promise.all(participants.map((name) => actions.release(name, id).catch(() => {})));
     }
   }

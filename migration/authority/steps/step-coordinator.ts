@@ -8,11 +8,18 @@ import {
   type PhaseRule,
 } from '../../../src/state/migration/phases.ts';
 import type { Zones } from '../../../src/state/zones/zones.ts';
+import { leadershipOf, type Leadership } from '../../ports/leadership.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { leaseMs } from '../dual-write/leased-writes.ts';
 import { callLong } from '../fleet/long-call.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
-import { moveAuthority, type MoveActions, type MoveOutcome, type MoveStage } from './authority-move.ts';
+import {
+  moveAuthority,
+  type MoveActions,
+  type MoveOutcome,
+  type MoveStage,
+  type StepRefusal,
+} from './authority-move.ts';
 import { gatherGateFacts, type GateFactParts, type RuleBefore } from './gate-facts.ts';
 import { gatesOf, heldLocks, writesPastGateways, type Gate } from './gates.ts';
 import { actionsOf, orderProblem } from './phase-order.ts';
@@ -20,9 +27,9 @@ import { blockedText, isSkipped, skipProblem } from './skipped-gates.ts';
 import {
   compareAnswer,
   drainAnswer,
+  headAnswer,
   holdAnswer,
   holdMsOf,
-  logPosition,
   type LogPosition,
   type StepOrder,
 } from './step-messages.ts';
@@ -227,7 +234,11 @@ export class StepCoordinator {
     }
     const outcome = await this.#move(order, rule, overridden);
     const heldMs = Math.round(outcome.heldMs);
-    if (outcome.kind === 'called-off') {
+    if (outcome.kind === 'in-doubt') {
+      this.#lastMove = `in doubt: ${outcome.why}`;
+      return { calledOff: outcome.why, heldMs };
+    }
+    if (outcome.kind !== 'moved') {
       this.#lastMove = `called off at ${outcome.at}: ${outcome.why}`;
       const calledOff = `called off (${outcome.at}): ${outcome.why}. Writes go on in phase ${before.phase} as before`;
       return { calledOff, heldMs };
@@ -241,7 +252,17 @@ export class StepCoordinator {
     const { kind: of, prefix, phase: to } = order;
     const isKv = of === 'kv';
     const token = settings.source?.token ?? '';
-    const zoneTerm = this.#parts.zones().ofKey(prefix)?.value.term ?? 0;
+    const zone = (isKv ? this.#parts.zones().ofKey(prefix) : this.#parts.zones().ofExternalNodes())?.value;
+    // The whole move belongs to one ballot: after a failover, what the holds have proved is of no use.
+    const leadership = leadershipOf(gateway, zone?.ownerId);
+    const owner = { zoneTerm: zone?.term ?? 0, ballot: leadership?.ballot ?? 0 };
+    if (isKv && leadership === undefined && gateway.serversOf?.(zone?.ownerId ?? '') !== undefined)
+      return {
+        kind: 'called-off',
+        at: 'prepare',
+        why: "the leader of the zone's group has changed: try again",
+        heldMs: 0,
+      };
     const participants = this.#participants(order.without);
     // An override passes over gates that were red when the operator looked. It does not leave out who failed since.
     const missing = gateway
@@ -290,11 +311,11 @@ export class StepCoordinator {
       // Consul checks nothing when it takes a registration: a gateway that is left out still registers (docs/migration.md).
       raiseTermKey: async (waitMs) => {
         if (!isKv) return;
-        if (proxy !== undefined) await claimCutover(proxy, token, { prefix, zoneTerm });
+        if (proxy !== undefined) await claimCutover(proxy, token, { prefix, ...owner });
         await this.#raiseTermKey(prefix, from.term + 1, waitMs);
       },
       restoreTermKey: async () => {
-        if (isKv && proxy !== undefined) await restoreTermKey(proxy, token, from, zoneTerm);
+        if (isKv && proxy !== undefined) await restoreTermKey(proxy, token, from, owner);
       },
       untilLeasesExpire:
         !isKv || isComplete
@@ -307,8 +328,10 @@ export class StepCoordinator {
             },
       sourceIndex: () => proxy?.highWater ?? 0,
       step: async (fences) => {
-        const proposed = await this.#propose(order, from.step, overridden, fences);
-        return 'refused' in proposed ? proposed : { ...proposed, head: gateway.ownHead() };
+        const proposed = await this.#propose(order, from.step, overridden, fences, leadership);
+        return 'refused' in proposed
+          ? proposed
+          : { ...proposed, head: leadership?.head() ?? gateway.ownHead() };
       },
       monoMs: gateway.monoMs,
       newId: () => `${gateway.nodeId}:${gateway.clock.now()}:${gateway.random()}`,
@@ -346,11 +369,12 @@ export class StepCoordinator {
   /** The heads of the logs of all participants, once they are here. */
   async #heads(without: readonly string[]): Promise<readonly LogPosition[]> {
     const { gateway } = this.#context;
-    const heads = await Promise.all(
+    const answers = await Promise.all(
       this.#participants(without).map(async (name) =>
-        logPosition.parse(await gateway.call(name, 'head', {}, marginMs)),
+        headAnswer.parse(await gateway.call(name, 'head', {}, marginMs)),
       ),
     );
+    const heads = answers.flatMap(({ groupHeads, ...head }) => [head, ...groupHeads]);
     await Promise.all(heads.map(({ origin, seq }) => gateway.untilSeen(origin, seq, actMs)));
     return heads;
   }
@@ -360,8 +384,9 @@ export class StepCoordinator {
     expectStep: number,
     overridden: readonly string[],
     fences: readonly LogPosition[],
-  ): Promise<{ readonly rule: PhaseRule } | { readonly refused: string }> {
-    const outcome = await this.#context.gateway.propose({
+    leadership?: Leadership,
+  ): Promise<{ readonly rule: PhaseRule } | StepRefusal> {
+    const outcome = await (leadership ?? this.#context.gateway).propose({
       kind: 'migration-step',
       of,
       prefix,
@@ -372,6 +397,12 @@ export class StepCoordinator {
       fences: fences.map(({ origin, seq }) => ({ origin: origin as OriginId, seq })),
     });
     if (outcome.kind === 'refused') return { refused: outcome.message };
+    if (outcome.kind === 'not-owned' && leadership !== undefined) {
+      const refused =
+        "the leader of the zone's group changed during the step, and its successor may or may not have made it: " +
+        'look at "grapevine migrate status", and repeat the command if the phase is unchanged';
+      return { refused, isInDoubt: true };
+    }
     if (outcome.kind === 'not-owned')
       return { refused: 'the gateway that owns the zone of the prefix cannot be reached' };
     if (outcome.kind !== 'migration' || outcome.rule === undefined)

@@ -61,6 +61,8 @@ export const holdAnswer = z.object({
   /** Writes that were still under way when their time was over. */
   open: z.int().nonnegative(),
   head: logPosition,
+  /** Of the groups that the gateway leads. */
+  groupHeads: heads.optional(),
   highestIndex: z.number(),
   /** Whether the gateway had no hold under this id when it was asked. Left out by gateways that do not tell. */
   isNew: z.boolean().optional(),
@@ -68,6 +70,7 @@ export const holdAnswer = z.object({
 export type HoldAnswer = z.infer<typeof holdAnswer>;
 /** How long gateways hold writes after a step was made, until all have heard of it, milliseconds. Guess. */
 export const learnMs = 1000;
+export const headAnswer = logPosition.extend({ groupHeads: heads.default([]) });
 export const releaseCall = z.object({ id: holdId });
 export const headsCall = z.object({ heads, waitMs });
 export const compareCall = ruleCall.extend({ waitMs, isHeld: z.boolean().default(false) });

@@ -2,6 +2,7 @@ import { ruleText } from '../../../src/state/migration/commands.ts';
 import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 import type { CatalogExportPart } from '../../copy-back/catalog/catalog-export.ts';
 import type { KeyCopyBack } from '../../copy-back/keys/key-copy-back.ts';
+import { groupHeads } from '../../ports/leadership.ts';
 import type { PartContext, TailControl } from '../../ports/parts.ts';
 import { serveLong } from '../fleet/long-call.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
@@ -79,6 +80,7 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
     await gateway.propose({ kind: 'local', puts: [], deletes: [], catalog: [] });
     return {
       open: interceptor.openWrites(of, prefix),
+      groupHeads: await groupHeads(gateway),
       head: gateway.ownHead(),
       highestIndex: gateway.view.highestIndex(),
       isNew,

@@ -34,6 +34,8 @@ export interface Baseline {
   readonly over: boolean;
   /** The source was restored or replaced, and lacks keys for that reason. Nobody deleted them. */
   readonly behind: boolean;
+  /** See `ballotOf`. In any other ballot, another server may have been the leader meanwhile. */
+  readonly ballot: number;
 }
 
 /** What the source was known by when it was last written. */
@@ -65,9 +67,9 @@ export class CopyBackStore {
   }
 
   baseline(prefix: string): Baseline | undefined {
-    const held = this.#read<readonly [number, number, boolean, boolean?]>(`b/${prefix}`);
+    const held = this.#read<readonly [number, number, boolean, boolean?, number?]>(`b/${prefix}`);
     if (held === undefined) return undefined;
-    return { term: held[0], index: held[1], over: held[2], behind: held[3] ?? false };
+    return { term: held[0], index: held[1], over: held[2], behind: held[3] ?? false, ballot: held[4] ?? 0 };
   }
 
   source(prefix: string): KnownSource | undefined {
@@ -146,8 +148,8 @@ export class CopyBackStore {
   }
 }
 
-export function keepBaseline(prefix: string, { term, index, over, behind }: Baseline): Change {
-  return put(`b/${prefix}`, [term, index, over, behind]);
+export function keepBaseline(prefix: string, { term, index, over, behind, ballot }: Baseline): Change {
+  return put(`b/${prefix}`, [term, index, over, behind, ballot]);
 }
 
 export function keepSource(prefix: string, { termKeyIndex, sourceId, servers }: KnownSource): Change {

@@ -1,5 +1,6 @@
 import { copyingOf, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import { keyOfTopic, topic } from '../../../src/state/topics.ts';
+import { actsFor, leadershipOf, type Leadership } from '../../ports/leadership.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
 import { sharedReader } from '../../source/read/shared-reader.ts';
 import { readGrants, Zones } from '../../../src/state/zones/zones.ts';
@@ -7,11 +8,12 @@ import { isGatewayKey } from '../../source/rules/gateway-keys.ts';
 import { TermKeys } from '../../source/write/term-keys.ts';
 import { CopyBackStore, keepBaseline, type ContestedKey } from './copy-back-store.ts';
 import { RuleCopyBack, type KeyCopyBackState } from './rule-copy-back.ts';
+import { ballotOf } from './source-continuity.ts';
 import type { SweepResult } from './sweep-keys.ts';
 
 /**
  * From a cutover until `final`: copies to the source what is written here, so that there is a way back. Each gateway does so for
- * the keys that it owns.
+ * the keys that it owns, or whose group it leads.
  */
 export interface KeyCopyBack extends MigrationPart {
   /** Undefined: this gateway copies nothing of this prefix back. */
@@ -46,6 +48,8 @@ export function openKeyCopyBack(context: PartContext): KeyCopyBack {
   const running = new Map<string, RuleCopyBack>();
   /** What `ownZones` said when each of them began. */
   const zonesOf = new WeakMap<RuleCopyBack, string | undefined>();
+  /** By prefix: the ballot in which this gateway last saw the rule before its cutover. */
+  const ballotsBefore = new Map<string, number>();
   const stops: (() => void)[] = [];
   let changing: Promise<void> = Promise.resolve();
   const { metrics } = gateway;
@@ -67,9 +71,16 @@ export function openKeyCopyBack(context: PartContext): KeyCopyBack {
   const isOwn = (key: string, prefix: string): boolean =>
     !isGatewayKey(key) && phases.ofKey(key)?.prefix === prefix && gateway.ownerOf(key) === gateway.nodeId;
 
+  const leadershipsUnder = (zones: Zones, prefix: string): Leadership[] =>
+    (gateway.leaderships?.() ?? []).filter(({ groupId }) =>
+      zones.under(prefix).some(({ value }) => value.ownerId === groupId),
+    );
+
   const open = (rule: PhaseRule, zones: Zones): RuleCopyBack | undefined => {
     if (proxy === undefined) return undefined;
     const token = settings.source?.token ?? '';
+    const leaderships = leadershipsUnder(zones, rule.prefix);
+    const isLedSince = leaderships.length > 0 && ballotsBefore.get(rule.prefix) === ballotOf(leaderships);
     const one = new RuleCopyBack({
       gateway,
       rule,
@@ -80,6 +91,8 @@ export function openKeyCopyBack(context: PartContext): KeyCopyBack {
       reader: sharedReader(proxy, token, settings.source?.addresses[0] ?? ''),
       termKeys: new TermKeys(proxy, () => token),
       isOwn: (key) => isOwn(key, rule.prefix),
+      leaderships,
+      isMadeHere: rule.byNode === gateway.nodeId || isLedSince,
       agreed: () => phases.source,
       isNamed: settings.sourceId !== undefined,
       keysMax: settings.reverseKeysMax,
@@ -103,7 +116,8 @@ export function openKeyCopyBack(context: PartContext): KeyCopyBack {
     const owners = zones.under(prefix).map(({ value }) => ({
       prefix: value.prefix,
       term: value.term,
-      isOwn: value.ownerId === gateway.nodeId,
+      isOwn: actsFor(gateway, value.ownerId),
+      ballot: leadershipOf(gateway, value.ownerId)?.ballot,
     }));
     return owners.some(({ isOwn: isMine }) => isMine) ? JSON.stringify(owners) : undefined;
   };
@@ -112,6 +126,10 @@ export function openKeyCopyBack(context: PartContext): KeyCopyBack {
   const align = async (): Promise<void> => {
     const zones = new Zones(readGrants(gateway.view));
     const isOpen = (context.openGateways?.names() ?? []).length > 0;
+    for (const { of, prefix, phase } of phases.rules) {
+      if (of === 'kv' && phase === 'local-reads')
+        ballotsBefore.set(prefix, ballotOf(leadershipsUnder(zones, prefix)));
+    }
     const wanted = new Map(
       phases.rules
         .filter((rule) => rule.of === 'kv' && copyingOf(rule.phase) === 'to-source')

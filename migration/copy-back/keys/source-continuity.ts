@@ -1,5 +1,6 @@
 import type { MigrationSource, PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
+import { allSettle, type Leadership } from '../../ports/leadership.ts';
 import {
   isKnownCluster,
   isOtherCluster,
@@ -36,12 +37,21 @@ export interface SourceContinuityOptions {
   readonly store: CopyBackStore;
   /** Whether this rule decides a key, and this gateway owns it. */
   readonly isOwn: (key: string) => boolean;
+  /** Of the groups whose zones it copies back. */
+  readonly leaderships: readonly Leadership[];
+  /** Whether the cutover was made here, by this gateway or in these ballots. */
+  readonly isMadeHere: boolean;
   /** The source that the fleet has agreed on. */
   readonly agreed: () => MigrationSource | undefined;
   /** An operator named the source, so that its servers do not tell which cluster it is. */
   readonly isNamed: boolean;
   /** Called when the source was restored or replaced, and everything is to be compared anew. */
   readonly onRestored: (why: string) => void;
+}
+
+/** Rises with each ballot of any of these groups; 0 without one. */
+export function ballotOf(leaderships: readonly Leadership[]): number {
+  return leaderships.reduce((sum, { ballot }) => sum + ballot, 0);
 }
 
 const restored = 'the source has not got any more what was last written there: it was restored';
@@ -61,11 +71,16 @@ export class SourceContinuity {
     this.#options = options;
   }
 
+  get #ballot(): number {
+    return ballotOf(this.#options.leaderships);
+  }
+
   /** @throws Trouble before copying back has begun */
   get baseline(): Baseline {
     const { store, rule } = this.#options;
     const held = store.baseline(rule.prefix);
-    if (held === undefined || held.term !== rule.term) throw new Trouble('copying back has not begun yet');
+    if (held?.term !== rule.term || held.ballot !== this.#ballot)
+      throw new Trouble('copying back has not begun yet');
     return held;
   }
 
@@ -93,7 +108,7 @@ export class SourceContinuity {
       sourceId: agreed()?.id ?? '',
       servers: servers === undefined || servers.length === 0 ? (known?.servers ?? []) : servers,
     };
-    const goesOn = held?.term === term && !held.over;
+    const goesOn = held?.term === term && !held.over && held.ballot === this.#ballot;
     const isSame = known === undefined || known.termKeyIndex === check.index;
     if (goesOn && isSame && this.#broken === undefined) {
       if (servers !== undefined) await store.write(keepSource(prefix, now));
@@ -112,17 +127,19 @@ export class SourceContinuity {
     now: Parameters<typeof keepSource>[1],
     why: string | undefined,
   ): Promise<void> {
-    const { gateway, rule, store, isOwn, onRestored, source, token } = this.#options;
-    const { prefix, term, byNode } = rule;
+    const { gateway, rule, store, isOwn, isMadeHere, onRestored, source, token } = this.#options;
+    const { prefix, term } = rule;
     // The gateway that made the step has copied back from its start. Others take what is at the source now for what it left.
-    const isFirst = byNode === gateway.nodeId && store.baseline(prefix)?.term !== term;
+    const isFirst = isMadeHere && store.baseline(prefix)?.term !== term;
     await stopEarlierOwners(gateway, source, token, prefix);
     const index = isFirst ? termKeyIndex : await this.#currentIndex();
     await store.forget(prefix, isOwn);
+    const progress = await this.#progress();
+    await this.#assertLeads();
     await store.write(
-      keepBaseline(prefix, { term, index, over: false, behind: why !== undefined }),
+      keepBaseline(prefix, { term, index, over: false, behind: why !== undefined, ballot: this.#ballot }),
       keepSource(prefix, now),
-      keepProgress(prefix, await this.#progress()),
+      keepProgress(prefix, progress),
     );
     this.#broken = undefined;
     if (why === undefined) return;
@@ -148,7 +165,15 @@ export class SourceContinuity {
     const now = await this.#progress();
     if (termKeyIndex < known.termKeyIndex || now < progress) this.#break();
     // It was a transaction whose answer was not kept, or the next owner of a zone (`stopEarlierOwners`).
-    if (store.progress(prefix) < now) await store.write(keepProgress(prefix, now));
+    if (store.progress(prefix) >= now) return;
+    await this.#assertLeads();
+    await store.write(keepProgress(prefix, now));
+  }
+
+  /** A deposed leader must not take up the index with which its successor has stopped it. */
+  async #assertLeads(): Promise<void> {
+    if (!(await allSettle(this.#options.leaderships)))
+      throw new Trouble('another server leads the group now');
   }
 
   /**
