@@ -14,6 +14,7 @@ type Register = (program: Command) => void;
 const commands: Readonly<Record<string, () => Promise<Register>>> = {
   acl: async () => (await import('./consul/acl/register.ts')).registerAcl,
   agent: async () => (await import('./agent/agent.ts')).registerAgent,
+  assess: async () => (await import('./first-look/assess.ts')).registerAssess,
   catalog: async () => (await import('./consul/catalog.ts')).registerCatalog,
   completion: async () => (await import('./completion.ts')).registerCompletion,
   config: async () => (await import('./consul/refused.ts')).registerConfig,
@@ -47,6 +48,7 @@ const commands: Readonly<Record<string, () => Promise<Register>>> = {
   status: async () => (await import('./fleet/status.ts')).registerStatus,
   tls: async () => (await import('./consul/tls/register.ts')).registerTls,
   troubleshoot: async () => (await import('./consul/refused.ts')).registerTroubleshoot,
+  try: async () => (await import('./first-look/try.ts')).registerTry,
   validate: async () => (await import('./agent/validate.ts')).registerValidate,
   version: async () => (await import('./version.ts')).registerVersion,
   watch: async () => (await import('./consul/watch/register.ts')).registerWatch,
@@ -123,6 +125,8 @@ export async function buildProgram(name = ''): Promise<Command> {
       'after',
       () => `
 Start here:
+  $ grapevine assess -from=URL    # does Grapevine suit your Consul? It only reads
+  $ grapevine try -from=URL       # a temporary gateway that compares your clients' reads
   $ grapevine agent -dev          # a gateway on 127.0.0.1:8500, in memory
   $ grapevine status
   $ grapevine help agent

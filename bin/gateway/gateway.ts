@@ -18,6 +18,7 @@ import { found } from '../../compat/fleet/founding.ts';
 import { isLive } from '../../compat/fleet/member-status.ts';
 import type { DnsServer } from '../../compat/dns/dns-server.ts';
 import { sessionTtlMs } from '../../compat/routes/session/decode.ts';
+import type { MigrationSettings } from '../../migration/ports/parts.ts';
 import { mirrorDigest } from '../../migration/source/rules/digest.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import { Kind } from '../../src/state/kinds.ts';
@@ -43,7 +44,7 @@ import { openDns } from './open-dns.ts';
 import { askDatacenter } from '../../compat/fleet/other-datacenter.ts';
 import { openPreparedQueries } from './prepared-queries.ts';
 import { openFleet, type Fleet } from './open-fleet.ts';
-import { migrationSettings, openMigration } from './open-migration.ts';
+import { migrationSettings, openMigration, type Migration } from './open-migration.ts';
 import { logDefect } from './log-defect.ts';
 import { SessionRenewals } from '../../compat/fleet/session-renewals.ts';
 
@@ -51,6 +52,8 @@ export interface GatewayOptions {
   readonly config: AgentConfig;
   readonly logging: Logging;
   readonly version: string;
+  /** In place of what the configuration says about the migration. */
+  readonly migration?: MigrationSettings;
   /** The process must stop: the reason says why and what to do. */
   readonly onFatal: (reason: string) => void;
   /** Somebody asked for a graceful stop over HTTP. */
@@ -64,6 +67,7 @@ export interface Gateway {
   reload(): Promise<AgentOutcome>;
   /** The metrics of the last complete interval, as Consul prints them at SIGUSR1. */
   metricsText(): string;
+  readonly migration: Migration['port'];
 }
 
 /** A piece of work that takes so long is logged, in milliseconds: clients and other gateways notice it. */
@@ -87,7 +91,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   const tokens = agentTokens(options.config);
   let config: AgentConfig = { ...options.config, acl: tokens.inSettings(options.config.acl) };
   const log = logging.log.child({ name: 'agent' });
-  const settingsOfMigration = migrationSettings(config);
+  const settingsOfMigration = options.migration ?? migrationSettings(config);
   const { store, replica, nodeId, databaseProblem } = openState(config);
   const gateway = gatewayFacts(() => config, nodeId, options.version);
   const defect = (error: unknown): void => logDefect(log, 'after a commit', error);
@@ -392,6 +396,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
 
   return {
     reload,
+    migration: migration.port,
     metricsText: () => agent.metrics.text(),
     stop: async (leaving) => {
       stopJoining();

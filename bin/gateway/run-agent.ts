@@ -138,7 +138,7 @@ function writePidFile(path: string, log: Log): boolean {
 }
 
 /** Why the gateway did not start, with what to do about it. */
-function startProblem(error: unknown): string {
+export function startProblem(error: unknown): string {
   if (error instanceof StartupError || error instanceof UnusableDatabaseError) return error.message;
   const fatal = fatalDatabaseError(error);
   if (fatal !== undefined) return fatal;

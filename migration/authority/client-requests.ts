@@ -1,7 +1,7 @@
 import type { Zones } from '../../src/state/zones/zones.ts';
 import type { SessionStrategy } from '../copy-back/sessions/session-pairs.ts';
 import { UsageCounts } from '../measure/usage/usage-counts.ts';
-import type { MigrationPart, PartContext } from '../ports/parts.ts';
+import { isTrial, type MigrationPart, type PartContext } from '../ports/parts.ts';
 import { DualWriter } from './dual-write/dual-writer.ts';
 import { serveRuleTerms } from './dual-write/fleet-term.ts';
 import { IntentLog } from './dual-write/intent-log.ts';
@@ -21,7 +21,7 @@ export class ClientRequests implements MigrationPart {
   readonly intents: IntentLog;
   /** Who uses which keys through this gateway. */
   readonly usage = new UsageCounts();
-  /** Undefined: this gateway has no source. */
+  /** Undefined: this gateway has no source, or is a trial. */
   readonly dual: DualWriter | undefined;
   readonly #proxy: PartContext['proxy'];
 
@@ -30,7 +30,7 @@ export class ClientRequests implements MigrationPart {
     this.#proxy = proxy;
     this.intents = new IntentLog(gateway);
     serveRuleTerms(gateway, context.phases, holds);
-    this.dual = proxy && new DualWriter(context, proxy, this.intents, zones);
+    this.dual = isTrial(context) ? undefined : proxy && new DualWriter(context, proxy, this.intents, zones);
     this.interceptor = new PhaseInterceptor(context, { holds, sessions, dual: this.dual, usage: this.usage });
   }
 

@@ -16,7 +16,7 @@ import { openTail } from '../copy/tail/tail.ts';
 import { openBypass } from '../measure/bypass/bypass.ts';
 import { openShadow, type Shadow, type ShadowOptions } from '../measure/shadow/shadow.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
-import type { MigrationPart, MigrationSettings, PartContext } from '../ports/parts.ts';
+import { isTrial, type MigrationPart, type MigrationSettings, type PartContext } from '../ports/parts.ts';
 import { SourceDatacenters } from '../source/read/source-datacenters.ts';
 import { SourceProxy } from '../source/proxy/source-proxy.ts';
 import { mayReadPolicies, readSourceAcl } from './source-acl/read-acl.ts';
@@ -32,6 +32,7 @@ import { PanickedRules } from './fleet/panicked-rules.ts';
 import { Peers } from './fleet/peers.ts';
 import { ProvisionalRules } from './fleet/provisional-rules.ts';
 import { ReplicaPhases } from './fleet/replica-phases.ts';
+import { openTrialSteps, withoutSteps } from './fleet/trial.ts';
 import { untoldRemovalsFrom } from './fleet/untold-removals.ts';
 import { openFleetReport } from './operators/fleet-report.ts';
 import { openOperatorPort } from './operators/operator-port.ts';
@@ -127,15 +128,16 @@ export function openMigrator(
     },
   };
 
-  const sessions = proxy && openSessionPairs(context, proxy);
+  const writer = isTrial(context) ? undefined : proxy;
+  const sessions = writer && openSessionPairs(context, writer);
   const requests = new ClientRequests(context, { holds, zones, sessions });
   const isOpen = (key: string): boolean => requests.intents.isOpen(key);
   const bypass = openBypass(context, { own: requests.dual?.ownWrites, isOpen });
   const tail = proxy && openTail(context, { isOpen, applying: (records) => bypass.applying(records) });
   const reverse = openKeyCopyBack(context);
   const exported =
-    proxy &&
-    openCatalogExport(context, proxy, {
+    writer &&
+    openCatalogExport(context, writer, {
       isDecidedHere: (row) => row.term > 0 && sourceIndexOf(zones(), row) === undefined,
     });
   const shadow: Shadow = openShadow(context, host);
@@ -143,7 +145,8 @@ export function openMigrator(
   const named: Readonly<Record<string, MigrationPart>> = {
     ...(sessions && { sessions }),
     dual: requests,
-    bypass,
+    // In a trial every write reaches the gateway by replication, and none bypasses it.
+    ...(isTrial(context) ? tail && { trial: openTrialSteps(context, tail) } : { bypass }),
     ...(tail && { tail }),
     reverse,
     shadow,
@@ -215,7 +218,7 @@ export function openMigrator(
   return {
     access,
     interceptor: requests.interceptor,
-    port,
+    port: isTrial(context) ? withoutSteps(port) : port,
     catalogElsewhere: (datacenter) => {
       const rule = phases.catalog;
       if (datacenter !== gateway.datacenter) return federated()?.catalogOf(datacenter, settings.acl.dnsToken);

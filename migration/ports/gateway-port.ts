@@ -93,6 +93,8 @@ export interface SourceSettings {
   readonly requestsPerSecondMax: number;
   readonly connectionsMax: number;
   readonly timeoutMs: number;
+  /** Whether the gateway's own requests only read: it is a trial. Those of clients are forwarded all the same. */
+  readonly isReadOnly?: boolean;
   /** How long an address may be silent before it is probed, if there are others, milliseconds. Left out: 750. */
   readonly noticeMs?: number;
 }

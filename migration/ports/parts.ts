@@ -4,9 +4,9 @@ import type { ApiRequest } from '../../compat/wire/http.ts';
 import type { MigrationKind, MigrationSource, PhaseRule } from '../../src/state/migration/phases.ts';
 import type { GatewayPort, SourceSettings } from './gateway-port.ts';
 import type { UncopiedKeys } from '../source/rules/uncopied-keys.ts';
-import type { SourceProxy } from '../source/proxy/source-proxy.ts';
+import type { SourceAsker, SourceProxy } from '../source/proxy/source-proxy.ts';
 
-// What the parts of a migration share, and ask of each other: interfaces only.
+// What the parts of a migration share, and ask of each other.
 
 /** The rules by which this gateway acts. */
 export interface Phases {
@@ -82,6 +82,22 @@ export interface PartContext {
   readonly callerOf?: (token: string) => Caller | Promise<Caller>;
   /** Left out: there are none. */
   readonly openGateways?: OpenGateways;
+}
+
+/** What reading Consul's inventory takes of a gateway. `grapevine assess` has this much without one. */
+export interface SourceContext {
+  readonly gateway: Pick<GatewayPort, 'datacenter' | 'nodeName' | 'monoMs' | 'wan'>;
+  readonly phases: Pick<Phases, 'rules' | 'source'>;
+  readonly settings: {
+    readonly source: Pick<SourceSettings, 'token' | 'isReadOnly'> | undefined;
+    readonly acl: Pick<AclSettings, 'dnsToken'>;
+  };
+  readonly proxy: SourceAsker | undefined;
+}
+
+/** Whether this is no migration, and only looks at Consul (authority/fleet/trial.ts). */
+export function isTrial({ settings }: Pick<SourceContext, 'settings'>): boolean {
+  return settings.source?.isReadOnly === true;
 }
 
 /** What steps and operators ask of the copying from the source. Only the copier has anything to tell. */

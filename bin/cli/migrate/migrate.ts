@@ -2,7 +2,8 @@ import type { Command } from 'commander';
 import type { CompareFlags } from './once/compare-command.ts';
 import type { AclFlags } from './once/acl-command.ts';
 import type { CopyFlags } from './once/copy-command.ts';
-import { boolFlag, intFlag, listFlag, textFlag } from '../shared/flags.ts';
+import { boolFlag, listFlag, textFlag } from '../shared/flags.ts';
+import { addSourceFlags } from '../shared/source-flags.ts';
 import { registerFinish } from './finish.ts';
 import { registerMigrateLive } from './live.ts';
 import { runOn } from './run-on.ts';
@@ -135,19 +136,6 @@ Exit codes: 0 taken over; 1 taken over, and something could not be (the output s
 }
 
 function addCommonFlags(command: Command): Command {
-  const source = [
-    textFlag('from', 'address', 'The source Consul: host:port, https://host:port or unix:///path. Required.'),
-    textFlag('token', 'token', 'Token for the source. Default: $CONSUL_HTTP_TOKEN.'),
-    textFlag('from-token-file', 'file', 'File that holds the token for the source.'),
-    textFlag('ca-file', 'file', 'CA that signed the certificate of the source. Default: $CONSUL_CACERT.'),
-    textFlag('client-cert', 'file', 'Certificate to show to the source.'),
-    textFlag('client-key', 'file', 'Key of that certificate.'),
-    textFlag('tls-server-name', 'name', "Name that the source's certificate must carry."),
-    boolFlag('tls-skip-verify', "Do not check the source's certificate."),
-    textFlag('timeout', 'duration', 'Time for one answer. Default: 30s.'),
-    intFlag('rps', 'number', 'Requests per second at the source, at most. Default: 200.'),
-    intFlag('concurrency', 'number', 'Requests in flight, at most. Default: 8.'),
-  ];
   const gateway = [
     textFlag(
       'to',
@@ -162,7 +150,7 @@ function addCommonFlags(command: Command): Command {
     boolFlag('kv-only', 'Leave the catalog out.'),
     boolFlag('catalog-only', 'Leave the keys out.'),
   ];
-  for (const flag of source) command.addOption(flag.helpGroup('The source:'));
+  addSourceFlags(command);
   for (const flag of gateway) command.addOption(flag.helpGroup('The gateway:'));
   for (const flag of selection) command.addOption(flag.helpGroup('What:'));
   return command;

@@ -18,7 +18,7 @@ import { localReadsGates } from '../../measure/report/gates.ts';
 import { reportQuery, type ReportQuery } from '../../measure/report/query.ts';
 import { defaultThresholds, type Thresholds } from '../../measure/report/thresholds.ts';
 import type { Shadow } from '../../measure/shadow/shadow.ts';
-import type { MigrationPart, PartContext } from '../../ports/parts.ts';
+import { isTrial, type MigrationPart, type PartContext } from '../../ports/parts.ts';
 import type { ConsulReader } from '../../source/read/consul-reader.ts';
 import type { Peers } from '../fleet/peers.ts';
 import type { Gate } from '../steps/gates.ts';
@@ -163,6 +163,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
       id: `${gateway.nodeName}-${atMs}`,
       atMs,
       toolVersion: parts.version,
+      isTrial: isTrial(context),
       source: {
         address: settings.source?.addresses.join(' ') ?? 'none',
         datacenter: phases.source?.id.replace(/-[0-9a-f]{16}$/, '') ?? '',

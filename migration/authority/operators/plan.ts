@@ -23,7 +23,7 @@ import { judgeDatacenter, judgeEdition, readSourceFit } from '../steps/source-ga
 import { datacenterText, readFederation } from '../steps/federation.ts';
 import { leftBehindLines } from '../steps/left-behind.ts';
 import type { ConsulReader, KvEntry } from '../../source/read/consul-reader.ts';
-import type { PartContext } from '../../ports/parts.ts';
+import { isTrial, type SourceContext } from '../../ports/parts.ts';
 
 /** What there is to move at the source, as far as the gateway's token may see it. */
 export interface Plan {
@@ -76,10 +76,11 @@ export interface PlanProgress {
 
 /** Reads all keys, one list after the other. */
 export async function planMigration(
-  context: PartContext,
+  context: SourceContext,
   reader: ConsulReader,
   refusedEndpoints: Readonly<Record<string, number>>,
   onProgress: (progress: PlanProgress) => void = () => undefined,
+  onEntry: (entry: KvEntry) => void = () => undefined,
 ): Promise<Plan> {
   const { gateway } = context;
   const blind: string[] = [];
@@ -112,6 +113,7 @@ export async function planMigration(
   const sizer = new LeafSizer(bytesAim, namesMax);
   const startMs = gateway.monoMs();
   const look = (entry: KvEntry): void => {
+    onEntry(entry);
     sample.keys += 1;
     sample.bytes += entry.value.length;
     if (entry.session !== '') locks += 1;
@@ -198,7 +200,7 @@ export async function planMigration(
 
 /** What is to be done before a step, beside what its gates tell when it is there. */
 async function needsOf(
-  context: PartContext,
+  context: SourceContext,
   {
     locks,
     prefixes,
@@ -214,7 +216,7 @@ async function needsOf(
     const what = `${plural(locks, 'lock')} held by a session (held-lock): below the prefix that moves none may be`;
     needs.push({ phase: 'local-reads', what }, { phase: 'cutover', what });
   }
-  if (proxy === undefined || !acl) return needs;
+  if (proxy === undefined || !acl || isTrial(context)) return needs;
   const token = settings.source?.token ?? '';
   const lacking = new Set<string>();
   const moved = [
@@ -234,7 +236,7 @@ async function needsOf(
   return needs;
 }
 
-async function countServices({ proxy, settings }: PartContext, blind: string[]): Promise<number> {
+async function countServices({ proxy, settings }: SourceContext, blind: string[]): Promise<number> {
   if (proxy === undefined) return 0;
   const answer = await proxy.ask({
     method: 'GET',
@@ -252,7 +254,7 @@ async function countServices({ proxy, settings }: PartContext, blind: string[]):
 
 /** Adds to `blind` which of them the token may not see: a source may not say so. */
 async function readQueries(
-  { proxy, settings }: PartContext,
+  { proxy, settings }: SourceContext,
   blind: string[],
 ): Promise<readonly JsonObject[]> {
   if (proxy === undefined) return [];
@@ -276,7 +278,7 @@ async function readQueries(
   return requests.decode(decodeObjects(bodyText(answer)), queriesPath);
 }
 
-async function describeAccess({ proxy, settings }: PartContext): Promise<readonly string[]> {
+async function describeAccess({ proxy, settings }: SourceContext): Promise<readonly string[]> {
   if (proxy === undefined) return [];
   const token = settings.source?.token ?? '';
   const acl = await readSourceAcl(proxy, token);

@@ -12,7 +12,7 @@ import {
 } from '../../../src/state/migration/phases.ts';
 import type { SessionStrategy } from '../../copy-back/sessions/session-pairs.ts';
 import type { UsageCounts } from '../../measure/usage/usage-counts.ts';
-import type { PartContext } from '../../ports/parts.ts';
+import { isTrial, type PartContext } from '../../ports/parts.ts';
 import type { DualWriter } from '../dual-write/dual-writer.ts';
 import { answerHere, type Asked } from '../../../compat/routes/answer-here.ts';
 import { type Routed } from './asked.ts';
@@ -110,6 +110,10 @@ export class PhaseInterceptor implements Interceptor {
     const { phases } = this.#context;
     if (this.isIdle) return undefined;
     const family = this.#familyOf(route);
+    // A trial has no agent and no node of its own: clients get those of the Consul agent behind it.
+    const isAboutKeys = family === 'kv' || family === 'txn';
+    if (isTrial(this.#context) && !isAboutKeys && !route.path.startsWith('/v1/grapevine/'))
+      return this.#source.pass({ request, route, context }, this.#rulesOfRead(request, route));
     if (family === 'own') return undefined;
     if (!phases.known) return failure(500, notHeard);
     const asked: Asked = { request, route, context };

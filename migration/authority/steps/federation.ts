@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { ok, type Result } from '../../../src/kernel/result.ts';
 import { authorityOf, phases, type Phase } from '../../../src/state/migration/phases.ts';
-import type { PartContext } from '../../ports/parts.ts';
+import type { SourceContext } from '../../ports/parts.ts';
 import { readAclPrimary, readDatacenters } from '../../source/read/inventory.ts';
 import type { Verdict } from './gate.ts';
 
@@ -31,7 +31,7 @@ const statusForm = z.object({
 });
 
 /** Undefined: this gateway has no source. */
-export async function readFederation(context: PartContext): Promise<Federation | undefined> {
+export async function readFederation(context: SourceContext): Promise<Federation | undefined> {
   const { gateway, proxy, settings } = context;
   if (proxy === undefined) return undefined;
   const all = await readDatacenters({ source: proxy, token: settings.source?.token ?? '' });
@@ -41,7 +41,7 @@ export async function readFederation(context: PartContext): Promise<Federation |
   return ok(await Promise.all(others.toSorted().map((name) => readDatacenter(context, name))));
 }
 
-async function readDatacenter({ gateway, settings }: PartContext, name: string): Promise<Datacenter> {
+async function readDatacenter({ gateway, settings }: SourceContext, name: string): Promise<Datacenter> {
   const ask = gateway.wan?.ask(name, settings.source?.token ?? '');
   if (ask === undefined) {
     const gateways = gateway.wan?.datacenters().includes(name) === true ? 'unreachable' : 'none';
@@ -107,7 +107,7 @@ export function federationVerdict(federation: Federation | undefined, to: Phase)
 }
 
 /** The gate of `migrate acl`: Consul's secondaries cannot replicate from gateways. */
-export async function readAclReplicationVerdict(context: PartContext): Promise<Verdict> {
+export async function readAclReplicationVerdict(context: SourceContext): Promise<Verdict> {
   const { gateway, proxy, settings } = context;
   const federation = await readFederation(context);
   if (federation?.ok !== true || proxy === undefined) return notChecked(federation);

@@ -1,5 +1,5 @@
 import type { Result } from '../../../src/kernel/result.ts';
-import type { PartContext } from '../../ports/parts.ts';
+import type { SourceContext } from '../../ports/parts.ts';
 import { readAgents, readMesh, type Agents } from '../../source/read/inventory.ts';
 import { uncopiedText, type UncopiedKeys } from '../../source/rules/uncopied-keys.ts';
 import { federationVerdict, type Federation } from './federation.ts';
@@ -17,20 +17,20 @@ export interface LeftBehind {
 const namesShown = 5;
 
 /** Undefined: this gateway has no source. */
-export async function readLeftBehind({ proxy, settings }: PartContext): Promise<LeftBehind | undefined> {
+export async function readLeftBehind({ proxy, settings }: SourceContext): Promise<LeftBehind | undefined> {
   if (proxy === undefined) return undefined;
   const asker = { source: proxy, token: settings.source?.token ?? '' };
   const [agents, mesh] = await Promise.all([readAgents(asker), readMesh(asker)]);
   return { agents, mesh };
 }
 
-export function isDnsTokenless({ phases, settings }: PartContext): boolean {
+export function isDnsTokenless({ phases, settings }: SourceContext): boolean {
   return phases.source?.acl === 'deny' && settings.acl.dnsToken === '';
 }
 
 /** The lines of the plan: all that a gate will stop at or warn of. */
 export async function leftBehindLines(
-  context: PartContext,
+  context: SourceContext,
   federation: Federation | undefined,
 ): Promise<readonly string[]> {
   const left = await readLeftBehind(context);

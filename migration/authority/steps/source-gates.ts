@@ -1,4 +1,4 @@
-import type { PartContext } from '../../ports/parts.ts';
+import type { SourceContext } from '../../ports/parts.ts';
 import { enterpriseProblem, readDatacenter, storedDatacenter } from '../../source/cluster/source-fit.ts';
 import { sharedReader, sharedRequester } from '../../source/read/shared-reader.ts';
 import { hidesSilently } from '../../copy/rules/catalog-decision.ts';
@@ -17,7 +17,7 @@ export interface SourceFit {
   readonly enterprise: string | undefined;
 }
 
-export async function readSourceFit({ gateway, phases, proxy, settings }: PartContext): Promise<SourceFit> {
+export async function readSourceFit({ gateway, phases, proxy, settings }: SourceContext): Promise<SourceFit> {
   const consul = proxy && sharedRequester(proxy, settings.source?.token ?? '');
   const [datacenter, enterprise] = await Promise.all(
     [readDatacenter, enterpriseProblem].map(async (read) => consul && read(consul).catch(() => undefined)),
@@ -56,7 +56,7 @@ export async function readUnreadable({
   phases,
   proxy,
   settings,
-}: PartContext): Promise<readonly string[] | undefined> {
+}: SourceContext): Promise<readonly string[] | undefined> {
   const acl = phases.source?.acl;
   if (acl === 'off') return [];
   if (proxy === undefined || acl === undefined) return undefined;

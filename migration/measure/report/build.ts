@@ -121,6 +121,8 @@ export function buildReport(
     verdict: verdictOf(report, thresholds),
     notes: notesOf(report, parts, facts),
   };
+  // A trial takes no step, so it has no gates.
+  if (facts.isTrial === true) return judged;
   const gated = { ...judged, gate: evaluateGates(judged, thresholds, facts.atMs) };
   return { ...gated, decision: decisionOf(gated) };
 }
@@ -216,6 +218,7 @@ function runOf(
   return {
     id: facts.id,
     mode: 'shadow',
+    ...(facts.isTrial === true && { trial: true }),
     startedAt: iso(startedMs),
     finishedAt: iso(endedMs),
     durationMs: endedMs - startedMs,

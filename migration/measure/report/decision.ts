@@ -8,10 +8,10 @@ export type Decision = NonNullable<Report['decision']>;
 /** Gates that a command turns green: their being red says nothing against the gateways. */
 const chores: ReadonlySet<string> = new Set(['rehearsed', 'sweep', 'age']);
 
-/** Whether the report allows the next step. Undefined: it is about no rule in `shadow` or `local-reads`. */
+/** Whether the report allows the next step. Undefined: it is a trial's, or about no rule in `shadow` or `local-reads`. */
 export function decisionOf(report: Report): Decision | undefined {
   const [first] = nextRules(report);
-  if (first === undefined) return undefined;
+  if (first === undefined || report.run.trial === true) return undefined;
   const stopping = stoppingGates(report);
   const isRefused = stopping.some(({ name, state }) => state === 'red' && !chores.has(name));
   const waits = stopping.flatMap(({ waitMs }) => waitMs ?? []);
@@ -41,6 +41,7 @@ export function stoppingGates(report: Report): readonly Gate[] {
 export function decisionText(report: Report): string {
   const decision = decisionOf(report);
   if (decision === undefined) {
+    if (report.run.trial === true) return trialText(report);
     if (report.run.mode === 'shadow')
       return 'No prefix is in shadow or local-reads, so there is no step to judge.';
     return sweepTexts[report.verdict.result];
@@ -54,6 +55,15 @@ export function decisionText(report: Report): string {
   return `Not yet: ${names} may go to ${phase} in about ${msText(Math.max(1000, waitMs))}, if nothing differs until then.`;
 }
 
+function trialText({ totals, verdict }: Report): string {
+  if (verdict.result === 'different')
+    return 'A gateway would have given clients other responses than Consul did.';
+  if ((totals.open ?? 0) > 0) return 'Some responses differed, and it is not known yet whether that lasts.';
+  return totals.compared === 0
+    ? 'No client read keys or services through the trial gateway.'
+    : 'A gateway would have given clients the same responses as Consul did.';
+}
+
 const sweepTexts = {
   equal: 'Consul and the gateway have the same entries.',
   different: 'Consul and the gateway have different entries.',
@@ -63,7 +73,8 @@ const sweepTexts = {
 /** The verdict in capitals. Too few reads for the bound of a cutover is no doubt about a step that does not need it. */
 export function verdictWord(report: Report): string {
   const { result } = report.verdict;
-  if (result !== 'unknown' || decisionOf(report)?.answer !== 'yes') return result.toUpperCase();
+  const needsNoBound = report.run.trial === true || decisionOf(report)?.answer === 'yes';
+  if (result !== 'unknown' || !needsNoBound) return result.toUpperCase();
   return report.totals.compared === 0 ? 'NO READS SO FAR' : 'NO LASTING DIFFERENCE SO FAR';
 }
 

@@ -53,6 +53,10 @@ const comparedShare = z.object({ seen: count, compared: count }).meta({ id: 'com
 export const run = z.object({
   id: z.string().min(1),
   mode: z.enum(['sweep', 'shadow']),
+  trial: z
+    .boolean()
+    .optional()
+    .describe('Made by `grapevine try`: writes were only forwarded, and no step is judged.'),
   startedAt: time,
   finishedAt: time,
   durationMs: ms,

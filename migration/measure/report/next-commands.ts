@@ -14,6 +14,7 @@ const next = (command: string, why: string): NextCommand => ({ command: `grapevi
 /** What to do after a report, in this order. */
 export function nextCommands(report: Report): readonly NextCommand[] {
   if (report.run.mode === 'sweep') return afterSweep(report);
+  if (report.run.trial === true) return afterTrial(report);
   const decision = decisionOf(report);
   const rules = nextRules(report);
   const [rule] = rules;
@@ -76,6 +77,17 @@ function repairs(report: Report, scope: string, rules: readonly RuleRef[]): read
   return [
     next(`${reveal} -json > differences.json`, 'names the keys'),
     next('migrate repair -from=differences.json', 'copies them from Consul again'),
+  ];
+}
+
+function afterTrial({ run, totals, verdict }: Report): readonly NextCommand[] {
+  const from = shellWord(run.source.address);
+  if (verdict.result === 'different')
+    return [next(`assess -from=${from}`, 'names what the token cannot see, and what cannot be copied')];
+  if (totals.compared === 0)
+    return [next(`try -from=${from}`, 'and point a client at the address that it prints')];
+  return [
+    next(`agent -migration-source=${from} …`, 'starts a gateway for the migration (docs/getting-started.md)'),
   ];
 }
 

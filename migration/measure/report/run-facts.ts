@@ -6,6 +6,7 @@ export interface RunFacts {
   readonly id: string;
   readonly atMs: number;
   readonly toolVersion: string;
+  readonly isTrial?: boolean;
   readonly source: Report['run']['source'];
   /** The gateway that makes the report. */
   readonly target: Report['run']['target'];

@@ -6,6 +6,8 @@ import { backoffMs } from '../../../src/kernel/backoff.ts';
 import { Slots } from '../../../src/kernel/slots.ts';
 import { TokenBucket } from '../../../src/kernel/token-bucket.ts';
 import type { Clock } from '../../ports/clock.ts';
+import { connectionHint } from '../../terminal/hints.ts';
+import { changesNothing, readOnlyRefusal } from '../rules/reads-only.ts';
 import { parseAddress, type TlsSettings } from './address.ts';
 import { tooLarge, wholeBody } from './bodies.ts';
 import { backoffs, judgeAttempt, limitedAttempts, type Attempt } from './retry-policy.ts';
@@ -56,6 +58,8 @@ export type ConnectionOptions = {
   readonly onThrottle?: (waitMs: number) => void;
   /** Asks for answers without compression, which costs both sides more than it saves on a short way. */
   readonly uncompressed?: boolean;
+  /** A request that could change something is refused with 403, and not sent. */
+  readonly isReadOnly?: boolean;
 };
 
 export type WireRequest = {
@@ -84,6 +88,14 @@ export interface Requester {
 export function isUnnameable(error: unknown): boolean {
   return error instanceof ConnectionError && error.kind === 'unnameable';
 }
+
+/** What a read-only connection responds to a write. */
+export const refusedAsReadOnly = {
+  kind: 'answer',
+  status: 403,
+  header: () => undefined,
+  body: Buffer.from(readOnlyRefusal),
+} as const;
 
 /** Requests that may follow each other at once. Consul's documentation asks the same of clients that poll. */
 const burst = 2;
@@ -137,6 +149,7 @@ export class Connection implements Requester {
 
   /** Resolves to the last answer, whatever its status. */
   async request(request: WireRequest): Promise<WireAnswer> {
+    if (this.#options.isReadOnly === true && !changesNothing(request)) return refusedAsReadOnly;
     for (let attempt = 0; ; attempt += 1) {
       const answer = await this.#attempt(request);
       const verdict = judgeAttempt(answer);
@@ -229,9 +242,10 @@ export class Connection implements Requester {
     if (code === 'ERR_CANCELED') return new ConnectionError('aborted', 'interrupted');
     const tries = attempts === 1 ? '' : ` after ${attempts} attempts`;
     const path = request.path.split('?')[0] ?? '';
+    const hint = connectionHint(code, this.address);
     return new ConnectionError(
       'unreachable',
-      `${this.address}: ${request.method} ${path}: no answer${tries} (${code})`,
+      `${this.address}: ${request.method} ${path}: no answer${tries} (${code})${hint === undefined ? '' : `: ${hint}`}`,
     );
   }
 }

@@ -55,6 +55,7 @@ const fatalCodes: ReadonlySet<string> = new Set([
   'ERR_INVALID_URL',
   'ENOENT',
   'EACCES',
+  'EPROTO',
   'CERT_HAS_EXPIRED',
   'DEPTH_ZERO_SELF_SIGNED_CERT',
   'SELF_SIGNED_CERT_IN_CHAIN',

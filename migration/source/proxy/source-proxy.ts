@@ -8,6 +8,8 @@ import type { GatewayPort, SourceSettings } from '../../ports/gateway-port.ts';
 import type { AddressHealth } from '../http/address-health.ts';
 import { backoffs, isRateLimit, limitedAttempts } from '../http/retry-policy.ts';
 import { beginning, wholeBody } from '../http/bodies.ts';
+import { refusedAsReadOnly } from '../http/connection.ts';
+import { changesNothing } from '../rules/reads-only.ts';
 import { ownReply, passedHeaders, unreachable } from './replies.ts';
 import { SharedWaits, type PollOutcome } from './shared-waits.ts';
 import { codeOf, Transport, type Response } from './transport.ts';
@@ -89,10 +91,12 @@ export class SourceProxy {
   readonly #waits: SharedWaits;
   readonly #stopping = new AbortController();
   readonly #count: Readonly<Record<'requests' | 'crowded', (by?: number) => void>>;
+  readonly #isReadOnly: boolean;
   #highWater = 0;
 
   constructor(gateway: GatewayPort, settings: SourceSettings) {
     this.#gateway = gateway;
+    this.#isReadOnly = settings.isReadOnly === true;
     // Each request under way listens to it.
     setMaxListeners(0, this.#stopping.signal);
     this.#transport = new Transport(gateway, settings, this.#stopping.signal, (header) => {
@@ -196,6 +200,7 @@ export class SourceProxy {
 
   /** Asks a question of this gateway. Never rejects. */
   async ask(question: SourceQuestion): Promise<SourceAnswer | NoAnswer> {
+    if (this.#isReadOnly && !changesNothing(question)) return refusedAsReadOnly;
     const { method, path, token, body, clientIp, blocksMs, signal = this.#stopping.signal } = question;
     const headers: Record<string, string> = { Accept: 'application/json', 'User-Agent': 'grapevine' };
     if (token !== '') headers['X-Consul-Token'] = token;

@@ -1,6 +1,7 @@
 import { renderJson } from '../../../compat/wire/go-json.ts';
 import type { Result } from '../../../src/kernel/result.ts';
 import { ConnectionError, type Requester, type WireAnswer } from '../http/connection.ts';
+import { addressHint } from '../../terminal/hints.ts';
 import type { ReadMeta, ReadOptions } from './consul-reader.ts';
 
 export type Answer = Extract<WireAnswer, { kind: 'answer' }>;
@@ -70,7 +71,12 @@ export class ConsulRequests {
     if (answer.status === 200) return;
     const line = bodyText(answer).split('\n')[0]?.slice(0, 200) ?? '';
     const kind = answer.status === 401 || answer.status === 403 ? 'denied' : 'refused';
-    throw this.trouble(kind, path, `${answer.status} ${line}`.trim());
+    const hint = addressHint(answer.status, line, this.address);
+    throw this.trouble(
+      kind,
+      path,
+      `${answer.status} ${line}`.trim() + (hint === undefined ? '' : ` (${hint})`),
+    );
   }
 
   decode<T>(decoded: Result<T, string>, path: string): T {

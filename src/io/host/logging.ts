@@ -22,6 +22,8 @@ export interface LoggingOptions {
   readonly rotateFilesMax: number;
   /** Number of the facility under which lines go to the machine's syslog, too. */
   readonly syslogFacility: number | undefined;
+  /** In place of standard output. */
+  readonly stream?: NodeJS.WritableStream;
 }
 
 const levels: readonly LogLevel[] = ['trace', 'debug', 'info', 'warn', 'error'];
@@ -40,6 +42,7 @@ interface Subscriber {
 export class Logging {
   readonly log: Log;
   readonly #json: boolean;
+  readonly #stream: NodeJS.WritableStream;
   #level: LogLevel;
   readonly #subscribers = new Set<Subscriber>();
   #file: RotatingFileStream | undefined;
@@ -47,6 +50,7 @@ export class Logging {
 
   private constructor(options: LoggingOptions) {
     this.#json = options.json;
+    this.#stream = options.stream ?? process.stdout;
     this.#level = options.level;
     this.log = pino({ level: options.level, base: null }, { write: (text: string) => this.#write(text) });
   }
@@ -105,7 +109,7 @@ export class Logging {
     const line = parseLine(text);
     if (isAtLeast(line.level, this.#level)) {
       const rendered = `${this.#json ? renderLogJson(line) : renderLogText(line)}\n`;
-      process.stdout.write(rendered);
+      this.#stream.write(rendered);
       this.#file?.write(rendered);
       this.#syslog?.(line);
     }

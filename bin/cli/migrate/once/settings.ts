@@ -3,7 +3,11 @@ import { parseGoDuration } from '../../../../compat/wire/go-duration.ts';
 import { err, ok, type Result } from '../../../../src/kernel/result.ts';
 import type { Clock } from '../../../../migration/ports/clock.ts';
 import { normalisePrefixes } from '../../../../migration/source/rules/leaves.ts';
-import { parseAddress, type TlsSettings } from '../../../../migration/source/http/address.ts';
+import {
+  parseAddress,
+  type HttpAddress,
+  type TlsSettings,
+} from '../../../../migration/source/http/address.ts';
 import { Connection } from '../../../../migration/source/http/connection.ts';
 import {
   certificatesOf,
@@ -11,58 +15,44 @@ import {
   verificationOf,
   type Environment,
 } from '../../../../migration/terminal/tls-environment.ts';
+import { tokenHint } from '../../../../migration/terminal/hints.ts';
+import type { SourceFlags } from '../../shared/source-flags.ts';
 
 /** The flags that `migrate copy` and `migrate compare` share, as typed. */
-export type CommonFlags = {
-  readonly from?: string;
+export type CommonFlags = SourceFlags & {
   readonly to?: string;
-  readonly token?: string;
-  readonly fromTokenFile?: string;
   readonly toToken?: string;
-  readonly caFile?: string;
-  readonly clientCert?: string;
-  readonly clientKey?: string;
-  readonly tlsServerName?: string;
-  readonly tlsSkipVerify?: boolean;
   readonly toCaFile?: string;
   readonly prefix?: readonly string[];
   readonly kvOnly?: boolean;
   readonly catalogOnly?: boolean;
-  readonly timeout?: string;
-  readonly rps?: number;
-  readonly concurrency?: number;
 };
 
-export type Settings = {
+export type SourceSettings = {
   readonly from: string;
-  readonly to: string;
   readonly sourceToken: string;
-  readonly targetToken: string;
   readonly sourceTls: TlsSettings;
-  readonly targetTls: TlsSettings;
-  readonly prefixes: readonly string[];
-  readonly kv: boolean;
-  readonly catalog: boolean;
   readonly timeoutMs: number;
   readonly requestsPerSecondMax: number;
   readonly concurrencyMax: number;
 };
 
+export type Settings = SourceSettings & {
+  readonly to: string;
+  readonly targetToken: string;
+  readonly targetTls: TlsSettings;
+  readonly prefixes: readonly string[];
+  readonly kv: boolean;
+  readonly catalog: boolean;
+};
+
 /** Checks the flags and fills in defaults. An error is one line that names the flag, its value and what is allowed. */
-export function readSettings(flags: CommonFlags, env: Environment): Result<Settings, string> {
+export function readSourceSettings(flags: SourceFlags, env: Environment): Result<SourceSettings, string> {
   const from = flags.from ?? '';
   if (from === '')
     return err('-from is missing: the address of the source Consul, such as http://127.0.0.1:8500');
-  const to = firstSet(flags.to) ?? gatewayAddressOf(env);
-  const [source, target] = [parseAddress(from), parseAddress(to)];
+  const source = parseAddress(from);
   if (!source.ok) return err(`-from: ${source.error}`);
-  if (!target.ok) return err(`-to: ${target.error}`);
-  if (source.value.shown === target.value.shown) {
-    const hint = flags.to === undefined ? ': name the gateway with -to or GRAPEVINE_HTTP_ADDR' : '';
-    return err(`source and gateway are the same, ${source.value.shown}${hint}`);
-  }
-  if (flags.kvOnly === true && flags.catalogOnly === true)
-    return err('-kv-only and -catalog-only exclude each other');
   const timeout = parseGoDuration(flags.timeout ?? '30s');
   if (!timeout.ok || timeout.value <= 0)
     return err(`-timeout=${flags.timeout ?? ''}: a duration such as 30s`);
@@ -70,40 +60,68 @@ export function readSettings(flags: CommonFlags, env: Environment): Result<Setti
   if (rps < 1) return err(`-rps=${rps}: at least 1`);
   const concurrency = flags.concurrency ?? 8;
   if (concurrency < 1 || concurrency > 128) return err(`-concurrency=${concurrency}: from 1 to 128`);
-  try {
-    const tokenFile =
-      flags.fromTokenFile ??
-      (firstSet(flags.token) === undefined ? firstSet(env['CONSUL_HTTP_TOKEN_FILE']) : undefined);
-    const ofEnvironment = ({ value }: typeof source): TlsSettings =>
-      value.baseUrl.startsWith('https:') ? certificatesOf(env) : {};
-    const sourceToken =
+  const tokenFile =
+    flags.fromTokenFile ??
+    (firstSet(flags.token) === undefined ? firstSet(env['CONSUL_HTTP_TOKEN_FILE']) : undefined);
+  return withFiles(() => ({
+    from,
+    sourceToken:
       tokenFile === undefined
         ? (firstSet(flags.token, env['CONSUL_HTTP_TOKEN']) ?? '')
-        : readFileSync(tokenFile, 'utf8').trim();
-    return ok({
-      from,
-      to,
-      sourceToken,
-      targetToken: firstSet(flags.toToken, env['GRAPEVINE_HTTP_TOKEN']) ?? '',
-      sourceTls: {
-        ...ofEnvironment(source),
-        ...fileSetting('ca', flags.caFile),
-        ...fileSetting('cert', flags.clientCert),
-        ...fileSetting('key', flags.clientKey),
-        ...(flags.tlsServerName === undefined ? {} : { servername: flags.tlsServerName }),
-        ...(flags.tlsSkipVerify === true ? { rejectUnauthorized: false } : {}),
-      },
-      targetTls: { ...ofEnvironment(target), ...verificationOf(env), ...fileSetting('ca', flags.toCaFile) },
-      prefixes: normalisePrefixes(flags.prefix ?? ['']),
-      kv: flags.catalogOnly !== true,
-      catalog: flags.kvOnly !== true,
-      timeoutMs: timeout.value / 1e6,
-      requestsPerSecondMax: rps,
-      concurrencyMax: concurrency,
-    });
+        : readFileSync(tokenFile, 'utf8').trim(),
+    sourceTls: {
+      ...certificatesFor(source.value, env),
+      ...fileSetting('ca', flags.caFile),
+      ...fileSetting('cert', flags.clientCert),
+      ...fileSetting('key', flags.clientKey),
+      ...(flags.tlsServerName === undefined ? {} : { servername: flags.tlsServerName }),
+      ...(flags.tlsSkipVerify === true ? { rejectUnauthorized: false } : {}),
+    },
+    timeoutMs: timeout.value / 1e6,
+    requestsPerSecondMax: rps,
+    concurrencyMax: concurrency,
+  }));
+}
+
+/** As `readSourceSettings`, for a command that also has a gateway. */
+export function readSettings(flags: CommonFlags, env: Environment): Result<Settings, string> {
+  const source = readSourceSettings(flags, env);
+  if (!source.ok) return source;
+  const to = firstSet(flags.to) ?? gatewayAddressOf(env);
+  const [from, target] = [parseAddress(source.value.from), parseAddress(to)];
+  if (!target.ok) return err(`-to: ${target.error}`);
+  if (from.ok && from.value.shown === target.value.shown) {
+    const hint = flags.to === undefined ? ': name the gateway with -to or GRAPEVINE_HTTP_ADDR' : '';
+    return err(`source and gateway are the same, ${target.value.shown}${hint}`);
+  }
+  if (flags.kvOnly === true && flags.catalogOnly === true)
+    return err('-kv-only and -catalog-only exclude each other');
+  return withFiles(() => ({
+    ...source.value,
+    to,
+    targetToken: firstSet(flags.toToken, env['GRAPEVINE_HTTP_TOKEN']) ?? '',
+    targetTls: {
+      ...certificatesFor(target.value, env),
+      ...verificationOf(env),
+      ...fileSetting('ca', flags.toCaFile),
+    },
+    prefixes: normalisePrefixes(flags.prefix ?? ['']),
+    kv: flags.catalogOnly !== true,
+    catalog: flags.kvOnly !== true,
+  }));
+}
+
+/** The error says which file cannot be read. */
+function withFiles<T>(read: () => T): Result<T, string> {
+  try {
+    return ok(read());
   } catch (error) {
     return err(error instanceof Error ? error.message : String(error));
   }
+}
+
+function certificatesFor({ baseUrl }: HttpAddress, env: Environment): TlsSettings {
+  return baseUrl.startsWith('https:') ? certificatesOf(env) : {};
 }
 
 export type OpenSides = {
@@ -171,4 +189,16 @@ function firstSet(...values: readonly (string | undefined)[]): string | undefine
 
 function fileSetting(name: 'ca' | 'cert' | 'key', path: string | undefined): TlsSettings {
   return path === undefined || path === '' ? {} : { [name]: readFileSync(path, 'utf8') };
+}
+
+/** Adds the cause and the next step to a message that quotes a refusal by ACLs: Consul's, or that of the gateway `to`. */
+export function withTokenHint(message: string, settings: SourceSettings & Partial<Settings>): string {
+  const gateway = settings.to === undefined ? undefined : parseAddress(settings.to);
+  const hint = tokenHint(
+    message,
+    gateway?.ok === true && message.startsWith(`${gateway.value.shown}:`)
+      ? { isSent: settings.targetToken !== '', givenBy: '-to-token or GRAPEVINE_HTTP_TOKEN' }
+      : { isSent: settings.sourceToken !== '', givenBy: '-token, -from-token-file or CONSUL_HTTP_TOKEN' },
+  );
+  return hint === undefined ? message : `${message}\nHint: ${hint}.`;
 }

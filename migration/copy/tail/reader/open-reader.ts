@@ -28,6 +28,7 @@ export function openReader(
       timeoutMs: limits.timeoutMs,
       concurrencyMax,
       uncompressed: true,
+      isReadOnly: source.isReadOnly === true,
       // Half for blocking queries, half for other reads: neither starves the other.
       requestsPerSecondMax: Math.max(1, limits.requestsPerSecondMax / 2),
       attemptsMax,

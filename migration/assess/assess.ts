@@ -1,0 +1,207 @@
+import { setMaxListeners } from 'node:events';
+import type { z } from 'zod';
+import { planMigration } from '../authority/operators/plan.ts';
+import { meshVerdict, readLeftBehind } from '../authority/steps/left-behind.ts';
+import { hidesSilently } from '../copy/rules/catalog-decision.ts';
+import type { Clock } from '../ports/clock.ts';
+import type { SourceContext } from '../ports/parts.ts';
+import { enterpriseProblem } from '../source/cluster/source-fit.ts';
+import { ConnectionError, type Requester } from '../source/http/connection.ts';
+import type { ConsulReader, KvEntry } from '../source/read/consul-reader.ts';
+import { bodyText, ConsulRequests } from '../source/read/consul-requests.ts';
+import { stringOf } from '../source/read/decode.ts';
+import { defaultBounds, HttpConsulReader } from '../source/read/http-consul-reader.ts';
+import { countUncopied, uncopiedKey, uncopiedText, type UncopiedKey } from '../source/rules/uncopied-keys.ts';
+import { countChanges } from './changes.ts';
+import { askerOf, makeContact, type Consul } from './contact.ts';
+import { distancesOf, networkForms, type Network } from './distances.ts';
+import type { Assessment, HeldLock, PrefixUse } from './model.ts';
+import { lackText } from './permissions.ts';
+import { verdictOf } from './verdict.ts';
+
+export interface AssessOptions {
+  readonly consul: Consul;
+  /** For `watchedMax` blocking queries at a time. */
+  readonly watcher: Requester;
+  /** For how long changes are counted. */
+  readonly watchMs: number;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  readonly onProgress: (what: 'keys' | 'seconds', done: number, total: number) => void;
+}
+
+/** So many prefixes are watched: those that were written last. */
+export const watchedMax = 20;
+const prefixesShown = 30;
+const locksShown = 100;
+
+/** Reads all of a Consul once, then counts changes for a while. Rejects with a ConnectionError. */
+export async function assess(options: AssessOptions): Promise<Assessment> {
+  const { consul, clock, signal, onProgress } = options;
+  const { datacenter, acl, lacking } = await makeContact(consul);
+  const requester = consul.withToken(consul.token);
+  const reader = new HttpConsulReader(requester);
+  const context: SourceContext = {
+    gateway: { datacenter, nodeName: '', monoMs: clock.now },
+    phases: { rules: [], source: undefined },
+    settings: { source: { token: consul.token, isReadOnly: true }, acl: { dnsToken: '' } },
+    proxy: askerOf(consul),
+  };
+  const keys = new KeyTally();
+  const plan = await planMigration(
+    context,
+    reader,
+    {},
+    ({ done, total }) => onProgress('keys', done, total),
+    (entry) => keys.add(entry),
+  );
+  const [left, enterprise] = await Promise.all([readLeftBehind(context), enterpriseProblem(requester)]);
+  const distances = distancesOf(await readNetwork(requester, datacenter));
+  const locks = await describeLocks(reader, keys.locks.slice(0, locksShown));
+  const unwatched: string[] = [];
+  const prefixes = await watchPrefixes(options, [...keys.prefixes.values()], unwatched);
+  if (signal.aborted) throw new ConnectionError('aborted', 'interrupted');
+
+  const { version } = plan.source;
+  const isSilent = hidesSilently({ aclsEnabled: acl !== 'off', tokenGiven: consul.token !== '', version });
+  const mesh = meshVerdict(left);
+  const uncopied = countUncopied(keys.uncopied);
+  return {
+    schema: 'assessment/1',
+    at: new Date(clock.now()).toISOString(),
+    verdict: verdictOf({
+      blockers: [mesh.state === 'red' ? mesh.detail : undefined, enterprise].flatMap((each) =>
+        each === undefined ? [] : sentence(each),
+      ),
+      unseen: [
+        ...(lacking ?? []).filter(({ isEssential }) => isEssential).map(lackText),
+        ...plan.blind.filter((what) => !what.startsWith('prepared queries')),
+        ...(left?.mesh.unread ?? []).filter((what) => what.startsWith('sidecars')),
+      ],
+      distances,
+    }),
+    consul: { address: requester.address, datacenter, version, acl },
+    moves: {
+      keys: plan.keys - uncopied.count,
+      bytes: plan.bytesEstimated,
+      services: plan.services,
+      nodes: plan.nodes,
+      sessions: plan.sessions,
+      preparedQueries: plan.preparedQueries,
+      initialCopyMs: plan.backfillMsEstimated,
+    },
+    leftBehind: [
+      ...(uncopied.count > 0 ? [`${uncopiedText(uncopied)}. Split, rename or delete them`] : []),
+      ...(plan.leftBehind ?? []),
+    ].map(sentence),
+    needs: plan.needs ?? [],
+    watchedMs: options.watchMs,
+    prefixes: prefixes.slice(0, prefixesShown),
+    prefixesOmitted: Math.max(0, prefixes.length - prefixesShown),
+    locks: { count: keys.locks.length, some: locks },
+    distances,
+    notSeen: [
+      ...(lacking?.map(lackText) ?? ['this Consul does not tell what the token may read']),
+      ...new Set(plan.blind.filter((what) => !what.includes('lacks query:read'))),
+      ...unwatched,
+      ...(isSilent
+        ? ['whatever a rule denies to this token: this Consul does not say when it filters a list']
+        : []),
+    ],
+  };
+}
+
+interface PrefixTally {
+  readonly prefix: string;
+  keys: number;
+  bytes: number;
+  newestIndex: number;
+}
+
+/** What an assessment keeps of the keys that the plan reads. It keeps no value. */
+class KeyTally {
+  readonly prefixes = new Map<string, PrefixTally>();
+  readonly locks: Pick<KvEntry, 'key' | 'session'>[] = [];
+  readonly uncopied: UncopiedKey[] = [];
+
+  add({ key, value, session, modifyIndex }: KvEntry): void {
+    const prefix = key.slice(0, key.indexOf('/') + 1);
+    const tally = this.prefixes.get(prefix) ?? { prefix, keys: 0, bytes: 0, newestIndex: 0 };
+    this.prefixes.set(prefix, tally);
+    tally.keys += 1;
+    tally.bytes += value.length;
+    tally.newestIndex = Math.max(tally.newestIndex, modifyIndex);
+    if (session !== '') this.locks.push({ key, session });
+    const uncopied = uncopiedKey(key, value.length);
+    if (uncopied !== undefined) this.uncopied.push(uncopied);
+  }
+}
+
+/** Adds to `unwatched` why the changes of a prefix could not be counted. */
+async function watchPrefixes(
+  { watcher, watchMs, clock, signal, onProgress }: AssessOptions,
+  tallies: readonly PrefixTally[],
+  unwatched: string[],
+): Promise<readonly PrefixUse[]> {
+  // The keys without a slash have no index of their own.
+  const candidates = tallies.filter(({ prefix }) => prefix !== '' && watchMs > 0);
+  const watched = new Set(candidates.toSorted((a, b) => b.newestIndex - a.newestIndex).slice(0, watchedMax));
+  const reader = new HttpConsulReader(watcher);
+  const over = new AbortController();
+  setMaxListeners(0, over.signal);
+  const uses = tallies.map(async (tally): Promise<PrefixUse> => {
+    const { prefix, keys, bytes } = tally;
+    try {
+      const changes = watched.has(tally) ? await countChanges(reader, tally, clock, over.signal) : null;
+      return { prefix, keys, bytes, changes };
+    } catch (error) {
+      unwatched.push(`changes below ${JSON.stringify(prefix)}: ${(error as Error).message}`);
+      return { prefix, keys, bytes, changes: null };
+    }
+  });
+  for (let ms = 0; watched.size > 0 && ms < watchMs && !signal.aborted; ms += 1000) {
+    onProgress('seconds', ms / 1000, Math.ceil(watchMs / 1000));
+    // oxlint-disable-next-line no-await-in-loop -- a clock
+    await clock.sleep(Math.min(1000, watchMs - ms), signal);
+  }
+  over.abort();
+  return (await Promise.all(uses)).toSorted((a, b) => (b.changes ?? 0) - (a.changes ?? 0) || b.keys - a.keys);
+}
+
+async function describeLocks(reader: ConsulReader, locks: KeyTally['locks']): Promise<readonly HeldLock[]> {
+  const sessions = new Map((await reader.sessions()).map((each) => [stringOf(each, 'ID'), each]));
+  return locks.map(({ key, session: id }) => {
+    const session = sessions.get(id) ?? {};
+    return {
+      key,
+      node: stringOf(session, 'Node'),
+      sessionName: stringOf(session, 'Name'),
+      ttl: stringOf(session, 'TTL'),
+    };
+  });
+}
+
+async function readNetwork(consul: Requester, datacenter: string): Promise<Network> {
+  const requests = new ConsulRequests(consul);
+  const read = async <P extends keyof typeof networkForms>(path: P, whenDisabled: string) => {
+    const answer = requests.expectWhole(await requests.get(path, defaultBounds.other), path);
+    // Consul responds 401 where coordinates are disabled.
+    if (answer.status !== 401) requests.expect200(answer, path);
+    const form = networkForms[path].safeParse(
+      JSON.parse(answer.status === 401 ? whenDisabled : bodyText(answer)),
+    );
+    if (!form.success) throw requests.trouble('bad-answer', path, 'the response is not as Consul writes it');
+    return form.data as z.infer<(typeof networkForms)[P]>;
+  };
+  const [nodes, datacenters, servers, leader] = await Promise.all([
+    read('/v1/coordinate/nodes', '[]'),
+    read('/v1/coordinate/datacenters', '[]'),
+    read('/v1/catalog/service/consul', '[]'),
+    read('/v1/status/leader', '""'),
+  ]);
+  return { datacenter, nodes, datacenters, servers, leader };
+}
+
+function sentence(text: string): string {
+  return `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
+}

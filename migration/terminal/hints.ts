@@ -1,0 +1,68 @@
+// The cause and the next step for the commonest mistakes of a first run: a wrong port, a wrong scheme, a missing or wrong token.
+// `address` is as it is shown, such as `http://10.0.0.1:8500`. Each function returns undefined where it knows no cause.
+
+const usualPorts = 'the HTTP API is on port 8500 by default, and HTTPS usually on 8501';
+
+/** For a request without a response. `code` is Node's. */
+export function connectionHint(code: string, address: string): string | undefined {
+  if (code.startsWith('HPE_')) return `what listens on this port does not speak HTTP: ${usualPorts}`;
+  switch (code) {
+    case 'ECONNREFUSED':
+      return `nothing listens on this port: check the address, and that the server runs; ${usualPorts}`;
+    case 'ENOTFOUND':
+      return 'the host name is not known: check its spelling';
+    case 'EPROTO':
+    case 'ERR_SSL_WRONG_VERSION_NUMBER':
+      return `this port does not speak TLS: use ${withScheme('http', address)}, or the port of HTTPS`;
+    case 'ECONNRESET':
+    case 'EPIPE':
+      return address.startsWith('http://')
+        ? `the server closed the connection. If this port needs TLS, use ${withScheme('https', address)}. Otherwise check the port: ${usualPorts}`
+        : `the server closed the connection. Check the port: ${usualPorts}`;
+    case 'ECONNABORTED':
+    case 'ETIMEDOUT':
+      return `nothing responded in time. Check firewalls and the port: ${usualPorts}`;
+    case 'DEPTH_ZERO_SELF_SIGNED_CERT':
+    case 'SELF_SIGNED_CERT_IN_CHAIN':
+    case 'UNABLE_TO_GET_ISSUER_CERT_LOCALLY':
+    case 'UNABLE_TO_VERIFY_LEAF_SIGNATURE':
+      return 'its certificate is signed by an unknown authority: name the CA with -ca-file or CONSUL_CACERT';
+    case 'ERR_TLS_CERT_ALTNAME_INVALID':
+      return 'its certificate is for another name: give that one with -tls-server-name';
+    case 'ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED':
+    case 'ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE':
+    case 'ERR_SSL_SSL/TLS_ALERT_BAD_CERTIFICATE':
+      return 'the server requires a client certificate: give one with -client-cert and -client-key';
+    default:
+      return undefined;
+  }
+}
+
+/** For a response that shows the address to be wrong. `text` is the beginning of its body. */
+export function addressHint(status: number, text: string, address: string): string | undefined {
+  if (status === 400 && /HTTP request.* to (an )?HTTPS/i.test(text))
+    return `this port needs TLS: use ${withScheme('https', address)}`;
+  return /^\s*<(!doctype|html)/i.test(text) && status < 500
+    ? `a web server responds here, not Consul's API. Check the port: ${usualPorts}`
+    : undefined;
+}
+
+export interface TokenUse {
+  readonly isSent: boolean;
+  /** How a token is given, such as `-token or CONSUL_HTTP_TOKEN`. */
+  readonly givenBy: string;
+}
+
+/** For a message that quotes a refusal by ACLs. */
+export function tokenHint(message: string, { isSent, givenBy }: TokenUse): string | undefined {
+  if (/ACL not found|token does not exist/.test(message) && isSent)
+    return `the server does not know this token: it is mistyped, deleted, or of another cluster. Give its SecretID with ${givenBy}`;
+  if (!/Permission denied|ACL not found|token does not exist/.test(message)) return undefined;
+  return isSent
+    ? `the token lacks a permission for this request. Add it to the token's policy, or give another token with ${givenBy}`
+    : `ACLs are on, and no token was sent. Give one with ${givenBy}`;
+}
+
+function withScheme(scheme: 'http' | 'https', address: string): string {
+  return address.replace(/^https?:/, `${scheme}:`);
+}
