@@ -35,13 +35,40 @@ function needed(of: MigrationKind, prefix: string): readonly Right[] {
  * The rights that copying back needs at the source after a cutover, and that the gateways' token lacks, as rules of a policy.
  * Undefined: the source did not tell.
  */
-export async function missingRights(
+export function missingRights(
   source: SourceAsker,
   token: string,
   of: MigrationKind,
   prefix: string,
 ): Promise<readonly string[] | undefined> {
-  const rights = needed(of, prefix);
+  return missing(source, token, needed(of, prefix));
+}
+
+/** The same for registering a node with services of these names. */
+export function missingHostRights(
+  source: SourceAsker,
+  token: string,
+  node: string,
+  services: readonly string[],
+): Promise<readonly string[] | undefined> {
+  const write = (Resource: string, Segment: string): Right => ({
+    rule: `${Resource} ${JSON.stringify(Segment)} { policy = "write" }`,
+    Resource,
+    Segment,
+    Access: 'write',
+  });
+  // Consul takes 64 questions at a time. What is refused beyond them shows when the host is published.
+  return missing(source, token, [
+    write('node', node),
+    ...services.slice(0, 63).map((name) => write('service', name)),
+  ]);
+}
+
+async function missing(
+  source: SourceAsker,
+  token: string,
+  rights: readonly Right[],
+): Promise<readonly string[] | undefined> {
   const requests = new ConsulRequests(sharedRequester(source, token));
   const questions = rights.map(({ Resource, Segment, Access }) => ({ Resource, Segment, Access }));
   try {

@@ -1,8 +1,11 @@
 import { must } from '../../src/kernel/assert.ts';
+import { forEach } from '../../src/kernel/steps.ts';
 import { prefixEnd } from '../../src/kernel/utf8-order.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
+import { isAttachedNode } from '../../src/state/catalog/attached-nodes.ts';
+import { isGatewayVersion } from '../../src/state/catalog/own-node-version.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import { keysBelow } from '../../src/state/scan-rows.ts';
+import { keysBelow, rowsInPages } from '../../src/state/scan-rows.ts';
 import type { ReadView } from '../../src/state/store.ts';
 
 export function isLiveHere(view: ReadView, key: string): boolean {
@@ -42,4 +45,16 @@ export async function namesHere(
   } finally {
     snapshot.close();
   }
+}
+
+/** The node names of all light agents, in lower case. */
+export async function lightAgentNames(view: ReadView): Promise<readonly string[]> {
+  const names: string[] = [];
+  await scheduler.run(
+    'listing light agents',
+    forEach(rowsInPages(view, Kind.node), (row) => {
+      if (row.value !== null && isGatewayVersion(row) && isAttachedNode(view, row.key)) names.push(row.key);
+    }),
+  );
+  return names;
 }

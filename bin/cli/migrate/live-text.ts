@@ -1,3 +1,4 @@
+import type { HostCounts } from '../../../migration/authority/operators/hosts.ts';
 import type { Plan } from '../../../migration/authority/operators/plan.ts';
 import type { RehearsalReport } from '../../../migration/authority/operators/rehearse.ts';
 import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
@@ -53,6 +54,8 @@ export interface StatusBody {
   readonly ownAcls?: boolean;
   /** Gateways that answer everybody though the source has ACLs. Left out by earlier releases. */
   readonly openGateways?: readonly string[];
+  /** Left out by earlier releases. */
+  readonly hosts?: HostCounts | null;
   /** The copier's node name. */
   readonly runner: string | null;
   readonly rehearsal?: { readonly atMs: number; readonly ok: boolean; readonly by?: string } | null;
@@ -134,6 +137,7 @@ export function renderStatus(body: StatusBody, nowMs: number): string {
     `Source: ${body.source === null ? 'not agreed on yet' : `${body.source.id}, timeline ${body.source.timeline}`}`,
     `Copier: ${body.runner ?? 'none: no gateway that lives has the source configured'}`,
     `Rehearsed: ${rehearsed(body.rehearsal, nowMs)}`,
+    ...hostLines(body.hosts),
     ...rightsLines(body),
   ];
   const rules = body.rules.flatMap((rule) => {
@@ -208,6 +212,20 @@ function rightsLines({ source, rules, ownAcls, openGateways = [] }: StatusBody):
           `OPEN TO EVERYBODY at ${names}: ${['registrations', ...open].join(', ')}. An earlier release looks at no rights: ` +
             'upgrade it. Nothing is copied back until then',
         ]),
+  ];
+}
+
+const hostsShown = 10;
+
+/** Nothing where there are no hosts of either kind. */
+function hostLines(hosts: StatusBody['hosts']): readonly string[] {
+  if (!hosts || hosts.swapped + (hosts.left?.count ?? 0) === 0) return [];
+  const { swapped, left } = hosts;
+  if (left === null) return [`Hosts: ${swapped} swapped; Consul does not tell how many are left`];
+  const names = left.names.slice(0, hostsShown).map(printable);
+  const more = left.count > names.length ? ` and ${left.count - names.length} more (see -json)` : '';
+  return [
+    `Hosts: ${swapped} swapped, ${left.count} left${names.length === 0 ? '' : `: ${names.join(', ')}${more}`}`,
   ];
 }
 

@@ -24,7 +24,8 @@ export type MigrationOrder =
   | 'report-restart'
   | 'report-probe'
   | 'quarantine-drop'
-  | 'accept-source';
+  | 'accept-source'
+  | 'host';
 
 /** `body`: JSON, or with a status of 400 or higher a message. */
 export interface MigrationAnswer {

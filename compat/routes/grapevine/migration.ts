@@ -8,7 +8,7 @@ import {
 } from '../../wire/http.ts';
 import type { RouteContext } from '../context.ts';
 import type { MigrationAnswer, MigrationOrder, MigrationQuestion } from './migration-port.ts';
-import { needsAclWrite, needsOperator } from '../rights.ts';
+import { lacks, needsAclWrite, needsOperator, type Guard } from '../rights.ts';
 import type { Handler, Route } from '../route.ts';
 
 const orderBytesMax = 64 * 1024 * 1024;
@@ -56,6 +56,12 @@ function later({ query }: ApiRequest, answer: Promise<MigrationAnswer>): Deferre
   return { kind: 'deferred', reply: reply() };
 }
 
+/** A host asks about itself with its agent token. */
+const needsHost: Guard = ({ caller, body }) => {
+  const { node } = (parsed(body) ?? {}) as { readonly node?: unknown };
+  return lacks(caller, 'node', 'write', typeof node === 'string' ? node : '');
+};
+
 const own = {
   common: 'none',
   guard: needsOperator,
@@ -91,5 +97,6 @@ export const migrationRoutes: readonly Route[] = [
     ...own,
     note,
   },
+  { path: `${base}/host`, methods: { PUT: order('host') }, ...own, guard: needsHost, note },
   { path: `${base}/rehearse`, methods: { PUT: order('rehearse') }, ...own, note },
 ];

@@ -30,7 +30,7 @@ export function isMirrorKind(name: string): name is MirrorKindName {
 
 export interface RecordContext {
   /** Node names of all gateways, in lower case. Records for them are refused. */
-  readonly gatewayNodes: ReadonlySet<string>;
+  readonly gatewayNodes: Pick<ReadonlySet<string>, 'has'>;
   readonly valueBytesMax: number;
   readonly digest: MirrorDigest;
 }

@@ -3,6 +3,7 @@ import { getAcl } from '../../../src/state/acl/values.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
 import { ownGateFacts, type GateFactParts } from '../steps/gate-facts.ts';
 import type { StepCoordinator } from '../steps/step-coordinator.ts';
+import { openHostCounts } from './hosts.ts';
 
 export interface FleetStatusParts extends GateFactParts {
   readonly coordinator: StepCoordinator;
@@ -42,7 +43,10 @@ export function openFleetStatus(context: PartContext, parts: FleetStatusParts): 
   });
   gateway.serve(topic, () => Promise.resolve(own()));
 
+  const readHosts = openHostCounts(context);
+
   return async () => {
+    const hosts = phases.rules.length === 0 ? null : readHosts();
     const gateways = await Promise.all(
       gateway.gateways().map(async ({ nodeName: name, alive }) => {
         try {
@@ -67,6 +71,7 @@ export function openFleetStatus(context: PartContext, parts: FleetStatusParts): 
         ...(isRehearsalRule(rule) ? { rehearsal: true } : {}),
       })),
       rehearsal: parts.rehearsals.last() ?? null,
+      hosts: await hosts,
       gateways,
     };
   };

@@ -20,6 +20,7 @@ import type { ReplicaPhases } from '../fleet/replica-phases.ts';
 import { ownGateFacts } from '../steps/gate-facts.ts';
 import { ruleCall, stepOrder } from '../steps/step-messages.ts';
 import type { FleetReport } from './fleet-report.ts';
+import { hostOrder, readHostFacts } from './host-facts.ts';
 import { openFleetStatus, type FleetStatusParts } from './fleet-status.ts';
 import { GateOverview } from './gate-overview.ts';
 import {
@@ -74,7 +75,7 @@ const done = (body: unknown = {}): MigrationAnswer => ({ status: 200, body });
 
 /** What operators ask and order, over HTTP and through other gateways. */
 export function openOperatorPort(context: PartContext, parts: OperatorPortParts): MigrationPort {
-  const { gateway, copier } = context;
+  const { gateway, copier, proxy } = context;
   const { phases, coordinator, reader, tail, reverse, report, requests } = parts;
   const overview = new GateOverview(context, parts, () => report.gathered());
   const fleetStatus = openFleetStatus(context, parts);
@@ -168,6 +169,11 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
           : done(await rehearse(context, { coordinator, rehearsals: parts.rehearsals, reader })),
       ),
     ),
+    host: checked(hostOrder, (order, asked) =>
+      doAt(proxy === undefined ? copier.nodeName : gateway.nodeName, 'host', asked, async () =>
+        proxy === undefined ? noSource : done(await readHostFacts(context, proxy, order)),
+      ),
+    ),
     'report-restart': checked(restartOrder, (order) => report.restart(order)),
     'report-probe': checked(probeOrder, (order) => report.probe(order)),
     'quarantine-drop': checked(keepHereOrder, ({ keys }, asked) =>
@@ -254,7 +260,9 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
       const named = what === 'quarantine-drop' ? keepHereOrder.safeParse(body).data : undefined;
       const refusal = lacksForKeys(caller, named?.keys ?? []);
       if (refusal !== undefined) return { status: 403, body: refusal };
-      const answer = await orders[what]({ body, handedOn: false }).finally(() => overview.forget());
+      const answer = await orders[what]({ body, handedOn: false }).finally(
+        () => what === 'host' || overview.forget(),
+      );
       return shownTo(caller, what, answer);
     },
   };

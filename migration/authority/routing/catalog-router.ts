@@ -7,6 +7,7 @@ import { inTime } from '../../ports/in-time.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { upstreamRequest } from '../../source/proxy/upstream-request.ts';
 import { readSourceNode } from '../../source/read/read-node.ts';
+import { ownNodes } from '../../source/rules/gateway-nodes.ts';
 import { catalogTarget } from '../dual-write/write-target.ts';
 import { answerHere, type Asked } from '../../../compat/routes/answer-here.ts';
 import { aboutGatewayEntry, readsGatewayNode, type GatewayEntryRequest } from './gateway-node-requests.ts';
@@ -126,7 +127,7 @@ export class CatalogRouter {
     if (!parsed.ok || phases.source === undefined || proxy === undefined) return;
     const fields = new GoFields(parsed.value, 'Request');
     const node = fields.string('Node');
-    const gatewayNodes = new Set(gateway.gateways().map(({ nodeName }) => nodeName.toLowerCase()));
+    const gatewayNodes = ownNodes(gateway);
     if (node === '' || gatewayNodes.has(node.toLowerCase())) return;
     const found = await readSourceNode(proxy, settings.source?.token ?? '', node);
     if (found === undefined) return;

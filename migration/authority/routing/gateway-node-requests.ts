@@ -10,7 +10,7 @@ import type { ApiRequest } from '../../../compat/wire/http.ts';
 import { decodeJsonBody } from '../../../compat/wire/json-body.ts';
 import { getCheck, getService } from '../../../src/state/catalog/catalog.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
-import { gatewayNodePrefix, gatewayOfNode } from '../../source/rules/gateway-nodes.ts';
+import { gatewayNodePrefix, ownNodeName, ownNodes } from '../../source/rules/gateway-nodes.ts';
 
 // The services of a gateway's own agent are decided by that gateway, also while the source decides the catalog. The
 // source shows them under a node of another name (see gateway-nodes.ts). Clients may name either node.
@@ -31,7 +31,7 @@ export function aboutGatewayEntry(request: ApiRequest, gateway: Gateway): Gatewa
   const parsed = decodeJsonBody(request.body);
   if (!parsed.ok || !isJsonObject(parsed.value)) return undefined;
   const fields = new GoFields(parsed.value, 'Request');
-  const found = gatewayOfNode(fields.string('Node'), gateway.gateways());
+  const found = ownNodeName(fields.string('Node'), gateway);
   if (found === undefined) return undefined;
   const service = fields.object('NodeService', 'Service');
   const checks = [...fields.array('Checks'), fields.raw('Check') ?? null].filter(isJsonObject);
@@ -62,10 +62,9 @@ const nodeReads: ReadonlySet<string> = new Set([
   '/v1/internal/ui/node/',
 ]);
 
-/** Whether a request reads the node of a gateway by the name that `/v1/agent/self` gives, which the source does not know. */
-export function readsGatewayNode({ request, route }: Asked, { gateways }: Gateway): boolean {
-  const wanted = request.rest.toLowerCase();
-  return nodeReads.has(route.path) && gateways().some(({ nodeName }) => nodeName.toLowerCase() === wanted);
+/** Whether a request reads the node of a gateway or light agent by the name that `/v1/agent/self` gives, which the source does not know. */
+export function readsGatewayNode({ request, route }: Asked, gateway: Gateway): boolean {
+  return nodeReads.has(route.path) && ownNodes(gateway).has(request.rest.toLowerCase());
 }
 
 /** A registration with another node's name, which its checks may repeat. */

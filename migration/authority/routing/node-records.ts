@@ -1,4 +1,5 @@
 import { decodeRecord, mirrorKinds } from '../../../compat/routes/grapevine/mirror-decode.ts';
+import type { NodeNames } from '../../source/rules/gateway-nodes.ts';
 import { GoFields } from '../../../compat/wire/go-json.ts';
 import { checksOfNode, checkValue, getNode, servicesOfNode } from '../../../src/state/catalog/catalog.ts';
 import { mirrorName, type MirrorRecord } from '../../../src/state/migration/mirror.ts';
@@ -13,7 +14,7 @@ import { mirrorDigest } from '../../source/rules/digest.ts';
 export function recordsOf(
   name: string,
   found: SourceNode,
-  context: { readonly gatewayNodes: ReadonlySet<string> },
+  context: { readonly gatewayNodes: NodeNames },
 ): readonly MirrorRecord[] {
   const records: MirrorRecord[] = [];
   const add = (kind: CatalogKind, key: string, entry: CatalogEntry): void => {

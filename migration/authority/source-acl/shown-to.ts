@@ -7,6 +7,8 @@ import type {
 import { deniedText } from '../../../compat/routes/rights.ts';
 import type { UncopiedKeys } from '../../source/rules/uncopied-keys.ts';
 import type { Overview } from '../operators/gate-overview.ts';
+import type { HostFacts } from '../operators/host-facts.ts';
+import type { HostCounts } from '../operators/hosts.ts';
 import type { Plan, PlanProgress } from '../operators/plan.ts';
 import type { Verification } from '../operators/verification.ts';
 import type { Gate } from '../steps/gates.ts';
@@ -38,6 +40,15 @@ const forms: Partial<Record<MigrationQuestion | MigrationOrder, (body: never, ca
   status: (body: StatusBody, caller) => ({
     ...body,
     gateways: body.gateways?.map((gateway) => statusShown(gateway, caller)),
+    ...(body.hosts?.left && {
+      hosts: {
+        ...body.hosts,
+        left: {
+          ...body.hosts.left,
+          names: body.hosts.left.names.filter((name) => caller.rights.allows('node', name, 'read')),
+        },
+      },
+    }),
   }),
   gates: (body: Overview, caller) => ({
     ...body,
@@ -45,6 +56,13 @@ const forms: Partial<Record<MigrationQuestion | MigrationOrder, (body: never, ca
       ...rule,
       ways: rule.ways.map((way) => ({ ...way, gates: gatesShown(way.gates, caller) })),
     })),
+  }),
+  host: ({ consul, ...body }: HostFacts, { rights }) => ({
+    ...body,
+    consul: consul && {
+      ...consul,
+      sessions: consul.sessions.map((name) => (rights.allows('session', body.node, 'read') ? name : hidden)),
+    },
   }),
   step: (body: StepReport, caller) => ({ ...body, gates: gatesShown(body.gates, caller) }),
   plan: (body: Plan | PlanProgress | null, caller) =>
@@ -95,6 +113,7 @@ interface GatewayStatus {
   } | null;
 }
 interface StatusBody {
+  readonly hosts?: HostCounts | null;
   readonly gateways?: readonly GatewayStatus[];
 }
 

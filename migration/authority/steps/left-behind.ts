@@ -79,7 +79,7 @@ export function clientAgentsVerdict(left: LeftBehind | undefined): Verdict {
   if (clients.length === 0) return clean('no client agent reports to Consul');
   return red(
     `Consul's client agents on ${listed(clients)} still report to Consul. After the catalog's cutover the gateways ` +
-      'receive no updates from them, so a service that fails there stays passing. Replace each with a gateway first',
+      'receive no updates from them, so a service that fails there stays passing. Replace each with "grapevine swap" first',
   );
 }
 

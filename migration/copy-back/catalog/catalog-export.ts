@@ -1,8 +1,10 @@
 import { isJsonObject } from '../../../compat/wire/go-json.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { gatewayNodeMeta, gatewayNodePrefix } from '../../source/rules/gateway-nodes.ts';
+import { isAttachedNode } from '../../../src/state/catalog/attached-nodes.ts';
 import { catalogKey } from '../../../src/state/catalog/key.ts';
 import { isGatewayVersion } from '../../../src/state/catalog/own-node-version.ts';
+import type { Phase } from '../../../src/state/migration/phases.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { topic } from '../../../src/state/topics.ts';
 import type { Row } from '../../../src/state/store.ts';
@@ -11,7 +13,9 @@ import { decodeInSlices } from '../../source/read/decode-in-slices.ts';
 import { decodeObjects } from '../../source/read/decode.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
 import { changedHere, gatewayNode } from '../rules/wanted-nodes.ts';
+import { HostExport } from './host-export.ts';
 import { QueryExport } from './query-export.ts';
+import { someAtOnce } from './some-at-once.ts';
 import { describeAnswer, SourceEntries } from './source-entries.ts';
 
 /** Changes that come close together are sent together. Guess. */
@@ -23,10 +27,9 @@ const unknownNodeMs = 10 * 60_000;
 const retryMs = 2000;
 /** The same while a step waits for it. */
 const waitedRetryMs = 100;
-/** Requests to the source at a time. */
-const atOnce = 8;
 
 const exportedTopics = [topic.services, topic.checks, topic.nodes, topic.preparedQueries];
+const nodeTopic = topic.node('');
 
 export interface ExportOptions {
   /** Whether a row of the catalog was decided here, and is not a copy of what the source has. */
@@ -54,9 +57,9 @@ export interface ExportState {
 }
 
 /**
- * Registers at the source what its clients must see of the fleet: the services of the gateways' agents from the first phase to the
- * last but one, and after the catalog's cutover every change. The copier does it for all gateways, since its replica has
- * everything. A gateway that fails is shown as critical.
+ * Registers at the source what its clients must see of the fleet: the services of gateways and light agents until `final`, and
+ * after the catalog's cutover every change. The copier does it for all, since its replica has everything. A gateway or light agent
+ * that fails is shown as critical.
  */
 export function openCatalogExport(
   context: PartContext,
@@ -73,6 +76,9 @@ class CatalogExport implements CatalogExportPart {
   readonly #stops: (() => void)[] = [];
   readonly #entries: SourceEntries;
   readonly #queries: QueryExport;
+  readonly #hosts: HostExport;
+  /** Nothing but light agents has changed since the last round, so the next one needs no list of the source's nodes. */
+  #onlyHosts = false;
   #timer: NodeJS.Timeout | undefined;
   /** When the timer ends. */
   #dueMs = 0;
@@ -98,22 +104,40 @@ class CatalogExport implements CatalogExportPart {
     this.#options = options;
     this.#entries = new SourceEntries(context, proxy);
     this.#queries = new QueryExport(context, proxy, this.#entries);
+    this.#hosts = new HostExport(context.gateway.view, this.#entries);
     context.gateway.metrics.gauge('catalog.exported', () => this.#entries.size);
   }
 
   start(): void {
     const { gateway, phases, copier } = this.#context;
-    const changed = (): void => {
+    const behind = (): void => {
       this.#behindMs ??= gateway.monoMs();
       this.#soon();
     };
+    const changed = (): void => {
+      this.#onlyHosts = false;
+      behind();
+    };
     this.#stops.push(
       gateway.onCommit((touched) => {
-        if (exportedTopics.some((each) => touched.has(each))) changed();
+        if (!exportedTopics.some((each) => touched.has(each))) return;
+        // A gateway that becomes the copier starts with all hosts.
+        const nodes = copier.isHere ? [...touched].filter((each) => each.startsWith(nodeTopic)) : [];
+        const hosts = nodes
+          .map((each) => each.slice(nodeTopic.length))
+          .filter((name) => isAttachedNode(gateway.view, name));
+        for (const name of hosts) this.#hosts.noteChange(name);
+        const isOnlyHosts =
+          hosts.length > 0 && hosts.length === nodes.length && !touched.has(topic.preparedQueries);
+        if (isOnlyHosts) behind();
+        else changed();
       }),
       gateway.onGatewaysChanged(changed),
       phases.onChange(changed),
-      copier.onChange(changed),
+      copier.onChange(() => {
+        this.#forget();
+        changed();
+      }),
     );
     changed();
   }
@@ -149,6 +173,7 @@ class CatalogExport implements CatalogExportPart {
     // A round under way may have read a part of it before this call.
     const first = this.#rounds + 1;
     this.#entries.refusals.tryAgain();
+    this.#onlyHosts = false;
     let soonMs = 0;
     try {
       while (copier.isHere && !this.#stopped) {
@@ -194,13 +219,19 @@ class CatalogExport implements CatalogExportPart {
     this.#timer.unref();
   }
 
+  /** Another copier may register something else meanwhile. */
+  #forget(): void {
+    this.#entries.forget();
+    this.#queries.verify();
+    this.#hosts.forget();
+    this.#verifiedMs = -Infinity;
+  }
+
   async #round(): Promise<void> {
     const { copier, phases } = this.#context;
     const phase = phases.catalog?.phase;
-    if (!copier.isHere || phase === undefined || phase === 'final') {
-      // Another copier may register something else meanwhile.
-      this.#entries.forget();
-      this.#queries.verify();
+    if (!copier.isHere || phase === 'final') {
+      this.#forget();
       this.#behindMs = undefined;
       return;
     }
@@ -219,8 +250,11 @@ class CatalogExport implements CatalogExportPart {
         throw new Error(`anybody may register services at ${open.join(', ')}: nothing is copied back`);
       }
       this.#behindMs = undefined;
-      await this.#entries.round(() => this.#reconcile(phase === 'cutover'));
-      this.#complete = round;
+      await this.#entries.round(() => this.#reconcile(phase));
+      if (this.#hosts.hasBacklog) {
+        this.#again = true;
+        this.#behindMs = before ?? this.#behindMs;
+      } else this.#complete = round;
       if (!this.#entries.refusals.hasRemovals) this.toldThrough = highestIndex;
       this.#problem = undefined;
     } catch (error) {
@@ -229,34 +263,44 @@ class CatalogExport implements CatalogExportPart {
         this.#context.gateway.log.warn({ why }, 'services of gateways cannot be shown at the source');
       }
       this.#problem = why;
+      this.#onlyHosts = false;
       this.#behindMs = before ?? this.#behindMs;
     }
   }
 
-  async #reconcile(all: boolean): Promise<void> {
+  /** `phase`: undefined while the catalog has no rule. Light agents are exported even then, or a swap would lose the host. */
+  async #reconcile(phase: Phase | undefined): Promise<void> {
     const { gateway } = this.#context;
+    const isDue = gateway.monoMs() - this.#verifiedMs >= verifyMs;
+    if (this.#onlyHosts && !isDue && this.#entries.refusals.size === 0) return this.#hosts.round();
+    this.#onlyHosts = true;
+    const all = phase === 'cutover';
     const changed = all
       ? await scheduler.run(
           'comparing the catalog for reverse replication',
           changedHere(gateway.view, this.#options.isDecidedHere),
         )
       : undefined;
-    if (gateway.monoMs() - this.#verifiedMs >= verifyMs) {
+    const named = await this.#gatewayNodesThere();
+    const isThere = new Set(named.map((name) => name.toLowerCase()));
+    if (isDue) {
       this.#entries.verify();
       this.#queries.verify();
       this.#verifiedMs = gateway.monoMs();
+      await this.#hosts.verify(isThere);
     }
-    const named = await this.#gatewayNodesThere();
-    const isThere = new Set(named.map((name) => name.toLowerCase()));
+    await this.#hosts.round();
     // A node stays while its gateway is a member, even without services: removing it would end its sessions.
-    const own = gateway
-      .gateways()
+    const own = (phase === undefined ? [] : gateway.gateways())
       .flatMap((member) => gatewayNode(gateway.view, member) ?? [])
       .filter(({ name, services }) => services.size > 0 || isThere.has(name.toLowerCase()));
     await someAtOnce([...own, ...(changed?.nodes ?? [])], (wanted) => this.#entries.registerNode(wanted));
     for (const wanted of own) await this.#entries.removeExtras(wanted);
     const wantedNames = new Set(own.map(({ name }) => name.toLowerCase()));
-    await this.#removeGone(named.filter((name) => !wantedNames.has(name.toLowerCase())));
+    const isWanted = (name: string): boolean =>
+      wantedNames.has(name.toLowerCase()) ||
+      isAttachedNode(gateway.view, name.slice(gatewayNodePrefix.length));
+    await this.#removeGone(named.filter((name) => !isWanted(name)));
     // Nodes go first. Consul removes everything on them, so that it need not be removed by itself.
     const removed = changed?.removed ?? [];
     for (const isNode of [true, false]) {
@@ -302,22 +346,4 @@ class CatalogExport implements CatalogExportPart {
   get #token(): string {
     return this.#context.settings.source?.token ?? '';
   }
-}
-
-/** Runs `work` on all items, a bounded number at once. After an error it begins no other, and rejects once none runs. */
-async function someAtOnce<T>(all: readonly T[], work: (each: T) => Promise<void>): Promise<void> {
-  const left = [...all];
-  const worker = async (): Promise<void> => {
-    try {
-      for (let next = left.shift(); next !== undefined; next = left.shift()) {
-        // Work that finds nothing to send does not let the event loop turn.
-        // oxlint-disable-next-line no-await-in-loop -- one after the other
-        await work(next).then(() => scheduler.pause());
-      }
-    } finally {
-      left.length = 0;
-    }
-  };
-  const workers = Array.from({ length: Math.min(atOnce, left.length) }, worker);
-  for (const ended of await Promise.allSettled(workers)) if (ended.status === 'rejected') throw ended.reason;
 }

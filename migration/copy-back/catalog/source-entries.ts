@@ -59,26 +59,34 @@ export class SourceEntries {
     await this.#remove(entryOf(node), { Node: node });
   }
 
-  async registerNode(wanted: WantedNode): Promise<void> {
-    const { name, node, services, checks } = wanted;
-    await this.#put(entryOf(name), node);
-    for (const [id, Service] of services) {
-      await this.#put(entryOf(name, 'service', id), { ...node, Service: withoutEmptyNewFields(Service) });
+  /** Returns whether the source has taken all of it. */
+  async registerNode({ name, node, services, checks }: WantedNode): Promise<boolean> {
+    const taken = [await this.#put(entryOf(name), node)];
+    for (const [id, service] of services) {
+      const Service = withoutEmptyNewFields(service);
+      const unhealthy = [...checks.values()]
+        .filter(({ ServiceID, Status }) => (ServiceID === id || !ServiceID) && Status !== 'passing')
+        .map(withoutEmptyNewFields);
+      taken.push(await this.#put(entryOf(name, 'service', id), { ...node, Service }, unhealthy));
     }
-    for (const [id, Check] of checks) {
-      await this.#put(entryOf(name, 'check', id), {
-        ...node,
-        SkipNodeUpdate: true,
-        Check: withoutEmptyNewFields(Check),
-      });
+    for (const [id, check] of checks) {
+      const Check = withoutEmptyNewFields(check);
+      taken.push(await this.#put(entryOf(name, 'check', id), { ...node, SkipNodeUpdate: true, Check }));
     }
+    return !taken.includes(false);
   }
 
-  /** Removes what is on a gateway's node at the source and not on the gateway. */
-  async removeExtras({ name, services, checks }: WantedNode): Promise<void> {
+  /** Makes a node at the source equal to the wanted one. Returns whether it is. */
+  async replaceNode(wanted: WantedNode): Promise<boolean> {
+    const isRegistered = await this.registerNode(wanted);
+    return (await this.removeExtras(wanted)) && isRegistered;
+  }
+
+  /** Removes what is on a gateway's node at the source and not on the gateway. Returns whether all of that is gone. */
+  async removeExtras({ name, services, checks }: WantedNode): Promise<boolean> {
     const ids = JSON.stringify([[...services.keys()], [...checks.keys()]]);
     const all = entryOf(name, 'ids').name;
-    if (this.#acknowledged.get(all) === ids) return;
+    if (this.#acknowledged.get(all) === ids) return true;
     const found = await readSourceNode(this.#proxy, this.#token, name);
     if (found === undefined) throw new Error(`node ${name} cannot be read at the source`);
     let isDone = true;
@@ -94,6 +102,7 @@ export class SourceEntries {
       if (!checks.has(id)) await remove(entryOf(name, 'check', id), { Node: name, CheckID: id });
     }
     if (isDone) this.#acknowledged.set(all, ids);
+    return isDone;
   }
 
   /** Removes an entry that is gone here, once until it is registered again. */
@@ -108,11 +117,15 @@ export class SourceEntries {
     }
   }
 
-  async #put(entry: Entry, body: JsonObject): Promise<void> {
+  /** `checks`: go into the same request, so that an unhealthy service is never shown as passing. */
+  async #put(entry: Entry, body: JsonObject, checks: readonly JsonObject[] = []): Promise<boolean> {
     const text = renderJson(body);
-    if (this.#acknowledged.get(entry.name) === text) return;
-    if (await this.tell({ ...entry, text }, () => this.#register(body)))
-      this.#acknowledged.set(entry.name, text);
+    if (this.#acknowledged.get(entry.name) === text) return true;
+    const isTaken = await this.tell({ ...entry, text }, () =>
+      this.#register(checks.length === 0 ? body : { ...body, Checks: checks }),
+    );
+    if (isTaken) this.#acknowledged.set(entry.name, text);
+    return isTaken;
   }
 
   /** Registers an entry, without the fields that the source is too old for. */

@@ -2,7 +2,7 @@ import { findCheck } from '../../../src/state/catalog/find-check.ts';
 import { getNode, nodeValue } from '../../../src/state/catalog/catalog.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import type { SessionValue } from '../../../src/state/values.ts';
-import { gatewayHealthCheck, gatewayNodePrefix, gatewayOfNode } from '../../source/rules/gateway-nodes.ts';
+import { gatewayHealthCheck, gatewayNodePrefix, ownNodeName } from '../../source/rules/gateway-nodes.ts';
 
 export interface MovingFacts {
   readonly view: ReadView;
@@ -33,10 +33,13 @@ export function movedSession(
     nodeChecks,
     serviceChecks: serviceChecks.length === 0 ? null : serviceChecks.map((id) => ({ id, namespace: '' })),
   });
-  const gateway = sourceNode.startsWith(gatewayNodePrefix) ? gatewayOfNode(sourceNode, gateways) : undefined;
-  if (gateway !== undefined) {
+  const own = sourceNode.startsWith(gatewayNodePrefix)
+    ? ownNodeName(sourceNode, { view, gateways: () => gateways })
+    : undefined;
+  if (own !== undefined) {
     const nodeChecks = atSource.nodeChecks.map((id) => (id === gatewayHealthCheck ? 'serfHealth' : id));
-    return { writer: gateway, session: session(gateway, nodeChecks) };
+    const isGateway = gateways.some(({ nodeName }) => nodeName === own);
+    return { writer: isGateway ? own : copier, session: session(own, nodeChecks) };
   }
   // Consul's servers will be turned off, and a session must not end with them.
   const node = getNode(view, sourceNode);

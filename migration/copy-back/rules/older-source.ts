@@ -12,7 +12,9 @@ export function withoutField(value: JsonObject, field: string): JsonObject {
   for (const [name, item] of Object.entries(value)) {
     if (name === field) continue;
     // What is further in may have a field of that name, too, which the source knows.
-    kept[name] = isJsonObject(item) && !(field in value) ? withoutField(item, field) : item;
+    const without = (each: JsonValue): JsonValue =>
+      isJsonObject(each) && !(field in value) ? withoutField(each, field) : each;
+    kept[name] = Array.isArray(item) ? item.map(without) : without(item);
   }
   if (field === 'Ports' && field in value) kept['Port'] = defaultOf(decodePorts(new GoFields(value, '')));
   return kept;

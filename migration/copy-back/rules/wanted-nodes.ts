@@ -2,6 +2,8 @@ import { gatewayHealthCheck, gatewayNodeMeta, gatewayNodePrefix } from '../../so
 import { renderCheck, renderNodeService } from '../../../compat/wire/catalog-json.ts';
 import { isJsonObject, type JsonObject, type JsonValue } from '../../../compat/wire/go-json.ts';
 import { forEach, type Steps } from '../../../src/kernel/steps.ts';
+import { isAttachedNode } from '../../../src/state/catalog/attached-nodes.ts';
+import { serfHealth } from '../../../src/state/catalog/find-check.ts';
 import { keySeparator } from '../../../src/state/catalog/key.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { isGatewayVersion } from '../../../src/state/catalog/own-node-version.ts';
@@ -40,8 +42,10 @@ export function gatewayNode(
   const value = nodeValue(row);
   const name = `${gatewayNodePrefix}${nodeName}`;
   // As for external services: no agent reports the health of this node, so it is registered as a check.
-  const Meta = { 'external-node': 'true', [gatewayNodeMeta]: nodeName };
+  const Meta = { ...value.meta, 'external-node': 'true', [gatewayNodeMeta]: nodeName };
   const checks = entries(checksOfNode(view, nodeName), name, (each) => checkValue(each).checkId);
+  // Consul deregisters a node with this check that is no member of its gossip pool.
+  checks.delete('serfHealth');
   checks.set(gatewayHealthCheck, {
     Node: name,
     CheckID: gatewayHealthCheck,
@@ -52,8 +56,21 @@ export function gatewayNode(
   });
   const services = entries(servicesOfNode(view, nodeName), name, (each) => serviceValue(each).id);
   for (const [id, service] of services) if (service['Service'] === 'consul') services.delete(id);
-  const node = { Node: name, Address: value.address, NodeMeta: Meta, ...localityOf(value) };
+  const node = {
+    Node: name,
+    Address: value.address,
+    TaggedAddresses: value.taggedAddresses,
+    NodeMeta: Meta,
+    ...localityOf(value),
+  };
   return { name, node, services, checks };
+}
+
+/** The same for a light agent. Undefined: the node is none. */
+export function lightAgentNode(view: ReadView, nodeName: string): WantedNode | undefined {
+  const row = isAttachedNode(view, nodeName) ? getNode(view, nodeName) : undefined;
+  const alive = serfHealth(view, nodeName)?.status !== 'critical';
+  return row && gatewayNode(view, { nodeName: nodeValue(row).node, alive });
 }
 
 /**

@@ -9,9 +9,9 @@ import { sessionIdProblem } from '../../../src/state/sessions/id.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
 import { upstreamRequest, without, type UpstreamRequest } from '../../source/proxy/upstream-request.ts';
-import { gatewayHealthCheck, gatewayNodePrefix, gatewayOfNode } from '../../source/rules/gateway-nodes.ts';
+import { gatewayHealthCheck, gatewayNodePrefix, ownNodeName } from '../../source/rules/gateway-nodes.ts';
 import { SourceEntries } from '../catalog/source-entries.ts';
-import { gatewayNode } from '../rules/wanted-nodes.ts';
+import { gatewayNode, lightAgentNode } from '../rules/wanted-nodes.ts';
 import type { SourceSessions } from './source-sessions.ts';
 
 /** Consul's refusals of a session whose node or checks it does not have, or has with an outdated status. */
@@ -26,7 +26,8 @@ interface GatewaySession {
 }
 
 /**
- * Forwards requests about sessions to Consul, so that a session belongs to the gateway's node as it would to an agent's.
+ * Forwards requests about sessions to Consul, so that a session belongs to the node of the gateway or light agent that
+ * the client asked, as it would to a Consul agent's.
  *
  * Consul knows the node NAME as `grapevine-NAME`. A token that is scoped to its host has permissions on NAME only. So each
  * request goes out with the client's token first. If Consul denies it, and the token has the permission on NAME, it goes out
@@ -78,7 +79,7 @@ export class GatewaySessions {
     node: string,
     signal: AbortSignal,
   ): Promise<ProxiedReply> {
-    const nodeName = gatewayOfNode(node, this.#context.gateway.gateways());
+    const nodeName = ownNodeName(node, this.#context.gateway);
     if (nodeName === undefined) return this.#proxy.pass(upstream, signal);
     const path = upstream.path.replace(
       /^[^?]*/,
@@ -105,17 +106,22 @@ export class GatewaySessions {
     const found = await this.#sessions.info(id);
     const node = found.kind === 'sessions' ? (found.sessions[0]?.node ?? '') : '';
     const nodeName = node.startsWith(gatewayNodePrefix)
-      ? gatewayOfNode(node, this.#context.gateway.gateways())
+      ? ownNodeName(node, this.#context.gateway)
       : undefined;
     if (nodeName === undefined || !allows(request, nodeName, isRead ? 'read' : 'write')) return reply;
     return this.#proxy.pass(this.#withOwnToken(upstream), signal);
   }
 
   /** Undefined: it is for another node, names checks that this gateway does not have, or is invalid, which Consul will say. */
-  #onGatewayNode({ body }: ApiRequest): GatewaySession | undefined {
+  #onGatewayNode(request: ApiRequest): GatewaySession | undefined {
     const { gateway } = this.#context;
-    const decoded = decodeSession(body, { id: '', node: gateway.nodeName, ttlMsMin: 1 });
-    const nodeName = decoded.ok ? gatewayOfNode(decoded.value.node, gateway.gateways()) : undefined;
+    const { body } = request;
+    const decoded = decodeSession(body, {
+      id: '',
+      node: request.header('x-grapevine-node') ?? gateway.nodeName,
+      ttlMsMin: 1,
+    });
+    const nodeName = decoded.ok ? ownNodeName(decoded.value.node, gateway) : undefined;
     if (!decoded.ok || nodeName === undefined) return undefined;
     const ownChecks = sessionCheckIds(decoded.value).filter((id) => !isMemberCheck(id));
     // An agent of Consul may have the same name. Checks that are unknown here are its own.
@@ -143,7 +149,8 @@ export class GatewaySessions {
   async #register(nodeName: string): Promise<boolean> {
     const { gateway } = this.#context;
     const member = gateway.gateways().find((each) => each.nodeName === nodeName);
-    const wanted = member && gatewayNode(gateway.view, member);
+    const wanted =
+      member === undefined ? lightAgentNode(gateway.view, nodeName) : gatewayNode(gateway.view, member);
     if (wanted === undefined) return false;
     this.#entries.verify();
     try {

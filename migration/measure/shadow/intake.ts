@@ -1,4 +1,5 @@
 import { promisify } from 'node:util';
+import type { NodeNames } from '../../source/rules/gateway-nodes.ts';
 import { gunzip, gunzipSync } from 'node:zlib';
 import { observedBytesMax } from '../../../compat/http/interceptor.ts';
 import type { ApiRequest } from '../../../compat/wire/http.ts';
@@ -33,7 +34,7 @@ export interface IntakeOptions {
   readonly rate: AdaptiveRate;
   readonly distinct: DistinctReads;
   readonly isSampledKey: (key: string) => boolean;
-  readonly gatewayNodes: () => ReadonlySet<string>;
+  readonly gatewayNodes: () => NodeNames;
   readonly gatewayVersions: GatewayVersions;
   readonly sourceVersions: SourceVersions;
   readonly guarantees: ClientGuarantees;

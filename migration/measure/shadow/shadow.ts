@@ -5,7 +5,7 @@ import type { Route } from '../../../compat/routes/route.ts';
 import { authorityOf, isCompared, type MigrationKind } from '../../../src/state/migration/phases.ts';
 import type { EvidenceSink, MigrationPart, PartContext } from '../../ports/parts.ts';
 import type { SourceAsker } from '../../source/proxy/source-proxy.ts';
-import { gatewayNodePrefix } from '../../source/rules/gateway-nodes.ts';
+import { gatewayNodePrefix, ownNodes, type NodeNames } from '../../source/rules/gateway-nodes.ts';
 import type { SweepResult } from '../compare/sweep.ts';
 import { Evidence } from '../evidence/evidence.ts';
 import { snapshotOf } from '../evidence/merge.ts';
@@ -154,10 +154,14 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     routes: options.routes,
     context: options.routeContext,
   });
-  /** Names of the gateways' nodes, as they are here and as they are shown at the source. */
-  const gatewayNodes = (): ReadonlySet<string> => {
-    const names = gateway.gateways().map(({ nodeName }) => nodeName.toLowerCase());
-    return new Set(names.flatMap((name) => [name, `${gatewayNodePrefix}${name}`]));
+  /** The nodes of gateways and light agents, as they are here and as they are shown at the source. */
+  const gatewayNodes = (): NodeNames => {
+    const nodes = ownNodes(gateway);
+    return {
+      has: (name) =>
+        nodes.has(name) ||
+        (name.startsWith(gatewayNodePrefix) && nodes.has(name.slice(gatewayNodePrefix.length))),
+    };
   };
   const guarantees = new ClientGuarantees({
     evidence,

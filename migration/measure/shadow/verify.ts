@@ -7,7 +7,7 @@ import type { ConsulReader } from '../../source/read/consul-reader.ts';
 import { HttpConsulReader } from '../../source/read/http-consul-reader.ts';
 import type { SourceAsker } from '../../source/proxy/source-proxy.ts';
 import { gatewayKeys, isGatewayKey } from '../../source/rules/gateway-keys.ts';
-import { gatewayNodeMeta } from '../../source/rules/gateway-nodes.ts';
+import { gatewayNodeMeta, type NodeNames } from '../../source/rules/gateway-nodes.ts';
 import { mismatchKinds } from '../compare/entries.ts';
 import { Sweep, type SweepResult } from '../compare/sweep.ts';
 import type { DifferenceKind, SweepEvidence } from '../evidence/snapshot.ts';
@@ -27,7 +27,7 @@ export interface VerifyOptions {
   readonly address: string;
   readonly recheckDelaysMs: readonly number[];
   /** In lower case. */
-  readonly gatewayNodes: ReadonlySet<string>;
+  readonly gatewayNodes: NodeNames;
   /** Called with all details once everything is compared. */
   readonly onDone?: (result: SweepResult) => void;
 }
@@ -92,7 +92,7 @@ export async function verify(
 
 /** What the gateways keep at the source for themselves. It is not copied, and so not compared. */
 interface GatewaysOwn {
-  readonly nodes: ReadonlySet<string>;
+  readonly nodes: NodeNames;
   /** Called with what is left out. */
   readonly ignore: (rule: IgnoreRuleName, count: number) => void;
 }

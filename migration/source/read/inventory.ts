@@ -104,6 +104,15 @@ export async function readDatacenters(asker: Asker): Promise<Result<readonly str
   return body.ok ? decodeNames(body.value.toString()) : body;
 }
 
+/** The names of the sessions on a node. */
+export async function readSessionNames(
+  asker: Asker,
+  node: string,
+): Promise<Result<readonly string[], string>> {
+  const sessions = await readList(asker, `/v1/session/node/${encodeURIComponent(node)}`);
+  return sessions.ok ? ok(sessions.value.map((each) => stringOf(each, 'Name'))) : sessions;
+}
+
 /** The datacenter from which another one replicates its ACLs; '' if it does not. */
 export async function readAclPrimary(asker: Asker, datacenter: string): Promise<Result<string, string>> {
   const path = `/v1/acl/replication?dc=${encodeURIComponent(datacenter)}`;

@@ -1,21 +1,50 @@
-/**
- * Gateways register their own services at the source, each under a node named `grapevine-<gateway>`. The node's metadata
- * has the gateway's name under `grapevine-origin`, so that nobody copies the node back into the fleet.
- */
+import { isAttachedNode } from '../../../src/state/catalog/attached-nodes.ts';
+import { getNode, nodeValue } from '../../../src/state/catalog/catalog.ts';
+import type { RowView } from '../../../src/state/store.ts';
+
+// The nodes of gateways and of light agents are the fleet's own in every phase. Their services are registered at the source, each
+// under a node named `grapevine-<name>`.
+
+/** The metadata of such a node has the name under this key, so that nobody copies the node back into the fleet. */
 export const gatewayNodeMeta = 'grapevine-origin';
 
 export const gatewayNodePrefix = 'grapevine-';
 
-/** The check that stands for a gateway's `serfHealth` on its node at the source. */
+/** The check that stands for `serfHealth` on such a node at the source. */
 export const gatewayHealthCheck = `${gatewayNodePrefix}health`;
 
-/** The name of the gateway whose node this is, under its own name or the one that it has at the source. */
-export function gatewayOfNode(
-  node: string,
-  gateways: readonly { readonly nodeName: string }[],
-): string | undefined {
-  const wanted = node.toLowerCase();
-  return gateways.find(({ nodeName }) =>
-    [nodeName, `${gatewayNodePrefix}${nodeName}`].some((name) => name.toLowerCase() === wanted),
-  )?.nodeName;
+/** Names of nodes, in lower case. */
+export type NodeNames = Pick<ReadonlySet<string>, 'has'>;
+
+/** What tells the fleet's own nodes from the source's. */
+export interface OwnNodeFacts {
+  readonly view: RowView;
+  gateways(): readonly { readonly nodeName: string }[];
+}
+
+/** Each name is looked up once, so that a comparison gets one answer for a host that is swapped meanwhile. */
+export function ownNodes(fleet: OwnNodeFacts): NodeNames {
+  const known = new Map(fleet.gateways().map(({ nodeName }) => [nodeName.toLowerCase(), true]));
+  return {
+    has: (name) => {
+      const isOwn = known.get(name) ?? isAttachedNode(fleet.view, name);
+      known.set(name, isOwn);
+      return isOwn;
+    },
+  };
+}
+
+/** The name of the gateway or light agent whose node this is, under its own name or the one that it has at the source. */
+export function ownNodeName(node: string, fleet: OwnNodeFacts): string | undefined {
+  const named = (name: string): string | undefined => {
+    const gateway = fleet.gateways().find(({ nodeName }) => nodeName.toLowerCase() === name);
+    const row =
+      gateway === undefined && isAttachedNode(fleet.view, name) ? getNode(fleet.view, name) : undefined;
+    return gateway?.nodeName ?? (row && nodeValue(row).node);
+  };
+  const lower = node.toLowerCase();
+  return (
+    named(lower) ??
+    (lower.startsWith(gatewayNodePrefix) ? named(lower.slice(gatewayNodePrefix.length)) : undefined)
+  );
 }

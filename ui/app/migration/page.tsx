@@ -8,6 +8,7 @@ import type { DialogProps } from './confirm.tsx';
 import { ContestedDialog } from './contested-dialog.tsx';
 import { AllowDeletesDialog, PanicDialog, PauseDialog, RehearseDialog } from './copying-dialogs.tsx';
 import { Gateways } from './gateways.tsx';
+import { Hosts } from './hosts.tsx';
 import { Headline } from './headline.tsx';
 import { NoticeList, noticesOf } from './notices.tsx';
 import { order } from './orders.ts';
@@ -108,6 +109,7 @@ export function MigrationPage() {
               <Overview view={now} mayOrder={mayOrder} onOrder={orderCopying} />
               <h2>Gateways</h2>
               <Gateways view={now} />
+              <Hosts view={now} />
             </>
           );
         }}

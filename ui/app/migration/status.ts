@@ -54,7 +54,14 @@ export function readStatus(body: unknown) {
       // Rules of keys come before the rule of the catalog.
       .toSorted((a, b) => Number(a.kind === 'catalog') - Number(b.kind === 'catalog')),
     gateways,
+    hosts: readHosts(fields(said['hosts'])),
   };
+}
+
+/** `left` is null if Consul does not tell. */
+function readHosts(hosts: Fields) {
+  const left = fields(hosts['left']);
+  return { swapped: number(hosts['swapped']) ?? 0, left: number(left['count']), names: texts(left['names']) };
 }
 
 /** The state of copying, from the status of the copier. */

@@ -1,4 +1,5 @@
 import { decodeRecord } from '../../../../compat/routes/grapevine/mirror-decode.ts';
+import type { NodeNames } from '../../../source/rules/gateway-nodes.ts';
 import { GoFields, type JsonObject } from '../../../../compat/wire/go-json.ts';
 import { forEach, type Steps } from '../../../../src/kernel/steps.ts';
 import type { MirrorRecord } from '../../../../src/state/migration/mirror.ts';
@@ -26,7 +27,7 @@ export function* catalogRecords(
   plan: ByKind<CatalogPlan>,
   readings: ByKind<CatalogReading>,
   held: ByKind<readonly Held[]>,
-  gatewayNodes: ReadonlySet<string>,
+  gatewayNodes: NodeNames,
   onRefused: (kind: CatalogKind, key: string, why: string) => void,
 ): Steps<CatalogRecords> {
   const records: MirrorRecord[] = [];

@@ -1,4 +1,5 @@
 import { scheduler } from '../../../../src/runtime/scheduler.ts';
+import { ownNodes } from '../../../source/rules/gateway-nodes.ts';
 import type { PhaseRule } from '../../../../src/state/migration/phases.ts';
 import type { ReadOptions } from '../../../source/read/consul-reader.ts';
 import type { CatalogKind } from '../../../source/rules/canonical.ts';
@@ -203,7 +204,7 @@ export class CatalogTail {
     const { gateway, phases, reader, source } = this.#deps;
     const timeline = this.#deps.timeline();
     const term = this.#deps.catalogTerm();
-    const gatewayNodes = new Set(gateway.gateways().map(({ nodeName }) => nodeName.toLowerCase()));
+    const gatewayNodes = ownNodes(gateway);
     const isCopied = (node: string): boolean =>
       !gatewayNodes.has(node.toLowerCase()) && isNodeNameMirrored(node);
     // Before the source is asked, so that its answer can be held against all of it.

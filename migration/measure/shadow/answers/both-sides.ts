@@ -1,4 +1,5 @@
 import { unrestricted, type Caller } from '../../../../compat/acl/access-control.ts';
+import type { NodeNames } from '../../../source/rules/gateway-nodes.ts';
 import { scheduler } from '../../../../src/runtime/scheduler.ts';
 import { gatewayKeys } from '../../../source/rules/gateway-keys.ts';
 import type { SourceAsker } from '../../../source/proxy/source-proxy.ts';
@@ -21,7 +22,7 @@ export interface BothSidesOptions {
   readonly gatewayReader: GatewayReader;
   readonly gatewayVersions: GatewayVersions;
   readonly sourceVersions: SourceVersions;
-  readonly gatewayNodes: () => ReadonlySet<string>;
+  readonly gatewayNodes: () => NodeNames;
   readonly clock: Clock;
   readonly monoMs: () => number;
   /** What a token allows by now. */

@@ -5,6 +5,7 @@ import {
   type JsonObject,
   type JsonValue,
 } from '../../../../compat/wire/go-json.ts';
+import type { NodeNames } from '../../../source/rules/gateway-nodes.ts';
 import { forEach, type Steps } from '../../../../src/kernel/steps.ts';
 import { ArraySlicer } from '../../../source/read/decode-in-slices.ts';
 import { isGatewayKey } from '../../../source/rules/gateway-keys.ts';
@@ -50,7 +51,7 @@ export interface NormalizedAnswer {
 
 export interface NormalizeContext {
   /** Node names of the fleet's gateways, in lower case. These nodes are left out: they are no copies. */
-  readonly gatewayNodes: ReadonlySet<string>;
+  readonly gatewayNodes: NodeNames;
   /** For answers of a gateway: the source's ModifyIndex behind the index that the gateway shows for a key. */
   readonly versionHere?: (key: string, shownIndex: number) => number | undefined;
 }

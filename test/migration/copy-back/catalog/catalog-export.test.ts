@@ -1,4 +1,5 @@
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { randomUUID } from 'node:crypto';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import {
   type CatalogExportPart,
   openCatalogExport,
@@ -7,6 +8,7 @@ import { decodeDefinition } from '../../../../compat/prepared-query/definition.t
 import { GoFields } from '../../../../compat/wire/go-json.ts';
 import { SourceProxy } from '../../../../migration/source/proxy/source-proxy.ts';
 import { gatewayNodeMeta } from '../../../../migration/source/rules/gateway-nodes.ts';
+import { serfHealth } from '../../../../src/state/catalog/find-check.ts';
 import { getPreparedQuery } from '../../../../src/state/catalog/prepared-queries.ts';
 import type { Phase } from '../../../../src/state/migration/phases.ts';
 import { putCatalog } from './put-catalog.ts';
@@ -75,6 +77,76 @@ describeRealConsul('the export of the catalog to a real Consul', () => {
     // Sessions may be on it.
     const { text } = await untilAtSource('/v1/catalog/nodes', () => true);
     expect(text).toContain('grapevine-gateway');
+  });
+
+  /** Publishes a light agent's node with one service, whose check has this status. */
+  const attach = async (node: string, status: string, generation = 1): Promise<void> => {
+    const check = {
+      node,
+      name: 'n',
+      notes: '',
+      output: '',
+      serviceName: '',
+      serviceTags: [],
+      type: '',
+      definition: '',
+    };
+    const service = {
+      id: 'light',
+      service: 'light',
+      tags: [],
+      address: '',
+      port: 80,
+      meta: null,
+      taggedAddresses: null,
+    };
+    const outcome = await gateway.propose({
+      kind: 'attached-node',
+      op: 'attach',
+      generation,
+      retagged: [],
+      health: { ...check, checkId: 'serfHealth', serviceId: '', status: 'passing' },
+      entries: {
+        node: { node, id: randomUUID(), address: '192.0.2.1', taggedAddresses: null, meta: { rack: 'r1' } },
+        services: [
+          { ...service, node, weights: { passing: 1, warning: 1 }, enableTagOverride: false, extra: '' },
+        ],
+        checks: [{ ...check, checkId: 'own', serviceId: 'light', status }],
+      },
+    });
+    expect(outcome).toEqual({ kind: 'catalog' });
+  };
+  const remove = (node: string): Promise<unknown> =>
+    gateway.propose({ kind: 'attached-node', op: 'remove', node, generation: 1 });
+
+  test('shows a light agent with its metadata even without a rule, never as passing while it is not, and until it leaves', async () => {
+    phases.set();
+    exported.start();
+    const path = '/v1/health/service/light?node-meta=rack:r1';
+    const first = source.json<{ Checks: object[] }[]>(`${path}&index=${(await source.get(path)).index}`);
+    await attach('Host', 'critical');
+    for (const { Checks } of await first)
+      expect(Checks).toContainEqual(expect.objectContaining({ CheckID: 'own', Status: 'critical' }));
+    const { text } = await untilAtSource(path, (shown) => shown.includes('grapevine-health'));
+    expect(text).toContain('"Node":"grapevine-Host"');
+    expect(text).not.toContain('serfHealth');
+    await remove('Host');
+    await untilAtSource('/v1/catalog/nodes', (nodes) => !nodes.includes('grapevine-Host'));
+  });
+
+  test('a new copier sends all light agents, in several rounds, and later only the one that has changed', async () => {
+    const hosts = Array.from({ length: 110 }, (_, n) => `h${n}`);
+    for (const host of hosts) await attach(host, 'passing');
+    exported.start();
+    expect(await exported.drained(60_000)).toBe(true);
+    expect(await source.json('/v1/health/service/light?passing')).toHaveLength(hosts.length);
+    const ask = jest.spyOn(proxy, 'ask');
+    const health = { ...serfHealth(gateway.view, 'h7')!, status: 'critical' };
+    await gateway.propose({ kind: 'attached-node', op: 'fail', health });
+    await untilAtSource('/v1/health/service/light?passing', (text) => !text.includes('"grapevine-h7"'));
+    expect(ask.mock.calls.map(([{ path }]) => path)).toEqual(['/v1/catalog/register']);
+    for (const host of hosts) await remove(host);
+    await untilAtSource('/v1/catalog/service/light', (text) => text === '[]');
   });
 
   test('keeps the node and the sessions of a gateway that it has not met yet', async () => {

@@ -1,0 +1,22 @@
+import { scheduler } from '../../../src/runtime/scheduler.ts';
+
+/** Requests to the source at a time. */
+const atOnce = 8;
+
+/** Runs `work` on all items, a bounded number at once. After an error it begins no other, and rejects once none runs. */
+export async function someAtOnce<T>(all: readonly T[], work: (each: T) => Promise<unknown>): Promise<void> {
+  const left = [...all];
+  const worker = async (): Promise<void> => {
+    try {
+      for (let next = left.shift(); next !== undefined; next = left.shift()) {
+        // Work that finds nothing to send does not let the event loop turn.
+        // oxlint-disable-next-line no-await-in-loop -- one after the other
+        await work(next).then(() => scheduler.pause());
+      }
+    } finally {
+      left.length = 0;
+    }
+  };
+  const workers = Array.from({ length: Math.min(atOnce, left.length) }, worker);
+  for (const ended of await Promise.allSettled(workers)) if (ended.status === 'rejected') throw ended.reason;
+}
