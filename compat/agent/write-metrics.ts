@@ -22,6 +22,8 @@ const nameOf: Readonly<Record<Command['kind'], string>> = {
   'collect-tombstones': 'grapevine.tombstones.apply',
   'zone-delegate': 'grapevine.zone.apply',
   'zone-place': 'grapevine.zone.apply',
+  'group-create': 'grapevine.group.apply',
+  'group-dissolve': 'grapevine.group.apply',
   'zone-takeover': 'grapevine.zone.apply',
   'conflict-replay': 'grapevine.conflict.apply',
   'conflict-mark': 'grapevine.conflict.apply',

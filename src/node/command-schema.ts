@@ -261,6 +261,7 @@ const variants = {
   'catalog-deregister': [8, struct({ node: name, serviceId: name, checkId: name })],
   'coordinate-update': [9, struct({ coordinate })],
   'zone-delegate': [10, struct({ prefix: key, toNodeId: hexId(nodeIdForm) })],
+  'group-dissolve': [40, struct({ id: hexId(nodeIdForm), toNodeId: hexId(nodeIdForm) })],
   'migration-step': [
     11,
     struct({

@@ -2,6 +2,8 @@ import { backoffMs } from '../kernel/backoff.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import type { AppliedWaiters } from './applied-waiters.ts';
+import { noLeaderText } from './group-leader.ts';
+import type { Groups } from './groups.ts';
 import { ownerProblem, type Owner } from './owner.ts';
 import type { Confirm, ConfirmReply, LogPosition, RpcMessage } from './rpc-messages.ts';
 
@@ -28,8 +30,9 @@ export interface ConsistentReadsOptions {
   readonly waiters: AppliedWaiters;
   readonly position: () => LogPosition;
   readonly owner: (nodeId: string) => Owner | undefined;
-  /** Why this gateway does not decide for a zone now; undefined when it does. */
-  readonly ownProblem: (prefix: string) => string | undefined;
+  readonly groups: Pick<Groups, 'leadership'>;
+  /** Why this gateway, or a group that it leads, does not decide for a zone now; undefined when it does. */
+  readonly ownProblem: (prefix: string, ownerId: string) => string | undefined;
   /** The term of a zone as far as is known here; 0 when there is no such zone. */
   readonly termOf: (prefix: string) => number;
   /** Whether a zone's grant of that term, or a later one, is here with everything that the owners before had logged. */
@@ -63,6 +66,8 @@ interface Asked {
   readonly zones: readonly string[];
   /** When the question is repeated. */
   againMs: number;
+  /** Of the group's leader that was asked last. */
+  ballot?: number | undefined;
 }
 
 /** How many questions may wait for answers. Further reads are refused. */
@@ -83,6 +88,8 @@ const confirmed: Confirmation = { kind: 'confirmed' };
  *
  * An owner also stands for what earlier owners had logged. So the read waits until the owner's grant is here, with the
  * logs that it counts. That may reveal zones or owners that were not asked, and then the read starts a new round.
+ *
+ * For a group its leader answers, once a majority has confirmed that it still leads. Each new leader is asked again.
  */
 export class ConsistentReads {
   readonly #options: ConsistentReadsOptions;
@@ -116,7 +123,7 @@ export class ConsistentReads {
 
   receive(from: Endpoint, message: Confirm | ConfirmReply, now: Instant): void {
     this.#nowMs = now.monoMs;
-    if (message.kind === 'confirm') this.#answer(from, message);
+    if (message.kind === 'confirm') this.#serve(from, message);
     else this.#receiveReply(from, message, now);
   }
 
@@ -129,6 +136,14 @@ export class ConsistentReads {
     for (const round of awaiting) this.#finishRound(round);
   }
 
+  groupsChanged(now: Instant): void {
+    this.#nowMs = now.monoMs;
+    for (const [id, asked] of this.#asked) {
+      if (asked.ballot !== undefined && asked.ballot !== this.#options.owner(asked.owner)?.ballot)
+        this.#askAgain(id, asked);
+    }
+  }
+
   tick(now: Instant): void {
     this.check(now);
     for (const [id, asked] of this.#asked) {
@@ -138,7 +153,8 @@ export class ConsistentReads {
         continue;
       }
       this.#asked.delete(id);
-      this.#fail(round.read, this.#unconfirmed(zones[0] ?? '', owner, 'it did not answer in time'));
+      const reason = asked.ballot === 0 ? noLeaderText : 'it did not answer in time';
+      this.#fail(round.read, this.#unconfirmed(zones[0] ?? '', owner, reason));
     }
     const later = this.#retries;
     this.#retries = [];
@@ -164,7 +180,7 @@ export class ConsistentReads {
         else prefixes.push(prefix);
         continue;
       }
-      const reason = ownProblem(prefix);
+      const reason = ownProblem(prefix, nodeId);
       if (reason !== undefined) return this.#retry(read, this.#unconfirmed(prefix, nodeId, reason));
       round.terms.set(prefix, term);
     }
@@ -176,8 +192,7 @@ export class ConsistentReads {
   }
 
   #askOwner(asked: Asked): void {
-    const { owner, send, nodeId } = this.#options;
-    const to = owner(asked.owner);
+    const to = this.#options.owner(asked.owner);
     const problem =
       ownerProblem(to) ??
       (this.#asked.size >= askedMax ? 'too many reads wait for other gateways' : undefined);
@@ -190,19 +205,40 @@ export class ConsistentReads {
     const id = this.#nextId++;
     this.#asked.set(id, asked);
     this.counts.asked += 1;
-    return send(to.endpoint, { kind: 'confirm', id, from: nodeId, zones: asked.zones });
+    return this.#send(id, asked, to);
   }
 
   #askAgain(id: number, asked: Asked): void {
-    const { owner, send, nodeId } = this.#options;
-    const to = owner(asked.owner);
+    const to = this.#options.owner(asked.owner);
     asked.againMs = this.#nowMs + 2 * askAgainMs;
-    if (to?.reachable === true) send(to.endpoint, { kind: 'confirm', id, from: nodeId, zones: asked.zones });
+    if (to?.reachable === true) this.#send(id, asked, to);
   }
 
-  #answer(from: Endpoint, { id, from: asker, zones }: Confirm): void {
-    const { send, position, ownProblem, termOf } = this.#options;
+  #send(id: number, asked: Asked, { endpoint, ballot }: Owner): void {
+    const { send, nodeId } = this.#options;
+    asked.ballot = ballot;
+    if (ballot === 0) return;
+    const group = ballot === undefined ? {} : { groupId: asked.owner };
+    send(endpoint, { kind: 'confirm', id, from: nodeId, zones: asked.zones, ...group });
+  }
+
+  #serve(from: Endpoint, question: Confirm): void {
+    const { send, position, groups } = this.#options;
+    const { id, zones, groupId } = question;
     this.counts.served += 1;
+    if (groupId === undefined) return this.#answer(from, question, position());
+    const refused = { zone: zones[0] ?? '', reason: noLeaderText };
+    const refuse = (): void =>
+      send(from, { kind: 'confirm-reply', id, refused, terms: [], position: position() });
+    const leadership = groups.leadership(groupId);
+    if (leadership === undefined) return refuse();
+    return leadership.confirm((isLeader) =>
+      isLeader ? this.#answer(from, question, leadership.position) : refuse(),
+    );
+  }
+
+  #answer(from: Endpoint, { id, from: asker, zones, groupId }: Confirm, position: LogPosition): void {
+    const { send, ownProblem, termOf, nodeId } = this.#options;
     // The locks of its sessions may be released here: it must not renew them any more (`LostSessions`).
     const isFailed = this.#options.owner(asker)?.reachable === false;
     let refused: ConfirmReply['refused'] = isFailed
@@ -210,11 +246,11 @@ export class ConsistentReads {
       : null;
     for (const zone of zones) {
       if (refused !== null) break;
-      const reason = ownProblem(zone);
+      const reason = ownProblem(zone, groupId ?? nodeId);
       if (reason !== undefined) refused = { zone, reason };
     }
     const terms = refused === null ? zones.map(termOf) : [];
-    send(from, { kind: 'confirm-reply', id, refused, terms, position: position() });
+    send(from, { kind: 'confirm-reply', id, refused, terms, position });
   }
 
   #receiveReply(from: Endpoint, { id, refused, terms, position }: ConfirmReply, now: Instant): void {

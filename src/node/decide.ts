@@ -6,6 +6,9 @@ import { applyCatalog } from '../state/catalog/catalog.ts';
 import { collectTombstones } from '../state/collect-tombstones.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import { applyConflictCommand } from '../state/zones/conflicts.ts';
+import { applyGroupCommand } from '../state/groups.ts';
+import { Kind } from '../state/kinds.ts';
+import type { ReadView } from '../state/store.ts';
 import { deleteKv, deleteTree, putKv } from '../state/kv/kv.ts';
 import { applyLocal } from '../state/local-registers.ts';
 import { applyMigrationCommand } from '../state/migration/commands.ts';
@@ -18,12 +21,18 @@ import type { WriteScope } from '../state/write-scope.ts';
 import { applyZoneCommand } from '../state/zones/commands.ts';
 import { grantContext } from './grants.ts';
 import type { ReplicaCore } from './replica-core.ts';
+import type { Writer } from './writer.ts';
 
 /** How many logs are looked at each time that tombstones are collected: a millisecond or so. */
 const logsPerCollection = 200;
 
-/** Carries out a command. The caller has checked that this gateway owns everything that the command writes. */
-export function decide(core: ReplicaCore, scope: WriteScope, command: Command): CommandOutcome {
+/** Carries out a command. The caller has checked that the writer owns everything that the command writes. */
+export function decide(
+  core: ReplicaCore,
+  scope: WriteScope,
+  command: Command,
+  writer: Writer = core,
+): CommandOutcome {
   switch (command.kind) {
     case 'kv-put':
       return putKv(scope, command);
@@ -65,11 +74,14 @@ export function decide(core: ReplicaCore, scope: WriteScope, command: Command): 
     case 'zone-delegate':
     case 'zone-place':
     case 'zone-takeover':
-      return applyZoneCommand(scope, grantContext(core), command);
+      return applyZoneCommand(scope, grantContext(writer), command);
+    case 'group-create':
+    case 'group-dissolve':
+      return applyGroupCommand(scope, grantContext(writer), command);
     case 'migration-step':
     case 'migration-forget':
     case 'migration-source':
-      return applyMigrationCommand(scope, grantContext(core), command);
+      return applyMigrationCommand(scope, grantContext(writer), command);
     case 'acl-token-put':
     case 'acl-policy-put':
     case 'acl-role-put':
@@ -100,4 +112,12 @@ export function* decideInSteps(
   if (command.kind === 'restore') return yield* applyRestore(scope, command);
   if (command.kind === 'kv-delete-tree') return yield* deleteTree(scope, command.prefix);
   return decide(core, scope, command);
+}
+
+/** The highest index that any key has which the command may write, or 0. Deletions of trees do not count. */
+export function highestOfKeys(view: ReadView, command: Command): number {
+  const indexOf = (key: string): number => view.get(Kind.kv, key)?.modifyIndex ?? 0;
+  if (command.kind === 'kv-put') return indexOf(command.key);
+  if (command.kind !== 'txn') return 0;
+  return Math.max(0, ...command.ops.map((op) => (op.kind === 'kv' ? indexOf(op.key) : 0)));
 }

@@ -9,20 +9,14 @@ import {
 } from '../state/sessions/sessions.ts';
 import type { Row, SetAside } from '../state/store.ts';
 import { catalogKey, keySeparator } from '../state/catalog/key.ts';
-import type { WriteScope } from '../state/write-scope.ts';
+import type { Change, WriteScope } from '../state/write-scope.ts';
 import { raiseTerm } from '../state/zones/commands.ts';
 import { lends, type Zone } from '../state/zones/zones.ts';
 import { grantContext } from './grants.ts';
-import type { ReplicaCore } from './replica-core.ts';
-
-/** A register before and after a merge. */
-interface Change {
-  readonly before: Row | undefined;
-  readonly after: Row;
-}
+import type { Writer } from './writer.ts';
 
 /** The register of a conflict, and the term of the conflicting record. */
-type Conflict = Pick<SetAside, 'kind' | 'key' | 'term'>;
+export type Conflict = Pick<SetAside, 'kind' | 'key' | 'term'>;
 
 /**
  * Writes that this gateway has to make because of what others wrote: it releases locks in its zones whose session ended
@@ -30,13 +24,13 @@ type Conflict = Pick<SetAside, 'kind' | 'key' | 'term'>;
  * settles conflicts in its zones.
  */
 export class FollowUpWrites {
-  readonly #core: ReplicaCore;
+  readonly #writer: Writer;
   #changes: Change[] = [];
   #conflicts: Conflict[] = [];
   #ready: Zone[] = [];
 
-  constructor(core: ReplicaCore) {
-    this.#core = core;
+  constructor(writer: Writer) {
+    this.#writer = writer;
   }
 
   get pending(): boolean {
@@ -81,8 +75,8 @@ export class FollowUpWrites {
     this.#settleConflicts(scope, conflicts);
     for (const { value } of ready) {
       // The zone may have changed hands since.
-      const zone = this.#core.zones.get(value.prefix);
-      if (zone !== undefined && this.#core.isReady(zone)) this.#takeCharge(scope, zone);
+      const zone = this.#writer.zones.get(value.prefix);
+      if (zone !== undefined && this.#writer.isReady(zone)) this.#takeCharge(scope, zone);
     }
   }
 
@@ -99,20 +93,20 @@ export class FollowUpWrites {
     /** Zones whose term is too low, with the highest term of a conflict. */
     const outdone = new Map<Zone, number>();
     for (const { kind, key, term } of conflicts) {
-      const zone = this.#core.zones.ofRegister(kind, key);
-      if (zone === undefined || !this.#core.isReady(zone)) continue;
+      const zone = this.#writer.zones.ofRegister(kind, key);
+      if (zone === undefined || !this.#writer.isReady(zone)) continue;
       if (term >= zone.value.term) outdone.set(zone, Math.max(term, outdone.get(zone) ?? 0));
     }
     for (const { kind, key } of conflicts) {
-      const zone = this.#core.zones.ofRegister(kind, key);
-      if (zone === undefined || !this.#core.isReady(zone) || outdone.has(zone)) continue;
+      const zone = this.#writer.zones.ofRegister(kind, key);
+      if (zone === undefined || !this.#writer.isReady(zone) || outdone.has(zone)) continue;
       const held = scope.view.get(kind, key);
       if (held !== undefined && held.term >= zone.value.term) continue;
       if (lends(zone.value, kind)) this.#restateLent(scope, zone, kind, key, held);
       else scope.rewriteUnderOwnTerm(kind, key);
     }
     // Once the new term is in force, `#takeCharge` settles all conflicts of the zone.
-    for (const [zone, above] of outdone) raiseTerm(scope, grantContext(this.#core), zone, above);
+    for (const [zone, above] of outdone) raiseTerm(scope, grantContext(this.#writer), zone, above);
   }
 
   /**
@@ -126,9 +120,9 @@ export class FollowUpWrites {
 
   /** Does what was left undone in a zone before this gateway was ready to write in it. */
   #takeCharge(scope: WriteScope, zone: Zone): void {
-    const { store, zones } = this.#core;
+    const { store, zones } = this.#writer;
     const conflicts: Conflict[] = [];
-    for (let after = 0; this.#core.hasSetAside;) {
+    for (let after = 0; this.#writer.hasSetAside;) {
       const some = store.setAside('conflicts', after, conflictsPerRead);
       for (const { kind, key, term, why } of some) {
         if (why === 'over' && zones.ofRegister(kind, key) === zone) conflicts.push({ kind, key, term });

@@ -1,19 +1,20 @@
 import { backoffMs } from '../kernel/backoff.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
-import { isFreshIndex } from '../kernel/stamp.ts';
-import { getKv, matchesIndex } from '../state/kv/kv.ts';
 import { refused as refusedWith, type Refusal } from '../state/refusal.ts';
-import type { ReadView, Row } from '../state/store.ts';
-import { rowOfOp } from '../state/kv/txn.ts';
+import type { ReadView } from '../state/store.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import type { AppliedWaiters } from './applied-waiters.ts';
 import { isForwardable, type ForwardedCommand } from './command-schema.ts';
+import { withLocalRows, withStamps } from './forwarded-indexes.ts';
+import { noLeaderText } from './group-leader.ts';
+import type { Groups } from './groups.ts';
 import type { Decided, LargeCommands } from './large-commands.ts';
 import { sessionsOf, type LockIntents } from './lock-intents.ts';
 import { ownerProblem, type Owner } from './owner.ts';
+import { ownershipRefusal } from './ownership.ts';
 import { protocolOf } from './protocol.ts';
-import type { Forward, ForwardReply, LogPosition, RpcMessage } from './rpc-messages.ts';
+import type { Forward, ForwardReply, GroupRoute, LogPosition, RpcMessage } from './rpc-messages.ts';
 import type { SessionSearch } from './session-search.ts';
 
 type NotOwned = Extract<Refusal, { kind: 'not-owned' }>;
@@ -34,6 +35,9 @@ export interface ForwardingOptions {
   /** See `LargeCommands.postpone`. */
   readonly postpone?: LargeCommands['postpone'];
   readonly owner: (nodeId: string) => Owner | undefined;
+  readonly groups: Pick<Groups, 'leadership' | 'leaderOf'>;
+  /** Above the numbers that earlier runs of this gateway gave to commands. */
+  readonly firstNumber: number;
   readonly send: (to: Endpoint, message: RpcMessage) => void;
   readonly answer: (token: number, outcome: CommandOutcome) => void;
   /** How long a request waits for an owner (Consul's `rpc_hold_timeout`). */
@@ -66,6 +70,18 @@ interface Sent {
   /** Node id of the receiver. */
   readonly to: string;
   readonly closeIntents: ReturnType<LockIntents['open']>;
+  /** Set where the receiver is a group. */
+  readonly attempts?: Attempts;
+}
+
+/** A command for a group is sent once in each ballot, until a leader answers it. */
+interface Attempts {
+  /** See `GroupRoute`. */
+  readonly number: number;
+  /** The last one that it was sent in; 0 for none. */
+  ballot: number;
+  /** How many leaders have got it, and have not said that they did not take it. */
+  inDoubt: number;
 }
 
 interface Retry {
@@ -87,18 +103,27 @@ interface Held {
  * A command is forwarded until an owner takes it. When a gateway does not answer, it is not known whether it carried
  * out the command: the client is told so, and the command is not sent again. While a zone changes hands, writes wait
  * until the new owner is ready, as Consul's wait for a leader.
+ *
+ * A group's receipts make it safe to ask each new leader again, so a failover only delays the answer. The leader forwards the
+ * commands of its own clients to itself, and they take the same way when it is deposed.
  */
 export class Forwarding {
   readonly #options: ForwardingOptions;
   readonly #pending = new Map<number, Sent>();
   #held: Held[] = [];
+  /** As `#held`, at the leader of a group. */
+  readonly #awaitingZones: ((now: Instant) => void)[] = [];
   /** Commands for a zone whose new owner does not know of its grant yet. */
   #retries: Retry[] = [];
   #nextId = 1;
+  #nextNumber: number;
+  /** The numbers of the commands that may still be repeated, in ascending order. */
+  readonly #numbers = new Set<number>();
   readonly counts = { sent: 0, received: 0, refused: 0, expired: 0, held: 0 };
 
   constructor(options: ForwardingOptions) {
     this.#options = options;
+    this.#nextNumber = options.firstNumber;
   }
 
   get nextTickMs(): number {
@@ -146,7 +171,7 @@ export class Forwarding {
 
   /** Takes a command that this gateway may not decide, or not yet. */
   #forward(token: number, command: Command, refusal: NotOwned, now: Instant): void {
-    const { nodeId, answer, holdMs, view, intents } = this.#options;
+    const { nodeId, answer, holdMs, view, intents, owner } = this.#options;
     const dueMs = now.monoMs + holdMs;
     if (refusal.owner === '') return answer(token, refusal);
     if (isForwardable(command)) {
@@ -154,8 +179,41 @@ export class Forwarding {
       const first = { token, command: withStamps(view, command), dueMs, asked: [], retries: 0, refusal };
       return this.#toOwner({ ...first, witnesses }, now);
     }
+    if (owner(refusal.owner)?.ballot !== undefined) return this.#proposeHere(token, command, refusal);
     if (refusal.owner !== nodeId) return answer(token, refusal);
     return this.#hold({ command, dueMs, done: (outcome) => answer(token, outcome) }, refusal, now);
+  }
+
+  /** A command for a group that cannot be forwarded: only the leader takes it. */
+  #proposeHere(token: number, command: Command, refusal: NotOwned): void {
+    const { groups, answer } = this.#options;
+    const leadership = groups.leadership(refusal.owner);
+    if (leadership !== undefined) return leadership.propose(command, (outcome) => answer(token, outcome));
+    const leader = groups.leaderOf(refusal.owner);
+    const reason =
+      leader === undefined ? noLeaderText : `send this request to its leader, ${this.#name(leader)}`;
+    return answer(token, { ...refusal, reason });
+  }
+
+  /** Sends the commands that wait for a group to its new leader or, where it is dissolved, to their new owner. */
+  groupsChanged(now: Instant): void {
+    const { owner, refusal } = this.#options;
+    for (const [id, sent] of [...this.#pending]) {
+      const { attempts, pending } = sent;
+      if (attempts === undefined || now.monoMs >= pending.dueMs) continue;
+      const to = owner(sent.to);
+      if (to !== undefined && (to.ballot ?? 0) > attempts.ballot) {
+        this.#pending.delete(id);
+        this.#transmit(sent, to, now);
+      } else if (to?.reachable === false && attempts.inDoubt === 0) {
+        this.#close(id, sent);
+        sent.closeIntents(true, now);
+        const present = refusal(pending.command);
+        const next =
+          present?.kind === 'not-owned' ? present : { ...pending.refusal, owner: this.#options.nodeId };
+        this.#toOwner({ ...pending, refusal: next }, now);
+      }
+    }
   }
 
   receive(from: Endpoint, message: Forward | ForwardReply, now: Instant): void {
@@ -165,6 +223,7 @@ export class Forwarding {
 
   /** Tries the held commands again. To be called after each batch. */
   check(now: Instant): void {
+    for (const retry of this.#awaitingZones.splice(0)) retry(now);
     if (this.#held.length === 0) return;
     const held = this.#held;
     this.#held = [];
@@ -177,15 +236,17 @@ export class Forwarding {
   }
 
   tick(now: Instant): void {
-    for (const [id, { pending, to, closeIntents }] of this.#pending) {
+    for (const [id, sent] of this.#pending) {
+      const { pending, to, closeIntents, attempts } = sent;
       if (now.monoMs < pending.dueMs) continue;
-      this.#pending.delete(id);
+      this.#close(id, sent);
       closeIntents(false, now);
       this.counts.expired += 1;
-      this.#options.answer(pending.token, {
-        ...pending.refusal,
-        reason: `${this.#name(to)} did not answer in time; whether it took the write is not known`,
-      });
+      const reason =
+        attempts?.inDoubt === 0
+          ? `${this.#name(to)} has had no leader for ${this.#options.holdMs / 1000} s, and has not taken the write`
+          : `${this.#name(to)} did not answer in time; whether it took the write is not known`;
+      this.#options.answer(pending.token, { ...pending.refusal, reason });
     }
     const retries = this.#retries;
     this.#retries = [];
@@ -197,7 +258,7 @@ export class Forwarding {
   }
 
   #send(pending: Pending, now: Instant): void {
-    const { owner, send, answer, position, nodeId, intents } = this.#options;
+    const { owner, answer, intents } = this.#options;
     const ownerId = pending.refusal.owner;
     const [toId = ownerId] = pending.witnesses;
     const to = owner(toId);
@@ -213,9 +274,35 @@ export class Forwarding {
       this.counts.refused += 1;
       return answer(pending.token, { ...pending.refusal, reason: reason ?? '' });
     }
+    const sent = { pending, to: toId, closeIntents: intents.open(pending.command, now) };
+    if (to.ballot === undefined) return this.#transmit(sent, to, now);
+    const number = this.#nextNumber++;
+    this.#numbers.add(number);
+    return this.#transmit({ ...sent, attempts: { number, ballot: 0, inDoubt: 0 } }, to, now);
+  }
+
+  /** Each message has an id of its own, so that the late reply of a deposed leader is ignored. */
+  #transmit(sent: Sent, to: Owner, now: Instant): void {
+    const { send, position, nodeId, groups } = this.#options;
+    const { pending, attempts } = sent;
+    const { ballot } = to;
     const id = this.#nextId++;
-    this.#pending.set(id, { pending, to: toId, closeIntents: intents.open(pending.command, now) });
-    this.counts.sent += 1;
+    this.#pending.set(id, sent);
+    if (ballot === 0) return;
+    let route: GroupRoute | undefined;
+    if (attempts !== undefined && ballot !== undefined) {
+      const [doneBelow = 0] = this.#numbers;
+      route = {
+        groupId: sent.to,
+        ballot,
+        number: attempts.number,
+        isRepeat: attempts.inDoubt > 0,
+        doneBelow,
+      };
+      attempts.ballot = ballot;
+      attempts.inDoubt += 1;
+    }
+    if (groups.leadership(sent.to) === undefined) this.counts.sent += 1;
     const { command } = pending;
     send(to.endpoint, {
       kind: 'forward',
@@ -224,37 +311,71 @@ export class Forwarding {
       after: position(),
       waitMs: Math.max(0, Math.ceil(pending.dueMs - now.monoMs)),
       command,
+      ...(route && { route }),
     });
   }
 
+  #close(id: number, { attempts }: Sent): void {
+    this.#pending.delete(id);
+    if (attempts !== undefined) this.#numbers.delete(attempts.number);
+  }
+
   /** Carries out a command that another gateway forwarded. */
-  #serve(from: Endpoint, { id, after, waitMs, command }: Forward, now: Instant): void {
-    const { waiters, send, position, holdMs, nodeId, intents } = this.#options;
-    this.counts.received += 1;
+  #serve(from: Endpoint, forward: Forward, now: Instant): void {
+    const { waiters, send, holdMs, nodeId, intents, groups } = this.#options;
+    const { id, after, waitMs, command, route } = forward;
+    const ownerId = route?.groupId ?? nodeId;
+    const position = (): LogPosition => groups.leadership(ownerId)?.position ?? this.#options.position();
+    if (forward.from !== nodeId) this.counts.received += 1;
     const dueMs = now.monoMs + Math.min(waitMs, holdMs);
     const reply: Decided = (outcome, at) => {
       // The sender goes on to the owner, and this gateway will not learn the outcome.
-      if (outcome.kind === 'not-owned' && outcome.owner !== nodeId) intents.open(command, at)(false, at);
+      if (outcome.kind === 'not-owned' && outcome.owner !== ownerId) intents.open(command, at)(false, at);
       send(from, { kind: 'forward-reply', id, outcome, position: position() });
     };
     waiters.add(after, from, dueMs, now, (reached, at) => {
       if (!reached) {
         const reason = 'the owner has not seen all that the asking gateway wrote before';
-        return reply({ kind: 'not-owned', zone: '', owner: nodeId, reason }, at);
+        return reply({ kind: 'not-owned', zone: '', owner: ownerId, reason }, at);
       }
-      return this.#withSessions(command, at, reply, (found) =>
-        this.#decideOrHold({ command, dueMs, done: reply }, found),
-      );
+      return this.#withSessions(command, at, reply, (found) => {
+        if (route === undefined) this.#decideOrHold({ command, dueMs, done: reply }, found);
+        else this.#serveAsLeader(forward, route, dueMs, reply, found);
+      });
     });
+  }
+
+  #serveAsLeader(forward: Forward, route: GroupRoute, dueMs: number, reply: Decided, now: Instant): void {
+    const { groupId, ballot } = route;
+    const leadership = this.#options.groups.leadership(groupId);
+    if (leadership?.ballot !== ballot)
+      return reply({ kind: 'not-owned', zone: '', owner: groupId, reason: noLeaderText }, now);
+    const refusal = ownershipRefusal(leadership.writer, forward.command);
+    const isHandoff = refusal?.kind === 'not-owned' && refusal.owner === groupId;
+    if (!isHandoff) return leadership.serve(forward, route, reply);
+    if (now.monoMs >= dueMs || this.#awaitingZones.length >= pendingMax) return reply(refusal, now);
+    this.#awaitingZones.push((at) => this.#serveAsLeader(forward, route, dueMs, reply, at));
+    return undefined;
   }
 
   #receiveReply(from: Endpoint, { id, outcome, position }: ForwardReply, now: Instant): void {
     const sent = this.#pending.get(id);
     // The reply is too late, or came twice.
     if (sent === undefined) return;
-    this.#pending.delete(id);
-    const { pending, to, closeIntents } = sent;
+    const { pending, to, closeIntents, attempts } = sent;
     const { answer, waiters } = this.#options;
+    // The command waits for the next leader. Only one that has looked for a receipt names another owner.
+    if (attempts !== undefined && outcome.kind === 'not-owned') {
+      const isLeaderless = outcome.owner === to && outcome.reason === noLeaderText;
+      const isInDoubt = attempts.inDoubt > 1 && (outcome.owner === to || outcome.owner === '');
+      if (isLeaderless || isInDoubt) {
+        this.#pending.delete(id);
+        this.#pending.set(this.#nextId++, sent);
+        attempts.inDoubt -= 1;
+        return undefined;
+      }
+    }
+    this.#close(id, sent);
     if (outcome.kind === 'not-owned') {
       closeIntents(true, now);
       const isElsewhere = outcome.owner !== '' && outcome.owner !== to && now.monoMs < pending.dueMs;
@@ -332,51 +453,4 @@ export class Forwarding {
 function versionProblem(owner: Owner | undefined, { kind }: ForwardedCommand): string | undefined {
   const isOlder = owner !== undefined && owner.protocolMax < protocolOf(kind);
   return isOlder ? `${owner.name} runs an older version, which cannot decide this: upgrade it` : undefined;
-}
-
-/** An index that no version ever has. */
-const impossibleIndex = 2n ** 64n - 1n;
-
-/**
- * Replaces the indexes in a client's compare-and-set, which are this gateway's own, by the stamps of the same versions,
- * which are equal on every gateway.
- */
-function withStamps(view: ReadView, command: ForwardedCommand): ForwardedCommand {
-  const stampOf = (row: Row | undefined, index: bigint): bigint => {
-    if (row !== undefined && index > 0n && matchesIndex(row, index)) return BigInt(row.stamp);
-    // This version is gone here. The owner could take the index for one of its own.
-    return isFreshIndex(index) ? impossibleIndex : index;
-  };
-  switch (command.kind) {
-    case 'kv-put': {
-      const { key, mode } = command;
-      if (mode.kind !== 'cas') return command;
-      return { ...command, mode: { kind: 'cas', index: stampOf(getKv(view, key), mode.index) } };
-    }
-    case 'kv-delete':
-      if (command.cas === undefined) return command;
-      return { ...command, cas: stampOf(getKv(view, command.key), command.cas) };
-    case 'txn':
-      return {
-        ...command,
-        ops: command.ops.map((op) =>
-          op.kind === 'unknown' ? op : { ...op, index: stampOf(rowOfOp(view, op), op.index) },
-        ),
-      };
-    default:
-      return command;
-  }
-}
-
-/** Replaces the owner's rows in an outcome by this gateway's, so that the client sees this gateway's indexes. */
-function withLocalRows(view: ReadView, outcome: CommandOutcome): CommandOutcome {
-  if (outcome.kind !== 'txn') return outcome;
-  return {
-    ...outcome,
-    results: outcome.results.map((result) => {
-      if (result.kind === 'kv-empty') return result;
-      const held = view.get(result.row.kind, result.row.key);
-      return held?.value ? { ...result, row: held } : result;
-    }),
-  };
 }

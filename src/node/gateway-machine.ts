@@ -3,24 +3,27 @@ import type { Instant } from '../kernel/instant.ts';
 import type { ReplicationEffect } from '../replication/outbox.ts';
 import { Replication } from '../replication/replication.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
+import type { GroupValue } from '../state/groups.ts';
 import { topic, withTopics } from '../state/topics.ts';
 import type { Member } from '../swim/member.ts';
 import type { SwimEffect } from '../swim/effects.ts';
 import { crossesClusters, type SwimMessage } from '../swim/messages.ts';
 import { Swim } from '../swim/swim.ts';
-import type { Endpoint } from '../wire/endpoint.ts';
+import { sameEndpoint, type Endpoint } from '../wire/endpoint.ts';
 import type { Calls } from './calls.ts';
 import { Completeness } from './completeness.ts';
+import { noLeaderText } from './group-leader.ts';
+import { Groups } from './groups.ts';
 import { LargeCommands } from './large-commands.ts';
 import { LogRemoval } from './log-removal.ts';
 import { beginInPool } from './pool-requests.ts';
-import { ownerOf } from './owner.ts';
 import { peerOf } from './peer.ts';
 import { SafeStamp } from './safe-stamp.ts';
 import type { Lane } from '../wire/lane.ts';
-import type { Effect, Input, MachineOptions, MemberChange, Pool } from './machine-port.ts';
+import type { Ballot, Effect, Input, MachineOptions, MemberChange, Pool } from './machine-port.ts';
 import { membershipEffect } from './membership-effects.ts';
 import type { Message } from './message.ts';
+import type { RpcMessage } from './rpc-messages.ts';
 import { Rpc } from './rpc.ts';
 import { LostSessions } from './lost-sessions.ts';
 import { OriginRenewal } from './origin-renewal.ts';
@@ -34,6 +37,9 @@ import { WanPool, wanOptions } from './wan-pool.ts';
  */
 const roundsMax = 16;
 
+/** How long a planned stop waits for another leader, and for the change of seats before a server leaves. */
+const [handoverMsMax, resignationMsMax] = [1500, 5000];
+
 /**
  * One gateway without its sockets: membership, replication, state, and calls between gateways. Inputs go in through
  * `step`, inside a transaction of the store that `endBatch` completes. Effects come out of `takeEffects`, and are
@@ -44,12 +50,18 @@ export class GatewayMachine {
   readonly swim: Swim;
   readonly replication: Replication;
   readonly rpc: Rpc;
+  readonly groups: Groups;
   readonly large: LargeCommands | undefined;
   /** The pool of all datacenters; undefined where this gateway takes no part in it. */
   readonly wan: WanPool | undefined;
   readonly #options: MachineOptions;
   #cluster: string;
   #effects: Effect[] = [];
+  /** See `takeEarlyEffects`. */
+  #early: Effect[] = [];
+  /** Requests to a group that this server leads, and the replies. */
+  #toSelf: RpcMessage[] = [];
+  #withdrawals: { readonly token: number; readonly dueMs: number }[] = [];
   #touched = new Set<string>();
   /** Own entries up to this seq were handed to replication. */
   #broadcastTo: number;
@@ -108,6 +120,24 @@ export class GatewayMachine {
       waitMs: options.logRemovalWaitMs,
       emit: (effect) => this.#effects.push(effect),
     });
+    this.groups = new Groups({
+      replica,
+      replication: this.replication,
+      swim: this.swim,
+      holdMs,
+      random,
+      now: () => this.#now,
+      isReady: () => this.#startupCheck.isOver && this.isComplete,
+      newSeatId: options.newOrigin,
+      send: (nodeId, body, isEarly) => {
+        const to = this.swim.memberById(nodeId)?.facts.endpoint;
+        if (to === undefined) return;
+        const message = { family: 'group', body } as const;
+        const effects = isEarly ? this.#early : this.#effects;
+        effects.push({ kind: 'send', pool: 'lan', to, lane: 'stream', bulk: false, message });
+      },
+      emit: (effect) => this.#effects.push(effect),
+    });
     if (options.postponesLarge === true) {
       this.large = new LargeCommands({
         replica,
@@ -120,7 +150,9 @@ export class GatewayMachine {
       nodeId: self.id,
       replica,
       holdMs,
-      owner: (nodeId) => ownerOf(this.swim.memberById(nodeId)),
+      owner: (id) => this.groups.owner(id),
+      groups: this.groups,
+      firstNumber: now.wallUs,
       nowMs: now.monoMs,
       members: () => this.swim.members(),
       isStarting: () => this.isStarting,
@@ -129,7 +161,10 @@ export class GatewayMachine {
       fetch: ({ origin, seq }, from) => this.replication.fetch(origin, seq, from, this.#now),
       decide: (command) => this.#decide(command),
       postpone: (command, done) => this.large?.postpone(command, done) === true,
-      send: (to, body) => this.#send(to, 'stream', { family: 'rpc', body }),
+      send: (to, body) => {
+        if (sameEndpoint(to, this.swim.self.facts.endpoint) && isToOwner(body)) this.#toSelf.push(body);
+        else this.#send(to, 'stream', { family: 'rpc', body });
+      },
       emit: (effect) => this.#effects.push(effect),
     });
     this.wan =
@@ -182,16 +217,18 @@ export class GatewayMachine {
       this.swim.nextTickMs,
       this.replication.nextTickMs,
       this.rpc.nextTickMs,
+      this.groups.nextTickMs,
+      this.#toSelf.length > 0 ? this.#now.monoMs : Infinity,
       this.#startupCheck.nextMs,
       this.#startupCheck.isOver ? this.#lostSessions.nextMs : Infinity,
       this.wan?.nextTickMs ?? Infinity,
     );
   }
 
-  /** Founds a cluster of this gateway alone, if it belongs to none. */
-  found(cluster: string, now: Instant): void {
+  /** Founds a cluster of this gateway alone, if it belongs to none. With a `group`, that owns the root zone. */
+  found(cluster: string, now: Instant, group?: GroupValue): void {
     this.#now = now;
-    this.#completeness.update(this.replica.found(now, cluster) !== undefined, now);
+    this.#completeness.update(this.replica.found(now, cluster, group) !== undefined, now);
     this.swim.found(this.replica.cluster);
     if (this.#cluster === '') this.#joinCluster(this.replica.cluster);
     this.#zonesChanged();
@@ -201,7 +238,7 @@ export class GatewayMachine {
     this.#now = now;
     switch (input.kind) {
       case 'command':
-        return this.#command(input.token, input.command);
+        return this.#command(input.token, input.command, input.as);
       case 'received':
         return this.#received(input);
       case 'tick':
@@ -214,6 +251,13 @@ export class GatewayMachine {
         if (refusal !== undefined) this.#effects.push(refusal);
         return undefined;
       }
+      case 'withdraw':
+        this.groups.withdraw(input.leaves);
+        this.#withdrawals.push({
+          token: input.token,
+          dueMs: now.monoMs + (input.leaves ? resignationMsMax : handoverMsMax),
+        });
+        return undefined;
       case 'leave':
         return this.swim.leave(input.token, now.monoMs);
       case 'force-leave': {
@@ -251,11 +295,42 @@ export class GatewayMachine {
       busy = this.#updateStartupCheck() || busy;
       const { headSeq } = this.replica;
       this.rpc.check(now);
+      busy = this.#advanceGroups() || busy;
       busy ||= this.replica.headSeq !== headSeq;
       if (!busy && touched.size === 0) break;
     }
+    this.#endWithdrawals();
     this.#safeStamp.storeIfDue(this.replication, now);
     this.replica.flush();
+  }
+
+  /** Lets the groups draft and merge. Returns whether other parts have to react. */
+  #advanceGroups(): boolean {
+    const now = this.#now;
+    const { highestIndex } = this.replica;
+    const messages = this.#toSelf.splice(0);
+    for (const message of messages) this.rpc.receive(this.swim.self.facts.endpoint, message, now);
+    const hasChanged = this.groups.advance(now);
+    if (hasChanged) this.#groupsChanged();
+    return (
+      hasChanged || messages.length + this.#toSelf.length > 0 || this.replica.highestIndex !== highestIndex
+    );
+  }
+
+  #groupsChanged(): void {
+    this.#touched.add(topic.groups);
+    this.rpc.groupsChanged(this.#now);
+    this.#prioritise();
+  }
+
+  #endWithdrawals(): void {
+    if (this.#withdrawals.length === 0) return;
+    const { hasWithdrawn } = this.groups;
+    this.#withdrawals = this.#withdrawals.filter(({ token, dueMs }) => {
+      const isOver = hasWithdrawn || this.#now.monoMs >= dueMs;
+      if (isOver) this.#effects.push({ kind: 'withdrawn', token });
+      return !isOver;
+    });
   }
 
   /** Once the startup check is over, the gateway does the follow-up writes that it could not log before. */
@@ -278,6 +353,11 @@ export class GatewayMachine {
     return this.swim.members().length > 1 ? this.replication.stableStamp(now) : undefined;
   }
 
+  /** A leader's offers. They alone may leave while their transaction is flushed, so that all servers flush at the same time. */
+  takeEarlyEffects(): readonly Effect[] {
+    return this.#early.length === 0 ? none : this.#early.splice(0).map(this.#logRemoval.marked);
+  }
+
   takeEffects(): readonly Effect[] {
     if (this.#effects.length === 0) return none;
     const effects = this.#effects.map(this.#logRemoval.marked);
@@ -293,17 +373,42 @@ export class GatewayMachine {
     return touched;
   }
 
-  /** The age of the newest proof that everything a gateway wrote was here; undefined while there is none. */
+  /** The age of the newest proof that everything a gateway or group wrote was here; undefined while there is none. */
   ageMs(nodeId: string, now: Instant): number | undefined {
     return nodeId === this.nodeId ? 0 : this.replication.freshness(nodeId, now)?.ageMs;
   }
 
-  /** Whether a gateway is a member and not known to be dead. */
-  isReachable(nodeId: string): boolean {
-    return nodeId === this.nodeId || ownerOf(this.swim.memberById(nodeId))?.reachable === true;
+  /** Node id of the gateway that acts for an owner now: the owner itself, or a group's leader. Undefined: it has no leader. */
+  actorOf(ownerId: string): string | undefined {
+    return this.replica.groups.has(ownerId) ? this.groups.leaderOf(ownerId) : ownerId;
   }
 
-  #command(token: number, command: Command): void {
+  /** Whether this gateway is an owner, or serves as its leader. */
+  actsFor(ownerId: string): boolean {
+    return ownerId === this.nodeId || this.groups.leadership(ownerId) !== undefined;
+  }
+
+  /** The name of a member or a group. */
+  ownerName(ownerId: string): string | undefined {
+    return this.groups.owner(ownerId)?.name;
+  }
+
+  /** Whether a gateway is a member and not known to be dead, or a group has such a leader. */
+  isReachable(ownerId: string): boolean {
+    if (this.replica.groups.has(ownerId)) return this.actorOf(ownerId) !== undefined;
+    return ownerId === this.nodeId || this.groups.owner(ownerId)?.reachable === true;
+  }
+
+  #propose(token: number, command: Command, { groupId, ballot }: Ballot): void {
+    const answer = (outcome: CommandOutcome): void =>
+      void this.#effects.push({ kind: 'answer', token, outcome });
+    const leadership = this.groups.leadership(groupId);
+    if (leadership?.ballot === ballot) leadership.propose(command, answer);
+    else answer({ kind: 'not-owned', zone: '', owner: groupId, reason: noLeaderText });
+  }
+
+  #command(token: number, command: Command, as: Ballot | undefined): void {
+    if (as !== undefined) return this.#propose(token, command, as);
     this.rpc.forwarding.command(token, command, this.#now);
     if (command.kind === 'collect-tombstones' && this.#startupCheck.isOver)
       this.#logRemoval.advance(this.#now);
@@ -348,6 +453,8 @@ export class GatewayMachine {
         return this.replication.receive(from, this.#logRemoval.withoutRemoved(message.body), this.#now);
       case 'rpc':
         return this.rpc.receive(from, message.body, this.#now);
+      case 'group':
+        return this.groups.receive(message.body, this.#now);
     }
   }
 
@@ -393,6 +500,7 @@ export class GatewayMachine {
   #memberChanged({ event, member }: MemberChange): void {
     if (event === 'suspect' || member.facts.id === this.nodeId) return;
     this.#lostSessions.memberChanged(member, event === 'forgotten', this.#now);
+    this.groups.fleetChanged();
     if (event === 'forgotten') this.replication.forgetPeer(member.facts.id);
     else this.#peerChanged(member);
     this.#prioritise();
@@ -440,6 +548,7 @@ export class GatewayMachine {
         );
       case 'behind':
         this.#originRenewal.behind(effect.head, this.#now);
+        this.groups.abandonSeats('its database is a restored backup');
         this.#broadcastTo = 0;
     }
   }
@@ -452,13 +561,20 @@ export class GatewayMachine {
   #zonesChanged(): void {
     this.#lostSessions.zonesChanged(this.#now);
     this.replication.zonesChanged(this.#now);
+    this.groups.fleetChanged();
     this.#prioritise();
   }
 
   /** Most reads depend on the owners of zones, so their heads are told first. */
   #prioritise(): void {
-    this.replication.prioritise(new Set(this.replica.zones.map((zone) => zone.ownerId)));
+    this.replication.prioritise(
+      new Set([...this.groups.writers(), ...this.replica.zones.map((zone) => zone.ownerId)]),
+    );
   }
+}
+
+function isToOwner({ kind }: RpcMessage): boolean {
+  return kind !== 'call' && kind !== 'call-reply';
 }
 
 /** Bytes of heads on one probe: both fit one packet, and an idle fleet has little traffic. */

@@ -54,9 +54,21 @@ export interface MachineOptions {
   readonly refuses?: (facts: MemberFacts) => string | undefined;
 }
 
+/** One leadership of a group. */
+export interface Ballot {
+  readonly groupId: string;
+  readonly ballot: number;
+}
+
 /** The inputs of a gateway's machine. The caller chooses the `token`; the effect that answers the input repeats it. */
 export type Input =
-  | { readonly kind: 'command'; readonly token: number; readonly command: Command }
+  | {
+      readonly kind: 'command';
+      readonly token: number;
+      readonly command: Command;
+      /** Set for a command of a group's leader. It is never forwarded, and ends with this ballot. */
+      readonly as?: Ballot;
+    }
   | {
       readonly kind: 'received';
       readonly pool: Pool;
@@ -75,6 +87,8 @@ export type Input =
       readonly pool: Pool;
       readonly endpoints: readonly Endpoint[];
     }
+  /** Before a planned stop: hands the groups that this server leads to others. If it `leaves`, it gives up its seats too. */
+  | { readonly kind: 'withdraw'; readonly token: number; readonly leaves: boolean }
   | { readonly kind: 'leave'; readonly token: number }
   | { readonly kind: 'force-leave'; readonly token: number; readonly name: string; readonly prune: boolean }
   | { readonly kind: 'update-self'; readonly tags: Readonly<Record<string, string>> }
@@ -101,6 +115,10 @@ export type ConfirmScope =
   | { readonly kind: 'prefix'; readonly prefix: string }
   | { readonly kind: 'catalog' }
   | { readonly kind: 'sessions' }
+  /** All that a group has written. */
+  | { readonly kind: 'group'; readonly id: string }
+  /** The same by its leader's word alone, for a default read at one of its standbys. */
+  | { readonly kind: 'leader'; readonly id: string }
   /** Whether one session exists: see `SessionSearch`. */
   | { readonly kind: 'session'; readonly id: string };
 
@@ -124,6 +142,7 @@ export type Effect =
       readonly count: number;
       readonly failures: readonly JoinFailure[];
     }
+  | { readonly kind: 'withdrawn'; readonly token: number }
   | { readonly kind: 'left'; readonly token: number }
   | { readonly kind: 'force-left'; readonly token: number; readonly result: 'done' | 'unknown' }
   | { readonly kind: 'member'; readonly pool: Pool; readonly change: MemberChange }

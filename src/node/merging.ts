@@ -51,7 +51,10 @@ export class Merging {
   constructor(core: ReplicaCore) {
     this.#core = core;
     this.#followUps = new FollowUpWrites(core);
-    this.#setAside = new SetAsideRecords(core, this.counts, this.#followUps);
+    this.#setAside = new SetAsideRecords(core, this.counts, (conflict) => {
+      this.#followUps.conflict(conflict);
+      for (const { followUps } of core.led) followUps.conflict(conflict);
+    });
     // The last process may have stopped before its follow-up writes: checks all zones of this gateway once.
     if (core.origins.headSeq > 0) this.#followUps.zonesReady(core.readyZones());
   }
@@ -278,8 +281,13 @@ export class Merging {
       const grant = zoneValue(row);
       if (grant.ownerId === core.nodeId) takeLockDelays(scope, grant);
     }
-    this.#followUps.merged(held, row);
+    this.#changed(held, row);
     return true;
+  }
+
+  #changed(before: Row | undefined, after: Row): void {
+    this.#followUps.merged(before, after);
+    for (const { followUps } of this.#core.led) followUps.merged(before, after);
   }
 
   /**
@@ -305,7 +313,7 @@ export class Merging {
       return;
     }
     scope.deleteWithoutLog(held);
-    this.#followUps.merged(held, { ...held, value: null });
+    this.#changed(held, { ...held, value: null });
   }
 
   /** After zones changed: held registers may be conflicts now, and conflicts may be none any more. */

@@ -1,3 +1,4 @@
+import { groupMessage, type GroupMessage } from '../group/messages.ts';
 import { replicationMessage, type ReplicationMessage } from '../replication/messages.ts';
 import { swimMessage, type SwimMessage } from '../swim/messages.ts';
 import { fromBytes, list, MalformedError, toBytes, uint, type Schema } from '../wire/schema.ts';
@@ -13,11 +14,14 @@ export type Message = Content & {
 type Content =
   | { readonly family: 'swim'; readonly body: SwimMessage }
   | { readonly family: 'replication'; readonly body: ReplicationMessage }
-  | { readonly family: 'rpc'; readonly body: RpcMessage };
+  | { readonly family: 'rpc'; readonly body: RpcMessage }
+  | { readonly family: 'group'; readonly body: GroupMessage };
 
-// Kinds are numbered by family: 1 to 31 are membership's, 32 to 63 replication's, 64 to 95 calls between gateways.
+// Kinds are numbered by family: 1 to 31 are membership's, 32 to 63 replication's, 64 to 95 calls between gateways,
+// and 96 to 127 those of groups.
 const firstOfReplication = 32;
 const firstOfRpc = 64;
+const firstOfGroups = 96;
 
 /** @throws MalformedError when the bytes are not a message that this version knows */
 export function decodeMessage(raw: Uint8Array): Message {
@@ -51,6 +55,8 @@ const content: Schema<Content> = {
         return replicationMessage.pack(message.body);
       case 'rpc':
         return rpcMessage.pack(message.body);
+      case 'group':
+        return groupMessage.pack(message.body);
     }
   },
   unpack: (raw, at) => {
@@ -58,6 +64,7 @@ const content: Schema<Content> = {
     if (typeof number !== 'number') throw new MalformedError(`${at}: not a message`);
     if (number < firstOfReplication) return { family: 'swim', body: swimMessage.unpack(raw, at) };
     if (number < firstOfRpc) return { family: 'replication', body: replicationMessage.unpack(raw, at) };
-    return { family: 'rpc', body: rpcMessage.unpack(raw, at) };
+    if (number < firstOfGroups) return { family: 'rpc', body: rpcMessage.unpack(raw, at) };
+    return { family: 'group', body: groupMessage.unpack(raw, at) };
   },
 };

@@ -84,11 +84,6 @@ export class Origins {
     return this.#byRef.get(origin);
   }
 
-  /** Whether this gateway writes, or wrote, the origin with this ref. */
-  isOwn(ref: number): boolean {
-    return ref === this.#own.ref || this.#byRef.get(ref)?.nodeId === this.#nodeId;
-  }
-
   seenOf(origin: Origin): SeqRanges {
     if (origin !== this.#own) return origin.seen;
     return this.#headSeq === 0 ? noSeqs : [{ from: 1, to: this.#headSeq }];

@@ -15,7 +15,7 @@ import { catalogKey } from '../state/catalog/key.ts';
 import { isReadOnly, type Txn, type TxnOp } from '../state/kv/txn.ts';
 import { decodeValue, type CheckValue } from '../state/values.ts';
 import { externalNodes, lends, type Zone } from '../state/zones/zones.ts';
-import type { ReplicaCore } from './replica-core.ts';
+import type { Writer } from './writer.ts';
 
 /** Something that a command writes, and the gateway that decides it. */
 interface Claim {
@@ -37,7 +37,7 @@ type NotOwned = Extract<Refusal, { kind: 'not-owned' }>;
  * Why this gateway must not carry out a command; undefined when it owns everything that the command writes. `not-owned`
  * names the one gateway that may carry it out. Where the command concerns several owners, it is refused for good.
  */
-export function ownershipRefusal(core: ReplicaCore, command: Command): CommandOutcome | undefined {
+export function ownershipRefusal(core: Writer, command: Command): CommandOutcome | undefined {
   // The most frequent command gets by with one look-up.
   if (command.kind === 'kv-put') {
     const zone = core.zones.ofKey(command.key);
@@ -55,8 +55,8 @@ export function ownershipRefusal(core: ReplicaCore, command: Command): CommandOu
   const first = claims[0];
   if (split === undefined || first === undefined || command.kind === 'restore') return notOwned(core, other);
   return refused(
-    `${split.what} belongs to ${nameOf(core.store, split.owner)}, but ${first.what} to ` +
-      `${nameOf(core.store, first.owner)}: no gateway may do all of it. Do it zone by zone`,
+    `${split.what} belongs to ${nameOf(core, split.owner)}, but ${first.what} to ` +
+      `${nameOf(core, first.owner)}: no gateway may do all of it. Do it zone by zone`,
     409,
   );
 }
@@ -77,11 +77,11 @@ function lentText({ zone, what, lent }: Claim): string {
   return `${what} is migrating, and in phase ${lent}: the source Consul decides it, so it is not written here`;
 }
 
-function isMine(core: ReplicaCore, claim: Claim): boolean {
+function isMine(core: Writer, claim: Claim): boolean {
   return claim.owner === core.nodeId && claim.ready;
 }
 
-function notOwned(core: ReplicaCore, { zone, owner, ready }: Claim): NotOwned {
+function notOwned(core: Writer, { zone, owner, ready }: Claim): NotOwned {
   if (owner === undefined) {
     return { kind: 'not-owned', zone, owner: '', reason: 'no gateway has founded this datacenter' };
   }
@@ -90,7 +90,7 @@ function notOwned(core: ReplicaCore, { zone, owner, ready }: Claim): NotOwned {
   return { kind: 'not-owned', zone, owner, reason };
 }
 
-function claimsOf(core: ReplicaCore, command: Exclude<Command, Txn>): readonly Claim[] {
+function claimsOf(core: Writer, command: Exclude<Command, Txn>): readonly Claim[] {
   const { zones } = core;
   switch (command.kind) {
     case 'kv-put':
@@ -135,6 +135,8 @@ function claimsOf(core: ReplicaCore, command: Exclude<Command, Txn>): readonly C
       if (command.kind === 'zone-place' && zone?.value.prefix === command.prefix) return [];
       return [owned(claimOf(core, zone, 'the zone'))];
     }
+    case 'group-dissolve':
+      return claimsOfGroup(core, command.id);
     case 'conflict-replay': {
       const conflict = conflictById(core.store, command.id);
       if (conflict === undefined) return [];
@@ -158,6 +160,7 @@ function claimsOf(core: ReplicaCore, command: Exclude<Command, Txn>): readonly C
     case 'local':
     case 'collect-tombstones':
     case 'zone-takeover':
+    case 'group-create':
     case 'conflict-mark':
     case 'conflict-drop':
       return [];
@@ -166,7 +169,7 @@ function claimsOf(core: ReplicaCore, command: Exclude<Command, Txn>): readonly C
   }
 }
 
-function claimOf(core: ReplicaCore, zone: Zone | undefined, what: string, kind: Kind = Kind.kv): Claim {
+function claimOf(core: Writer, zone: Zone | undefined, what: string, kind: Kind = Kind.kv): Claim {
   const value = zone?.value;
   const claim = {
     zone: value?.prefix ?? '',
@@ -187,23 +190,23 @@ function owned({ zone, owner, ready, what }: Claim): Claim {
   return { zone, owner, ready, what };
 }
 
-function ruleClaim(core: ReplicaCore, { of, prefix }: Pick<PhaseRule, 'of' | 'prefix'>): Claim {
+function ruleClaim(core: Writer, { of, prefix }: Pick<PhaseRule, 'of' | 'prefix'>): Claim {
   const { zones } = core;
   const zone = of === 'catalog' ? zones.ofExternalNodes() : zones.ofKey(prefix);
   return owned(claimOf(core, zone, ruleText(of, prefix)));
 }
 
 /** The owner of the root zone decides the fleet's access control lists. */
-function aclClaim(core: ReplicaCore): Claim {
+function aclClaim(core: Writer): Claim {
   return owned(claimOf(core, core.zones.get(''), 'the access control lists'));
 }
 
-function isOwnLogin(core: ReplicaCore, accessorId: string): boolean {
+function isOwnLogin(core: Writer, accessorId: string): boolean {
   const token = getAcl(core.store, 'token', accessorId);
   return token !== undefined && token.value.authMethod !== '' && core.writerOf(token.row) === core.nodeId;
 }
 
-function claimsUnder(core: ReplicaCore, prefix: string): readonly Claim[] {
+function claimsUnder(core: Writer, prefix: string): readonly Claim[] {
   const zones = core.zones.under(prefix);
   if (zones.length === 0) return [claimOf(core, undefined, '')];
   return zones.map((zone) => claimOf(core, zone, `the zone ${quoted(zone.value.prefix)}`));
@@ -214,7 +217,7 @@ function claimsUnder(core: ReplicaCore, prefix: string): readonly Claim[] {
  * that gateway. All others are in the zone of external nodes. That includes nodes of gateways that left or failed, so
  * that they can be deregistered.
  */
-function claimsOfNode(core: ReplicaCore, node: string, to: 'write' | 'delete'): readonly Claim[] {
+function claimsOfNode(core: Writer, node: string, to: 'write' | 'delete'): readonly Claim[] {
   const key = catalogKey(node);
   if (core.isOwnNode(key)) return [];
   const row = core.store.get(Kind.node, key);
@@ -234,8 +237,16 @@ function isUp(view: ReadView, node: string): boolean {
   return Boolean(row?.value) && decodeValue<CheckValue>(row?.value as Uint8Array).status !== 'critical';
 }
 
+/** A group dissolves itself. One whose zones were all taken over may have lost its majority, so any gateway may end it. */
+function claimsOfGroup(core: Writer, id: string): readonly Claim[] {
+  const zones = core.zones.list.filter(({ ownerId }) => ownerId === id);
+  return zones.map(({ prefix }) =>
+    owned(claimOf(core, core.zones.get(prefix), `the zone ${quoted(prefix)}`)),
+  );
+}
+
 /** A session belongs to the gateway that created it. */
-function claimsOfSession(core: ReplicaCore, id: string): readonly Claim[] {
+function claimsOfSession(core: Writer, id: string): readonly Claim[] {
   const row = getSession(core.store, id);
   const owner = row && core.writerOf(row);
   if (owner === undefined || owner === core.nodeId) return [];
@@ -245,7 +256,7 @@ function claimsOfSession(core: ReplicaCore, id: string): readonly Claim[] {
 /**
  * All keys of a transaction must have one owner, those that it only reads included: the owner applies it atomically.
  */
-function txnRefusal(core: ReplicaCore, txn: Txn): CommandOutcome | undefined {
+function txnRefusal(core: Writer, txn: Txn): CommandOutcome | undefined {
   // A transaction that only reads is answered by this replica, like any read.
   if (isReadOnly(txn)) return undefined;
   const claims = txn.ops.flatMap((op, opIndex) =>
@@ -261,12 +272,12 @@ function txnRefusal(core: ReplicaCore, txn: Txn): CommandOutcome | undefined {
   const split = claims.find(({ owner }) => owner !== first.owner);
   if (split === undefined) return notOwned(core, other);
   const what =
-    `${split.what} belongs to ${nameOf(core.store, split.owner)}, but ${first.what} to ` +
-    `${nameOf(core.store, first.owner)}: a transaction needs all of its keys under one owner`;
+    `${split.what} belongs to ${nameOf(core, split.owner)}, but ${first.what} to ` +
+    `${nameOf(core, first.owner)}: a transaction needs all of its keys under one owner`;
   return { kind: 'txn', results: [], errors: [{ opIndex: split.opIndex, what }] };
 }
 
-function claimsOfOp(core: ReplicaCore, op: TxnOp): readonly Claim[] {
+function claimsOfOp(core: Writer, op: TxnOp): readonly Claim[] {
   switch (op.kind) {
     case 'kv': {
       if (op.verb !== 'delete-tree' && op.verb !== 'get-tree') {
@@ -285,7 +296,7 @@ function claimsOfOp(core: ReplicaCore, op: TxnOp): readonly Claim[] {
   }
 }
 
-function claimsInTxn(core: ReplicaCore, node: string, verb: string): readonly Claim[] {
+function claimsInTxn(core: Writer, node: string, verb: string): readonly Claim[] {
   const claims = claimsOfNode(core, node, verb.startsWith('delete') ? 'delete' : 'write');
   if (claims.length > 0) return claims;
   return [{ zone: `node ${node}`, owner: core.nodeId, ready: true, what: `node ${quoted(node)}` }];
@@ -299,8 +310,10 @@ function quoted(text: string): string {
   return JSON.stringify(text === externalNodes ? 'external nodes' : text);
 }
 
-function nameOf(view: ReadView, id: string | undefined): string {
+function nameOf({ store, groups }: Writer, id: string | undefined): string {
   if (id === undefined) return 'nobody';
-  const row = getNodeById(view, id);
+  const group = groups.get(id);
+  if (group !== undefined) return `group ${group.name}`;
+  const row = getNodeById(store, id);
   return row === undefined ? id : `${nodeValue(row).node} (${id})`;
 }

@@ -2,17 +2,17 @@ import type { OriginId } from '../crdt/log-entry.ts';
 import { coversRanges, parseRanges } from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
 import { nextStamp, type GatewayIndex } from '../kernel/stamp.ts';
-import { creatorTerm, deletionsWin, isCatalog, Kind, ownNodeTerm } from '../state/kinds.ts';
-import { nextOwnNodeTimeline } from '../state/catalog/own-node-version.ts';
+import { readGroups, type GroupValue } from '../state/groups.ts';
 import { phaseRules, PhaseTable } from '../state/migration/rules.ts';
-import { authorityOf } from '../state/migration/phases.ts';
-import { defaultSourceTerm } from '../state/migration/mirror.ts';
 import type { Row, Store } from '../state/store.ts';
 import { topic, withTopics } from '../state/topics.ts';
 import { keySeparator } from '../state/catalog/key.ts';
 import { WriteScope, type ProcessStart, type WriteRights } from '../state/write-scope.ts';
-import { lends, readGrants, Zones, type Zone } from '../state/zones/zones.ts';
-import { Origins } from './origins.ts';
+import { readGrants, Zones, type Zone } from '../state/zones/zones.ts';
+import type { FollowUpWrites } from './follow-up-writes.ts';
+import { Origins, type Origin } from './origins.ts';
+import { rightsOf } from './write-rights.ts';
+import type { Writer } from './writer.ts';
 
 export interface ReplicaOptions {
   readonly store: Store;
@@ -27,10 +27,12 @@ export interface ReplicaOptions {
  * What all parts of a replica share: the store, the logs, the zones, the rules of a migration, and the clock. Every
  * change of the state goes through a scope that is made here, and ends in `finish`.
  */
-export class ReplicaCore {
+export class ReplicaCore implements Writer {
   readonly store: Store;
   readonly nodeId: string;
   readonly origins: Origins;
+  /** The groups that this server leads. Their follow-up writes hear of all changes, this gateway's own included. */
+  readonly led = new Set<Writer & { readonly followUps: FollowUpWrites }>();
   readonly #ownNode: string | undefined;
   /** The highest index given so far. No stamp in the state is above it. */
   #highest: number;
@@ -41,6 +43,7 @@ export class ReplicaCore {
   #clock = 0;
   #zones: Zones;
   #phases: PhaseTable;
+  #groups: ReadonlyMap<string, GroupValue>;
   /** The zones before they changed; undefined while nobody has to react to a change. */
   #zonesBefore: Zones | undefined;
   /** This gateway's zones in which it may write: everything that counts of earlier owners' logs is here. */
@@ -64,14 +67,8 @@ export class ReplicaCore {
     this.#startIndex = this.#highest;
     this.#zones = new Zones(readGrants(options.store));
     this.#phases = new PhaseTable(phaseRules(options.store));
-    this.#rights = {
-      termOf: this.#termOf,
-      timelineOf: this.#timelineOf,
-      mayWrite: this.#mayWrite,
-      sourceTermOf: this.#sourceTermOf,
-      writerOf: this.writerOf,
-      nodeId: this.nodeId,
-    };
+    this.#groups = readGroups(options.store);
+    this.#rights = rightsOf(this);
     this.#sortZones();
     this.markReady();
     this.#collectedBelow = Number(options.store.getMeta('collected-below') ?? 0);
@@ -104,6 +101,15 @@ export class ReplicaCore {
     return this.#phases;
   }
 
+  /** By id, dissolved ones included. A new map after each change. */
+  get groups(): ReadonlyMap<string, GroupValue> {
+    return this.#groups;
+  }
+
+  get log(): Origin {
+    return this.origins.own;
+  }
+
   /** A scope for what this gateway decides. Its stamp is above `above`. */
   scope(now: Instant, above = 0): WriteScope {
     return new WriteScope({
@@ -115,6 +121,7 @@ export class ReplicaCore {
       now,
       start: this.#startAt(now),
       rights: this.#rights,
+      keepsChanges: this.led.size > 0,
     });
   }
 
@@ -148,6 +155,9 @@ export class ReplicaCore {
     this.origins.advance(scope.entryCount);
     this.#touched = withTopics(this.#touched, scope.touched);
     if (scope.touched.has(topic.zones)) this.reloadZones();
+    if (scope.touched.has(topic.groups)) this.#groups = readGroups(this.store);
+    for (const { before, after } of scope.changes)
+      for (const { followUps } of this.led) followUps.merged(before, after);
     if (scope.touched.has(topic.migration)) this.#phases = new PhaseTable(phaseRules(this.store));
   }
 
@@ -227,8 +237,11 @@ export class ReplicaCore {
     return [...new Set(missing.map(({ origin }) => origin))];
   }
 
-  /** Node id of the gateway that logged a row. */
-  readonly writerOf = (row: Row): string | undefined => this.origins.ofRow(row)?.nodeId;
+  /** Id of the gateway or group that logged a row. What a dissolved group logged is its heir's. */
+  readonly writerOf = (row: Pick<Row, 'origin'>): string | undefined => {
+    const id = this.origins.ofRow(row)?.nodeId;
+    return id === undefined ? undefined : (this.#groups.get(id)?.heirId ?? id);
+  };
 
   /** Whether a catalog key belongs to this gateway's own node. */
   isOwnNode(key: string): boolean {
@@ -236,35 +249,6 @@ export class ReplicaCore {
     const end = key.indexOf(keySeparator);
     return (end < 0 ? key : key.slice(0, end)) === this.#ownNode;
   }
-
-  readonly #termOf = (kind: Kind, key: string, held: Row | undefined): number => {
-    if (kind === Kind.kv) return this.#zones.ofKey(key)?.value.term ?? 1;
-    if (kind === Kind.migration || kind === Kind.preparedQuery)
-      return this.#zones.ofRegister(kind, key)?.value.term ?? 1;
-    if (deletionsWin(kind)) return held?.term ?? creatorTerm;
-    if (!isCatalog(kind)) return creatorTerm;
-    // Only this term is above what a gateway wrote about its own node, also when another one removes that node.
-    if (held?.term === ownNodeTerm || this.isOwnNode(key)) return ownNodeTerm;
-    return this.#zones.ofExternalNodes()?.value.term ?? 1;
-  };
-
-  readonly #timelineOf = (kind: Kind, key: string, held: Row | undefined): number =>
-    isCatalog(kind) ? nextOwnNodeTimeline(held, this.isOwnNode(key) ? 'gateway' : 'zone') : 0;
-
-  readonly #mayWrite = (kind: Kind, key: string): boolean => {
-    if (isCatalog(kind) && this.isOwnNode(key)) return true;
-    const zone = this.#zones.ofRegister(kind, key);
-    return zone === undefined || (this.#ready.has(zone) && !lends(zone.value, kind));
-  };
-
-  readonly #sourceTermOf = (kind: Kind, key: string): number | undefined => {
-    const rule = kind === Kind.kv ? this.#phases.ofKey(key) : this.#phases.catalog;
-    const term = this.#zones.lentTerm(kind, key);
-    if (rule === undefined) return term ?? defaultSourceTerm;
-    // Before the first step nothing is lent. At a cutover the zone and the rule change together, but may arrive singly.
-    if (rule.phase === 'passthrough') return term ?? defaultSourceTerm;
-    return authorityOf(rule.phase) === 'source' ? term : undefined;
-  };
 
   /** Shared by all scopes, since making one must cost little. */
   readonly #rights: WriteRights;

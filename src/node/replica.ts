@@ -5,6 +5,7 @@ import { versionSpacing, type GatewayIndex } from '../kernel/stamp.ts';
 import type { Steps } from '../kernel/steps.ts';
 import type { Cursor, MergeResult, OriginLog, Page, ReplicatedLog } from '../replication/log.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
+import { putGroup, type GroupValue } from '../state/groups.ts';
 import { Kind } from '../state/kinds.ts';
 import { ManyKeys } from '../state/kv/many-keys.ts';
 import { releaseHoldings } from '../state/sessions/end.ts';
@@ -12,7 +13,8 @@ import { sessionValue } from '../state/sessions/health.ts';
 import { sourceIndexOf } from '../state/migration/source-index.ts';
 import type { ReadView, Row, Store } from '../state/store.ts';
 import { encodeValue, type ZoneValue } from '../state/values.ts';
-import { decide, decideInSteps } from './decide.ts';
+import { decide, decideInSteps, highestOfKeys } from './decide.ts';
+import { GroupWriter } from './group-writer.ts';
 import type { MergeCounts } from './set-aside-records.ts';
 import { Merging } from './merging.ts';
 import { ownershipRefusal } from './ownership.ts';
@@ -84,6 +86,11 @@ export class Replica implements ReplicatedLog {
     return this.#core.zones.list;
   }
 
+  /** By id, dissolved ones included. A new map whenever one of them changed. */
+  get groups(): ReadonlyMap<string, GroupValue> {
+    return this.#core.groups;
+  }
+
   get counts(): Readonly<MergeCounts> {
     return this.#merging.counts;
   }
@@ -94,19 +101,20 @@ export class Replica implements ReplicatedLog {
   }
 
   /**
-   * Founds the datacenter: creates the root zone, which this gateway owns under term 1. Where a root zone exists,
+   * Founds the datacenter: creates the root zone, which this gateway or a new group owns under term 1. Where a root zone exists,
    * nothing happens, except that the founder stores the cluster's id if its database has none.
    */
-  found(now: Instant, cluster?: string): Step | undefined {
+  found(now: Instant, cluster?: string, group?: GroupValue): Step | undefined {
     const held = this.#core.zones.get('')?.value;
     const founds = held === undefined || (held.ownerId === this.nodeId && held.term === foundingTerm);
     if (founds && cluster !== undefined && clusterForm.test(cluster) && this.cluster === '') {
       this.#store.setMeta('cluster', cluster);
     }
     if (held !== undefined) return undefined;
-    const root: ZoneValue = { prefix: '', ownerId: this.nodeId, term: foundingTerm };
+    const root: ZoneValue = { prefix: '', ownerId: group?.id ?? this.nodeId, term: foundingTerm };
     const scope = this.#core.scope(now);
     scope.putWithTerm(Kind.zone, root.prefix, encodeValue(root), root.term);
+    if (group !== undefined) putGroup(scope, group);
     this.#core.finish(scope);
     this.#merging.runFollowUps(now);
     return { outcome: { kind: 'catalog' }, touched: scope.touched, index: scope.index };
@@ -177,6 +185,17 @@ export class Replica implements ReplicatedLog {
     return next;
   }
 
+  /** For a server that begins to lead a group. */
+  groupWriter(groupId: string, now: Instant): GroupWriter {
+    return new GroupWriter(this.#core, groupId, now);
+  }
+
+  /** Stores a row of a local kind that no client reads. It takes no index, so it does not make the next stamp too low to show. */
+  putUnindexed(kind: Kind, key: string, value: Uint8Array): void {
+    const version = { term: 0, timeline: 0, stamp: 0, born: 0, createIndex: 0, modifyIndex: 0 };
+    this.#store.put({ kind, key, value, ...version, origin: 0, seq: 0, beside: 0, ix: null });
+  }
+
   /** Topics that changed since the last call, for any reason: see `Step.touched`. */
   takeTouched(): ReadonlySet<string> {
     return this.#core.takeTouched();
@@ -239,10 +258,10 @@ export class Replica implements ReplicatedLog {
     this.#core.origins.logEmptyEntry();
   }
 
-  /** Whether this gateway owns a zone and has everything that counts of its earlier owners' logs. */
+  /** Whether this gateway, or a group that it leads, owns a zone and has everything that counts of its earlier owners' logs. */
   zoneReady({ prefix }: Pick<ZoneValue, 'prefix'>): boolean {
     const zone = this.#core.zones.get(prefix);
-    return zone !== undefined && this.#core.isReady(zone);
+    return zone !== undefined && [this.#core, ...this.#core.led].some((writer) => writer.isReady(zone));
   }
 
   /** Origins of a zone's earlier owners of which entries that count are missing here. */
@@ -251,9 +270,14 @@ export class Replica implements ReplicatedLog {
     return zone === undefined ? [] : this.#core.missing(zone);
   }
 
-  /** Whether this gateway logged a row, under its present origin or an earlier one. */
-  isOwnRow({ origin }: Pick<Row, 'origin'>): boolean {
-    return this.#core.origins.isOwn(origin);
+  /** Whether this gateway logged a row, under its present origin or an earlier one, or has inherited it from a group. */
+  isOwnRow(row: Pick<Row, 'origin'>): boolean {
+    return this.writerOf(row) === this.nodeId;
+  }
+
+  /** Id of the gateway or group whose row it is. */
+  writerOf(row: Pick<Row, 'origin'>): string | undefined {
+    return this.#core.writerOf(row);
   }
 
   /** The log that a row came from, by its `Row.origin`. */
@@ -333,12 +357,4 @@ export class Replica implements ReplicatedLog {
   stampNow(now: Instant): number {
     return this.#core.stampNow(now.wallUs);
   }
-}
-
-/** The highest index that any key has which the command may write, or 0. Deletions of trees do not count. */
-function highestOfKeys(view: ReadView, command: Command): number {
-  const indexOf = (key: string): number => view.get(Kind.kv, key)?.modifyIndex ?? 0;
-  if (command.kind === 'kv-put') return indexOf(command.key);
-  if (command.kind !== 'txn') return 0;
-  return Math.max(0, ...command.ops.map((op) => (op.kind === 'kv' ? indexOf(op.key) : 0)));
 }

@@ -2,6 +2,8 @@ import { originForm, type OriginId } from '../crdt/log-entry.ts';
 import { nodeIdForm } from '../swim/member.ts';
 import {
   bytes,
+  extended,
+  flag,
   hexId,
   list,
   nullable,
@@ -35,6 +37,21 @@ export interface Forward {
   /** How long the sender waits, from now. */
   readonly waitMs: number;
   readonly command: ForwardedCommand;
+  /** Set where the owner is a group. */
+  readonly route?: GroupRoute;
+}
+
+/** How a command reaches a group exactly once: see `Receipts`. */
+export interface GroupRoute {
+  readonly groupId: string;
+  /** No leader of another ballot takes this message. */
+  readonly ballot: number;
+  /** Names the command among those of its sender, in all repetitions. */
+  readonly number: number;
+  /** An earlier leader may have taken it. */
+  readonly isRepeat: boolean;
+  /** The sender repeats no command with a lower number. */
+  readonly doneBelow: number;
 }
 
 export interface ForwardReply {
@@ -52,6 +69,8 @@ export interface Confirm {
   readonly from: string;
   /** Prefixes of zones that the sender believes to be the receiver's. */
   readonly zones: readonly string[];
+  /** Set where the receiver is asked as the leader of this group. */
+  readonly groupId?: string;
 }
 
 export interface ConfirmReply {
@@ -99,16 +118,30 @@ const body = bytes(16 * 1024 * 1024);
 export const rpcVariants = {
   forward: [
     64,
-    struct<Omit<Forward, 'kind'>>({
-      id,
-      from,
-      after: position,
-      waitMs: uint(24 * 3600 * 1000),
-      command: forwardedCommand,
-    }),
+    extended<Omit<Forward, 'kind'>>(
+      {
+        id,
+        from,
+        after: position,
+        waitMs: uint(24 * 3600 * 1000),
+        command: forwardedCommand,
+      },
+      {
+        route: struct<GroupRoute>({
+          groupId: from,
+          ballot: uint(),
+          number: id,
+          isRepeat: flag,
+          doneBelow: id,
+        }),
+      },
+    ),
   ],
   'forward-reply': [65, struct<Omit<ForwardReply, 'kind'>>({ id, outcome: forwardedOutcome, position })],
-  confirm: [66, struct<Omit<Confirm, 'kind'>>({ id, from, zones: list(text(64 * 1024), zonesMax) })],
+  confirm: [
+    66,
+    extended<Omit<Confirm, 'kind'>>({ id, from, zones: list(text(64 * 1024), zonesMax) }, { groupId: from }),
+  ],
   'confirm-reply': [
     67,
     struct<Omit<ConfirmReply, 'kind'>>({

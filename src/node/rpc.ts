@@ -1,4 +1,5 @@
 import { contiguousHead, noSeqs } from '../crdt/seq-ranges.ts';
+import { leaderlessMsMax } from '../group/timing.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import type { ZoneValue } from '../state/values.ts';
@@ -10,6 +11,8 @@ import { Calls } from './calls.ts';
 import { incompleteText } from './completeness.ts';
 import { ConsistentReads, type Confirmation, type ConfirmedZone } from './consistent-reads.ts';
 import { Forwarding, type ForwardingOptions } from './forwarding.ts';
+import { noLeaderText } from './group-leader.ts';
+import type { Groups } from './groups.ts';
 import { LockIntents, type LockIntentsOptions } from './lock-intents.ts';
 import type { Owner } from './owner.ts';
 import type { ConfirmScope, Effect } from './machine-port.ts';
@@ -19,12 +22,13 @@ import { SessionSearch } from './session-search.ts';
 import { startingText } from './startup-check.ts';
 
 export interface RpcOptions
-  extends Pick<ForwardingOptions, 'postpone'>, Pick<LockIntentsOptions, 'nowMs' | 'ageMs'> {
+  extends Pick<ForwardingOptions, 'postpone' | 'firstNumber'>, Pick<LockIntentsOptions, 'nowMs' | 'ageMs'> {
   readonly nodeId: string;
   readonly replica: Replica;
   /** How long a request waits for the owner of a zone. */
   readonly holdMs: number;
   readonly owner: (nodeId: string) => Owner | undefined;
+  readonly groups: Pick<Groups, 'leadership' | 'leaderOf' | 'writers' | 'askHead'>;
   /** All members, this gateway included. */
   readonly members: () => readonly Member[];
   readonly fetch: Fetch;
@@ -51,7 +55,7 @@ export class Rpc {
 
   constructor(options: RpcOptions) {
     this.#options = options;
-    const { nodeId, replica, holdMs, owner, send, emit } = options;
+    const { nodeId, replica, holdMs, owner, groups, send, emit } = options;
     this.#waiters = new AppliedWaiters((position) => this.hasUpTo(position), options.fetch);
     this.#intents = new LockIntents(options);
     this.#sessions = new SessionSearch({
@@ -60,7 +64,7 @@ export class Rpc {
       catchUp: (now, done) => this.#catchUpWithAll(now, done),
     });
     const position = (): LogPosition => ({ origin: replica.origin, seq: replica.headSeq });
-    const shared = { nodeId, holdMs, owner, send, position, waiters: this.#waiters };
+    const shared = { nodeId, holdMs, owner, groups, send, position, waiters: this.#waiters };
     this.forwarding = new Forwarding({
       ...options,
       ...shared,
@@ -72,7 +76,7 @@ export class Rpc {
     });
     this.consistentReads = new ConsistentReads({
       ...shared,
-      ownProblem: (prefix) => this.#ownProblem(prefix),
+      ownProblem: (prefix, ownerId) => this.#ownProblem(prefix, ownerId),
       termOf: (prefix) => this.#zone(prefix)?.term ?? 0,
       hasZone: (prefix, term) => {
         const zone = this.#zone(prefix);
@@ -127,7 +131,27 @@ export class Rpc {
     const { emit } = this.#options;
     const done = (confirmation: Confirmation): void => emit({ kind: 'confirmed', token, confirmation });
     if (scope.kind === 'session') this.#sessions.find(scope.id, now, done);
+    else if (scope.kind === 'leader') this.#catchUpWithLeader(scope.id, now, done);
     else this.consistentReads.confirm(() => this.#zonesOf(scope), now, done);
+  }
+
+  /** Sends what waits for a group to its new leader. */
+  groupsChanged(now: Instant): void {
+    this.forwarding.groupsChanged(now);
+    this.consistentReads.groupsChanged(now);
+  }
+
+  #catchUpWithLeader(groupId: string, now: Instant, done: (result: Confirmation) => void): void {
+    const { groups, owner } = this.#options;
+    const unconfirmed = (): void =>
+      done({ kind: 'unconfirmed', zone: '', owner: groupId, reason: noLeaderText });
+    groups.askHead(groupId, (head) => {
+      const leader = owner(groupId)?.endpoint;
+      if (head === undefined || leader === undefined) return unconfirmed();
+      return this.#waiters.add(head, leader, now.monoMs + leaderlessMsMax, now, (isReached) =>
+        isReached ? done({ kind: 'confirmed' }) : unconfirmed(),
+      );
+    });
   }
 
   /** Confirms that this replica has all that any gateway had logged. That is not known while one of them has failed. */
@@ -163,7 +187,7 @@ export class Rpc {
   }
 
   /** The zones whose owners must be asked for a consistent read of this scope. */
-  #zonesOf(scope: Exclude<ConfirmScope, { kind: 'session' }>): readonly ConfirmedZone[] {
+  #zonesOf(scope: Exclude<ConfirmScope, { kind: 'session' | 'leader' }>): readonly ConfirmedZone[] {
     const { zones } = this.#options.replica;
     switch (scope.kind) {
       case 'key': {
@@ -172,6 +196,8 @@ export class Rpc {
       }
       case 'prefix':
         return zonesUnder(zones, scope.prefix);
+      case 'group':
+        return [{ prefix: noZone, ownerId: scope.id, term: 0 }];
       case 'catalog':
       case 'sessions': {
         const external = this.#zone(externalNodes) ?? this.#zone('');
@@ -180,22 +206,24 @@ export class Rpc {
     }
   }
 
-  /** Every live gateway writes its own node and sessions, which belong to no zone. */
+  /** Every live gateway writes its own node and sessions, which belong to no zone. So does a group its sessions. */
   #ownLogs(): readonly ConfirmedZone[] {
-    const live = this.#options.members().filter(isLive);
-    return live.map(({ facts }) => ({ prefix: noZone, ownerId: facts.id, term: 0 }));
+    const { members, groups, owner } = this.#options;
+    const gateways = members().flatMap((member) => (isLive(member) ? member.facts.id : []));
+    const live = [...gateways, ...groups.writers().filter((id) => owner(id)?.reachable === true)];
+    return live.map((ownerId) => ({ prefix: noZone, ownerId, term: 0 }));
   }
 
   #zone(prefix: string): ZoneValue | undefined {
     return this.#options.replica.zones.find((zone) => zone.prefix === prefix);
   }
 
-  /** Why this gateway does not decide for a zone now; undefined when it does. */
-  #ownProblem(prefix: string): string | undefined {
+  /** Why this gateway, or a group that it leads, does not decide for a zone now; undefined when it does. */
+  #ownProblem(prefix: string, ownerId: string): string | undefined {
     if (prefix === noZone) return undefined;
-    const { replica, nodeId, isStarting } = this.#options;
+    const { replica, isStarting } = this.#options;
     const zone = this.#zone(prefix);
-    if (zone?.ownerId !== nodeId) return 'the zone was given to another gateway';
+    if (zone?.ownerId !== ownerId) return 'the zone was given to another gateway';
     if (isStarting()) return startingText;
     return replica.zoneReady(zone) ? undefined : 'its handoff to this gateway is in progress';
   }

@@ -4,7 +4,7 @@ import { isReplicated, type Kind } from '../state/kinds.ts';
 import { quarantineRowsMax, type Row, type SetAside, type SetAsideTable } from '../state/store.ts';
 import type { Verdict, Zone } from '../state/zones/zones.ts';
 import type { Origin } from './origins.ts';
-import type { FollowUpWrites } from './follow-up-writes.ts';
+import type { Conflict } from './follow-up-writes.ts';
 import { recordOf } from './log-reader.ts';
 import type { ReplicaCore } from './replica-core.ts';
 
@@ -74,16 +74,16 @@ interface Released {
 export class SetAsideRecords {
   readonly #core: ReplicaCore;
   readonly #counts: MergeCounts;
-  readonly #followUps: FollowUpWrites;
+  readonly #onConflict: (conflict: Conflict) => void;
   /** There may be conflicts with the reason `undecided`. */
   hasUndecided: boolean;
   /** Malformed records in quarantine. */
   #malformed: readonly SetAside[] = [];
 
-  constructor(core: ReplicaCore, counts: MergeCounts, followUps: FollowUpWrites) {
+  constructor(core: ReplicaCore, counts: MergeCounts, onConflict: (conflict: Conflict) => void) {
     this.#core = core;
     this.#counts = counts;
-    this.#followUps = followUps;
+    this.#onConflict = onConflict;
     this.hasUndecided = core.hasSetAside;
     if (core.hasSetAside) this.reloadMalformed();
   }
@@ -98,7 +98,7 @@ export class SetAsideRecords {
     };
     if (!this.#keep(place, origin, seq, record, nowUs)) return;
     this.#counts.conflicts += 1;
-    this.#followUps.conflict({ kind: record.kind as Kind, key: record.key, term: record.term });
+    this.#onConflict({ kind: record.kind as Kind, key: record.key, term: record.term });
   }
 
   quarantine(

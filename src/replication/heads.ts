@@ -69,6 +69,8 @@ export class Heads {
   #turn = 0;
   #priorityTurn = 0;
   #regionTurn = 0;
+  /** The origins of groups, by id. */
+  groups: ReadonlyMap<string, OriginId> = new Map();
 
   constructor(options: {
     readonly log: ReplicatedLog;
@@ -90,6 +92,16 @@ export class Heads {
 
   prioritise(nodeIds: Iterable<string>): void {
     this.#priority = [...nodeIds];
+  }
+
+  /** The origin under which a member or a group logs now. */
+  originOf(id: string): OriginId | undefined {
+    return this.#topology.peer(id)?.origin ?? this.groups.get(id);
+  }
+
+  /** Takes in a head that this gateway knows at first hand. */
+  vouch(head: Head, nowMs: number): void {
+    this.#learn(head, 0, nowMs);
   }
 
   /**
@@ -282,8 +294,8 @@ export class Heads {
     const priorityRoom = Math.ceil((room - 1 - inTurn) * 0.75);
     for (let i = 0; i < this.#priority.length && heads.length <= priorityRoom; i++) {
       this.#priorityTurn = (this.#priorityTurn + 1) % this.#priority.length;
-      const owner = this.#topology.peer(this.#priority[this.#priorityTurn] as string);
-      this.#tell(heads, chosen, owner && this.#origins.find(owner.origin), now.monoMs);
+      const origin = this.originOf(this.#priority[this.#priorityTurn] as string);
+      this.#tell(heads, chosen, origin && this.#origins.find(origin), now.monoMs);
     }
     for (let i = 1; i <= recentMax && heads.length < room - inTurn; i++) {
       const row = this.#recent[(this.#recentAt - i + recentMax) % recentMax] as number;

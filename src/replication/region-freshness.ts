@@ -76,6 +76,8 @@ export class RegionFreshness {
   #ownRow = -1;
   /** Rows of members that do not live now and are not forgotten: they hold back what all members have seen. */
   readonly #unreachable = new Set<number>();
+  /** Rows of groups. They hold it back too, and are in no claim: only heads prove their freshness. */
+  #groups: readonly number[] = [];
 
   constructor(origins: OriginTable) {
     this.#origins = origins;
@@ -85,6 +87,10 @@ export class RegionFreshness {
   /** Names this gateway's own origin: what is known of it is always fresh, so minima leave it out. */
   setOwn(origin: OriginId): void {
     this.#ownRow = this.#origins.row(origin);
+  }
+
+  setGroups(origins: Iterable<OriginId>): void {
+    this.#groups = [...origins].map((origin) => this.#origins.row(origin));
   }
 
   /** A live member of a region writes this origin. */
@@ -145,7 +151,7 @@ export class RegionFreshness {
   minimumOfAll(nowMs: number): Minimum {
     let minimum = minimumOfNone;
     for (const region of this.#regions) minimum = lower(minimum, this.#minimumOf(region, nowMs));
-    for (const row of this.#unreachable) minimum = lower(minimum, this.#ofMember(row));
+    for (const row of [...this.#unreachable, ...this.#groups]) minimum = lower(minimum, this.#ofMember(row));
     return minimum;
   }
 

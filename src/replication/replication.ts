@@ -11,6 +11,7 @@ import { Heartbeats } from './heartbeats.ts';
 import { Links } from './links.ts';
 import { LogReports } from './log-reports.ts';
 import type { ReplicatedLog } from './log.ts';
+import type { EntryBody } from './message-parts.ts';
 import type { DotsMessage, HeadsMessage, ReplicationMessage } from './messages.ts';
 import { defaultTiming, type ReplicationOptions } from './options.ts';
 import { OriginTable } from './origin-table.ts';
@@ -218,6 +219,36 @@ export class Replication {
     this.#broadcast.publish(origin, entries, contextOf(this.#log, origin, entries), now.monoMs);
   }
 
+  /** The groups that may still write, with their origins. Each counts as a member whose head only its leader knows. */
+  setGroups(origins: ReadonlyMap<string, OriginId>): void {
+    this.#heads.groups = origins;
+    this.#regionFreshness.setGroups(origins.values());
+    this.#stability.membersChanged();
+  }
+
+  /** Merges the entries of a group's chosen slot. Its leader broadcasts them, and a standby forwards them as if they had come so. */
+  mergeChosen(
+    origin: OriginId,
+    groupId: string,
+    dots: readonly EntryBody[],
+    isLeader: boolean,
+    now: Instant,
+  ): void {
+    if (dots.length === 0) return;
+    this.#log.introduce(origin, groupId);
+    const applied = this.#applier.apply(origin, dots, [], now);
+    if (isLeader) this.#broadcast.publish(origin, dots, [], now.monoMs, groupId);
+    else this.#broadcast.forward(origin, groupId, { dots: applied.fresh, context: [] }, false, now.monoMs);
+    this.#applied(applied, undefined, now);
+    this.#resolveSuperseded(now);
+  }
+
+  /** At a group's leader: at `atMs` its log went no further than `head`, and all later entries have stamps above `stamp`. */
+  vouch(origin: OriginId, known: { head: number; stamp: number; atMs: number }, now: Instant): void {
+    const [stampS, ageMs] = [Math.floor(known.stamp / secondUs), now.monoMs - known.atMs];
+    this.#heads.vouch({ origin, head: known.head, stampS, seenLagS: 0, ageMs }, now.monoMs);
+  }
+
   /** Gateways (node ids) whose heads are told first, so that their freshness is known best: the owners of zones. */
   prioritise(nodeIds: Iterable<string>): void {
     this.#heads.prioritise(nodeIds);
@@ -324,7 +355,7 @@ export class Replication {
    */
   freshness(of: OriginId | string, now: Instant): { readonly ageMs: number } | undefined {
     const { self } = this.#topology;
-    const origin = of === self.id ? this.#log.origin : (this.#topology.peer(of)?.origin ?? (of as OriginId));
+    const origin = of === self.id ? this.#log.origin : (this.#heads.originOf(of) ?? (of as OriginId));
     const ageMs = this.#heads.ageMs(origin, now.monoMs);
     return ageMs === undefined ? undefined : { ageMs };
   }

@@ -98,22 +98,23 @@ export class TreeBroadcast {
     return { messages: this.#sendings.size, bytes: this.#unackedBytes };
   }
 
-  /** Sends entries that this gateway has logged, oldest first. */
+  /** Sends entries that this gateway has logged, or a group that it leads, oldest first. */
   publish(
     origin: OriginId,
     entries: readonly EntryBody[],
     context: readonly OriginRanges[],
     nowMs: number,
+    writerId = this.#topology.self.id,
   ): void {
     const { self } = this.#topology;
     const regions: string[] = [];
     for (const region of this.#topology.regions()) if (region !== self.region) regions.push(region);
-    const children = this.#topology.childrenOf(origin, self.id, self.id, true);
+    const children = this.#topology.childrenOf(origin, writerId, self.id, true);
     for (const chunk of chunked(entries)) {
-      const nodeId = (chunk.dots[0]?.seq ?? 0) <= namedUntilSeq ? self.id : null;
+      const nodeId = (chunk.dots[0]?.seq ?? 0) <= namedUntilSeq ? writerId : null;
       const message = { kind: 'dots', tag: 0, origin, nodeId, dots: chunk.dots, context } as const;
-      this.#begin({ ...message, lead: true }, self.id, chunk, regions, [], nowMs);
-      this.#begin({ ...message, lead: false }, self.id, chunk, [], children, nowMs);
+      this.#begin({ ...message, lead: true }, writerId, chunk, regions, [], nowMs);
+      this.#begin({ ...message, lead: false }, writerId, chunk, [], children, nowMs);
     }
   }
 

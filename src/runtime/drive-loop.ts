@@ -2,7 +2,7 @@ import { must } from '../kernel/assert.ts';
 import type { Instant } from '../kernel/instant.ts';
 import { Slice } from '../kernel/scheduler.ts';
 import type { LargeCommands } from '../node/large-commands.ts';
-import type { Effect, Input } from '../node/machine-port.ts';
+import type { Ballot, Effect, Input } from '../node/machine-port.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import type { ManyKeys } from '../state/kv/many-keys.ts';
 import type { Store } from '../state/store.ts';
@@ -23,6 +23,7 @@ export interface DriveMachine {
   step(input: Input, now: Instant): void;
   endBatch(now: Instant): void;
   takeEffects(): readonly Effect[];
+  takeEarlyEffects?(): readonly Effect[];
   takeTouched(): ReadonlySet<string>;
   readonly nextTickMs: number;
   readonly large?: LargeCommands | undefined;
@@ -145,6 +146,13 @@ export class DriveLoop {
     });
   }
 
+  /** As `propose`, for the leader of a group. The command ends with that ballot: it is not forwarded to a later leader. */
+  proposeAs({ groupId, ballot }: Ballot, command: Command, done: (outcome: CommandOutcome) => void): void {
+    this.ask({ kind: 'command', command, as: { groupId, ballot } }, (answer) => {
+      if (answer.kind === 'answer') done(answer.outcome);
+    });
+  }
+
   /** Queues an input that the machine answers. `done` gets the answer when its batch is durable. */
   ask(question: WithoutToken<Question>, done: (answer: Answer) => void): void {
     if (this.#stopped) return;
@@ -244,8 +252,17 @@ export class DriveLoop {
     if (isFlushing === false) this.#committed(batch);
     if (isFlushing !== true) return;
     this.#afterFlush = [];
+    if (this.#sendEarly()) this.#options.onBatch?.();
     // Readers take the zones from the replica's memory, and would find them without the rows that came with them.
     if (batch.touched.has(topic.zones)) this.#orFatal(() => disk?.hurry());
+  }
+
+  /** Returns whether there was anything to send. */
+  #sendEarly(): boolean {
+    const { machine, onEffect } = this.#options;
+    const effects = machine.takeEarlyEffects?.() ?? [];
+    for (const effect of effects) if (!isAnswer(effect)) this.#isolated(() => onEffect?.(effect));
+    return effects.length > 0;
   }
 
   #flushed(batch: Batch, error: unknown): void {
@@ -281,6 +298,7 @@ export class DriveLoop {
 
   #afterCommit(touched: ReadonlySet<string>): void {
     const { machine, onEffect, onBatch } = this.#options;
+    this.#sendEarly();
     for (const effect of machine.takeEffects()) {
       if (isAnswer(effect)) this.#answer(effect);
       else this.#isolated(() => onEffect?.(effect));

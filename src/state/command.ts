@@ -3,6 +3,7 @@ import type { AttachedNodeCommand } from './catalog/attached-nodes.ts';
 import type { CatalogCommand, CatalogOutcome } from './catalog/catalog.ts';
 import type { CollectTombstones, Collected } from './collect-tombstones.ts';
 import type { ConflictCommand, ConflictOutcome } from './zones/conflicts.ts';
+import type { GroupCommand } from './groups.ts';
 import type { KvDelete, KvOutcome, KvPut } from './kv/kv.ts';
 import type { LocalCommand, LocalOutcome } from './local-registers.ts';
 import type { MigrationCommand, MigrationOutcome } from './migration/phases.ts';
@@ -29,6 +30,7 @@ export type Command =
   | Restore
   | CollectTombstones
   | ZoneCommand
+  | GroupCommand
   | ConflictCommand
   | MigrationCommand
   | AclCommand;

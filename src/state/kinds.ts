@@ -22,6 +22,8 @@ export const Kind = {
   acl: 10,
   /** The logs that the fleet is going to remove: see `src/node/log-removal.ts`. */
   logRemoval: 11,
+  /** A group of servers, its seats and its leader: see `groups.ts`. */
+  group: 12,
   /** As `lockDelay` and `lockIntent`, of a group: its next leader must know them. Keys begin with the group's id. */
   groupLockDelay: 13,
   groupLockIntent: 14,
@@ -52,6 +54,8 @@ export const Kind = {
   sealingKey: 74,
   /** Locks that a session of this gateway may hold in other gateways' zones: see `src/node/lock-intents.ts`. */
   lockIntent: 75,
+  /** This server's vote and slot in a group: see `src/node/group-seat.ts`. */
+  seat: 76,
 } as const;
 
 export type Kind = (typeof Kind)[keyof typeof Kind];

@@ -43,6 +43,8 @@ export const topic = {
   aclToken: (accessorId: string) => `acl-token/${accessorId}`,
   aclShared: 'acl-shared',
   zones: 'zones',
+  /** The register of a group, who leads it, or whether this server does. */
+  groups: 'groups',
   /** The rules and the source of a migration. */
   migration: 'migration',
 } as const;
@@ -114,6 +116,10 @@ export function touchedTopics(before: Row | undefined, after: Row, into: Set<str
     case Kind.groupLockIntent:
       into.add(topic.groupLocks);
       return;
+    case Kind.group:
+      into.add(topic.groups);
+      return;
+    case Kind.seat:
     case Kind.logRemoval:
     case Kind.lockDelay:
     case Kind.indexFloor:

@@ -1,4 +1,4 @@
-import type { ReplicatedRecord } from '../crdt/log-entry.ts';
+import { isOriginId, type ReplicatedRecord } from '../crdt/log-entry.ts';
 import { decode } from '../kernel/codec.ts';
 import { tableOfKey } from './acl/values.ts';
 import { firstLocalKind, Kind } from './kinds.ts';
@@ -129,6 +129,8 @@ const failover = fields({
 
 const target = fields({ datacenter: isText, peer: isText });
 
+const seat = fields({ nodeId: isText, name: isText, seatId: isText });
+
 const grants = {
   policies: isTexts,
   serviceIdentities: isMaps,
@@ -255,6 +257,16 @@ const forms: Readonly<Record<number, Form>> = {
     lockDelays: orLeftOut((value) => Array.isArray(value) && value.every(isLockDelay)),
   }),
   [Kind.groupLockDelay]: fields({ delayMs: isNumber, endMs: isNumber }),
+  [Kind.group]: fields({
+    id: (value) => typeof value === 'string' && isOriginId(value.replaceAll('-', '')),
+    name: isText,
+    region: isText,
+    size: isUint,
+    seats: (value) => Array.isArray(value) && value.every((each) => seat(each) === undefined),
+    ballot: isUint,
+    leaderId: isText,
+    heirId: orLeftOut(isText),
+  }),
   [Kind.logRemoval]: fields({ id: isUint, after: isUint, logs: isFences }),
   [Kind.acl]: (value, key = '') => aclForms[tableOfKey(key)]?.(value),
   // The register of the source, or of a rule.

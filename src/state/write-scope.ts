@@ -36,6 +36,14 @@ export interface WriterContext {
   /** Set when the scope merges records of other gateways: the greatest stamp among them. */
   readonly mergedStamp?: number;
   readonly rights: WriteRights;
+  /** Whether `WriteScope.changes` is kept. */
+  readonly keepsChanges?: boolean;
+}
+
+/** A register before and after a write. */
+export interface Change {
+  readonly before: Row | undefined;
+  readonly after: Row;
 }
 
 /** The log entry that a row came with. */
@@ -88,6 +96,7 @@ export class WriteScope {
   entryBytesMax = Infinity;
   /** Number of writes that are not logged here: local registers, and records of other gateways. */
   #otherWritten = 0;
+  readonly #changes: Change[] = [];
   readonly stamp: Stamp;
   readonly index: GatewayIndex;
   /** The wall clock, milliseconds: for times that people read. */
@@ -110,6 +119,11 @@ export class WriteScope {
 
   get view(): ReadView {
     return this.#context.store;
+  }
+
+  /** All writes in order, if the context asks for them. */
+  get changes(): readonly Change[] {
+    return this.#changes;
   }
 
   get changed(): boolean {
@@ -308,7 +322,9 @@ export class WriteScope {
   #undoing(): () => void {
     const [touched, own] = [[...this.#touched], [...this.#own]];
     const [written, otherWritten, ownBytes] = [this.#written, this.#otherWritten, this.#ownBytes];
+    const changes = this.#changes.length;
     return () => {
+      this.#changes.length = changes;
       this.#touched.clear();
       for (const name of touched) this.#touched.add(name);
       this.#written = written;
@@ -398,6 +414,7 @@ export class WriteScope {
     }
     this.#context.store.put(row);
     touchedTopics(held, row, this.#touched);
+    if (this.#context.keepsChanges === true) this.#changes.push({ before: held, after: row });
     return row;
   }
 }

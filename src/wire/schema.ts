@@ -190,6 +190,37 @@ export function struct<T extends object>(fields: { readonly [K in keyof T]-?: Sc
   };
 }
 
+type OptionalKey<T> = { [K in keyof T]-?: undefined extends T[K] ? K : never }[keyof T];
+
+/** A structure with further fields that may be left out. Without them it has the bytes of the shorter structure. */
+export function extended<T extends object>(
+  fields: { readonly [K in Exclude<keyof T, OptionalKey<T>>]: Schema<T[K]> },
+  further: { readonly [K in OptionalKey<T>]: Schema<NonNullable<T[K]>> },
+): Schema<T> {
+  const base = struct<T>(fields as never);
+  const { length } = Object.keys(fields);
+  const entries = Object.entries(further) as [keyof T & string, Schema<unknown>][];
+  return {
+    pack: (value) => {
+      const more = entries.map(([name, schema]) =>
+        value[name] === undefined ? null : schema.pack(value[name]),
+      );
+      return [
+        ...(base.pack(value) as unknown[]),
+        ...more.slice(0, more.findLastIndex((raw) => raw !== null) + 1),
+      ];
+    },
+    unpack: (raw, at) => {
+      const value = base.unpack(raw, at) as Record<string, unknown>;
+      entries.forEach(([name, schema], i) => {
+        const field = (raw as unknown[])[length + i] ?? null;
+        if (field !== null) value[name] = schema.unpack(field, `${at}.${name}`);
+      });
+      return value as T;
+    },
+  };
+}
+
 /** One of several structures, told apart by `kind`. */
 export interface Union<T> extends Schema<T> {
   readonly kinds: ReadonlySet<string>;

@@ -101,6 +101,13 @@ class Fleet {
       },
       nowMs: this.nowMs,
       members: () => this.gateways.map(({ nodeId }) => ({ facts: { id: nodeId }, state: 'alive' }) as Member),
+      groups: {
+        leadership: () => undefined,
+        leaderOf: () => undefined,
+        writers: () => [],
+        askHead: () => {},
+      },
+      firstNumber: 1,
       fetch: () => {},
       ageMs: () => undefined,
       isComplete: () => true,

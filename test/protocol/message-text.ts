@@ -17,6 +17,8 @@ function detailsOf(names: Names, message: Message): string {
       return ofMembership(names, message.body);
     case 'replication':
       return ofReplication(names, message.body);
+    case 'group':
+      return '';
     case 'rpc':
       return ofRpc(names, message.body);
   }

@@ -75,15 +75,26 @@ export function applyZoneCommand(
       );
     case 'zone-delegate':
       if (isZone && command.toNodeId === nodeId) return { kind: 'zone' };
-      return (
-        lockDelaysProblem(scope, prefix) ??
-        grant(scope, context, zone, prefix, command.toNodeId, 'delegated', command.reason ?? '')
-      );
+      return grantOnward(scope, context, zone, command.toNodeId, command.reason ?? '', prefix);
     case 'zone-takeover':
       if (command.reason.trim() === '') return refused('a takeover needs a reason', 400);
       if (isZone && context.isReady(zone)) return refused('this gateway owns the zone already', 409);
       return grant(scope, context, zone, prefix, nodeId, 'taken-over', command.reason);
   }
+}
+
+/** Delegates a zone, or a longer prefix in it. */
+export function grantOnward(
+  scope: WriteScope,
+  context: GrantContext,
+  zone: Zone,
+  toNodeId: string,
+  reason: string,
+  prefix = zone.value.prefix,
+): ZoneOutcome {
+  return (
+    lockDelaysProblem(scope, prefix) ?? grant(scope, context, zone, prefix, toNodeId, 'delegated', reason)
+  );
 }
 
 /** Lock-delays that one grant carries at most, since grants are kept for good. Guess. */

@@ -1,0 +1,195 @@
+import type { Group } from '../group/group.ts';
+import { endOf, type Batch, type Slot, type SlotHeader } from '../group/slot.ts';
+import { must } from '../kernel/assert.ts';
+import type { Instant } from '../kernel/instant.ts';
+import type { Command, CommandOutcome } from '../state/command.ts';
+import { putGroup, type GroupValue } from '../state/groups.ts';
+import type { WriteScope } from '../state/write-scope.ts';
+import { fromBytes, struct, toBytes } from '../wire/schema.ts';
+import type { Draft, GroupWriter } from './group-writer.ts';
+import type { Decided } from './large-commands.ts';
+import { Receipts, receiptsSchema, type Receipt } from './receipts.ts';
+import type { Forward, GroupRoute, LogPosition } from './rpc-messages.ts';
+
+/** See `Batch.memo`. */
+interface Memo {
+  readonly receipts: readonly Receipt[];
+}
+
+const memoSchema = struct<Memo>({ receipts: receiptsSchema });
+
+/** Something that waits for a batch. */
+interface Proposal {
+  readonly run: (draft: Draft) => CommandOutcome;
+  readonly done: Decided;
+  /** Called in place of `done` if the ballot ends while the proposal's batch is open. */
+  readonly inDoubt: Decided;
+}
+
+export interface LeadershipOptions {
+  readonly group: Group;
+  readonly writer: GroupWriter;
+  /** The last slot of earlier ballots. It is chosen and merged. */
+  readonly inherited: Slot;
+  /** How long a request waits for an owner. */
+  readonly holdMs: number;
+  readonly nodeId: string;
+  readonly nameOf: (nodeId: string) => string | undefined;
+  readonly now: () => Instant;
+}
+
+/** How many proposals may wait, and how many one batch decides. */
+const [waitingMax, proposalsPerBatchMax] = [50_000, 512];
+
+export const noLeaderText = 'its group has no leader now';
+
+/**
+ * What the leader of a group does in one ballot: it collects commands, drafts a batch of them, and answers them once that batch is
+ * chosen and merged. That holds for refusals and failed conditions too, since they were decided on writes of the same batch.
+ */
+export class Leadership {
+  readonly groupId: string;
+  readonly ballot: number;
+  /** When it began to serve, on the monotonic clock. */
+  readonly sinceMs: number;
+  readonly writer: GroupWriter;
+  readonly #options: LeadershipOptions;
+  readonly #receipts: Receipts;
+  #waiting: Proposal[] = [];
+  #open: { readonly proposal: Proposal; readonly outcome: CommandOutcome }[] = [];
+  #chosen: Slot;
+  #hasEnded = false;
+
+  constructor(options: LeadershipOptions) {
+    const { group, inherited, holdMs } = options;
+    this.#options = options;
+    this.groupId = group.id;
+    this.ballot = group.ballot;
+    this.sinceMs = options.now().monoMs;
+    this.writer = options.writer;
+    this.#chosen = inherited;
+    const { receipts = [] } =
+      inherited.memo.length === 0 ? {} : fromBytes(memoSchema, inherited.memo, 'memo');
+    this.#receipts = new Receipts(receipts, 2 * holdMs, this.sinceMs);
+  }
+
+  /** How far the group's log is chosen. */
+  get position(): LogPosition {
+    return { origin: this.writer.log.id, seq: endOf(this.#chosen) };
+  }
+
+  /** Every later write of the group has a higher stamp, whoever leads it. */
+  get stamp(): number {
+    return this.#chosen.stamp;
+  }
+
+  get hasWork(): boolean {
+    return this.#waiting.length > 0 || this.writer.hasFollowUps;
+  }
+
+  /** Decides a command that ends with this ballot (rule 12). After a `not-owned` a later leader may still choose it. */
+  propose(command: Command, done: Decided): void {
+    this.#add({ run: (draft) => draft.decide(command), done, inDoubt: done });
+  }
+
+  /** As `propose`, for any writes. */
+  decide(work: (scope: WriteScope) => CommandOutcome, done: Decided = () => undefined): void {
+    this.#add({ run: (draft) => draft.write(work), done, inDoubt: done });
+  }
+
+  /**
+   * Decides a forwarded command, unless an earlier leader has (rule 11). A `not-owned` says that this ballot does not take it.
+   * If the ballot ends in doubt, `done` is not called: the sender asks the next leader.
+   */
+  serve({ from, command, waitMs }: Forward, route: GroupRoute, done: Decided): void {
+    const now = this.#options.now();
+    const id = { from, number: route.number };
+    this.#receipts.confirm(from, route.doneBelow);
+    const earlier = route.isRepeat ? this.#receipts.find(id, now.monoMs) : 'not-taken';
+    if (earlier === 'too-late') return done(this.#refusal('its leader has changed'), now);
+    if (earlier === 'too-large') return done(takenUnanswered, now);
+    if (earlier !== 'not-taken') return done(earlier, now);
+    const run = (draft: Draft): CommandOutcome => {
+      const outcome = draft.decide(command);
+      if (outcome.kind !== 'not-owned') this.#receipts.add(id, outcome, waitMs, this.#options.now().monoMs);
+      return outcome;
+    };
+    return this.#add({ run, done, inDoubt: () => undefined });
+  }
+
+  /** `done` gets true once a majority has confirmed that this server still led after the call (rule 8). */
+  confirm(done: (isLeader: boolean, now: Instant) => void): void {
+    const { group, now } = this.#options;
+    if (this.#hasEnded) done(false, now());
+    else group.confirm((isLeader) => done(isLeader, now()));
+  }
+
+  /** See `GroupPort.draft`. */
+  draft(next: SlotHeader, previous: Slot): Batch {
+    const { writer } = this;
+    const now = this.#options.now();
+    const batch = writer.draft({ seq: next.after, stamp: previous.stamp }, now, (draft) => {
+      const register = this.#changedRegister(next);
+      if (register !== undefined) draft.write((scope) => putGroup(scope, register));
+      if (writer.hasFollowUps) draft.write((scope) => writer.followUps.run(scope));
+      for (const proposal of this.#waiting) {
+        if (draft.isFull || this.#open.length >= proposalsPerBatchMax) break;
+        this.#open.push({ proposal, outcome: proposal.run(draft) });
+      }
+    });
+    this.#waiting = this.#waiting.slice(this.#open.length);
+    return { ...batch, memo: toBytes(memoSchema, { receipts: this.#receipts.kept(now.monoMs) }) };
+  }
+
+  /** The last draft is chosen and merged. */
+  merged(slot: Slot): void {
+    this.#chosen = slot;
+    const now = this.#options.now();
+    for (const { proposal, outcome } of this.#open.splice(0)) proposal.done(outcome, now);
+  }
+
+  end(): void {
+    this.#hasEnded = true;
+    this.writer.close();
+    const now = this.#options.now();
+    const inDoubt = this.#refusal('its leader has changed; whether it took the write is not known');
+    for (const { proposal } of this.#open.splice(0)) proposal.inDoubt(inDoubt, now);
+    for (const { done } of this.#waiting.splice(0)) done(this.#refusal(noLeaderText), now);
+  }
+
+  #add(proposal: Proposal): void {
+    const isFull = this.#waiting.length >= waitingMax;
+    if (!this.#hasEnded && !isFull) this.#waiting.push(proposal);
+    else {
+      const reason = isFull ? 'too many writes wait for its group' : noLeaderText;
+      proposal.done(this.#refusal(reason), this.#options.now());
+    }
+  }
+
+  #refusal(reason: string): CommandOutcome {
+    return { kind: 'not-owned', zone: '', owner: this.groupId, reason };
+  }
+
+  /** The group's register, if it has to tell the fleet of this leader or of other seats. While seats change, it names the old ones. */
+  #changedRegister({ seating }: SlotHeader): GroupValue | undefined {
+    const { nodeId, nameOf } = this.#options;
+    const held = must(this.writer.groups.get(this.groupId), 'a group without a register');
+    if (held.heirId !== undefined) return undefined;
+    const seats = must(seating[0]).map((seat) => {
+      const name = nameOf(seat.nodeId) ?? held.seats.find((each) => each.nodeId === seat.nodeId)?.name ?? '';
+      return { nodeId: seat.nodeId, name, seatId: seat.id };
+    });
+    const isSame =
+      held.ballot === this.ballot &&
+      held.seats.length === seats.length &&
+      held.seats.every(({ seatId, name }, i) => seats[i]?.seatId === seatId && seats[i].name === name);
+    return isSame ? undefined : { ...held, seats, ballot: this.ballot, leaderId: nodeId };
+  }
+}
+
+const takenUnanswered: CommandOutcome = {
+  kind: 'refused',
+  status: 500,
+  message:
+    'an earlier leader of the group took the write, and its results were too large to keep: do not repeat it',
+};

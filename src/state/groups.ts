@@ -1,0 +1,102 @@
+import type { OriginId } from '../crdt/log-entry.ts';
+import { creatorTerm, Kind } from './kinds.ts';
+import { refused, type Refusal } from './refusal.ts';
+import type { ReadView } from './store.ts';
+import { decodeValue, encodeValue } from './values.ts';
+import type { WriteScope } from './write-scope.ts';
+import { grantOnward, type GrantContext } from './zones/commands.ts';
+
+/** A server of a group. */
+export interface GroupSeat {
+  readonly nodeId: string;
+  readonly name: string;
+  /** Names the server's database: see `Seat`. */
+  readonly seatId: string;
+}
+
+/** The register of a group: servers of one region that the fleet sees as one writer. Its leader keeps the register up to date. */
+export interface GroupValue {
+  /** A UUID. It stands wherever a node id does: as the owner of a zone, and as the writer of a log. */
+  readonly id: string;
+  readonly name: string;
+  readonly region: string;
+  /** How many seats it has while the region has enough servers. */
+  readonly size: number;
+  readonly seats: readonly GroupSeat[];
+  /** The last ballot whose leader has served; 0 before the first one. */
+  readonly ballot: number;
+  /** Node id of that leader; empty before the first one. */
+  readonly leaderId: string;
+  /** Set once the group is dissolved: node id of the gateway that has its sessions. */
+  readonly heirId?: string;
+}
+
+/** Creates a group without zones. Its first seat begins the first election. */
+export interface GroupCreate {
+  readonly kind: 'group-create';
+  readonly group: GroupValue;
+}
+
+/** Gives all zones and sessions of a group to one gateway, and ends the group. */
+export interface GroupDissolve {
+  readonly kind: 'group-dissolve';
+  readonly id: string;
+  readonly toNodeId: string;
+}
+
+export type GroupCommand = GroupCreate | GroupDissolve;
+
+/** The origin of a group's log. It never changes, since a majority knows the log's head. */
+export function groupOrigin(id: string): OriginId {
+  return id.replaceAll('-', '') as OriginId;
+}
+
+/** All groups by id, dissolved ones included. */
+export function readGroups(view: ReadView): ReadonlyMap<string, GroupValue> {
+  const groups = new Map<string, GroupValue>();
+  for (const { key, value } of view.range(Kind.group, '', undefined))
+    if (value !== null) groups.set(key, decodeValue<GroupValue>(value));
+  return groups;
+}
+
+/** A dissolved group stays so, whatever a leader writes that has not heard of it. */
+export function putGroup(scope: WriteScope, group: GroupValue): void {
+  const term = group.heirId === undefined ? creatorTerm : creatorTerm + 1;
+  scope.putWithTerm(Kind.group, group.id, encodeValue(group), term);
+}
+
+export function applyGroupCommand(
+  scope: WriteScope,
+  context: GrantContext,
+  command: GroupCommand,
+): { readonly kind: 'catalog' } | Refusal {
+  const groups = readGroups(scope.view);
+  if (command.kind === 'group-create') {
+    const { id, name } = command.group;
+    const isTaken = [...groups.values()].some((each) => each.name === name && each.heirId === undefined);
+    if (isTaken || groups.has(id))
+      return refused(`there is a group ${JSON.stringify(name)} already: choose another name`, 409);
+    putGroup(scope, command.group);
+    return { kind: 'catalog' };
+  }
+  const group = groups.get(command.id);
+  if (group === undefined || group.heirId !== undefined) return refused('there is no such group', 404);
+  const { zones } = context;
+  const owned = zones.list.flatMap(
+    ({ prefix, ownerId }) => (ownerId === group.id && zones.get(prefix)) || [],
+  );
+  return scope.attempt<{ readonly kind: 'catalog' } | Refusal>(() => {
+    for (const zone of owned) {
+      const outcome = grantOnward(
+        scope,
+        context,
+        zone,
+        command.toNodeId,
+        `group ${group.name} was dissolved`,
+      );
+      if (outcome.kind !== 'zone') return { keep: false, value: outcome };
+    }
+    putGroup(scope, { ...group, heirId: command.toNodeId });
+    return { keep: true, value: { kind: 'catalog' } };
+  });
+}
