@@ -87,6 +87,19 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     'Allow gossip without encryption on other addresses than loopback.',
     '`false`',
   ],
+  'grapevine.gateways': [
+    'Makes this a light agent, which attaches to one of these gateways: `["https://10.0.0.1:8501"]`. See docs/light-agents.md.',
+    '',
+  ],
+  'grapevine.gateway_tls_server_name': [
+    "The name that a light agent expects in the gateways' certificates.",
+    'the host of each address',
+  ],
+  'grapevine.mass_failure_percent': [
+    'If more than this share of the light agents of a gateway, and at least 10, fall silent at once, they keep their last ' +
+      'state for up to 5 minutes. `100` turns this off.',
+    '`30`',
+  ],
   'grapevine.zones': [
     'Zones that are placed by rule: `{ prefix = "eu/" region = "eu" }`, or with `gateway = "name"`; see below.',
     '',

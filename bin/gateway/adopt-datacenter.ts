@@ -16,7 +16,7 @@ export async function adoptedDatacenter(
   config: AgentConfig,
   warn: (text: string) => void,
 ): Promise<string | undefined> {
-  if (config.given.datacenter !== undefined) return undefined;
+  if (config.given.datacenter !== undefined || config.gateways.length > 0) return undefined;
   const dataDir = config.stateInMemory ? undefined : config.dataDir;
   try {
     if (dataDir !== undefined && existsSync(join(dataDir, databaseFile))) {

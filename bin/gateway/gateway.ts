@@ -7,7 +7,7 @@ import { Watches } from '../../compat/agent/watches/watches.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { loadAgentConfig } from '../../compat/config/load-config.ts';
 import { renderProblems } from '../../compat/config/problems.ts';
-import { keysForRestart } from '../../compat/config/reload.ts';
+import { keysForRestart, reloaded } from '../../compat/config/reload.ts';
 import { EventLog, eventsTopic } from '../../compat/events/event-log.ts';
 import type { RouteContext } from '../../compat/routes/context.ts';
 import { Snapshots } from '../../compat/snapshot/snapshots.ts';
@@ -36,8 +36,11 @@ import { gatewayFacts } from './gateway-facts.ts';
 import { startMetrics } from './gateway-metrics.ts';
 import { ownApi } from './own-api.ts';
 import { joinFleet } from './join-fleet.ts';
-import { agentTokens, openAcl } from '../../compat/acl/fleet-acl.ts';
-import { listen, openHttp, tlsOnReload } from './open-http.ts';
+import { agentTokens } from '../../compat/acl/agent-tokens.ts';
+import { openAcl } from '../../compat/acl/fleet-acl.ts';
+import { listen, tlsOnReload } from './listeners.ts';
+import { openHttp } from './open-http.ts';
+import { openLightAgents } from './open-light-agents.ts';
 import { listDirectory, openState, ownershipWarning, snapshotDirectory } from './open-state.ts';
 import { openCollectors } from '../../compat/agent/metric-collectors.ts';
 import { openDns } from './open-dns.ts';
@@ -60,13 +63,17 @@ export interface GatewayOptions {
   readonly onLeave: () => void;
 }
 
-export interface Gateway {
+/** A gateway or a light agent, as its process runs it. */
+export interface RunningAgent {
   /** Closes everything, with `leaving` after a goodbye to the other gateways; what was acknowledged is on disk. */
   stop(leaving: boolean): Promise<void>;
   /** Reads the services and checks of the configuration again. */
   reload(): Promise<AgentOutcome>;
   /** The metrics of the last complete interval, as Consul prints them at SIGUSR1. */
   metricsText(): string;
+}
+
+export interface Gateway extends RunningAgent {
   readonly migration: Migration['port'];
 }
 
@@ -222,6 +229,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     here: () => ({ nodeName: gateway.nodeName, services: [...agent.local.services().values()] }),
     tell: (event) => fleet.port.sendEvent(event),
     onChange: () => live.touch([eventsTopic]),
+    onReceived: (event) => lightAgents.attachments.addEvent(event),
   });
 
   const migration = openMigration({
@@ -249,6 +257,17 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     newId: randomUUID,
     randomBytes,
     random: Math.random,
+  });
+  const lightAgents = openLightAgents({
+    config,
+    view: store,
+    replica,
+    loop,
+    fleet: fleet.port,
+    agent,
+    access: acl.access,
+    interceptor: migration.interceptor,
+    log,
   });
   const preparedQueries = openPreparedQueries({
     view: store,
@@ -297,6 +316,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     scheduler,
     mirrorDigest,
     agent: agent.port,
+    lightAgents,
     migration: migration.port,
     acl: acl.port,
   };
@@ -330,6 +350,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   try {
     // First of all, so that no registration meets an agent that has not read what it holds.
     await agent.start();
+    await lightAgents.start();
     await migration.start();
     acl.start();
     await listen(http, config, log);
@@ -350,6 +371,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     });
   } catch (error) {
     stopMetrics();
+    lightAgents.stop();
     acl.stop();
     await agent.stop();
     await http.close(0);
@@ -404,10 +426,12 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       const isAlone = fleet.port.members('lan').filter(isLive).length <= 1;
       if (leaving) await sayGoodbye(fleet, store);
       onGoodbye();
+      if (leaving) lightAgents.attachments.detachAll();
       // Clients have a while to find another gateway: this one still serves meanwhile.
       if (leaving && !isAlone) await delay(config.leave.drainMs);
       stopMetrics();
       stopHousekeeping();
+      lightAgents.stop();
       sessionExpiry.stop();
       acl.stop();
       await dns?.close();
@@ -427,31 +451,4 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
 async function sayGoodbye(fleet: Fleet, store: SqliteStore): Promise<void> {
   await fleet.port.leave();
   store.transact(() => rememberLeaving(store, true));
-}
-
-/**
- * The running configuration with what a reload may change (`reloadableKeys`), and the certificates: those are read
- * again from the files that they were read from.
- */
-function reloaded(running: AgentConfig, read: AgentConfig): AgentConfig {
-  return {
-    ...running,
-    nodeMeta: read.nodeMeta,
-    services: read.services,
-    watches: read.watches,
-    checkDefinitions: read.checkDefinitions,
-    checks: { ...running.checks, discardOutput: read.checks.discardOutput },
-    log: { ...running.log, level: read.log.level },
-    limits: {
-      ...running.limits,
-      httpConnsPerClientMax: read.limits.httpConnsPerClientMax,
-      requests: read.limits.requests,
-    },
-    telemetry: {
-      ...running.telemetry,
-      filterDefault: read.telemetry.filterDefault,
-      allowedPrefixes: read.telemetry.allowedPrefixes,
-      blockedPrefixes: read.telemetry.blockedPrefixes,
-    },
-  };
 }

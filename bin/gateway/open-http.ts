@@ -1,7 +1,7 @@
 import type { AccessControl } from '../../compat/acl/access-control.ts';
 import type { BuiltAgent } from '../../compat/agent/build-agent.ts';
 import { countedExcess, countedRequests, sampleRequest } from '../../compat/agent/request-metrics.ts';
-import type { AgentConfig, Listener, RequestLimitsConfig } from '../../compat/config/agent-config.ts';
+import type { AgentConfig, RequestLimitsConfig } from '../../compat/config/agent-config.ts';
 import type { GossipFleet } from '../../compat/fleet/gossip-fleet.ts';
 import { forOwnClients, translationHeader } from '../../compat/fleet/wan-answers.ts';
 import { Dispatcher } from '../../compat/http/dispatcher.ts';
@@ -10,13 +10,11 @@ import { cleanPath } from '../../compat/http/request-path.ts';
 import { Router } from '../../compat/http/router.ts';
 import { HttpServer } from '../../compat/http/server.ts';
 import { shownUrl } from '../../compat/http/shown-url.ts';
-import type { TlsOptions } from '../../compat/http/tls.ts';
 import { writeAccess } from '../../compat/http/write-access.ts';
 import type { Interceptor } from '../../compat/http/interceptor.ts';
 import type { RouteContext } from '../../compat/routes/context.ts';
 import { routeTable } from '../../compat/routes/table.ts';
 import type { LiveQueries } from '../../compat/watch/live-queries.ts';
-import { err, ok, type Result } from '../../src/kernel/result.ts';
 import type { Log, Logging } from '../../src/io/host/logging.ts';
 import type { LoopHolds } from '../../src/runtime/loop-holds.ts';
 import type { Replica } from '../../src/node/replica.ts';
@@ -107,42 +105,4 @@ export function openHttp(parts: HttpParts): HttpServer {
       },
     },
   });
-}
-
-export async function listen(http: HttpServer, config: AgentConfig, log: Log): Promise<void> {
-  for (const listener of config.httpListeners) {
-    log.info({ address: await open(http, listener, config) }, 'HTTP API is listening');
-  }
-  if (config.httpsListeners.length === 0) return;
-  const tls = await tlsOf(config);
-  for (const listener of config.httpsListeners) {
-    log.info({ address: await open(http, listener, config, tls) }, 'HTTPS API is listening');
-  }
-}
-
-/** Opens one listener and answers where it is. */
-async function open(
-  http: HttpServer,
-  listener: Listener,
-  { unixSockets }: AgentConfig,
-  tls?: TlsOptions,
-): Promise<string> {
-  if (listener.kind === 'tcp') return `${listener.host}:${await http.listen(listener, tls)}`;
-  await http.listen({ ...listener, ...unixSockets, mode: unixSockets.mode?.toString(8) }, tls);
-  return `unix://${listener.path}`;
-}
-
-/** Certificates as they are on disk now, where HTTPS is served. */
-export async function tlsOnReload(config: AgentConfig): Promise<Result<TlsOptions | undefined, string>> {
-  if (config.httpsListeners.length === 0) return ok(undefined);
-  try {
-    return ok(await tlsOf(config));
-  } catch (error) {
-    return err(error instanceof Error ? error.message : String(error));
-  }
-}
-
-async function tlsOf(config: AgentConfig): Promise<TlsOptions> {
-  const { readTls } = await import('../../compat/http/tls.ts');
-  return readTls(config.httpsTls, config.limits.httpsHandshakeMsMax);
 }

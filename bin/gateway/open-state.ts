@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import {
+  agentDatabaseFile,
   checkDatacenter,
   databaseFile,
   databaseWatch,
@@ -11,6 +12,7 @@ import {
   loadOrigin,
 } from '../../src/io/host/data-dir.ts';
 import { SqliteStore } from '../../src/io/store/sqlite/store.ts';
+import { StartupError } from '../../src/kernel/startup-error.ts';
 import { Replica } from '../../src/node/replica.ts';
 
 export interface State {
@@ -24,6 +26,12 @@ export interface State {
 /** Opens the data directory. */
 export function openState(config: AgentConfig): State {
   const dataDir = config.stateInMemory ? undefined : config.dataDir;
+  if (dataDir !== undefined && existsSync(join(dataDir, agentDatabaseFile))) {
+    throw new StartupError(
+      `${join(dataDir, agentDatabaseFile)} holds the registrations of a light agent, which a gateway does not read: set ` +
+        'grapevine.gateways again, or choose another data_dir',
+    );
+  }
   if (dataDir !== undefined) ensureDataDir(dataDir);
   const file = dataDir === undefined ? undefined : join(dataDir, databaseFile);
   // From before the database is opened, so that there is no moment in which a replacement goes unnoticed.

@@ -8,16 +8,23 @@ import { collectOrphans } from '../../src/io/host/orphans.ts';
 import { openServiceManager } from '../../src/io/host/service-manager.ts';
 import { fatalDatabaseError, UnusableDatabaseError } from '../../src/io/store/sqlite/open.ts';
 import { packageVersion } from '../cli/shared/package-version.ts';
-import { startGateway, type Gateway } from './gateway.ts';
+import type { GatewayOptions, RunningAgent } from './gateway.ts';
 import { sourceStack } from './source-stack.ts';
 
 /** Runs the gateway until it is told to stop, and ends the process: 0 after a stop, 1 after a failure. */
-export async function runAgent(config: AgentConfig): Promise<never> {
+export async function runAgent(config: AgentConfig, start = startByConfig): Promise<never> {
   // Whatever still has a timer or a file open then must not hold up the end.
-  process.exit(await run(config));
+  process.exit(await run(config, start));
 }
 
-async function run(config: AgentConfig): Promise<number> {
+/** A light agent loads none of a gateway's code. */
+async function startByConfig(options: GatewayOptions): Promise<RunningAgent> {
+  return options.config.gateways.length > 0
+    ? (await import('../light/light-agent.ts')).startLightAgent(options)
+    : (await import('./gateway.ts')).startGateway(options);
+}
+
+async function run(config: AgentConfig, start: typeof startByConfig): Promise<number> {
   let logging: Logging;
   try {
     logging = await Logging.open(config.log);
@@ -44,7 +51,7 @@ async function run(config: AgentConfig): Promise<number> {
   const finished = new Promise<number>((resolve) => {
     finish = resolve;
   });
-  let gateway: Gateway | undefined;
+  let gateway: RunningAgent | undefined;
   let stopping: string | undefined;
   let wasSignalled = false;
   const stop = (why: string): void => {
@@ -81,7 +88,7 @@ async function run(config: AgentConfig): Promise<number> {
     finish(1);
   });
   try {
-    gateway = await startGateway({
+    gateway = await start({
       config,
       logging,
       version: packageVersion(),
@@ -104,7 +111,7 @@ async function run(config: AgentConfig): Promise<number> {
     await gateway.stop(false);
     finish(1);
   } else if (stopping === undefined) {
-    log.info('gateway is running');
+    log.info(config.gateways.length > 0 ? 'light agent is running' : 'gateway is running');
     if (process.pid === 1) {
       collectOrphans((why) =>
         log.warn({ why }, 'dead processes cannot be collected: start the container with --init'),
@@ -165,7 +172,12 @@ function printBanner(config: AgentConfig): void {
     ['Datacenter', `${JSON.stringify(config.datacenter)} (region ${JSON.stringify(config.region)})`],
     ['Server', `${config.server} (bootstrap: ${config.bootstrap})`],
     ['Client Addr', `${config.clientAddrs.join(' ')} (HTTP: ${config.ports.http}, DNS: ${config.ports.dns})`],
-    ['Cluster Addr', `${config.advertiseAddr} (LAN: ${config.ports.serfLan}, WAN: ${config.ports.serfWan})`],
+    config.gateways.length > 0
+      ? ['Gateways', config.gateways.join(' ')]
+      : [
+          'Cluster Addr',
+          `${config.advertiseAddr} (LAN: ${config.ports.serfLan}, WAN: ${config.ports.serfWan})`,
+        ],
     ['Data', config.stateInMemory ? 'in memory' : String(config.dataDir)],
   ];
   process.stdout.write('==> Starting Grapevine agent...\n');

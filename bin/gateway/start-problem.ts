@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import { checkWithoutService, readDefinitions } from '../../compat/agent/configured-definitions.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { decideGossip } from '../../compat/config/decide-gossip.ts';
-import { readCheckTls } from '../../compat/config/tls-files.ts';
-import { databaseFile } from '../../src/io/host/data-dir.ts';
+import { readCheckTls, readTlsFiles } from '../../compat/config/tls-files.ts';
+import { agentDatabaseFile, databaseFile } from '../../src/io/host/data-dir.ts';
 import { keyringFile } from '../../src/io/gossip/keyring-file.ts';
-import { tlsOnReload } from './open-http.ts';
+import { tlsOnReload } from './listeners.ts';
 import { migrationSettings } from './open-migration.ts';
 
 /** Why an agent would refuse a configuration whose every key is valid; undefined where it would not. */
@@ -15,9 +15,13 @@ export function startProblem(config: AgentConfig): string | undefined {
   if (!definitions.ok) return definitions.error;
   const { dataDir, gossip } = config;
   // A database may have the service, registered over HTTP. Only the gateway can open it.
-  const hasDatabase = dataDir !== undefined && existsSync(join(dataDir, databaseFile));
+  const hasDatabase =
+    dataDir !== undefined &&
+    [databaseFile, agentDatabaseFile].some((file) => existsSync(join(dataDir, file)));
   const orphan = checkWithoutService(definitions.value, () => hasDatabase);
   if (orphan !== undefined) return orphan;
+  // A light agent does not gossip.
+  if (config.gateways.length > 0) return undefined;
   const keyring =
     dataDir === undefined || gossip.disableKeyringFile ? undefined : keyringFile(dataDir, 'lan');
   const hasKey = gossip.encryptKey !== undefined || (keyring !== undefined && existsSync(keyring));
@@ -35,6 +39,7 @@ export async function missingFile(config: AgentConfig): Promise<string | undefin
   const ofChecks = readCheckTls(config.checks.agentTls);
   if (!ofChecks.ok) return ofChecks.error;
   try {
+    if (config.gatewayTls !== undefined) readTlsFiles(config.gatewayTls, 'grapevine.gateways');
     migrationSettings(config);
     return undefined;
   } catch (error) {

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import * as z from 'zod/mini';
 import { replaceFile } from '../../src/io/host/replace-file.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
+import type { AgentConfig } from '../config/agent-config.ts';
 import type { AclSettings } from './acl-settings.ts';
 
 /** The tokens that a gateway itself holds, by Consul's names for them. */
@@ -38,6 +39,8 @@ export class AgentTokens {
   readonly #configured: Readonly<Partial<Record<AgentTokenName, string>>>;
   readonly #set = new Map<AgentTokenName, string>();
   readonly #file: string | undefined;
+  /** Called after a token was set. */
+  onSet = (): void => undefined;
 
   /** `directory`: where tokens are kept that were set; undefined: in memory only. @throws StartupError if they cannot be read */
   constructor(configured: Readonly<Partial<Record<AgentTokenName, string>>>, directory: string | undefined) {
@@ -58,6 +61,7 @@ export class AgentTokens {
   set(name: AgentTokenName, secret: string): void {
     this.#set.set(name, secret);
     if (this.#file !== undefined) replaceFile(this.#file, JSON.stringify(Object.fromEntries(this.#set)));
+    this.onSet();
   }
 
   /** The same settings with the tokens as they are at each time. */
@@ -87,4 +91,17 @@ function readTokens(file: string): Readonly<Record<string, string>> {
       `cannot read ${file}: it must be JSON with the agent's tokens by name; remove it to set them again`,
     );
   }
+}
+
+export function agentTokens({ acl, fleetAcl, dataDir, stateInMemory }: AgentConfig): AgentTokens {
+  const configured = {
+    default: acl.defaultToken,
+    agent_recovery: acl.recoveryToken,
+    // Without one of its own DNS has the default token, also once that is set over HTTP.
+    dns: acl.dnsToken === acl.defaultToken ? '' : acl.dnsToken,
+    agent: fleetAcl.agentToken,
+    replication: fleetAcl.replicationToken,
+    config_file_service_registration: fleetAcl.configFileToken,
+  };
+  return new AgentTokens(configured, fleetAcl.persistsTokens && !stateInMemory ? dataDir : undefined);
 }

@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { assert } from '../../src/kernel/assert.ts';
 import {
   levels,
   type Level,
@@ -66,6 +67,36 @@ export function authorizerOf(
   return new PolicyAuthorizer(rules, plain, defaultPolicy, keyListPolicy);
 }
 
+/** An authorizer as JSON. */
+export interface RightsDescription {
+  readonly named: readonly (readonly [NamedResource | 'intentions', ReturnType<RuleTree['listed']>])[];
+  readonly plain: readonly (readonly [PlainResource, Level])[];
+  readonly defaultPolicy: DefaultPolicy;
+  readonly keyListPolicy: boolean;
+}
+
+/** Null for `allowsAll`. */
+export function describeRights(rights: Authorizer): RightsDescription | null {
+  if (rights === allowsAll) return null;
+  assert(rights instanceof PolicyAuthorizer, 'all other rights come from policies');
+  return rights.describe();
+}
+
+export function describedAuthorizer({
+  named,
+  plain,
+  defaultPolicy,
+  keyListPolicy,
+}: RightsDescription): Authorizer {
+  const trees = named.map(([resource, [exact, prefixes]]) => {
+    const tree = new RuleTree();
+    for (const [name, level] of exact) tree.add(name, false, level);
+    for (const [name, level] of prefixes) tree.add(name, true, level);
+    return [resource, tree] as const;
+  });
+  return new PolicyAuthorizer(new Map(trees), new Map(plain), defaultPolicy, keyListPolicy);
+}
+
 /** One rule for each name and each prefix of a resource. */
 function mergedRules(all: readonly NamedRule[]): Iterable<NamedRule> {
   const merged = new Map<string, NamedRule>();
@@ -102,9 +133,18 @@ class PolicyAuthorizer implements Authorizer {
     this.#keyListPolicy = keyListPolicy;
     this.#plain = plain;
     this.#default = defaultPolicy === 'allow' ? 'write' : 'deny';
-    const named = [...rules].map(([resource, tree]) => [resource, tree.listed()] as const);
-    const text = JSON.stringify([defaultPolicy, keyListPolicy, sorted(named), sorted([...plain])]);
+    const { named, plain: listed } = this.describe();
+    const text = JSON.stringify([defaultPolicy, keyListPolicy, named, listed]);
     this.fingerprint = createHash('sha256').update(text).digest('base64url');
+  }
+
+  describe(): RightsDescription {
+    return {
+      named: sorted([...this.#rules].map(([resource, tree]) => [resource, tree.listed()] as const)),
+      plain: sorted([...this.#plain]),
+      defaultPolicy: this.#default === 'write' ? 'allow' : 'deny',
+      keyListPolicy: this.#keyListPolicy,
+    };
   }
 
   allows(resource: NamedResource, name: string, access: Access): boolean {
@@ -139,6 +179,8 @@ class PolicyAuthorizer implements Authorizer {
     return !this.#keyListPolicy || this.allows('key', prefix, 'list');
   }
 }
+
+type Listed = readonly (readonly [name: string, level: Level])[];
 
 /** The rules of one resource. */
 class RuleTree {
@@ -183,7 +225,7 @@ class RuleTree {
     );
   }
 
-  listed(): readonly unknown[] {
+  listed(): readonly [exact: Listed, prefixes: Listed] {
     return [sorted([...this.#exact]), sorted([...this.#prefixes])];
   }
 }

@@ -1,7 +1,7 @@
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { AccessControl } from './access-control.ts';
 import { disabledProblem, plaintextProblem, writeProblem } from './admission.ts';
-import { AgentTokens } from './agent-tokens.ts';
+import type { AgentTokens } from './agent-tokens.ts';
 import { bootstrapProblem, makeInitialToken, resetFile } from './bootstrap.ts';
 import { CatchUp } from './catch-up.ts';
 import { FleetAccess } from './fleet-access.ts';
@@ -267,17 +267,4 @@ async function untilComplete(
     stopped.throwIfAborted();
   }
   if (!hadAll && !stopped.aborted) store.transact(() => store.setMeta(completeName, '1'));
-}
-
-export function agentTokens({ acl, fleetAcl, dataDir, stateInMemory }: AgentConfig): AgentTokens {
-  const configured = {
-    default: acl.defaultToken,
-    agent_recovery: acl.recoveryToken,
-    // Without one of its own DNS has the default token, also once that is set over HTTP.
-    dns: acl.dnsToken === acl.defaultToken ? '' : acl.dnsToken,
-    agent: fleetAcl.agentToken,
-    replication: fleetAcl.replicationToken,
-    config_file_service_registration: fleetAcl.configFileToken,
-  };
-  return new AgentTokens(configured, fleetAcl.persistsTokens && !stateInMemory ? dataDir : undefined);
 }

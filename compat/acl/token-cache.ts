@@ -24,7 +24,10 @@ export interface TokenStore {
 type Lifetimes = Pick<AclSettings, 'tokenTtlMs' | 'policyTtlMs' | 'roleTtlMs' | 'downPolicy'>;
 
 export interface TokenCacheOptions extends Scene, Lifetimes {
-  readonly store: TokenStore;
+  /** For a light agent, whose gateway works the rights out, `token` returns those. */
+  readonly store: Omit<TokenStore, 'token'> & {
+    token(secret: string): Promise<TokenRecord | Resolution | null>;
+  };
   /** Monotonic milliseconds, for ages. */
   readonly monoMs: () => number;
   /** Wall clock, for the expiry of tokens. */
@@ -135,6 +138,10 @@ export class TokenCache {
       if (token === null) {
         this.#keep(secret, { resolution: notFound, untilMs: atMs + unknownMs, expiresMs: undefined });
         return notFound;
+      }
+      if ('kind' in token) {
+        this.#keep(secret, { resolution: token, untilMs: atMs + tokenTtlMs, expiresMs: undefined });
+        return token;
       }
       const { resolution, untilMs } = await this.#callerOf(secret, token);
       if (resolution.kind !== 'unavailable') {

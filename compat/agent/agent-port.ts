@@ -87,6 +87,8 @@ export interface HostPort {
 
 /** The content of `/v1/agent/self`, except membership. */
 export interface SelfPort {
+  /** True for a light agent. */
+  readonly isClient?: boolean;
   /** `connect.ca_config.cluster_id` of an enabled mesh, which the test server of Consul's Go SDK sets. */
   readonly testClusterId?: string;
   /** The effective configuration under Consul's names. */

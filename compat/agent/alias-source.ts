@@ -10,6 +10,8 @@ import type { AliasSource } from '../checks/check-runner.ts';
 export interface AliasSourceOptions {
   readonly view: ReadView;
   readonly onCommit: (listener: CommitListener) => () => void;
+  /** For other nodes. Default: `view`. */
+  readonly remote?: AliasSource | undefined;
   readonly isOwnNode: (node: string) => boolean;
   /** The agent's own checks with their current results, which may be newer than the catalog's. */
   readonly ownChecks: () => Iterable<CheckValue>;
@@ -19,14 +21,17 @@ export interface AliasSourceOptions {
 
 /** Gives alias checks what they need: the agent's own checks directly, those of other nodes from the catalog. */
 export function catalogAliases(options: AliasSourceOptions): AliasSource {
-  const { view, onCommit, isOwnNode, ownChecks, hasOwnService, onOwnChange } = options;
+  const { view, onCommit, remote, isOwnNode, ownChecks, hasOwnService, onOwnChange } = options;
   return {
     view: ({ node, serviceId }) =>
       isOwnNode(node)
         ? { exists: serviceId === '' || hasOwnService(serviceId), checks: [...ownChecks()].map(aliased) }
-        : remoteView(view, { node, serviceId }),
-    subscribe: ({ node }, changed) => {
+        : remote === undefined
+          ? remoteView(view, { node, serviceId })
+          : remote.view({ node, serviceId }),
+    subscribe: ({ node, serviceId }, changed) => {
       if (isOwnNode(node)) return onOwnChange(changed);
+      if (remote !== undefined) return remote.subscribe({ node, serviceId }, changed);
       const wanted = topic.node(node);
       return onCommit((touched) => {
         if (touched.has(wanted)) changed();

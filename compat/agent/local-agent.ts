@@ -12,7 +12,12 @@ import type { Standing } from '../acl/registration-rights.ts';
 import { sameDefinition, type CheckDefinition } from '../checks/definition.ts';
 import { systemPorts, type RunnerPorts } from '../checks/runner-ports.ts';
 import type { ServiceToDeregister } from '../checks/deregister-critical.ts';
-import { CheckRunner, type CheckRunnerOptions, type CheckUpdate } from '../checks/check-runner.ts';
+import {
+  CheckRunner,
+  type AliasSource,
+  type CheckRunnerOptions,
+  type CheckUpdate,
+} from '../checks/check-runner.ts';
 import type { CheckStatus } from '../checks/thresholds.ts';
 import type { GatewayFacts } from '../routes/context.ts';
 import { notOwnedText } from '../wire/refusal-reply.ts';
@@ -20,7 +25,7 @@ import { readCheckTls } from '../config/tls-files.ts';
 import { catalogAliases } from './alias-source.ts';
 import { catalogDiff, deregisterCommand, registerCommand } from './catalog-diff.ts';
 import { readDefinitions, type DefinitionsConfig } from './configured-definitions.ts';
-import { maintenanceCheck, maintenanceId, type LocalCheck } from './local-entries.ts';
+import { maintenanceCheck, maintenanceId, type LocalCheck, type LocalService } from './local-entries.ts';
 import { LocalState } from './local-state.ts';
 import { ownNode, serverService, serverServiceId } from './own-catalog-entries.ts';
 import { PublishingRights, type PublishingOptions } from './publishing-rights.ts';
@@ -39,6 +44,10 @@ export interface LocalAgentOptions extends PublishingOptions {
   readonly coordinates: boolean;
   /** Whether the gateway is leaving. Its node may then be removed from the catalog. */
   readonly leaving?: () => boolean;
+  /** True for a light agent, which has no service `consul`. */
+  readonly isClient?: boolean;
+  /** Where alias checks find other nodes. Default: in `view`. */
+  readonly remoteAliases?: AliasSource;
   /** Clock, timers and randomness. Default: the system's. */
   readonly ports?: RunnerPorts;
   /** The probes of checks, which tests replace. */
@@ -85,9 +94,11 @@ export class LocalAgent implements LocalPort {
       aliases: catalogAliases({
         view: options.view,
         onCommit: options.onCommit,
+        remote: options.remoteAliases,
         isOwnNode: (node) => node === '' || node.toLowerCase() === this.#node.node.toLowerCase(),
         ownChecks: () => this.checks().values(),
-        hasOwnService: (id) => id === serverServiceId || this.#held.services.has(id),
+        hasOwnService: (id) =>
+          (id === serverServiceId && options.isClient !== true) || this.#held.services.has(id),
         onOwnChange: (listener) => {
           this.#checkListeners.add(listener);
           return () => this.#checkListeners.delete(listener);
@@ -176,6 +187,21 @@ export class LocalAgent implements LocalPort {
 
   checks(): ReadonlyMap<string, CheckValue> {
     return new Map(this.#held.checks.sorted().map(([id, check]) => [id, this.#held.shownValue(check)]));
+  }
+
+  /** All that the catalog is to show of this node, ordered by id. */
+  published(): {
+    readonly node: NodeValue;
+    readonly services: readonly LocalService[];
+    readonly checks: readonly { readonly held: LocalCheck; readonly value: CheckValue }[];
+  } {
+    return {
+      node: this.#node,
+      services: this.#held.services.sorted().map(([, held]) => held),
+      checks: this.#held.checks
+        .sorted()
+        .map(([, held]) => ({ held, value: this.#held.publishedValue(held) })),
+    };
   }
 
   registerService(
@@ -327,7 +353,10 @@ export class LocalAgent implements LocalPort {
     return this.#rights.allowed(() =>
       catalogDiff(this.#options.view, {
         node: this.#node,
-        services: [serverService(this.#options.gateway), ...this.#held.serviceValues()],
+        services: [
+          ...(this.#options.isClient === true ? [] : [serverService(this.#options.gateway)]),
+          ...this.#held.serviceValues(),
+        ],
         checks: this.#held.checks.sorted().map(([, check]) => this.#held.publishedValue(check)),
         coordinate: this.#options.coordinates ? coordinateOrigin : undefined,
       }),

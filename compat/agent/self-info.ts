@@ -31,11 +31,11 @@ export function selfFacts(options: SelfOptions): SelfPort {
     ...(typeof testClusterId === 'string' ? { testClusterId } : {}),
     debugConfig: () => debugConfig(config(), gateway),
     stats: () => {
-      const { services, checks, ttls, monitors } = counts();
+      const { agent, build, runtime } = processStats(gateway, counts());
       const encrypted = String(config().gossip.encryptKey !== undefined);
       return {
-        agent: texts({ check_monitors: monitors, check_ttls: ttls, checks, services }),
-        build: { prerelease: '', revision: `grapevine-${gateway.version}`, version: consulVersion },
+        agent,
+        build,
         consul: {
           acl: config().fleetAcl.enabled ? 'enabled' : 'disabled',
           bootstrap: String(config().bootstrap),
@@ -45,17 +45,29 @@ export function selfFacts(options: SelfOptions): SelfPort {
           server: 'true',
         },
         grapevine: texts({ version: gateway.version, ...fleetLines(fleet), ...grapevine() }),
-        runtime: texts({
-          arch: arch() === 'x64' ? 'amd64' : arch(),
-          cpu_count: availableParallelism(),
-          max_procs: availableParallelism(),
-          os: platform(),
-          version: `node ${process.version}`,
-        }),
+        runtime,
         serf_lan: { ...pool(cluster, false, encrypted), ...queueLines(fleet.counters()) },
         serf_wan: pool(cluster, true, encrypted),
       };
     },
+  };
+}
+
+/** The sections of `consul info` that gateways and light agents have alike. */
+export function processStats(
+  gateway: GatewayFacts,
+  { services, checks, ttls, monitors }: ReturnType<SelfOptions['counts']>,
+): Readonly<Record<'agent' | 'build' | 'runtime', Readonly<Record<string, string>>>> {
+  return {
+    agent: texts({ check_monitors: monitors, check_ttls: ttls, checks, services }),
+    build: { prerelease: '', revision: `grapevine-${gateway.version}`, version: consulVersion },
+    runtime: texts({
+      arch: arch() === 'x64' ? 'amd64' : arch(),
+      cpu_count: availableParallelism(),
+      max_procs: availableParallelism(),
+      os: platform(),
+      version: `node ${process.version}`,
+    }),
   };
 }
 

@@ -19,6 +19,8 @@ export type AliasView = {
   readonly exists: boolean;
   /** All checks of the target's node. Those of other services are ignored. */
   readonly checks: readonly AliasedCheck[];
+  /** Why the target cannot be read. */
+  readonly problem?: string;
 };
 
 /**
@@ -31,6 +33,8 @@ export function evaluateAlias(
   target: AliasTarget,
   view: AliasView,
 ): { readonly status: CheckStatus; readonly output: string } {
+  if (view.problem !== undefined)
+    return { status: 'critical', output: `Failure checking aliased node or service: ${view.problem}` };
   const relevant = view.checks.filter(({ checkId, serviceId, isAlias }) => {
     if (checkId === selfId) return false;
     return serviceId === '' ? !isAlias : serviceId === target.serviceId;

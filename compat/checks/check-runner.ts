@@ -47,7 +47,8 @@ export type CheckUpdate = {
  * called without a change.
  */
 export interface AliasSource {
-  view(target: AliasTarget): AliasView;
+  /** Undefined while the target is not known yet. The alias then keeps its status. */
+  view(target: AliasTarget): AliasView | undefined;
   /** `changed` must not be called before `subscribe` returns. The returned function ends the subscription. */
   subscribe(target: AliasTarget, changed: () => void): () => void;
 }
@@ -317,7 +318,8 @@ export class CheckRunner {
     const look = (): void => {
       running.cancelNext();
       if (this.#checks.get(running.checkId) !== running) return;
-      this.#report(running, evaluateAlias(running.checkId, target, this.#options.aliases.view(target)));
+      const view = this.#options.aliases.view(target);
+      if (view !== undefined) this.#report(running, evaluateAlias(running.checkId, target, view));
       running.cancelNext = this.#ports.setTimer(aliasRefreshMs, look);
     };
     // Changes come in bursts, and a report may itself cause one. One evaluation per turn is enough.

@@ -273,6 +273,12 @@ export interface AgentConfig {
   readonly gossip: GossipConfig;
   /** Rules for zones, at most one per prefix. */
   readonly zones: readonly ZoneRule[];
+  /** Origins of gateways' HTTP APIs. If there are any, this is a light agent. */
+  readonly gateways: readonly string[];
+  /** Set if one of them is reached by HTTPS. */
+  readonly gatewayTls: (AgentTlsConfig & { readonly serverName: string | undefined }) | undefined;
+  /** More than this share of a gateway's light agents, silent at once, is a mass failure. */
+  readonly massFailurePercent: number;
   readonly acl: AclSettings;
   readonly fleetAcl: FleetAclSettings;
   readonly migration: MigrationConfig;

@@ -69,6 +69,9 @@ export const fragmentSchema = block({
   grapevine: block({
     region: text(),
     allow_plaintext_gossip: flag(),
+    gateways: texts(),
+    gateway_tls_server_name: text(),
+    mass_failure_percent: int(),
     zones: listOf(block({ prefix: text(), region: text(), gateway: text() })),
   }),
 

@@ -14,6 +14,7 @@ import { resolveAgent } from './resolve-agent.ts';
 import { resolveFleet } from './resolve-fleet.ts';
 import { resolveIdentity } from './resolve-identity.ts';
 import { resolveAcl, resolveFleetAcl } from './resolve-acl.ts';
+import { resolveLight } from './resolve-light.ts';
 import { resolveMigration } from './resolve-migration.ts';
 import { resolveNetwork } from './resolve-network.ts';
 import { resolveServing } from './resolve-serving.ts';
@@ -74,6 +75,7 @@ export async function loadAgentConfig(
   const serving = resolveServing(settings);
   const fleet = resolveFleet(settings, network, identity.server);
   const agent = resolveAgent(settings);
+  const light = resolveLight(settings, identity.server);
   const acl = resolveAcl(settings);
   const fleetAcl = resolveFleetAcl(settings);
   const migration = resolveMigration(settings);
@@ -87,6 +89,7 @@ export async function loadAgentConfig(
     ...serving,
     ...fleet,
     ...agent,
+    ...light,
     acl,
     fleetAcl,
     migration,

@@ -1,3 +1,4 @@
+import type { AgentConfig } from './agent-config.ts';
 import type { Fragment } from './config-schema.ts';
 
 /**
@@ -47,4 +48,31 @@ function flat(value: object, prefix = ''): ReadonlyMap<string, string> {
     else for (const [inner, text] of flat(item, `${key}.`)) entries.set(inner, text);
   }
   return entries;
+}
+
+/**
+ * The running configuration with what a reload may change (`reloadableKeys`), and the certificates: those are read
+ * again from the files that they were read from.
+ */
+export function reloaded(running: AgentConfig, read: AgentConfig): AgentConfig {
+  return {
+    ...running,
+    nodeMeta: read.nodeMeta,
+    services: read.services,
+    watches: read.watches,
+    checkDefinitions: read.checkDefinitions,
+    checks: { ...running.checks, discardOutput: read.checks.discardOutput },
+    log: { ...running.log, level: read.log.level },
+    limits: {
+      ...running.limits,
+      httpConnsPerClientMax: read.limits.httpConnsPerClientMax,
+      requests: read.limits.requests,
+    },
+    telemetry: {
+      ...running.telemetry,
+      filterDefault: read.telemetry.filterDefault,
+      allowedPrefixes: read.telemetry.allowedPrefixes,
+      blockedPrefixes: read.telemetry.blockedPrefixes,
+    },
+  };
 }

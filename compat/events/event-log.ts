@@ -13,6 +13,8 @@ export interface EventLogOptions {
   readonly tell?: (event: UserEvent) => void;
   /** Called when the list has changed, so that reads with the topic `eventsTopic` are evaluated again. */
   readonly onChange: () => void;
+  /** Called with every event, also if its filters exclude this node. */
+  readonly onReceived?: (event: UserEvent) => void;
 }
 
 /** The latest events that reached this gateway. Kept in memory only, as in Consul. */
@@ -36,6 +38,7 @@ export class EventLog {
   /** Takes an event in. If its filters exclude this gateway, it only advances the clock. */
   receive(event: UserEvent): void {
     this.#clock = Math.max(this.#clock, event.lTime);
+    this.#options.onReceived?.(event);
     if (!eventReaches(event, this.#options.here())) return;
     if (this.#ring.length === eventsMax) this.#ring.shift();
     this.#ring.push(event);

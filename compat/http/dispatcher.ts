@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { unrestricted, type Caller } from '../acl/access-control.ts';
+import { callerWith, unrestricted, type Caller } from '../acl/access-control.ts';
+import { authorizerOf } from '../acl/authorizer.ts';
 import { answerHere } from '../routes/answer-here.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../routes/datacenter.ts';
 import { untilComplete } from '../routes/readiness.ts';
@@ -27,7 +28,7 @@ import { pushHeaders, writeReply, type FlatHeaders } from './reply-writer.ts';
 import { readBody } from './request-body.ts';
 import { cleanPath } from './request-path.ts';
 import { ResultSender, type AfterWait, type Exchange } from './result-sender.ts';
-import { Router, type Match } from './router.ts';
+import { ownApiPrefix, Router, type Match } from './router.ts';
 
 /** For routes without a tighter limit. Consul has none; here one request must not take all memory. */
 const bodyBytesMaxDefault = 16 * 1024 * 1024;
@@ -74,7 +75,11 @@ export class Dispatcher {
     const { interceptor } = this.#options;
     // During a migration Consul may answer. Of its answers, only single keys are certain to be short.
     const mayBeProxied = interceptor !== undefined && interceptor.isIdle !== true;
-    if (short === undefined || (mayBeProxied && route.path !== '/v1/kv/')) return false;
+    if (
+      short === undefined ||
+      (mayBeProxied && route.path !== '/v1/kv/' && !route.path.startsWith(ownApiPrefix))
+    )
+      return false;
     return short === true || short(Query.parse(rawQuery) ?? Query.empty);
   }
 
@@ -134,10 +139,13 @@ export class Dispatcher {
     const answer = (body: Uint8Array): void => {
       const token = tokenOf(req, query) || this.#options.access.defaultToken;
       const held = untilComplete(method, path, context);
-      this.#with(exchange, held?.then(() => this.#callerOf(token)) ?? this.#callerOf(token), (caller) => {
+      const isUnasked =
+        route.resolvesNoToken ?? (route === unknownRoute && this.#options.interceptor?.judgesTokens);
+      const identify = isUnasked === true ? () => nobody : this.#callerOf;
+      this.#with(exchange, held?.then(() => identify(token)) ?? identify(token), (caller) => {
         const request = new IncomingRequest(
           ...([req, method as Method, path, rest, query, body, token, caller] as const),
-          this.#callerOf,
+          identify,
         );
         this.#answer(exchange, route, request);
       });
@@ -292,6 +300,8 @@ function methodReply(route: Route, method: string): Reply {
 }
 
 const noBody = new Uint8Array();
+
+const nobody = callerWith(authorizerOf([], 'deny'), '');
 
 /** Stands for a path that is no endpoint here but may be one at the source Consul. */
 const unknownRoute: Route = {

@@ -47,6 +47,8 @@ export interface Execution {
   readonly token: string;
   /** Sorts by the distance from this node, before what the query says; '' for what it says. */
   readonly near: string;
+  /** What `_agent` stands for. Default: this gateway's node. */
+  readonly agentNode?: string;
   /** The address of the client, for queries that sort by `_ip`. */
   readonly clientIp: string;
   /** 0: all instances. */
@@ -112,7 +114,7 @@ export class PreparedQueries {
       instancesHere(view, dependencies, name, datacenter),
     );
     return whenKnown(here, (all) =>
-      whenKnown(this.#nearNode(execution.near || query.service.near, execution.clientIp), (from) => {
+      whenKnown(this.#nearNode(execution.near || query.service.near, execution), (from) => {
         const { rights } = caller;
         const wanted = all.filter((instance) => isWanted(instance, query.service));
         const seen = wanted.filter(
@@ -155,8 +157,8 @@ export class PreparedQueries {
   }
 
   /** The node that distances are measured from; '' if there is none. */
-  #nearNode(near: string, clientIp: string): string | Promise<string> {
-    if (near !== '_ip') return near === '_agent' ? this.#ports.gateway.nodeName : near;
+  #nearNode(near: string, { clientIp, agentNode }: Execution): string | Promise<string> {
+    if (near !== '_ip') return near === '_agent' ? (agentNode ?? this.#ports.gateway.nodeName) : near;
     return whenKnown(this.#memo.get('addresses', nodesByAddress), (names) => names.get(clientIp) ?? '');
   }
 

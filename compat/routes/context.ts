@@ -3,6 +3,7 @@ import type { ReadView } from '../../src/state/store.ts';
 import type { AgentPort } from '../agent/agent-port.ts';
 import type { EventLog } from '../events/event-log.ts';
 import type { Freshness } from '../fleet/fleet-port.ts';
+import type { LightAgentsPort } from '../light/light-agents-port.ts';
 import type { PreparedQueries } from '../prepared-query/execution.ts';
 import type { SnapshotPort } from '../snapshot/snapshot-port.ts';
 import type { KeyChanges } from '../watch/key-changes.ts';
@@ -75,6 +76,7 @@ export interface RouteContext {
   readonly mirrorDigest: MirrorDigest;
   /** The gateway's own agent and its process. */
   readonly agent: AgentPort;
+  readonly lightAgents?: LightAgentsPort;
   readonly migration?: MigrationPort;
   /** Undefined: ACLs are off. */
   readonly acl?: AclPort;

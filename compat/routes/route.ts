@@ -35,6 +35,8 @@ export interface Route {
   readonly takesRecoveryToken?: boolean;
   /** Answers everybody, also with a token that does not exist. */
   readonly ignoresToken?: boolean;
+  /** The request's token is not even looked up, so trouble with ACLs cannot delay the answer. The caller has no permissions. */
+  readonly resolvesNoToken?: boolean;
   /** Largest allowed body in bytes. Default: that of the dispatcher. */
   readonly bodyBytesMax?: (context: RouteContext) => number;
   /** The key of Consul's configuration that sets this limit, for the message about larger bodies. */

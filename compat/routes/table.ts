@@ -23,6 +23,7 @@ import { fleetStatusRoutes } from './grapevine/fleet-status.ts';
 import { healthRoutes } from './catalog/health.ts';
 import { keyringRoutes } from './operator/keyring.ts';
 import { kvRoutes } from './kv/kv.ts';
+import { lightAgentRoutes } from './grapevine/light-agents.ts';
 import { migrationRoutes } from './grapevine/migration.ts';
 import { mirrorRoutes } from './grapevine/mirror.ts';
 import { openApiRoute } from './grapevine/open-api.ts';
@@ -65,6 +66,7 @@ export const routeTable: readonly Route[] = [
   ...readinessRoutes,
   ...healthRoutes,
   ...keyringRoutes,
+  ...lightAgentRoutes,
   ...migrationRoutes,
   ...mirrorRoutes,
   ...operatorRoutes,

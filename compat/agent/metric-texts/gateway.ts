@@ -25,6 +25,15 @@ export const gatewayTexts: MetricTexts = {
   'grapevine.store_bytes': gauge('Database and write-ahead log on disk.'),
   'grapevine.http.unknown_endpoint': counter('Requests for no endpoint, or with a method that it has not.'),
   'grapevine.agent.apply': sample('Changes of the own node: its services, checks and their results.'),
+  'grapevine.light_agents.attached': gauge('Light agents that are attached to this gateway.'),
+  'grapevine.light_agents.known': gauge('Light agents in the datacenter, failed ones included.'),
+  'grapevine.light_agents.mass_failure': gauge(
+    'During a mass failure, the silent light agents of this gateway that keep their last state; else 0.',
+  ),
+  'grapevine.agent.attached': gauge('At a light agent: 1 while it is attached to a gateway.'),
+  'grapevine.agent.blocked': gauge(
+    'At a light agent: services and checks whose tokens may not publish them.',
+  ),
   'grapevine.light_agents.apply': sample('Changes of the nodes of light agents.'),
   'grapevine.mirror.apply': sample('Batches of a copy.'),
   'grapevine.restore.apply': sample('Restored snapshots.'),

@@ -26,7 +26,7 @@ export function memberRow({ name, address, port, tags, status }: MemberInfo) {
 const allSegments = '_all';
 
 /** GET /v1/agent/members?wan=1&segment=…&filter=… */
-function listMembers(request: ApiRequest, { agent: { cluster } }: RouteContext): RouteResult {
+function listMembers(request: ApiRequest, { agent: { cluster }, lightAgents }: RouteContext): RouteResult {
   const { query } = request;
   const wan = query.get('wan') !== '';
   const segment = query.get('segment');
@@ -37,7 +37,8 @@ function listMembers(request: ApiRequest, { agent: { cluster } }: RouteContext):
   const keep = filterOf(request, memberShape);
   if (isReply(keep)) return keep;
   const visible = new Visible(request.caller);
-  const members = cluster.members(wan).filter(({ name }) => visible.sees('node', name));
+  const all = [...cluster.members(wan), ...(wan ? [] : (lightAgents?.members() ?? []))];
+  const members = all.filter(({ name }) => visible.sees('node', name));
   return { ...json(members.map(memberRow).filter(keep), query.has('pretty')), ...visible.headers };
 }
 
@@ -52,7 +53,9 @@ function leave(_request: ApiRequest, { agent }: RouteContext): RouteResult {
 }
 
 /** PUT /v1/agent/force-leave/:node?prune */
-function forceLeave({ rest: node, query }: ApiRequest, { agent }: RouteContext): RouteResult {
+function forceLeave({ rest: node, query }: ApiRequest, { agent, lightAgents }: RouteContext): RouteResult {
+  const removed = lightAgents?.forceLeave(node);
+  if (removed !== undefined) return { kind: 'deferred', reply: removed.then(() => empty) };
   return laterOutcome(agent.cluster.forceLeave(node, query.has('prune')));
 }
 
@@ -67,7 +70,7 @@ export const agentClusterRoutes: readonly Route[] = [
     methods: { GET: listMembers },
     common: 'none',
     state: 'differs',
-    note: 'A gateway shows as a member of role `consul`, with the build tag `1.21.4:grapevine`.',
+    note: 'A gateway shows as a member of role `consul`, with the build tag `1.21.4:grapevine`. A light agent has the role `node` and port 0.',
   },
   {
     path: '/v1/agent/join/',

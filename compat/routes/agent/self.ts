@@ -19,7 +19,7 @@ function self({ query }: ApiRequest, { agent, gateway, view }: RouteContext): Ro
         NodeName: gateway.nodeName,
         NodeID: gateway.nodeId,
         Revision: `grapevine-${gateway.version}`,
-        Server: true,
+        Server: agent.self.isClient !== true,
         Version: consulVersion,
         BuildDate: '',
       },

@@ -27,7 +27,7 @@ export const agentTokenRoutes: readonly Route[] = [
     common: 'none',
     state: 'differs',
     note:
-      '`agent` and `replication` are kept and have no effect: a gateway needs no token to register its own node, and all gateways ' +
+      'At a gateway `agent` and `replication` are kept and have no effect: a gateway needs no token to register its own node, and all gateways ' +
       'have the same lists.',
   },
 ];

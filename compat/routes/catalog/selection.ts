@@ -10,6 +10,7 @@ import { indentJson } from '../../wire/go-indent.ts';
 import { failure, jsonType, type Answer, type ApiRequest, type Read, type Reply } from '../../wire/http.ts';
 import { unansweredHeaders } from '../../wire/query-meta.ts';
 import { each, enclosed, readInSteps, type JsonSteps } from '../../wire/stepped-answer.ts';
+import { askingNode } from '../asking-node.ts';
 import type { RouteContext } from '../context.ts';
 
 type StringMap = Readonly<Record<string, string>> | null;
@@ -52,7 +53,7 @@ export function parseSelection(
   if (query.get('peer') !== '' || query.get('sameness-group') !== '') {
     return err(failure(501, 'Cluster peering is not supported: name the datacenter with ?dc='));
   }
-  const near = query.get('near');
+  const near = query.get('near') === '_agent' ? askingNode(request, context) : query.get('near');
   const nodeMeta = new Map(query.all('node-meta').map(metaPair));
   const tags = query.all('tag').map((tag) => tag.toLowerCase());
   const filter = query.get('filter');
@@ -68,7 +69,7 @@ export function parseSelection(
   return ok({
     key: JSON.stringify([near, [...nodeMeta], tags, filter, pretty]),
     pretty,
-    near: near === '_agent' ? context.gateway.nodeName : near,
+    near,
     nodeMeta,
     tags,
     keep,

@@ -8,6 +8,7 @@ import { failure, jsonType, type ApiRequest, type Reply, type RouteResult } from
 import { backendHeader, queryMetaFields, unansweredHeaders } from '../../wire/query-meta.ts';
 import type { ReadScope } from '../../wire/read-scope.ts';
 import { notOwnedText } from '../../wire/refusal-reply.ts';
+import { askingNode } from '../asking-node.ts';
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
 import { deferredReply } from '../deferred-reply.ts';
@@ -32,6 +33,7 @@ export function executeRoute(request: ApiRequest, context: RouteContext, idOrNam
       token,
       consistency,
       near: query.get('near'),
+      agentNode: askingNode(request, context),
       clientIp: clientIpOf(request),
       limit: Number(query.get('limit')),
     });

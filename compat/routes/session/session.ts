@@ -17,6 +17,7 @@ import { deferredReply } from '../deferred-reply.ts';
 import { eachLive, enclosed, readInSteps, type JsonSteps } from '../../wire/stepped-answer.ts';
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
+import { askingNode } from '../asking-node.ts';
 import { lacks, Visible } from '../rights.ts';
 import type { Route } from '../route.ts';
 import { decodeSession, sessionTtlMs } from './decode.ts';
@@ -33,7 +34,7 @@ const missingSession = failure(400, 'Missing session');
 function createRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const session = decodeSession(request.body, {
     id: context.newId(),
-    node: context.gateway.nodeName,
+    node: askingNode(request, context),
     ttlMsMin: context.limits.sessionTtlMsMin,
   });
   if (!session.ok) return session.error;

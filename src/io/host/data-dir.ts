@@ -10,6 +10,9 @@ import { UnusableDatabaseError } from '../store/sqlite/open.ts';
 /** Name of the database file in the data directory. */
 export const databaseFile = 'grapevine.db';
 
+/** That of a light agent. */
+export const agentDatabaseFile = 'agent.db';
+
 const uuid = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/i;
 
 /**

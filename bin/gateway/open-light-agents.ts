@@ -1,0 +1,77 @@
+import { randomUUID } from 'node:crypto';
+import type { AccessControl } from '../../compat/acl/access-control.ts';
+import type { BuiltAgent } from '../../compat/agent/build-agent.ts';
+import { systemPorts } from '../../compat/checks/runner-ports.ts';
+import type { AgentConfig } from '../../compat/config/agent-config.ts';
+import type { FleetPort } from '../../compat/fleet/fleet-port.ts';
+import { isLive } from '../../compat/fleet/member-status.ts';
+import type { Interceptor } from '../../compat/http/interceptor.ts';
+import { LightAgents } from '../../compat/light/light-agents.ts';
+import type { Logger } from '../../src/kernel/logger.ts';
+import type { Replica } from '../../src/node/replica.ts';
+import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
+import { scheduler } from '../../src/runtime/scheduler.ts';
+import { coordinateOrigin } from '../../src/state/catalog/coordinates.ts';
+import type { ReadView } from '../../src/state/store.ts';
+
+export interface LightAgentParts {
+  readonly config: AgentConfig;
+  readonly view: ReadView;
+  readonly replica: Replica;
+  readonly loop: DriveLoop;
+  readonly fleet: FleetPort;
+  readonly agent: BuiltAgent;
+  readonly access: AccessControl;
+  readonly interceptor: Interceptor;
+  readonly log: Logger;
+}
+
+/** Gateways of earlier versions would copy Consul's node over that of a light agent, or deregister it. */
+const protocolMin = 3;
+
+/** Lets light agents attach to this gateway. */
+export function openLightAgents(parts: LightAgentParts): LightAgents {
+  const { config, view, replica, loop, fleet, agent, access, interceptor, log } = parts;
+  const agents = new LightAgents({
+    view,
+    propose: agent.propose,
+    onCommit: (listener) => loop.onCommit(listener),
+    scheduler,
+    isOwn: (row) => replica.isOwnRow(row),
+    writerOf: (row) => replica.writer(row.origin)?.nodeId,
+    resolve: (secret) => access.resolve(secret),
+    datacenter: config.datacenter,
+    problem: () => problemOf(fleet),
+    coordinate: () => (config.gossip.disableCoordinates ? undefined : ownCoordinate(fleet)),
+    eventsAtSource: () => interceptor.proxiesUnknownPath?.('/v1/event/list') === true,
+    liveGateways: () => new Set(fleet.members('lan').flatMap((each) => (isLive(each) ? each.facts.id : []))),
+    ownsCatalog: () => fleet.ownsCatalog(),
+    massFailureShare: config.massFailurePercent / 100,
+    criticalMsMax: config.join.reconnectMsMax,
+    newId: randomUUID,
+    wallMs: Date.now,
+    ports: systemPorts,
+    log,
+  });
+  agent.metrics.gauge('grapevine.light_agents.attached', () => agents.attachments.size);
+  agent.metrics.gauge('grapevine.light_agents.known', () => agents.size);
+  agent.metrics.gauge('grapevine.light_agents.mass_failure', () => agents.attachments.inMassFailure);
+  return agents;
+}
+
+function ownCoordinate(fleet: FleetPort): NonNullable<ReturnType<FleetPort['coordinate']>> {
+  const { vec, error, adjustment, height } = fleet.coordinate() ?? coordinateOrigin;
+  return { vec: [...vec], error, adjustment, height };
+}
+
+function problemOf(fleet: FleetPort): string | undefined {
+  const self = fleet.self('lan');
+  if (!isLive(self)) return 'this gateway is leaving';
+  if (fleet.waiting !== '') return fleet.waiting;
+  const older = fleet
+    .members('lan')
+    .filter(({ facts, state }) => state !== 'left' && facts.protocolMax < protocolMin);
+  if (older.length === 0) return undefined;
+  const names = older.map(({ facts }) => facts.name).toSorted();
+  return `light agents need a newer version on all gateways: upgrade ${names.join(', ')}, or remove failed ones with force-leave`;
+}

@@ -1,0 +1,58 @@
+import type { AgentConfig } from './agent-config.ts';
+import { showValue } from './problems.ts';
+import { resolveAgentTls } from './resolve-serving.ts';
+import type { Settings } from './settings.ts';
+
+type Light = Pick<AgentConfig, 'gateways' | 'gatewayTls' | 'massFailurePercent'>;
+
+/** An agent asks all of them whenever it chooses one. */
+const gatewaysMax = 64;
+
+/** Keys of a Consul client's configuration that are about the gossip pool, and those that only gateways follow. */
+const unusedKeys = ['retry_join', 'start_join', 'encrypt', 'migration'] as const;
+
+/** Settings of a light agent, and of the gateways that light agents attach to. */
+export function resolveLight(settings: Settings, isServer: boolean): Light {
+  const { set } = settings;
+  const {
+    gateways: given = [],
+    gateway_tls_server_name: serverName,
+    mass_failure_percent: percent = 30,
+  } = set.grapevine ?? {};
+  const key = 'grapevine.gateways';
+  if (percent < 1 || percent > 100) {
+    const name = 'grapevine.mass_failure_percent';
+    settings.reject(name, `${name}: ${percent}`, '1 to 100; 100 turns the guard off');
+  }
+  const gateways = [...new Set(given.flatMap((address) => originOf(settings, address) ?? []))];
+  if (gateways.length > gatewaysMax)
+    settings.reject(key, `${key} has ${gateways.length} addresses`, `at most ${gatewaysMax}`);
+  if (given.length > 0 && isServer) {
+    settings.reject(
+      key,
+      `${key} makes this a light agent, which cannot be a server: remove it, or server = true and -dev`,
+    );
+  }
+  const unused = given.length === 0 ? [] : unusedKeys.filter((name) => set[name] !== undefined);
+  if (unused.length > 0)
+    settings.warn(`a light agent does not use ${unused.join(', ')}: remove them from this host`);
+  const isTls = gateways.some((address) => address.startsWith('https:'));
+  return {
+    gateways,
+    gatewayTls: isTls ? { ...resolveAgentTls(settings), serverName: serverName || undefined } : undefined,
+    massFailurePercent: percent,
+  };
+}
+
+function originOf(settings: Settings, address: string): string | undefined {
+  const hasScheme = address.includes('://');
+  const url = URL.parse(hasScheme ? address : `http://${address}`);
+  const isPlain = url !== null && /^https?:$/.test(url.protocol) && url.href === `${url.origin}/`;
+  if (isPlain) return hasScheme || /:\d+$/.test(address) ? url.origin : `${url.origin}:8500`;
+  settings.reject(
+    'grapevine.gateways',
+    `grapevine.gateways: ${address.includes('@') ? 'an address with credentials' : showValue(address)}`,
+    'addresses of the HTTP API such as "https://10.0.0.1:8501" or "10.0.0.1:8500"',
+  );
+  return undefined;
+}

@@ -1,0 +1,72 @@
+import { bytesEqual } from '../../src/kernel/codec.ts';
+import type { HostEntries } from '../../src/state/catalog/attached-nodes.ts';
+import { checkValue, getCheck, getService, serviceValue } from '../../src/state/catalog/catalog.ts';
+import type { Row, RowView } from '../../src/state/store.ts';
+import { encodeValue } from '../../src/state/values.ts';
+import type { Resolution } from '../acl/access-control.ts';
+import { callerOf, deniedText, servicesOf, type Written } from '../routes/rights.ts';
+import type { Blocked, HostState, WithToken } from './protocol.ts';
+
+export type Resolve = (secret: string) => Resolution | Promise<Resolution>;
+
+export interface Admitted {
+  readonly entries: HostEntries;
+  readonly blocked: readonly Blocked[];
+  /** The permissions of a token are not known now. */
+  readonly isPending: boolean;
+}
+
+/** Why a token may not write all of these; undefined if it may. */
+export function writeProblem(resolution: Resolution, written: readonly Written[]): string | undefined {
+  const caller = callerOf(resolution);
+  if (caller.refusal !== undefined) return caller.refusal.message;
+  const lacking = written.find(([resource, name]) => !caller.rights.allows(resource, name, 'write'));
+  return lacking && deniedText(caller, lacking[0], 'write', lacking[1]);
+}
+
+/**
+ * What a host may publish of its state. An entry that differs from the catalog needs the permission of its token. Without it the
+ * catalog keeps what it has, as in Consul. Removing an entry needs only the permission on the node.
+ */
+export async function admittedEntries(view: RowView, state: HostState, resolve: Resolve): Promise<Admitted> {
+  const { node } = state.node;
+  const blocked: Blocked[] = [];
+  let isPending = false;
+  const admit = async <T extends object>(
+    { value, token }: WithToken<T>,
+    entry: Omit<Blocked, 'why'>,
+    written: readonly Written[],
+    held: Row | undefined,
+    decode: (row: Row) => T,
+  ): Promise<readonly T[]> => {
+    if (held?.value && bytesEqual(held.value, encodeValue(value))) return [value];
+    const resolution = await resolve(token);
+    const why = writeProblem(resolution, written);
+    if (why === undefined) return [value];
+    blocked.push({ ...entry, why });
+    isPending ||= resolution.kind === 'unavailable';
+    return held === undefined ? [] : [decode(held)];
+  };
+  const services = await Promise.all(
+    state.services.map((each) => {
+      const { id } = each.value;
+      const held = getService(view, node, id);
+      return admit(each, { what: 'service', id }, servicesOf(each.value), held, serviceValue);
+    }),
+  );
+  const names = new Map(services.flat().map(({ id, service }) => [id.toLowerCase(), service]));
+  const hasService = ({ serviceId }: { readonly serviceId: string }): boolean =>
+    serviceId === '' || names.has(serviceId.toLowerCase());
+  const checks = await Promise.all(
+    state.checks
+      .filter(({ value }) => hasService(value))
+      .map((each) => {
+        const { checkId: id, serviceId } = each.value;
+        const service = names.get(serviceId.toLowerCase());
+        const written: Written = service === undefined ? ['node', node] : ['service', service];
+        return admit(each, { what: 'check', id }, [written], getCheck(view, node, id), checkValue);
+      }),
+  );
+  const entries = { node: state.node, services: services.flat(), checks: checks.flat().filter(hasService) };
+  return { entries, blocked, isPending };
+}

@@ -1,0 +1,267 @@
+import type { Logger } from '../../src/kernel/logger.ts';
+import {
+  attachedHealth,
+  highestGeneration,
+  rowsOfNode,
+  type AttachedNodeCommand,
+  type HostEntries,
+} from '../../src/state/catalog/attached-nodes.ts';
+import { checkValue } from '../../src/state/catalog/catalog.ts';
+import type { Coordinate } from '../../src/state/catalog/coordinates.ts';
+import { catalogKey } from '../../src/state/catalog/key.ts';
+import type { CommandOutcome, Propose } from '../../src/state/command.ts';
+import type { Row, RowView } from '../../src/state/store.ts';
+import { aliveHealth, deadHealth } from '../agent/own-catalog-entries.ts';
+import type { RunnerPorts } from '../checks/runner-ports.ts';
+import type { UserEvent } from '../events/user-event.ts';
+import { admittedEntries, writeProblem, type Admitted, type Resolve } from './admitted-entries.ts';
+import {
+  answerMsMax,
+  type Answer,
+  type AttachRequest,
+  type HeartbeatRequest,
+  type HostState,
+} from './protocol.ts';
+import { RecentEvents } from './recent-events.ts';
+import { massFailureMsMax, SilentHosts } from './silent-hosts.ts';
+
+export interface AttachmentsOptions {
+  readonly view: RowView;
+  readonly propose: Propose;
+  /** Whether this gateway logged a row. */
+  readonly isOwn: (row: Row) => boolean;
+  readonly resolve: Resolve;
+  readonly datacenter: string;
+  /** Why this gateway takes no agents now; undefined if it does. */
+  readonly problem: () => string | undefined;
+  /** This gateway's, which its hosts borrow. Undefined: coordinates are disabled. */
+  readonly coordinate: () => Coordinate | undefined;
+  readonly eventsAtSource: () => boolean;
+  /** See `SilentHosts`. */
+  readonly massFailureShare: number;
+  /** An id that nobody can guess. */
+  readonly newId: () => string;
+  readonly ports: Pick<RunnerPorts, 'nowMs' | 'setTimer'>;
+  readonly log: Logger;
+}
+
+interface Attachment {
+  readonly id: string;
+  /** The catalog key of the node. */
+  readonly key: string;
+  readonly generation: number;
+  /** What the catalog has to show. */
+  entries: HostEntries;
+  /** Counts the states that the agent has sent. Only the newest may be published. */
+  received: number;
+  /** A comparison with the catalog is queued. */
+  isComparing: boolean;
+  eventsSent: number;
+}
+
+/** A host could otherwise use up the generations of its name with one request. */
+const generationStepMax = 2 ** 20;
+const generationMax = 2 ** 30;
+
+const detached: Answer = { kind: 'detached' };
+const unchanged = { blocked: [], isPending: false } as const;
+
+/** The light agents that are attached to this gateway. It writes their nodes, and fails those that fall silent. */
+export class Attachments {
+  readonly #options: AttachmentsOptions;
+  readonly #byId = new Map<string, Attachment>();
+  readonly #byNode = new Map<string, Attachment>();
+  readonly #silent: SilentHosts;
+  readonly #events = new RecentEvents();
+
+  constructor(options: AttachmentsOptions) {
+    this.#options = options;
+    this.#silent = new SilentHosts(options.massFailureShare);
+  }
+
+  get size(): number {
+    return this.#byId.size;
+  }
+
+  /** See `SilentHosts`. */
+  get inMassFailure(): number {
+    return this.#silent.inMassFailure;
+  }
+
+  async attach({ datacenter, generation, token, state, missedMs }: AttachRequest): Promise<Answer> {
+    const { view, resolve, ports, newId, coordinate } = this.#options;
+    const { node } = state.node;
+    const eventsSent = this.#events.positionAt(ports.nowMs() - missedMs);
+    const problem =
+      this.#options.problem() ??
+      (datacenter === this.#options.datacenter
+        ? tokenProblem(writeProblem(await resolve(token), [['node', node]]))
+        : `this gateway is in datacenter ${JSON.stringify(this.#options.datacenter)}, the agent in ` +
+          `${JSON.stringify(datacenter)}: correct datacenter or grapevine.gateways`);
+    if (problem !== undefined) return { kind: 'refused', problem };
+    const next = (): number => highestGeneration(rowsOfNode(view, node)) + 1;
+    if (generation > Math.min(next() + generationStepMax, generationMax))
+      return { kind: 'generation', next: next() };
+    const admitted = await admittedEntries(view, state, resolve);
+    const { entries } = admitted;
+    const borrowed = coordinate();
+    const outcome = await this.#propose({
+      ...publishing('attach', generation, entries),
+      ...(borrowed && { coordinate: borrowed }),
+    });
+    if (outcome.kind === 'refused') {
+      return outcome.status === 409
+        ? { kind: 'generation', next: next() }
+        : { kind: 'refused', problem: outcome.message };
+    }
+    const key = catalogKey(node);
+    const attachment = { id: newId(), key, generation, entries, received: 0, isComparing: false, eventsSent };
+    this.#drop(this.#byNode.get(key));
+    this.#byId.set(attachment.id, attachment);
+    this.#byNode.set(key, attachment);
+    this.#silent.heard(key);
+    // Writes of the previous gateway may have been merged in the same commit.
+    this.#compare(attachment);
+    return this.#answer(attachment, admitted);
+  }
+
+  /** Needs only the id, so that trouble with ACLs fails no host. A state is confirmed in time, or reported as pending. */
+  heartbeat({ id, state }: HeartbeatRequest): Answer | Promise<Answer> {
+    const attachment = this.#byId.get(id);
+    if (attachment === undefined) return detached;
+    if (state !== undefined && !isSameHost(state, attachment.entries)) return detached;
+    this.#silent.heard(attachment.key);
+    if (state === undefined) return this.#answer(attachment, unchanged);
+    return new Promise<Omit<Admitted, 'entries'>>((resolve, reject) => {
+      const cancel = this.#options.ports.setTimer(answerMsMax / 2, () =>
+        resolve({ blocked: [], isPending: true }),
+      );
+      void this.#update(attachment, state).then(resolve, reject).finally(cancel);
+    }).then((result) => (this.#byId.has(id) ? this.#answer(attachment, result) : detached));
+  }
+
+  async leave(id: string): Promise<boolean> {
+    const attachment = this.#byId.get(id);
+    if (attachment === undefined) return false;
+    this.#drop(attachment);
+    const { key: node, generation } = attachment;
+    await this.#propose({ kind: 'attached-node', op: 'remove', node, generation });
+    return true;
+  }
+
+  /** Makes all agents attach elsewhere at their next heartbeat. */
+  detachAll(): void {
+    this.#byId.clear();
+    this.#byNode.clear();
+  }
+
+  addEvent(event: UserEvent): void {
+    this.#events.add(event, this.#options.ports.nowMs());
+  }
+
+  /** To be called after each commit that changed rows of a node, and at the start for the node of each light agent. */
+  nodeChanged(key: string): void {
+    const attachment = this.#byNode.get(key);
+    if (attachment !== undefined) return this.#compare(attachment);
+    const health = attachedHealth(this.#options.view, key);
+    const isOurs =
+      health !== undefined && this.#options.isOwn(health) && checkValue(health).status !== 'critical';
+    return isOurs ? this.#silent.expect(key) : this.#silent.forget(key);
+  }
+
+  /** To be called every `tickMs`. */
+  tick(): void {
+    const { view, ports, log } = this.#options;
+    const wasMassFailure = this.inMassFailure > 0;
+    for (const key of this.#silent.tick(ports.nowMs())) {
+      this.#drop(this.#byNode.get(key));
+      const health = attachedHealth(view, key);
+      if (health === undefined) continue;
+      const { node } = checkValue(health);
+      log.warn({ node }, 'A light agent sends no heartbeats: its node is critical');
+      void this.#propose({ kind: 'attached-node', op: 'fail', health: deadHealth(node) });
+    }
+    if (wasMassFailure === this.inMassFailure > 0) return;
+    if (wasMassFailure) return log.info({}, 'The mass failure of light agents is over');
+    log.error(
+      { silent: this.inMassFailure, attached: this.size },
+      'Many light agents fell silent at once: check firewalls and routes to this gateway. Their nodes keep their last ' +
+        `state for up to ${massFailureMsMax / 60_000} minutes`,
+    );
+  }
+
+  async #update(attachment: Attachment, state: HostState): Promise<Admitted> {
+    const { view, resolve } = this.#options;
+    const turn = (attachment.received += 1);
+    const admitted = await admittedEntries(view, state, resolve);
+    if (turn !== attachment.received || !this.#byId.has(attachment.id)) return admitted;
+    const retagged = retaggedServices(attachment.entries, admitted.entries);
+    attachment.entries = admitted.entries;
+    await this.#publish(attachment, retagged);
+    return admitted;
+  }
+
+  /** The previous gateway's writes may still be arriving, and clients may write the node's rows too. */
+  #compare(attachment: Attachment): void {
+    if (attachment.isComparing) return;
+    attachment.isComparing = true;
+    const changes = (): number => lastChange(this.#options.view, attachment.key);
+    const before = changes();
+    void this.#publish(attachment, []).then(() => {
+      attachment.isComparing = false;
+      if (this.#byId.has(attachment.id) && changes() !== before) this.#compare(attachment);
+    });
+  }
+
+  /** Gives the attachment up if a later one has written to the node. */
+  async #publish(attachment: Attachment, retagged: readonly string[]): Promise<void> {
+    const { generation, entries, key, id } = attachment;
+    const outcome = await this.#propose({ ...publishing('update', generation, entries), retagged });
+    if (outcome.kind === 'catalog' || !this.#byId.has(id)) return;
+    this.#drop(attachment);
+    this.nodeChanged(key);
+  }
+
+  #drop(attachment: Attachment | undefined): void {
+    if (attachment === undefined) return;
+    this.#byId.delete(attachment.id);
+    this.#byNode.delete(attachment.key);
+  }
+
+  #answer(attachment: Attachment, { blocked, isPending }: Omit<Admitted, 'entries'>): Answer {
+    const events = this.#events.from(attachment.eventsSent);
+    attachment.eventsSent = this.#events.end;
+    const eventsAtSource = this.#options.eventsAtSource();
+    return { kind: 'attached', id: attachment.id, blocked, isPending, events, eventsAtSource };
+  }
+
+  #propose(command: AttachedNodeCommand): Promise<CommandOutcome> {
+    return new Promise((resolve) => this.#options.propose(command, resolve));
+  }
+}
+
+function publishing(op: 'attach' | 'update', generation: number, entries: HostEntries) {
+  const health = aliveHealth(entries.node.node);
+  return { kind: 'attached-node', op, generation, entries, health, retagged: [] } as const;
+}
+
+/** The index of the last write to a row of the node. */
+function lastChange(view: RowView, node: string): number {
+  return rowsOfNode(view, node).reduce((highest, row) => Math.max(highest, row.modifyIndex), 0);
+}
+
+function tokenProblem(problem: string | undefined): string | undefined {
+  return problem && `${problem}. The agent needs node:write on its own name: check acl.tokens.agent`;
+}
+
+/** What was checked at the attachment cannot change during it. */
+function isSameHost({ node: now }: HostState, { node: before }: HostEntries): boolean {
+  return now.node === before.node && now.id === before.id && now.address === before.address;
+}
+
+function retaggedServices(before: HostEntries, now: HostEntries): readonly string[] {
+  const tags = new Map(before.services.map(({ id, tags: each }) => [id, JSON.stringify(each)]));
+  return now.services
+    .filter(({ id, tags: each }) => tags.get(id) !== JSON.stringify(each))
+    .map(({ id }) => id);
+}

@@ -1,0 +1,126 @@
+import * as z from 'zod/mini';
+import { err, ok, type Result } from '../../src/kernel/result.ts';
+import { keySeparator } from '../../src/state/catalog/key.ts';
+import { metaProblem, serviceMetaProblem } from '../../src/state/catalog/meta.ts';
+import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values.ts';
+import { decodeServiceExtra } from '../wire/catalog-extra.ts';
+import { GoFields, isJsonObject, parseJson } from '../wire/go-json.ts';
+import type { AttachRequest, HeartbeatRequest, HostState } from './protocol.ts';
+
+// Hosts are not trusted: what one sends is replicated to all gateways and shown to all clients. Unknown fields are dropped.
+
+const text = z.string();
+const name = text.check(
+  z.refine((each) => each !== '' && !each.includes(keySeparator) && !/\p{Surrogate}/u.test(each)),
+);
+const texts = z.nullable(z.record(text, text));
+const count = z.int().check(z.minimum(0));
+
+/** Answers contain this text as it is. */
+const jsonObject = text.check(
+  z.refine((each) => {
+    const parsed = parseJson(each);
+    return parsed.ok && isJsonObject(parsed.value);
+  }),
+);
+
+const node: z.ZodMiniType<NodeValue> = z.object({
+  id: z.guid(),
+  node: name,
+  address: name,
+  taggedAddresses: texts,
+  meta: texts,
+  locality: z.exactOptional(jsonObject),
+});
+
+const service: z.ZodMiniType<ServiceValue> = z.object({
+  node: text,
+  id: name,
+  service: name,
+  tags: z.array(text),
+  address: text,
+  taggedAddresses: z.nullable(z.record(text, z.object({ address: text, port: z.int() }))),
+  port: z.int(),
+  meta: texts,
+  weights: z.object({ passing: z.int(), warning: z.int() }),
+  enableTagOverride: z.boolean(),
+  extra: z.pipe(z.union([z.literal(''), jsonObject]), z.transform(usualExtra)),
+});
+
+const check: z.ZodMiniType<CheckValue> = z.object({
+  node: text,
+  checkId: name,
+  name: text,
+  status: z.enum(['passing', 'warning', 'critical']),
+  notes: text,
+  output: text,
+  serviceId: text,
+  serviceName: text,
+  serviceTags: z.array(text),
+  type: text,
+  definition: z.literal(''),
+  interval: z.exactOptional(text),
+  timeout: z.exactOptional(text),
+});
+
+const state = z.object({
+  node,
+  services: z.array(z.object({ value: service, token: text })),
+  checks: z.array(z.object({ value: check, token: text })),
+});
+
+const attach = z.object({
+  datacenter: text,
+  generation: count.check(z.minimum(1)),
+  token: text,
+  state,
+  missedMs: count,
+});
+
+const heartbeat = z.object({ id: text, state: z.optional(state) });
+
+export function decodeAttach(body: Uint8Array): Result<AttachRequest, string> {
+  return decoded(attach, body);
+}
+
+export function decodeHeartbeat(body: Uint8Array): Result<HeartbeatRequest, string> {
+  return decoded(heartbeat, body);
+}
+
+function decoded<T extends { readonly state?: HostState | undefined }>(
+  schema: z.ZodMiniType<T>,
+  body: Uint8Array,
+): Result<T, string> {
+  let json: unknown;
+  try {
+    json = JSON.parse(Buffer.from(body).toString());
+  } catch {
+    // The parser's message could quote a token.
+    return err('the body is not JSON');
+  }
+  const parsed = schema.safeParse(json);
+  if (!parsed.success)
+    return err(`${parsed.error.issues[0]?.path.join('.') || 'the body'} is missing or invalid`);
+  const problem = parsed.data.state && stateProblem(parsed.data.state);
+  return problem === undefined ? ok(parsed.data) : err(problem);
+}
+
+/** Permissions are checked on the usual spelling of these fields, so no other one may be stored. */
+function usualExtra(extra: string): string {
+  const parsed = parseJson(extra);
+  return parsed.ok ? decodeServiceExtra(new GoFields(parsed.value, 'structs.NodeService')) : '';
+}
+
+function stateProblem({ node: host, services, checks }: HostState): string | undefined {
+  if ([...services, ...checks].some(({ value }) => value.node !== host.node))
+    return 'a service or check names another node';
+  const serviceIds = new Set(services.map(({ value }) => value.id.toLowerCase()));
+  const checkIds = new Set(['serfhealth', ...checks.map(({ value }) => value.checkId.toLowerCase())]);
+  if (serviceIds.size < services.length || checkIds.size <= checks.length)
+    return 'an id is used twice, or a check is named serfHealth';
+  // Every agent adds these two.
+  const { 'consul-network-segment': _segment, 'consul-version': _version, ...configured } = host.meta ?? {};
+  return (
+    metaProblem(configured, true) ?? services.map(({ value }) => serviceMetaProblem(value)).find(Boolean)
+  );
+}

@@ -1,0 +1,18 @@
+import type { MemberInfo } from '../agent/agent-port.ts';
+import type { Answer, AttachRequest, HeartbeatRequest } from './protocol.ts';
+
+/** A gateway's side of light agents, for its endpoints. */
+export interface LightAgentsPort {
+  /** Why this gateway takes no agents now; undefined if it does. */
+  readonly problem: string | undefined;
+  readonly attachments: {
+    attach(request: AttachRequest): Promise<Answer>;
+    heartbeat(request: HeartbeatRequest): Answer | Promise<Answer>;
+    /** Resolves with false if the attachment is unknown, and the node stays. */
+    leave(id: string): Promise<boolean>;
+  };
+  /** All light agents of the datacenter, as Consul shows its clients. */
+  members(): readonly MemberInfo[];
+  /** Undefined: the name is not that of a light agent. */
+  forceLeave(node: string): Promise<void> | undefined;
+}

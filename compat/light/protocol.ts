@@ -1,0 +1,81 @@
+import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values.ts';
+import type { UserEvent } from '../events/user-event.ts';
+
+// What a light agent and its gateway exchange, as JSON below `agentsPath`:
+//
+//   agent                                        gateway
+//   GET ready, to all gateways                   200, or 503 with the reason
+//   PUT attach: generation, token, whole node    checks permissions, writes what differs, returns a random id
+//   PUT heartbeat: id, every 2 s                 returns new events
+//   PUT heartbeat: id, whole node, at a change   writes what differs
+//   PUT leave: id                                removes the node
+//
+// An agent has one request under way. After any failure it attaches again, under a higher generation. So a late request can only
+// concern an attachment that has been replaced, and needs no sequence number.
+
+export const agentsPath = '/v1/grapevine/agents/';
+
+/** Names the host in requests that its agent forwards. */
+export const nodeHeader = 'x-grapevine-node';
+
+export const heartbeatMs = 2000;
+/** After this time without a response an agent attaches elsewhere. */
+export const answerMsMax = 3000;
+/** After this time without a heartbeat a node is critical. */
+export const silenceMsMax = 10_000;
+
+/** A service or check, with the secret that must be allowed to write it; '' for the anonymous token. */
+export interface WithToken<T> {
+  readonly value: T;
+  readonly token: string;
+}
+
+export interface HostState {
+  readonly node: NodeValue;
+  readonly services: readonly WithToken<ServiceValue>[];
+  /** Without serfHealth. */
+  readonly checks: readonly WithToken<CheckValue>[];
+}
+
+export interface AttachRequest {
+  readonly datacenter: string;
+  readonly generation: number;
+  /** Needs `node:write`. */
+  readonly token: string;
+  readonly state: HostState;
+  /** The agent may have missed the events of so many milliseconds. */
+  readonly missedMs: number;
+}
+
+export interface HeartbeatRequest {
+  readonly id: string;
+  readonly state?: HostState | undefined;
+}
+
+/** An entry whose change was not published. The catalog keeps what it had. */
+export interface Blocked {
+  readonly what: 'service' | 'check';
+  readonly id: string;
+  readonly why: string;
+}
+
+/** The payload is in base64. */
+export type SentEvent = Omit<UserEvent, 'payload'> & { readonly payload: string };
+
+export type Answer =
+  | {
+      readonly kind: 'attached';
+      readonly id: string;
+      /** Of the state in the request. */
+      readonly blocked: readonly Blocked[];
+      /** The state in the request is not published yet, or not all of it: the next heartbeat repeats it. */
+      readonly isPending: boolean;
+      readonly events: readonly SentEvent[];
+      /** During a migration Consul has the events, and the agent forwards requests for their list. */
+      readonly eventsAtSource: boolean;
+    }
+  /** The gateway does not have this attachment, or no longer. */
+  | { readonly kind: 'detached' }
+  /** The agent must attach with this generation. */
+  | { readonly kind: 'generation'; readonly next: number }
+  | { readonly kind: 'refused'; readonly problem: string };

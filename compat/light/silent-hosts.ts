@@ -1,0 +1,78 @@
+import { heartbeatMs, silenceMsMax } from './protocol.ts';
+
+/** How often `SilentHosts.tick` is to be called. */
+export const tickMs = 500;
+
+/** Fewer silent hosts are never a mass failure, whatever their share. */
+export const massFailureHostsMin = 10;
+/** In a mass failure a host keeps its last state for this long after its last heartbeat. */
+export const massFailureMsMax = 300_000;
+
+/** A host counts towards a mass failure once it has missed two heartbeats. */
+const suspectMs = 2.5 * heartbeatMs;
+
+interface Host {
+  heardMs: number;
+  /** False for a host that an earlier process of this gateway left behind. It is not part of a mass failure. */
+  wasHeard: boolean;
+}
+
+/**
+ * Decides which of a gateway's hosts have failed. Silence is counted only while the gateway runs, so that its own stall fails
+ * nobody. If a large share of them is silent at once, a network fault is more likely than their death, and they fail later.
+ */
+export class SilentHosts {
+  readonly #hosts = new Map<string, Host>();
+  readonly #share: number;
+  #runningMs = 0;
+  #lastTickMs: number | undefined;
+  /** Hosts return one by one when the fault is repaired. So the last of them get the usual time after a mass failure. */
+  #massFailureSeenMs = -Infinity;
+  #silent = 0;
+
+  /** `share`: more than this part of the hosts, from 0 to 1, are a mass failure. */
+  constructor(share: number) {
+    this.#share = share;
+  }
+
+  /** The number of silent hosts during a mass failure; else 0. */
+  get inMassFailure(): number {
+    return this.#silent;
+  }
+
+  heard(node: string): void {
+    this.#hosts.set(node, { heardMs: this.#runningMs, wasHeard: true });
+  }
+
+  /** Starts counting for a host, unless that is done already. */
+  expect(node: string): void {
+    if (!this.#hosts.has(node)) this.#hosts.set(node, { heardMs: this.#runningMs, wasHeard: false });
+  }
+
+  forget(node: string): void {
+    this.#hosts.delete(node);
+  }
+
+  /** Returns the hosts that have failed now, and forgets them. */
+  tick(nowMs: number): readonly string[] {
+    this.#runningMs += Math.min(nowMs - (this.#lastTickMs ?? nowMs), 2 * tickMs);
+    this.#lastTickMs = nowMs;
+    let [heard, silent] = [0, 0];
+    for (const { heardMs, wasHeard } of this.#hosts.values()) {
+      if (!wasHeard) continue;
+      heard += 1;
+      if (this.#runningMs - heardMs >= suspectMs) silent += 1;
+    }
+    this.#silent = silent >= massFailureHostsMin && silent > this.#share * heard ? silent : 0;
+    if (this.#silent > 0) this.#massFailureSeenMs = this.#runningMs;
+    const isHolding = this.#runningMs - this.#massFailureSeenMs < silenceMsMax;
+    const failed: string[] = [];
+    for (const [node, { heardMs, wasHeard }] of this.#hosts) {
+      // A heartbeat is dated to the tick before it, so that one more must pass.
+      const limitMs = isHolding && wasHeard ? massFailureMsMax - tickMs : silenceMsMax + tickMs;
+      if (this.#runningMs - heardMs >= limitMs) failed.push(node);
+    }
+    for (const node of failed) this.#hosts.delete(node);
+    return failed;
+  }
+}

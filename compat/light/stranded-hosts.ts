@@ -1,0 +1,163 @@
+import type { Logger } from '../../src/kernel/logger.ts';
+import { attachedHealth, highestGeneration, rowsOfNode } from '../../src/state/catalog/attached-nodes.ts';
+import { checkValue, getNode } from '../../src/state/catalog/catalog.ts';
+import { catalogKey } from '../../src/state/catalog/key.ts';
+import { isGatewayVersion } from '../../src/state/catalog/own-node-version.ts';
+import type { Propose } from '../../src/state/command.ts';
+import { Kind } from '../../src/state/kinds.ts';
+import type { Row, RowView } from '../../src/state/store.ts';
+import { deadHealth } from '../agent/own-catalog-entries.ts';
+import { silenceMsMax } from './protocol.ts';
+
+export interface StrandedHostsOptions {
+  readonly view: RowView;
+  readonly propose: Propose;
+  /** Node id of the gateway that logged a row. */
+  readonly writerOf: (row: Row) => string | undefined;
+  /** Node ids of the gateways that are alive, this one included. */
+  readonly liveGateways: () => ReadonlySet<string>;
+  /** Whether this gateway owns the zone of external nodes. */
+  readonly ownsCatalog: () => boolean;
+  /** `reconnect_timeout`. */
+  readonly criticalMsMax: number;
+  readonly monoMs: () => number;
+  readonly wallMs: () => number;
+  readonly log: Logger;
+}
+
+/** How often nodes are looked at for removal. Rows without a node are removed when they are found twice. */
+const sweepMs = 30_000;
+
+/**
+ * Looks after the nodes of light agents for which no gateway speaks. Ten seconds after a gateway has failed, the nodes that it
+ * still has are shown as critical, by a local serfHealth: living hosts have moved by then. The owner of the zone of external
+ * nodes also removes nodes that stay critical, and rows that a late write has left without their node.
+ */
+export class StrandedHosts {
+  readonly #options: StrandedHostsOptions;
+  /** Catalog keys of nodes, by the node id of their gateway. */
+  readonly #hosts = new Map<string, Set<string>>();
+  readonly #gatewayOf = new Map<string, string>();
+  readonly #downSinceMs = new Map<string, number>();
+  /** Gateways that have been down for long enough. */
+  readonly #failed = new Set<string>();
+  /** Nodes that are gone and still have rows, with the number of sweeps that found them so. */
+  readonly #orphans = new Map<string, number>();
+  #sweptMs: number;
+
+  constructor(options: StrandedHostsOptions) {
+    this.#options = options;
+    this.#sweptMs = options.monoMs();
+  }
+
+  /** The number of light agents in the datacenter. */
+  get size(): number {
+    return this.#gatewayOf.size;
+  }
+
+  /** To be called after each commit that changed rows of a node, and at the start for each node that has rows. */
+  nodeChanged(key: string): void {
+    const { view, writerOf } = this.#options;
+    const health = attachedHealth(view, key);
+    const gateway = health && (writerOf(health) ?? '');
+    const before = this.#gatewayOf.get(key);
+    if (before !== gateway && before !== undefined) {
+      this.#hosts.get(before)?.delete(key);
+      this.#gatewayOf.delete(key);
+    }
+    if (gateway !== undefined) {
+      this.#hosts.set(gateway, (this.#hosts.get(gateway) ?? new Set()).add(key));
+      this.#gatewayOf.set(key, gateway);
+      this.#show(key, gateway);
+    }
+    if (!isOrphaned(view, key)) this.#orphans.delete(key);
+    else if (!this.#orphans.has(key)) this.#orphans.set(key, 0);
+  }
+
+  /** To be called every `tickMs`. */
+  tick(): void {
+    const nowMs = this.#options.monoMs();
+    const live = this.#hosts.size === 0 ? undefined : this.#options.liveGateways();
+    for (const [gateway, keys] of this.#hosts) {
+      if (keys.size === 0 || live?.has(gateway) === true) {
+        if (!this.#downSinceMs.delete(gateway) && keys.size > 0) continue;
+        this.#failed.delete(gateway);
+        if (keys.size === 0) this.#hosts.delete(gateway);
+      } else {
+        const sinceMs = this.#downSinceMs.get(gateway) ?? nowMs;
+        this.#downSinceMs.set(gateway, sinceMs);
+        if (nowMs - sinceMs < silenceMsMax || this.#failed.has(gateway)) continue;
+        this.#failed.add(gateway);
+        this.#options.log.warn(
+          { gateway, nodes: keys.size },
+          'The light agents of a failed gateway are critical',
+        );
+      }
+      for (const key of keys) this.#show(key, gateway);
+    }
+    if (nowMs - this.#sweptMs < sweepMs) return;
+    this.#sweptMs = nowMs;
+    if (this.#options.ownsCatalog()) this.#sweep();
+  }
+
+  /** Removes a node that is critical. Like a live member of Consul's pool, a live host ignores this. */
+  forceLeave(node: string): Promise<void> {
+    const key = catalogKey(node);
+    return criticalHealth(this.#options.view, key) === undefined ? Promise.resolve() : this.#remove(key);
+  }
+
+  #show(key: string, gateway: string): void {
+    const { view, propose, liveGateways } = this.#options;
+    const health = attachedHealth(view, key);
+    const shown = view.get(Kind.memberHealth, catalogKey(key, 'serfHealth'));
+    if (health === undefined) return;
+    const { node } = checkValue(health);
+    if (!shown?.value) {
+      if (this.#failed.has(gateway))
+        propose({ kind: 'member-health', node, check: deadHealth(node) }, () => {});
+    } else if (
+      checkValue(shown).status === 'critical' &&
+      !this.#failed.has(gateway) &&
+      liveGateways().has(gateway)
+    ) {
+      propose({ kind: 'member-health', node, check: undefined }, () => {});
+    }
+  }
+
+  #sweep(): void {
+    const { view, wallMs, criticalMsMax, log } = this.#options;
+    for (const key of this.#gatewayOf.keys()) {
+      const health = criticalHealth(view, key);
+      if (health === undefined || wallMs() - health.stamp / 1000 < criticalMsMax) continue;
+      log.info(
+        { node: checkValue(health).node },
+        'Deregistered a light agent that was critical for reconnect_timeout',
+      );
+      void this.#remove(key);
+    }
+    for (const [key, found] of this.#orphans) {
+      if (found === 0) this.#orphans.set(key, 1);
+      else void this.#remove(key);
+    }
+  }
+
+  #remove(node: string): Promise<void> {
+    const { view, propose } = this.#options;
+    const generation = highestGeneration(rowsOfNode(view, node).filter(isGatewayVersion));
+    return new Promise((resolve) =>
+      propose({ kind: 'attached-node', op: 'remove', node, generation }, () => resolve()),
+    );
+  }
+}
+
+/** The serfHealth that clients see, if it is critical. */
+function criticalHealth(view: RowView, key: string): Row | undefined {
+  const local = view.get(Kind.memberHealth, catalogKey(key, 'serfHealth'));
+  const shown = local?.value ? local : attachedHealth(view, key);
+  return shown !== undefined && checkValue(shown).status === 'critical' ? shown : undefined;
+}
+
+function isOrphaned(view: RowView, key: string): boolean {
+  if (getNode(view, key) !== undefined) return false;
+  return rowsOfNode(view, key).some((row) => row.value !== null && isGatewayVersion(row));
+}

@@ -1,0 +1,91 @@
+import { describeRights } from '../../acl/authorizer.ts';
+import { decodeAttach, decodeHeartbeat } from '../../light/decode-requests.ts';
+import type { LightAgentsPort } from '../../light/light-agents-port.ts';
+import { agentsPath, type Answer } from '../../light/protocol.ts';
+import { failure, jsonType, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
+import type { Handler, Route } from '../route.ts';
+
+// The protocol of light agents: see compat/light/protocol.ts.
+
+const plainJson = (value: unknown): Reply => ({
+  kind: 'reply',
+  status: 200,
+  body: JSON.stringify(value),
+  contentType: jsonType,
+});
+
+function withAgents(handler: (request: ApiRequest, agents: LightAgentsPort) => RouteResult): Handler {
+  return (request, { lightAgents }) =>
+    lightAgents === undefined
+      ? failure(503, 'this gateway takes no light agents')
+      : handler(request, lightAgents);
+}
+
+function answered(answer: Answer | boolean | Promise<Answer | boolean>): RouteResult {
+  return answer instanceof Promise ? { kind: 'deferred', reply: answer.then(plainJson) } : plainJson(answer);
+}
+
+const invalid = (problem: string): Reply => failure(400, `Request decode failed: ${problem}`);
+
+const ready = withAgents((_, { problem }) =>
+  problem === undefined ? plainJson(true) : failure(503, problem),
+);
+
+const attach = withAgents(({ body }, { attachments }) => {
+  const request = decodeAttach(body);
+  return request.ok ? answered(attachments.attach(request.value)) : invalid(request.error);
+});
+
+const heartbeat = withAgents(({ body }, { attachments }) => {
+  const request = decodeHeartbeat(body);
+  return request.ok ? answered(attachments.heartbeat(request.value)) : invalid(request.error);
+});
+
+const leave = withAgents(({ body }, { attachments }) => {
+  const request = decodeHeartbeat(body);
+  return request.ok ? answered(attachments.leave(request.value.id)) : invalid(request.error);
+});
+
+/** A token may read its own rules. So an agent checks its clients' tokens without `acl:read`. */
+const rights: Handler = ({ caller }) =>
+  plainJson({ accessorId: caller.accessorId, rights: describeRights(caller.rights) });
+
+/** Tokens are in the bodies. A host has some hundred services at most. */
+const protocol = {
+  common: 'none',
+  resolvesNoToken: true,
+  short: true,
+  bodyBytesMax: () => 4 * 1024 * 1024,
+  state: 'differs',
+} as const;
+
+const own = "Grapevine's own, for light agents: ";
+
+export const lightAgentRoutes: readonly Route[] = [
+  {
+    ...protocol,
+    path: `${agentsPath}ready`,
+    methods: { GET: ready },
+    note: `${own}200 if this gateway takes them, 503 with the reason if not.`,
+  },
+  {
+    ...protocol,
+    path: `${agentsPath}attach`,
+    methods: { PUT: attach },
+    note: `${own}publishes a host's node. Needs \`node:write\`.`,
+  },
+  {
+    ...protocol,
+    path: `${agentsPath}heartbeat`,
+    methods: { PUT: heartbeat },
+    note: `${own}keeps the node passing, publishes its changes, and returns events.`,
+  },
+  { ...protocol, path: `${agentsPath}leave`, methods: { PUT: leave }, note: `${own}removes the node.` },
+  {
+    path: `${agentsPath}rights`,
+    methods: { GET: rights },
+    common: 'none',
+    state: 'differs',
+    note: `${own}the rules of the request's own token.`,
+  },
+];
