@@ -21,12 +21,15 @@ export class PlainConnections {
     this.#route = route;
   }
 
-  /** Takes the first look at each connection from Node's server, which goes on listening. Call it before others listen to it. */
-  attach(server: Server): void {
-    const [nodes] = server.listeners('connection');
+  /**
+   * Takes the first look at each connection from Node's server, which goes on listening. Call it before others listen to it.
+   * `event`: the one with which that server begins to read requests.
+   */
+  attach(server: Server, event: 'connection' | 'secureConnection'): void {
+    const [nodes] = server.listeners(event);
     assert(nodes !== undefined, "Node's server listens to its connections");
-    server.off('connection', nodes as () => void);
-    server.on('connection', (socket: Duplex) => {
+    server.off(event, nodes as () => void);
+    server.on(event, (socket: Duplex) => {
       // What Node's server could not read comes again as a stream of another kind.
       if (!(socket instanceof Socket)) {
         nodes.call(server, socket);

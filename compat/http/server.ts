@@ -180,15 +180,12 @@ export class HttpServer {
       IncomingMessage: DirectRequest,
     };
     const onRequest: RequestListener = (req, res) => this.#onRequest(req, res);
-    if (tls === undefined) {
-      const server = createServer(settings, onRequest);
-      if (this.#options.answersPlain !== false) this.#plain.attach(server);
-      this.#servers.push(server);
-      return server;
-    }
-    const server = createTlsServer({ ...settings, ...tls }, onRequest);
+    const secure = tls && createTlsServer({ ...settings, ...tls }, onRequest);
+    const server = secure ?? createServer(settings, onRequest);
+    if (this.#options.answersPlain !== false)
+      this.#plain.attach(server, secure ? 'secureConnection' : 'connection');
+    if (secure) this.#tlsServers.push(secure);
     this.#servers.push(server);
-    this.#tlsServers.push(server);
     return server;
   }
 

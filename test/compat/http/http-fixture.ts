@@ -1,5 +1,7 @@
 import { request as httpRequest, type IncomingHttpHeaders, Agent } from 'node:http';
 import { connect, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
+import type { TlsOptions } from '../../../compat/http/tls.ts';
 import { tmpdir } from 'node:os';
 import { BodyStore } from '../../../compat/http/body-store.ts';
 import { Dispatcher } from '../../../compat/http/dispatcher.ts';
@@ -45,6 +47,7 @@ export class HttpFixture {
   readonly server: HttpServer;
   readonly defects: unknown[] = [];
   readonly #agent = new Agent({ keepAlive: true });
+  #tls: TlsOptions | undefined;
   readonly #sockets = new Set<Socket>();
   port = 0;
 
@@ -107,8 +110,10 @@ export class HttpFixture {
     });
   }
 
-  async open(): Promise<this> {
-    this.port = await this.server.listen({ kind: 'tcp', host: '127.0.0.1', port: 0 });
+  /** With `tls` only `raw` reaches it. */
+  async open(tls?: TlsOptions): Promise<this> {
+    this.#tls = tls;
+    this.port = await this.server.listen({ kind: 'tcp', host: '127.0.0.1', port: 0 }, tls);
     return this;
   }
 
@@ -162,11 +167,12 @@ export class HttpFixture {
 
   /** Opens a TCP connection on which the test writes the bytes itself. */
   async raw(): Promise<RawClient> {
-    const socket = connect({ host: '127.0.0.1', port: this.port });
+    const address = { host: '127.0.0.1', port: this.port };
+    const socket = this.#tls ? connectTls({ ...address, ca: this.#tls.ca }) : connect(address);
     this.#sockets.add(socket);
     const client = new RawClient(socket);
     await new Promise<void>((resolve, reject) => {
-      socket.once('connect', resolve);
+      socket.once(this.#tls ? 'secureConnect' : 'connect', resolve);
       socket.once('error', reject);
     });
     return client;

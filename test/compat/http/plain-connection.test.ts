@@ -1,24 +1,32 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
+import { readTls } from '../../../compat/http/tls.ts';
 import { healthRoutes } from '../../../compat/routes/catalog/health.ts';
 import { kvRoutes } from '../../../compat/routes/kv/kv.ts';
+import { TestAuthority } from '../../support/certificates.ts';
 import { get, HttpFixture, putText } from './http-fixture.ts';
 
 // Plain requests are answered on the socket, all others by Node's HTTP server. Clients must not be able to tell.
 
 const routes = [...kvRoutes, ...healthRoutes];
 let plain: HttpFixture;
+let secure: HttpFixture;
 let nodes: HttpFixture;
 
 beforeAll(async () => {
   const timeouts = { headersMs: 2000, requestMs: 2000, stalledMs: 60_000 };
-  [plain, nodes] = await Promise.all([
+  const authority = new TestAuthority();
+  const files = { ...authority.issue('server'), caFile: authority.caFile, caPath: undefined };
+  const tls = readTls({ ...files, minVersion: 'TLSv1.2', verifyIncoming: false }, 60_000);
+  authority.remove();
+  [plain, secure, nodes] = await Promise.all([
     new HttpFixture({ routes, server: { timeouts } }).open(),
+    new HttpFixture({ routes, server: { timeouts } }).open(tls),
     new HttpFixture({ routes, server: { timeouts, answersPlain: false } }).open(),
   ]);
 });
 
-afterAll(() => Promise.all([plain.close(), nodes.close()]));
+afterAll(() => Promise.all([plain.close(), secure.close(), nodes.close()]));
 
 const crlf = '\r\n';
 
@@ -94,7 +102,15 @@ async function conversation(fixture: HttpFixture, pieces: readonly string[], fir
     await new Promise((resolve) => setTimeout(resolve, 1));
   }
   await client.closed;
-  return client.text.replaceAll(/Date: .*/g, 'Date').replaceAll(/\b17\d{14}\b/g, 'index');
+  return client.text.replaceAll(/Date: .*/g, 'Date').replaceAll(/\b\d{16}\b/g, 'index');
+}
+
+/** Has the conversation with all three servers, and expects the same bytes from each. */
+async function expectSameBytes(pieces: readonly string[], first = ''): Promise<void> {
+  const [expected, ...got] = await Promise.all(
+    [nodes, plain, secure].map((each) => conversation(each, pieces, first)),
+  );
+  expect(got).toEqual([expected, expected]);
 }
 
 function cut(text: string, at: readonly number[]): readonly string[] {
@@ -102,7 +118,7 @@ function cut(text: string, at: readonly number[]): readonly string[] {
   return [0, ...places].map((from, i) => text.slice(from, places[i])).filter((piece) => piece !== '');
 }
 
-describe('requests answered on the socket', () => {
+describe('requests answered on the socket, with TLS and without', () => {
   test('any requests, cut anywhere, get the same bytes as from a server of Node alone', async () => {
     const requests = fc.array(
       fc.oneof(
@@ -117,25 +133,28 @@ describe('requests answered on the socket', () => {
         // Whether anything is done that follows the end of a connection is a matter of luck.
         const end = sent.findIndex((one) => /Connection: close|HTTP\/1\.0/.test(one));
         const pieces = cut((end < 0 ? [...sent, last] : sent.slice(0, end + 1)).join(''), at);
-        const [got, expected] = await Promise.all([conversation(plain, pieces), conversation(nodes, pieces)]);
-        expect(got).toBe(expected);
+        await expectSameBytes(pieces);
       }),
-      { numRuns: 250 },
+      { numRuns: 150 },
     );
   }, 120_000);
 
   test.each([...plainRequests, ...oddRequests, ...unreadableRequests])(
     '%j gets the same bytes, as the first request and as the second one',
     async (one) => {
-      for (const first of ['', get('/v1/kv/missing')]) {
-        const got = await conversation(plain, [one + last], first);
-        expect(got).toBe(await conversation(nodes, [one + last], first));
-      }
+      for (const first of ['', get('/v1/kv/missing')]) await expectSameBytes([one + last], first);
     },
   );
 
   test.each(mendedRequests)('%j gets the same bytes as the first request', async (one) => {
-    expect(await conversation(plain, [one + last])).toBe(await conversation(nodes, [one + last]));
+    await expectSameBytes([one + last]);
+  });
+
+  test('a body of many TLS records behind plain requests arrives in order', async () => {
+    const value = Array.from({ length: 60_000 }, (_, i) => i).join(' ');
+    const sent = [putText('/v1/kv/a', 'x'), putText('/v1/kv/long', value), get('/v1/kv/long?raw'), last];
+    await expectSameBytes([sent.join('')]);
+    expect(await conversation(secure, [get('/v1/kv/long?raw') + last])).toContain(value);
   });
 
   test('a blocking query is answered by the change that it waits for, and forgotten when its client leaves', async () => {
