@@ -1,5 +1,9 @@
 /** The data that the benchmark reads: one key, a tree of 100 keys, and a service of 31 instances. */
-export async function fillForBench(url: string): Promise<void> {
+export async function fillForBench(url: string, headers: Readonly<Record<string, string>> = {}): Promise<void> {
+  const put = async (at: string, body: string): Promise<void> => {
+    const response = await fetch(at, { method: 'PUT', headers, body });
+    if (!response.ok) throw new Error(`PUT ${at}: ${response.status} ${await response.text()}`);
+  };
   await put(`${url}/v1/kv/bench/single`, 'hello');
   for (let i = 0; i < 100; i++) {
     await put(`${url}/v1/kv/tree/key-${String(i).padStart(3, '0')}`, `value-${i}-${'x'.repeat(24)}`);
@@ -26,9 +30,4 @@ export async function fillForBench(url: string): Promise<void> {
       }),
     );
   }
-}
-
-async function put(url: string, body: string): Promise<void> {
-  const response = await fetch(url, { method: 'PUT', body });
-  if (!response.ok) throw new Error(`PUT ${url}: ${response.status} ${await response.text()}`);
 }

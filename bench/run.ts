@@ -8,19 +8,19 @@ import { longestHoldMs, untilNothingHeld } from './held.ts';
 import { joiningMs } from './joining.ts';
 import { fillTree, stopOthers, treeScenarios } from './large-tree.ts';
 import { residentMib } from './memory.ts';
-import { median } from './percentiles.ts';
+import { rateWarmUps, rounds, seconds, sideBySide } from './side-by-side.ts';
 import { watchStolenTime } from './stolen.ts';
 import { type Goal, printHead, printRow, type Row } from './table.ts';
 import { putScript, wrk } from './wrk.ts';
 
-// `npm run bench`: a gateway and a real Consul, one durable server each, take turns under the same load. Figures are medians
-// over the rounds. Ratios are taken round by round, since the speed of the machine changes. It takes about ten minutes on a
-// machine that does nothing else.
+// `npm run bench`: gateways and the Consul of CONSUL_BIN take turns under the same load: first as they are deployed, then as one
+// durable server each. It takes about twenty minutes on a machine that does nothing else.
 //
 //   GRAPEVINE_BENCH_ROUNDS    how many rounds (5)
 //   GRAPEVINE_BENCH_SECONDS   how long each of them takes (1)
 //   GRAPEVINE_BENCH_ONLY      only rows whose name has this text in it, or one of the parts below
 
+const deployed = ['bench/deployed.ts'];
 /** What runs after the rows, each in a process of its own. */
 const parts: Readonly<Record<string, readonly string[]>> = {
   holds: ['bench/holds.ts', '100000'],
@@ -45,13 +45,11 @@ interface Scenario {
   readonly name: string;
   readonly unit: Row['unit'];
   readonly goal: Goal;
-  /** Rounds that do not count: Node compiles what runs often during its first seconds. Default: none. */
+  /** Rounds that do not count. Default: none. */
   readonly warmUps?: number;
   measure(agent: AgentProcess): Promise<number>;
 }
 
-const rounds = Number(process.env['GRAPEVINE_BENCH_ROUNDS'] ?? 5);
-const seconds = Number(process.env['GRAPEVINE_BENCH_SECONDS'] ?? 1);
 const only = process.env['GRAPEVINE_BENCH_ONLY'] ?? '';
 
 function load(
@@ -65,7 +63,7 @@ function load(
     name,
     unit: '/s',
     goal: { timesConsul },
-    warmUps: Math.ceil(3 / seconds),
+    warmUps: rateWarmUps,
     measure: async ({ url }) => {
       const options = { url: `${url}${path}`, connections, seconds };
       return (await wrk(script === undefined ? options : { ...options, script })).perSecond;
@@ -95,32 +93,15 @@ const joining: Omit<Row, 'gateway'> = {
 };
 
 async function compare(scenario: Scenario, gateway: Target, consul: Target): Promise<boolean> {
-  const { name, unit, goal } = scenario;
-  const measured = { gateway: [] as number[], consul: [] as number[] };
+  const { name, unit, goal, warmUps = 0 } = scenario;
   await untilNothingHeld(gateway.agent);
-  for (let round = 0; round < (scenario.warmUps ?? 0); round++) {
-    for (const { agent } of [gateway, consul]) await scenario.measure(agent);
-  }
   let heldMs = 0;
-  for (let round = 0; round < rounds; round++) {
-    for (const target of round % 2 === 0 ? [gateway, consul] : [consul, gateway]) {
-      measured[target.name].push(await scenario.measure(target.agent));
-      if (target === gateway) heldMs = Math.max(heldMs, await longestHoldMs(gateway.agent));
-    }
-  }
-  const ratios = measured.gateway.map((value, i) => {
-    const other = measured.consul[i] ?? 0;
-    return unit === '/s' ? value / other : other / value;
+  const { ratio, ...figures } = await sideBySide(unit, warmUps, async (side, counts) => {
+    const figure = await scenario.measure({ gateway, consul }[side].agent);
+    if (counts && side === 'gateway') heldMs = Math.max(heldMs, await longestHoldMs(gateway.agent));
+    return figure;
   });
-  return printRow({
-    name,
-    unit,
-    goal,
-    held: `${heldMs.toFixed(1)} ms`,
-    gateway: median(measured.gateway),
-    consul: median(measured.consul),
-    ...('timesConsul' in goal ? { ratio: median(ratios) } : {}),
-  });
+  return printRow({ name, unit, goal, held: `${heldMs.toFixed(1)} ms`, ...figures, ...('timesConsul' in goal && { ratio }) });
 }
 
 function compareMemory(name: string, gateway: Target, consul: Target, goal?: Goal): boolean {
@@ -163,8 +144,9 @@ function run(name: string, args: readonly string[]): boolean {
 }
 
 const printStolenTime = watchStolenTime();
-const chosen = { ...parts, ...largeParts }[only];
-const results = chosen === undefined ? [await againstConsul()] : [run(only, chosen)];
+const chosen = { deployed, ...parts, ...largeParts }[only];
+const results = only === '' ? [run('deployed', deployed)] : [];
+results.push(chosen === undefined ? await againstConsul() : run(only, chosen));
 if (only === '') results.push(...Object.entries(parts).map(([name, args]) => run(name, args)));
 printStolenTime();
 if (results.includes(false)) process.exitCode = 1;

@@ -1,3 +1,5 @@
+import { consulVersion } from '../test/support/real-consul.ts';
+
 // The table that `npm run bench` prints: Markdown, for docs/performance.md.
 
 /** What a figure has to reach: so many times as good as Consul's, or a limit that it must not exceed. */
@@ -16,10 +18,10 @@ export interface Row {
   readonly held?: string;
 }
 
-const widths = [52, 12, 12, 6, 8, 8, 16] as const;
+const widths = [52, 12, 13, 6, 8, 8, 16] as const;
 
 export function printHead(): void {
-  printLine(['', 'gateway', 'Consul 1.8.7', 'ratio', 'goal', 'held', '']);
+  printLine(['', 'gateway', `Consul ${consulVersion()}`, 'ratio', 'goal', 'held', '']);
   printLine(widths.map(() => '---'));
 }
 
