@@ -16,13 +16,36 @@ type Load = (agent: AgentProcess) => Promise<number>;
 function http(path: string, connections: number, script?: string): Load {
   const headers = { 'X-Consul-Token': appToken };
   return async (agent) =>
-    (await wrk({ url: `${httpsUrl(agent)}${path}`, connections, seconds, headers, ...(script && { script }) })).perSecond;
+    (
+      await wrk({
+        url: `${httpsUrl(agent)}${path}`,
+        connections,
+        seconds,
+        headers,
+        ...(script && { script }),
+      })
+    ).perSecond;
 }
 
 function dns(type: string): Load {
   return async ({ ports }) => {
-    const args = ['-s', '127.0.0.1', '-p', String(ports.dns), '-l', String(seconds), '-n', '1000000', '-q', '32', '-t', '1'];
-    const { stdout, stderr } = await runCommand('dnsperf', args, { stdin: `web.service.consul ${type}\n` }).catch(() => {
+    const args = [
+      '-s',
+      '127.0.0.1',
+      '-p',
+      String(ports.dns),
+      '-l',
+      String(seconds),
+      '-n',
+      '1000000',
+      '-q',
+      '32',
+      '-t',
+      '1',
+    ];
+    const { stdout, stderr } = await runCommand('dnsperf', args, {
+      stdin: `web.service.consul ${type}\n`,
+    }).catch(() => {
       throw new Error('dnsperf is not installed: "apt-get install dnsperf", then run this again');
     });
     if (!/NOERROR \d+ \(100/.test(stdout)) throw new Error(`dnsperf saw failures:\n${stdout}${stderr}`);
@@ -63,7 +86,9 @@ try {
     for (const work of Object.keys(loads) as (keyof typeof loads)[]) {
       const name = `${place}: ${work}`;
       if (!wanted.test(name)) continue;
-      const figures = await sideBySide('/s', rateWarmUps, async (side) => loads[work](await sides[side].at(place)));
+      const figures = await sideBySide('/s', rateWarmUps, async (side) =>
+        loads[work](await sides[side].at(place)),
+      );
       const goal = place === 'leader' && { goal: { timesConsul: goals[work] } };
       if (!printRow({ name, unit: '/s', ...figures, ...goal })) process.exitCode = 1;
     }

@@ -10,7 +10,8 @@ import type { Side } from './side-by-side.ts';
 const management = '11111111-aaaa-bbbb-cccc-222222222222';
 /** The token of the load: it may write keys and read the catalog. */
 export const appToken = '22222222-aaaa-bbbb-cccc-222222222222';
-const appRules = 'key_prefix "" { policy = "write" } node_prefix "" { policy = "read" } service_prefix "" { policy = "read" }';
+const appRules =
+  'key_prefix "" { policy = "write" } node_prefix "" { policy = "read" } service_prefix "" { policy = "read" }';
 
 export interface Setting extends CertificatePair {
   readonly statsdPort: number;
@@ -33,24 +34,34 @@ export class Deployment {
   }
 
   async start(): Promise<void> {
-    for (let n = 0; n < 3; n++) this.#servers.push(await this.#start({ ...this.#inPool(), server: true, bootstrap_expect: 3 }));
-    for (const server of this.#servers) await until(() => succeeds(server, 'PUT', 'kv/bench/started', management));
+    for (let n = 0; n < 3; n++)
+      this.#servers.push(await this.#start({ ...this.#inPool(), server: true, bootstrap_expect: 3 }));
+    for (const server of this.#servers)
+      await until(() => succeeds(server, 'PUT', 'kv/bench/started', management));
     const leader = await this.at('leader');
     const policy = { Name: 'app', Rules: appRules };
     await succeeds(leader, 'PUT', 'acl/policy', management, policy);
-    await succeeds(leader, 'PUT', 'acl/token', management, { SecretID: appToken, Policies: [{ Name: 'app' }] });
+    await succeeds(leader, 'PUT', 'acl/token', management, {
+      SecretID: appToken,
+      Policies: [{ Name: 'app' }],
+    });
     await fillForBench(leader.url, { 'X-Consul-Token': management });
     const light = { grapevine: { gateways: this.#servers.map(({ url }) => url) } };
     this.#agent = await this.#start(this.#side === 'gateway' ? light : this.#inPool());
-    for (const each of [...this.#servers, this.#agent]) await until(() => succeeds(each, 'GET', 'kv/bench/single', appToken));
+    for (const each of [...this.#servers, this.#agent])
+      await until(() => succeeds(each, 'GET', 'kv/bench/single', appToken));
   }
 
   /** The leader may change under load, so it is looked up each time. */
   async at(place: Place): Promise<AgentProcess> {
     const leader = await (await fetch(`${this.#servers[0]?.url}/v1/status/leader`)).text();
     const leads = ({ ports }: AgentProcess): boolean => leader.endsWith(`:${ports.server}"`);
-    const found = place === 'agent' ? this.#agent : this.#servers.find((server) => leads(server) === (place === 'leader'));
-    if (found === undefined) throw new Error(`no ${place} among the ${this.#side} processes; the leader is ${leader}`);
+    const found =
+      place === 'agent'
+        ? this.#agent
+        : this.#servers.find((server) => leads(server) === (place === 'leader'));
+    if (found === undefined)
+      throw new Error(`no ${place} among the ${this.#side} processes; the leader is ${leader}`);
     return found;
   }
 
@@ -60,7 +71,10 @@ export class Deployment {
   }
 
   #inPool(): object {
-    return { encrypt: this.#encrypt, retry_join: this.#servers.map(({ ports }) => `127.0.0.1:${ports.serfLan}`) };
+    return {
+      encrypt: this.#encrypt,
+      retry_join: this.#servers.map(({ ports }) => `127.0.0.1:${ports.serfLan}`),
+    };
   }
 
   #start(config: object): Promise<AgentProcess> {
@@ -86,7 +100,11 @@ export class Deployment {
           telemetry: { statsd_address: `127.0.0.1:${statsdPort}` },
           limits: { http_max_conns_per_client: 5000 },
           // DNS uses the default token.
-          acl: { enabled: true, default_policy: 'deny', tokens: { master: management, agent: management, default: management } },
+          acl: {
+            enabled: true,
+            default_policy: 'deny',
+            tokens: { master: management, agent: management, default: management },
+          },
           ports: {
             http: ports.http,
             https: ports.grpc,
@@ -107,9 +125,19 @@ export function httpsUrl({ ports }: AgentProcess): string {
   return `https://127.0.0.1:${ports.grpc}`;
 }
 
-async function succeeds({ url }: AgentProcess, method: string, path: string, token: string, body?: object): Promise<boolean> {
+async function succeeds(
+  { url }: AgentProcess,
+  method: string,
+  path: string,
+  token: string,
+  body?: object,
+): Promise<boolean> {
   const headers = { 'X-Consul-Token': token };
-  const response = await fetch(`${url}/v1/${path}`, { method, headers, ...(body && { body: JSON.stringify(body) }) });
+  const response = await fetch(`${url}/v1/${path}`, {
+    method,
+    headers,
+    ...(body && { body: JSON.stringify(body) }),
+  });
   await response.text();
   return response.ok;
 }

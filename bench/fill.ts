@@ -1,5 +1,8 @@
 /** The data that the benchmark reads: one key, a tree of 100 keys, and a service of 31 instances. */
-export async function fillForBench(url: string, headers: Readonly<Record<string, string>> = {}): Promise<void> {
+export async function fillForBench(
+  url: string,
+  headers: Readonly<Record<string, string>> = {},
+): Promise<void> {
   const put = async (at: string, body: string): Promise<void> => {
     const response = await fetch(at, { method: 'PUT', headers, body });
     if (!response.ok) throw new Error(`PUT ${at}: ${response.status} ${await response.text()}`);

@@ -101,7 +101,14 @@ async function compare(scenario: Scenario, gateway: Target, consul: Target): Pro
     if (counts && side === 'gateway') heldMs = Math.max(heldMs, await longestHoldMs(gateway.agent));
     return figure;
   });
-  return printRow({ name, unit, goal, held: `${heldMs.toFixed(1)} ms`, ...figures, ...('timesConsul' in goal && { ratio }) });
+  return printRow({
+    name,
+    unit,
+    goal,
+    held: `${heldMs.toFixed(1)} ms`,
+    ...figures,
+    ...('timesConsul' in goal && { ratio }),
+  });
 }
 
 function compareMemory(name: string, gateway: Target, consul: Target, goal?: Goal): boolean {

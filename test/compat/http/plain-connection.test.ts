@@ -105,12 +105,12 @@ async function conversation(fixture: HttpFixture, pieces: readonly string[], fir
   return client.text.replaceAll(/Date: .*/g, 'Date').replaceAll(/\b\d{16}\b/g, 'index');
 }
 
-/** Has the conversation with all three servers, and expects the same bytes from each. */
-async function expectSameBytes(pieces: readonly string[], first = ''): Promise<void> {
+/** What the servers with plain connections send where Node's alone sends something else. Empty: no difference. */
+async function differences(pieces: readonly string[], first = ''): Promise<readonly object[]> {
   const [expected, ...got] = await Promise.all(
     [nodes, plain, secure].map((each) => conversation(each, pieces, first)),
   );
-  expect(got).toEqual([expected, expected]);
+  return got.flatMap((text, tls) => (text === expected ? [] : [{ tls: tls === 1, text, expected }]));
 }
 
 function cut(text: string, at: readonly number[]): readonly string[] {
@@ -133,7 +133,7 @@ describe('requests answered on the socket, with TLS and without', () => {
         // Whether anything is done that follows the end of a connection is a matter of luck.
         const end = sent.findIndex((one) => /Connection: close|HTTP\/1\.0/.test(one));
         const pieces = cut((end < 0 ? [...sent, last] : sent.slice(0, end + 1)).join(''), at);
-        await expectSameBytes(pieces);
+        expect(await differences(pieces)).toEqual([]);
       }),
       { numRuns: 150 },
     );
@@ -142,18 +142,19 @@ describe('requests answered on the socket, with TLS and without', () => {
   test.each([...plainRequests, ...oddRequests, ...unreadableRequests])(
     '%j gets the same bytes, as the first request and as the second one',
     async (one) => {
-      for (const first of ['', get('/v1/kv/missing')]) await expectSameBytes([one + last], first);
+      for (const first of ['', get('/v1/kv/missing')])
+        expect(await differences([one + last], first)).toEqual([]);
     },
   );
 
   test.each(mendedRequests)('%j gets the same bytes as the first request', async (one) => {
-    await expectSameBytes([one + last]);
+    expect(await differences([one + last])).toEqual([]);
   });
 
   test('a body of many TLS records behind plain requests arrives in order', async () => {
     const value = Array.from({ length: 60_000 }, (_, i) => i).join(' ');
     const sent = [putText('/v1/kv/a', 'x'), putText('/v1/kv/long', value), get('/v1/kv/long?raw'), last];
-    await expectSameBytes([sent.join('')]);
+    expect(await differences([sent.join('')])).toEqual([]);
     expect(await conversation(secure, [get('/v1/kv/long?raw') + last])).toContain(value);
   });
 
