@@ -77,13 +77,13 @@ export class LargeCommands {
   }
 }
 
-function deletedTrees(command: Command): readonly string[] {
+export function deletedTrees(command: Command): readonly string[] {
   if (command.kind === 'kv-delete-tree') return [command.prefix];
   if (command.kind !== 'txn') return [];
   return command.ops.flatMap((op) => (op.kind === 'kv' && op.verb === 'delete-tree' ? [op.key] : []));
 }
 
-function haveManyKeys(view: ReadView, prefixes: readonly string[]): boolean {
+export function haveManyKeys(view: ReadView, prefixes: readonly string[]): boolean {
   let keys = 0;
   return prefixes.some((prefix) => {
     let pages = 0;

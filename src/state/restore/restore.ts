@@ -56,37 +56,48 @@ const replacedKinds = [
 type Counts = { -readonly [name in 'written' | 'deleted' | 'unchanged']: number };
 
 export function* applyRestore(scope: WriteScope, command: Restore): Steps<RestoreOutcome> {
+  const outcome = yield* restoreReplicated(() => scope, command);
+  restoreLocal(scope, command);
+  return outcome;
+}
+
+/** The registers that only this gateway has. */
+export function restoreLocal(scope: WriteScope, { archive }: Restore): void {
+  restoreSealingKeys(scope, archive);
+  restoreMirrorProgress(scope, archive);
+}
+
+/** A group writes these in several batches, so each step asks for its scope. */
+export function* restoreReplicated(scopeNow: () => WriteScope, command: Restore): Steps<RestoreOutcome> {
   const counts: Counts = { written: 0, deleted: 0, unchanged: 0 };
-  const isKept = keptRows(scope, command);
+  const isKept = keptRows(scopeNow(), command);
   for (const kind of replacedKinds) {
-    if (kind === Kind.acl && !replacesAcls(scope.view, command.archive)) continue;
+    if (kind === Kind.acl && !replacesAcls(scopeNow().view, command.archive)) continue;
     if (kind === Kind.kv && command.diff !== undefined) {
-      yield* restoreKeys(scope, command.archive, command.diff, counts);
+      yield* restoreKeys(scopeNow, command.archive, command.diff, counts);
       continue;
     }
     for (const row of rowsInPages(command.archive, kind)) {
       yield;
-      const restored = restorable(scope, row);
-      if (restored !== undefined && !isKept(row)) writeRow(scope, restored, counts);
+      const restored = restorable(scopeNow(), row);
+      if (restored !== undefined && !isKept(row)) writeRow(scopeNow(), restored, counts);
     }
-    for (const row of rowsInPages(scope.view, kind)) {
+    for (const row of rowsInPages(scopeNow().view, kind)) {
       yield;
       if (row.value === null || isKept(row)) continue;
       const archived = command.archive.get(kind, row.key);
-      if (archived !== undefined && restorable(scope, archived) !== undefined) continue;
-      scope.delete(kind, row.key);
+      if (archived !== undefined && restorable(scopeNow(), archived) !== undefined) continue;
+      scopeNow().delete(kind, row.key);
       counts.deleted += 1;
-      applyCatalogSideEffects(scope, row, { ...row, value: null });
+      applyCatalogSideEffects(scopeNow(), row, { ...row, value: null });
     }
   }
-  restoreSealingKeys(scope, command.archive);
-  restoreMirrorProgress(scope, command.archive);
   return { kind: 'restored', ...counts };
 }
 
 /** Restores the keys that may differ. */
 function* restoreKeys(
-  scope: WriteScope,
+  scopeNow: () => WriteScope,
   archive: ReadView,
   diff: NonNullable<Restore['diff']>,
   counts: Counts,
@@ -96,9 +107,9 @@ function* restoreKeys(
   for (const key of keys) {
     yield;
     const archived = archive.get(Kind.kv, key);
-    const restored = archived && restorable(scope, archived);
-    if (restored !== undefined) writeRow(scope, restored, counts);
-    else if (scope.delete(Kind.kv, key)) counts.deleted += 1;
+    const restored = archived && restorable(scopeNow(), archived);
+    if (restored !== undefined) writeRow(scopeNow(), restored, counts);
+    else if (scopeNow().delete(Kind.kv, key)) counts.deleted += 1;
   }
 }
 
