@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { Command, InvalidArgumentError } from 'commander';
-import { faultKinds, type FaultKind, type PlanLimits } from '../test/sim/lib/plan.ts';
+import { faultKinds, groupFaultKinds, type FaultKind, type PlanLimits } from '../test/sim/lib/plan.ts';
 import { runSeed, type RunResult } from '../test/sim/lib/run-seed.ts';
 
 // `npm run sim`: runs seeds of the simulator one after the other, until a check fails.
@@ -14,11 +14,14 @@ interface Options {
   readonly faults?: readonly FaultKind[];
   readonly lent?: boolean;
   readonly moves?: boolean;
+  readonly group?: boolean;
   readonly soak?: boolean;
   readonly keepGoing?: boolean;
   readonly trace?: string;
   readonly verify?: boolean;
 }
+
+const allFaults = [...faultKinds, ...groupFaultKinds];
 
 function whole(text: string): number {
   const value = Number(text);
@@ -28,9 +31,9 @@ function whole(text: string): number {
 
 function kinds(text: string): readonly FaultKind[] {
   const names = text === 'none' ? [] : text.split(',').map((name) => name.trim());
-  const unknown = names.find((name) => !faultKinds.some((kind) => kind === name));
+  const unknown = names.find((name) => !allFaults.some((kind) => kind === name));
   if (unknown !== undefined) {
-    throw new InvalidArgumentError(`there is no fault "${unknown}". There are: ${faultKinds.join(', ')}.`);
+    throw new InvalidArgumentError(`there is no fault "${unknown}". There are: ${allFaults.join(', ')}.`);
   }
   return names as readonly FaultKind[];
 }
@@ -49,6 +52,7 @@ const program = new Command('npm run sim --')
   .option('--faults <list>', 'only these kinds, separated by commas, or "none"', kinds)
   .option('--lent', 'with a migration: zones that are lent to a source Consul and taken back')
   .option('--moves', 'with nothing but a migration, and faults that aim at its cutovers and ways back')
+  .option('--group', 'with a group of three or five servers that owns the root zone')
   .option('--soak', 'run new seeds until stopped')
   .option('--keep-going', 'do not stop at the first seed that fails')
   .option('--trace <file>', 'write all events to a file, line by line (with --seed)')
@@ -56,7 +60,7 @@ const program = new Command('npm run sim --')
   .addHelpText(
     'after',
     `
-Kinds of faults: ${faultKinds.join(', ')}.
+Kinds of faults: ${allFaults.join(', ')}.
 
 Examples:
   npm run sim                                  fifty seeds, with a line about each
@@ -68,10 +72,11 @@ Examples:
 Exit code: 0 when all seeds passed, 1 when one failed. The command to run that seed again is printed.`,
   );
 
-function limitsOf({ gateways, seconds, faults, lent, moves }: Options): PlanLimits {
+function limitsOf({ gateways, seconds, faults, lent, moves, group }: Options): PlanLimits {
   return {
     ...(lent === true && { lent }),
     ...(moves === true && { moves }),
+    ...(group === true && { group }),
     ...(gateways !== undefined && { gatewaysMin: gateways, gatewaysMax: gateways }),
     ...(seconds !== undefined && { activeMsMax: Math.max(8000, seconds * 1000) }),
     ...(faults !== undefined && { faults }),
@@ -79,11 +84,12 @@ function limitsOf({ gateways, seconds, faults, lent, moves }: Options): PlanLimi
 }
 
 /** The command that runs this seed again. */
-function again(seed: string, { gateways, seconds, faults, lent, moves }: Options): string {
+function again(seed: string, { gateways, seconds, faults, lent, moves, group }: Options): string {
   const flags = [
     `--seed ${seed}`,
     lent === true ? '--lent' : '',
     moves === true ? '--moves' : '',
+    group === true ? '--group' : '',
     gateways === undefined ? '' : `--gateways ${gateways}`,
     seconds === undefined ? '' : `--seconds ${seconds}`,
     faults === undefined ? '' : `--faults ${faults.join(',') || 'none'}`,
@@ -92,8 +98,8 @@ function again(seed: string, { gateways, seconds, faults, lent, moves }: Options
 }
 
 function report(result: RunResult, wallMs: number, options: Options): void {
-  const { plan, seed, problems, events, operations, virtualMs, faults, migration, settledMs } = result;
-  const happened = Object.entries({ ...faults, ...migration });
+  const { plan, seed, problems, events, operations, virtualMs, faults, migration, ballots, settledMs } = result;
+  const happened = Object.entries({ ...faults, ...migration, ...(ballots > 0 && { ballots }) });
   const faultText = happened.map(([kind, count]) => `${kind} ${count}`);
   const settled = settledMs === undefined ? 'never equal' : `equal after ${(settledMs / 1000).toFixed(0)} s`;
   console.log(

@@ -424,6 +424,6 @@ export function readReplica(
 
 /** Whether the command was certainly not carried out. Where the owner may have done so, the reason says it. */
 function isCertainRefusal(outcome: CommandOutcome): boolean {
-  if (outcome.kind === 'refused') return true;
+  if (outcome.kind === 'refused') return !outcome.message.includes('took the write');
   return outcome.kind === 'not-owned' && !/not known|took the write/.test(outcome.reason);
 }

@@ -12,6 +12,7 @@ import { NodeClock } from './clock.ts';
 import { Disk } from './disk.ts';
 import { EventQueue } from './event-queue.ts';
 import { SimGateway, type BatchFate, type GatewayPorts } from './gateway.ts';
+import { SimGroup } from './group.ts';
 import { Ledger } from './ledger.ts';
 import { Migration } from './migration.ts';
 import { noMutation, type Mutation } from './mutation.ts';
@@ -50,6 +51,7 @@ export class Fleet {
   readonly clients: Clients;
   readonly observer: Observer;
   readonly migration: Migration;
+  readonly group = new SimGroup(this);
   readonly gateways: SimGateway[] = [];
   readonly mutation: Mutation;
   readonly excuses: Excuses = { takenOver: new Set(), restored: new Set() };
@@ -117,7 +119,7 @@ export class Fleet {
         index,
         name: `g${index}`,
         nodeId: `${rng.hex(8)}-${rng.hex(4)}-4${rng.hex(3)}-8${rng.hex(3)}-${rng.hex(12)}`,
-        region: index % this.plan.regions,
+        region: index < this.plan.groupSize ? 0 : index % this.plan.regions,
         clock: new NodeClock({
           offsetUs: Math.round(rng.range(-1, 1) * this.plan.skewMs * 1000),
           driftPpm: rng.range(-1, 1) * this.plan.driftPpm,
@@ -190,15 +192,40 @@ export class Fleet {
     return `as it was ${(this.nowMs - backup.atMs).toFixed(0)} ms ago`;
   }
 
+  /** Gives a gateway that is not running an empty disk. It keeps its name and node id. */
+  wipe(gateway: SimGateway, rng: Rng): void {
+    const disk = new Disk(this.plan.faults.includes('restore-backup'));
+    disk.transact(() => disk.setMeta('origin', rng.hex(32)));
+    this.group.wiping(gateway);
+    this.observer.restoring(gateway);
+    this.excuseOwned(gateway, readZones(gateway.store));
+    this.ledger.restored(gateway.nodeId, () => 0);
+    this.#backups.delete(gateway);
+    gateway.store = disk;
+    this.observer.follow(gateway, disk);
+  }
+
+  get hasLeavers(): boolean {
+    return this.#left.size > 0;
+  }
+
   leave(gateway: SimGateway): boolean {
     if (this.#left.has(gateway)) return false;
     this.#left.add(gateway);
-    this.clients.ask(
-      gateway,
-      (token) => ({ kind: 'leave', token }),
-      () => gateway.crash('it has left'),
+    this.withdraw(gateway, true, () =>
+      this.clients.ask(
+        gateway,
+        (token) => ({ kind: 'leave', token }),
+        () => gateway.crash('it has left'),
+      ),
     );
     return true;
+  }
+
+  /** What a process does first in a planned stop. */
+  withdraw(gateway: SimGateway, leaves: boolean, done: () => void): void {
+    if (this.group.isOn) this.clients.ask(gateway, (token) => ({ kind: 'withdraw', token, leaves }), done);
+    else done();
   }
 
   /** Collects old tombstones, as the process around a machine does now and then. */
@@ -224,10 +251,15 @@ export class Fleet {
   /** Delegates each zone of the plan to a random gateway. */
   placeZones(): void {
     const rng = this.#rng.split('zones');
-    for (let i = 0; i < this.plan.zones; i++) this.#place(`zone-${i}/`, rng.pick(this.gateways));
+    for (let i = 0; i < this.plan.zones; i++) this.#place(`zone-${i}/`, this.#anyOwner(rng));
   }
 
-  #place(prefix: string, to: SimGateway): void {
+  #anyOwner(rng: Rng): Pick<SimGateway, 'name' | 'nodeId'> {
+    const { group } = this;
+    return group.isOn && rng.chance(0.5) ? { name: 'the group', nodeId: group.id } : rng.pick(this.gateways);
+  }
+
+  #place(prefix: string, to: Pick<SimGateway, 'name' | 'nodeId'>): void {
     const founder = this.gateways[0] as SimGateway;
     const command: Command = { kind: 'zone-delegate', prefix, toNodeId: to.nodeId };
     this.clients.command(founder, command, ({ kind }) => {
@@ -255,7 +287,7 @@ export class Fleet {
     const zones = asked.machine?.replica.zones ?? [];
     if (zones.length === 0) return undefined;
     const prefix = rng.pick(this.#prefixes);
-    const to = rng.pick(this.gateways);
+    const to = this.#anyOwner(rng);
     const command: Command = { kind: 'zone-delegate', prefix, toNodeId: to.nodeId };
     this.clients.command(asked, command, ({ kind }) =>
       this.log(`handoff of ${JSON.stringify(prefix)} to ${to.name}: ${kind}`),

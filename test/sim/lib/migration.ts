@@ -256,7 +256,8 @@ export class Migration {
   #ownerOf(key: string): SimGateway | undefined {
     const [witness] = this.#fleet.up;
     const id = zoneOfKey(witness?.machine?.replica.zones ?? [], key)?.ownerId;
-    return this.#fleet.up.find(({ nodeId }) => nodeId === id);
+    const { group, up } = this.#fleet;
+    return id === group.id ? group.leader : up.find(({ nodeId }) => nodeId === id);
   }
 
   /** Orders the next step of a prefix, if its gates are green. */

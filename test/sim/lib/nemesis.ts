@@ -46,7 +46,8 @@ export class Nemesis {
     const fleet = this.#fleet;
     const up = fleet.gateways.filter((gateway) => gateway.isUp);
     if (up.length === 0) return undefined;
-    const victim = rng.pick(up);
+    const { group } = fleet;
+    const victim = (group.isOn && rng.chance(0.5) && group.leader) || rng.pick(up);
     // At times the fault lasts until membership takes the gateways for failed.
     const lastMs = rng.chance(0.2) ? rng.range(8000, 20_000) : rng.exponential(3000);
     switch (kind) {
@@ -93,6 +94,8 @@ export class Nemesis {
         fleet.queue.after(rng.exponential(1000), () => fleet.restart(victim));
         return victim.name;
       case 'restore-backup':
+        // As in Raft, a server that is restored unnoticed can lose writes.
+        if (group.isServer(victim)) return undefined;
         return this.#restore(victim, lastMs);
       case 'leave':
         if (up.length < 3 || !fleet.leave(victim)) return undefined;
@@ -104,6 +107,19 @@ export class Nemesis {
         return this.#handOffZones(rng.between(1, 8));
       case 'takeover':
         return fleet.takeover(victim, rng);
+      case 'isolate': {
+        const way = rng.pick(['from', 'to', 'from and to']);
+        const rule = (a: Host, b: Host): boolean => (a === victim && way !== 'to') || (b === victim && way !== 'from');
+        return this.#cut(rule, lastMs, `all ${way} ${victim.name}`);
+      }
+      case 'planned-stop':
+        fleet.withdraw(victim, false, () => this.#crash(victim, fleet.isHealing ? 1 : lastMs));
+        return victim.name;
+      case 'wipe':
+        if (!group.isServer(victim) || !group.bearsWipe) return undefined;
+        this.#crash(victim, lastMs / 4);
+        fleet.wipe(victim, rng);
+        return victim.name;
     }
   }
 

@@ -120,7 +120,7 @@ export class Observer {
       if (machine === undefined) continue;
       this.#inspectIncarnations(gateway, machine);
       this.#inspectFreshness(gateway, machine);
-      this.#inspectGroups(gateway);
+      this.#inspectTransactions(gateway);
       this.#inspectTicks(gateway);
     }
   }
@@ -140,7 +140,7 @@ export class Observer {
   }
 
   #onCommit(gateway: SimGateway, changes: readonly Change[]): void {
-    const { nowMs, ledger } = this.#fleet;
+    const { nowMs, ledger, group } = this.#fleet;
     const { newest } = this.#life(gateway);
     for (const { after } of changes) {
       if (!isReplicated(after.kind)) continue;
@@ -154,9 +154,10 @@ export class Observer {
       if (untrue !== undefined) this.problem(`${gateway.name}: ${untrue}`);
       const writer = this.#fleet.writerOf(gateway, after);
       if (writer !== undefined) this.#inspectEntry(gateway, writer.origin, after);
-      if (writer?.nodeId !== gateway.nodeId) continue;
+      const isNewOfGroup = writer?.nodeId === group.id && group.shown(gateway, after);
+      if (writer === undefined || (writer.nodeId !== gateway.nodeId && !isNewOfGroup)) continue;
       ledger.add({ gateway: gateway.name, ...writer, seq: after.seq, row: after, atMs: nowMs });
-      if (after.kind === Kind.kv) this.#inspectOwner(gateway, after.key, after.term);
+      if (after.kind === Kind.kv) this.#inspectOwner(gateway, isNewOfGroup ? 'the group' : gateway.name, after);
     }
   }
 
@@ -180,16 +181,16 @@ export class Observer {
   }
 
   /** Checks that only one gateway accepts writes in a zone under one term. */
-  #inspectOwner(gateway: SimGateway, key: string, term: number): void {
+  #inspectOwner(gateway: SimGateway, writer: string, { key, term }: Row): void {
     const zone = zoneOfKey(gateway.machine?.replica.zones ?? [], key);
     // Any gateway may relay values of a lent zone.
     if (zone === undefined || zone.lent === true) return;
     const name = `${zone.prefix} term ${term}`;
     const owner = this.#owners.get(name);
-    if (owner === undefined) this.#owners.set(name, gateway.name);
-    else if (owner !== gateway.name) {
+    if (owner === undefined) this.#owners.set(name, writer);
+    else if (owner !== writer) {
       this.problem(
-        `two gateways wrote zone ${JSON.stringify(zone.prefix)} under term ${term}: ${owner} and ${gateway.name} (${key})`,
+        `two gateways wrote zone ${JSON.stringify(zone.prefix)} under term ${term}: ${owner} and ${writer} (${key})`,
       );
     }
   }
@@ -208,10 +209,10 @@ export class Observer {
 
   /** Checks that a replica had everything that a gateway had written by the time for which it claims so. */
   #inspectFreshness(gateway: SimGateway, machine: GatewayMachine): void {
-    const { nowMs, ledger, plan } = this.#fleet;
-    for (const other of this.#fleet.gateways) {
-      // A restored gateway does not know all that it had written, so others cannot either.
-      if (other === gateway || this.#life(other).number > 0) continue;
+    const { nowMs, ledger, plan, gateways, group } = this.#fleet;
+    // A restored gateway does not know all that it had written, so others cannot either.
+    const others = gateways.filter((other) => other !== gateway && this.#life(other).number === 0);
+    for (const other of [...others, ...(group.isOn ? [{ name: 'the group', nodeId: group.id }] : [])]) {
       const ageMs = machine.replication.freshness(other.nodeId, gateway.now)?.ageMs;
       if (ageMs === undefined || ageMs === Infinity) continue;
       this.#freshnessChecks += 1;
@@ -230,7 +231,7 @@ export class Observer {
   }
 
   /** Checks that keys that are always written together are equal. */
-  #inspectGroups(gateway: SimGateway): void {
+  #inspectTransactions(gateway: SimGateway): void {
     for (const keys of this.#fleet.clients.groups) {
       const values = keys.map((key) => readReplica(gateway, key).value);
       if (new Set(values).size > 1)

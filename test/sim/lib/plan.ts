@@ -22,7 +22,10 @@ export const faultKinds = [
   'takeover',
 ] as const;
 
-export type FaultKind = (typeof faultKinds)[number];
+/** Further faults of a fleet with a group. */
+export const groupFaultKinds = ['isolate', 'planned-stop', 'wipe'] as const;
+
+export type FaultKind = (typeof faultKinds)[number] | (typeof groupFaultKinds)[number];
 
 /** The random settings of a run. */
 export interface Plan {
@@ -50,6 +53,8 @@ export interface Plan {
   readonly mix: WorkloadMix;
   /** How many further zones are lent to a source Consul and taken back. */
   readonly lentZones: number;
+  /** How many of the first gateways are a group; 0 for none. */
+  readonly groupSize: number;
 }
 
 export interface PlanLimits {
@@ -61,6 +66,8 @@ export interface PlanLimits {
   readonly lent?: boolean;
   /** With nothing but a migration, and few faults between its moves: many more of them are made. */
   readonly moves?: boolean;
+  /** With a group that owns the root zone, and at whose leader many faults aim. */
+  readonly group?: boolean;
   /** Only these; all by default. */
   readonly faults?: readonly FaultKind[];
 }
@@ -70,11 +77,11 @@ export interface PlanLimits {
  * operations, since some defects show only without them.
  */
 export function planOf(seed: string, rng: Rng, limits: PlanLimits = {}): Plan {
-  const kinds = limits.faults ?? faultKinds;
+  const kinds = limits.faults ?? [...faultKinds, ...(limits.group === true ? groupFaultKinds : [])];
   const share = rng.pick([0, 0.15, 0.3, 0.5, 1]);
   const sometimes = (weight: number, probability: number): number => (rng.chance(probability) ? weight : 0);
   const lossy = rng.chance(0.6);
-  return {
+  const plan: Plan = {
     seed,
     gateways: rng.between(limits.gatewaysMin ?? 3, limits.gatewaysMax ?? 9),
     regions: rng.between(2, limits.regionsMax ?? 4),
@@ -112,6 +119,7 @@ export function planOf(seed: string, rng: Rng, limits: PlanLimits = {}): Plan {
       catalog: sometimes(3, 0.4),
     },
     lentZones: limits.lent === true ? rng.between(1, 2) : 0,
+    groupSize: 0,
     ...(limits.moves === true && {
       lentZones: 1,
       zones: 0,
@@ -121,4 +129,6 @@ export function planOf(seed: string, rng: Rng, limits: PlanLimits = {}): Plan {
       faults: limits.faults ?? ['crash', 'partition-set'],
     }),
   };
+  if (limits.group !== true) return plan;
+  return { ...plan, groupSize: plan.gateways >= 5 && rng.chance(0.3) ? 5 : 3, faultEveryMs: plan.faultEveryMs / 2 };
 }

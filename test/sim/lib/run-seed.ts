@@ -31,6 +31,8 @@ export interface RunResult {
   readonly faults: Readonly<Record<string, number>>;
   /** What happened in the migration, and how often. */
   readonly migration: Readonly<Record<string, number>>;
+  /** The last ballot of the group; 0 without one. */
+  readonly ballots: number;
   /** The time from the end of all faults until all replicas were equal; undefined when they never were. */
   readonly settledMs: number | undefined;
 }
@@ -83,6 +85,7 @@ export async function runSeed(seed: string, options: RunOptions = {}): Promise<R
     virtualMs: fleet.nowMs,
     faults: Object.fromEntries(nemesis.counts),
     migration: Object.fromEntries(fleet.migration.counts),
+    ballots: fleet.group.leader?.machine?.groups.leadership(fleet.group.id)?.ballot ?? 0,
     settledMs,
   };
 }
@@ -96,6 +99,9 @@ async function live(fleet: Fleet, nemesis: Nemesis, script?: Script): Promise<nu
   every(fleet, housekeepingEveryMs, () => fleet.housekeeping());
   if (plan.faults.includes('restore-backup')) every(fleet, backUpEveryMs, () => fleet.backUp());
   await runUntil(beginMs);
+  fleet.group.form();
+  // oxlint-disable-next-line no-await-in-loop -- step by step
+  while (!fleet.group.isReady && queue.nowMs < readyMsMax) await runUntil(queue.nowMs + 100);
   fleet.placeZones();
   migration.prepare();
   const isReady = (): boolean => migration.isReady || queue.nowMs > readyMsMax;

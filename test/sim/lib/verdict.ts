@@ -27,7 +27,7 @@ export function difference(fleet: Fleet): string | undefined {
     const different = firstDifference(expected, liveRegisters(gateway));
     if (different !== undefined) return `${first.name} and ${gateway.name} differ: ${different}`;
   }
-  return missing(fleet) ?? fleet.migration.difference();
+  return missing(fleet) ?? fleet.group.difference() ?? fleet.migration.difference();
 }
 
 /** Names entries that one gateway has and another one lacks, or that all lack although there are later ones. */

@@ -1,0 +1,121 @@
+import { planGroup } from '../../../src/node/group-forming.ts';
+import { groupOrigin, readGroups } from '../../../src/state/groups.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import type { Row } from '../../../src/state/store.ts';
+import type { Fleet } from './fleet.ts';
+import type { SimGateway } from './gateway.ts';
+import { registerName, rowText } from './ledger.ts';
+
+const retryMs = 300;
+
+/** The group of a simulated fleet: its first gateways, which are all in one region. It gets the root zone. */
+export class SimGroup {
+  readonly id = '99999999-9999-4999-8999-999999999999';
+  readonly #fleet: Fleet;
+  /** By seq and register: the first row that any disk has had of the group's log. */
+  readonly #shown = new Map<string, Row>();
+  /** By key and value: the seq of the entry that wrote it. */
+  readonly #written = new Map<string, number>();
+  /** Seats whose disks were wiped. */
+  readonly #lostSeats = new Set<string>();
+  #lastStamp = { seq: 0, stamp: 0 };
+  #ownsRoot = false;
+
+  constructor(fleet: Fleet) {
+    this.#fleet = fleet;
+  }
+
+  get isOn(): boolean {
+    return this.#fleet.plan.groupSize > 0;
+  }
+
+  /** Whether `form` has done its work. */
+  get isReady(): boolean {
+    return !this.isOn || this.#ownsRoot;
+  }
+
+  /** The server that serves in the highest ballot. */
+  get leader(): SimGateway | undefined {
+    const ballotOf = ({ machine }: SimGateway): number => machine?.groups.leadership(this.id)?.ballot ?? 0;
+    return this.#fleet.up.filter(ballotOf).toSorted((a, b) => ballotOf(b) - ballotOf(a))[0];
+  }
+
+  /** Creates the group as an operator would, and delegates the root zone to it. */
+  form(): void {
+    if (!this.isOn) return;
+    const { gateways, plan, clients, queue } = this.#fleet;
+    const [founder] = gateways;
+    if (founder?.machine === undefined) return;
+    const { swim, replica } = founder.machine;
+    const servers = gateways.slice(0, plan.groupSize).map(({ name }) => name);
+    const wish = { id: this.id, name: 'one', servers, region: '', members: swim.members(), groups: replica.groups };
+    const delegate = (): void => {
+      if (this.leader === undefined) return queue.after(retryMs, delegate);
+      return clients.command(founder, { kind: 'zone-delegate', prefix: '', toNodeId: this.id }, ({ kind }) => {
+        this.#ownsRoot = kind === 'zone';
+        if (!this.#ownsRoot) queue.after(retryMs, delegate);
+      });
+    };
+    const command = planGroup(wish);
+    if (command.kind === 'group-create') clients.command(founder, command, delegate);
+    else queue.after(retryMs, () => this.form());
+  }
+
+  /** Whether a gateway may ever have a seat. */
+  isServer(gateway: SimGateway): boolean {
+    return this.isOn && gateway.region === 0;
+  }
+
+  /** Whether the group is sure to keep a majority when one more disk is lost. */
+  get bearsWipe(): boolean {
+    const { gateways } = this.#fleet;
+    const leader = this.leader;
+    const seats = (leader && readGroups(leader.store).get(this.id)?.seats) ?? [];
+    const isKnown = ({ store }: SimGateway): boolean =>
+      JSON.stringify(readGroups(store).get(this.id)?.seats) === JSON.stringify(seats);
+    return (
+      seats.length >= 3 &&
+      !this.#fleet.hasLeavers &&
+      seats.every(({ seatId }) => !this.#lostSeats.has(seatId)) &&
+      gateways.filter((gateway) => this.isServer(gateway)).every(isKnown)
+    );
+  }
+
+  wiping({ store, nodeId }: SimGateway): void {
+    for (const seat of readGroups(store).get(this.id)?.seats ?? [])
+      if (seat.nodeId === nodeId) this.#lostSeats.add(seat.seatId);
+  }
+
+  /** A row of the group's log is on a disk, so readers can see it. Returns whether it is the first time. */
+  shown(gateway: SimGateway, row: Row): boolean {
+    const problem = (text: string): void => this.#fleet.observer.problem(`${gateway.name}: ${text}`);
+    const name = `${row.seq} ${registerName(row)}`;
+    const before = this.#shown.get(name);
+    if (before !== undefined) {
+      if (rowText(before) !== rowText(row)) problem(`${rowText(before)} was seen, and is ${rowText(row)} now`);
+      return false;
+    }
+    this.#shown.set(name, row);
+    const last = this.#lastStamp;
+    if (row.seq === last.seq ? row.stamp !== last.stamp : row.seq > last.seq && row.stamp < last.stamp)
+      problem(`${rowText(row)} follows stamp ${last.stamp} of seq ${last.seq} in the group's log`);
+    if (row.seq > last.seq) this.#lastStamp = row;
+    // Clients write each value once. The release of a lock keeps its value.
+    if (row.kind !== Kind.kv || row.value === null || row.key.includes('lock')) return true;
+    const write = `${row.key} ${Buffer.from(row.value).toString('latin1')}`;
+    if (this.#written.has(write)) problem(`a write was applied twice: seq ${this.#written.get(write)} and ${rowText(row)}`);
+    this.#written.set(write, row.seq);
+    return true;
+  }
+
+  /** Why the group has not recovered from all faults yet; undefined once it has. */
+  difference(): string | undefined {
+    if (!this.isOn) return undefined;
+    const { leader } = this;
+    if (leader === undefined) return 'the group has no leader';
+    const seated = this.#fleet.up.filter(({ machine }) => machine?.groups.hasSeat(this.id));
+    if (seated.length !== this.#fleet.plan.groupSize) return `the group has ${seated.length} servers`;
+    const head = this.#fleet.seenUpTo(leader, groupOrigin(this.id));
+    return head < this.#lastStamp.seq ? `the leader has ${head} entries of ${this.#lastStamp.seq}` : undefined;
+  }
+}
