@@ -10,11 +10,13 @@ import type { MigrationSettings } from '../../migration/ports/parts.ts';
 import { systemClock } from '../../migration/ports/clock.ts';
 import { openMigrator, type Migrator } from '../../migration/authority/migrator.ts';
 import type { GatewayPort, PartMetrics } from '../../migration/ports/gateway-port.ts';
+import type { Leadership } from '../../migration/ports/leadership.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { contiguousHead } from '../../src/crdt/seq-ranges.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import { routeTable } from '../../compat/routes/table.ts';
 import { evidenceFile } from '../../migration/measure/shadow/evidence-store.ts';
+import type { Leadership as GroupLeadership } from '../../src/node/group-leader.ts';
 import type { Replica } from '../../src/node/replica.ts';
 import { zoneOfKey } from '../../src/state/zones/zones.ts';
 import type { RunningFleet } from '../../compat/fleet/gossip-fleet.ts';
@@ -130,7 +132,12 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
       if (handlers.has(topic)) throw new Error(`two parts serve ${topic}`);
       handlers.set(topic, handler);
     },
-    ownerOf: (prefix) => zoneOfKey(replica.zones, prefix)?.ownerId,
+    ownerOf: (prefix) => {
+      const zone = zoneOfKey(replica.zones, prefix);
+      return zone && fleet.machine.actorOf(zone.ownerId);
+    },
+    leaderships: () => fleet.machine.groups.leaderships().map((each) => leadershipPort(fleet, each)),
+    serversOf: (ownerId) => replica.groups.get(ownerId)?.seats.map(({ name }) => name),
     ownHead: () => ({ origin: replica.origin, seq: replica.headSeq }),
     untilSeen: async (origin, seq, waitMs) => {
       await untilSeen(parts, origin as OriginId, seq, waitMs);
@@ -153,6 +160,18 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
     random: parts.random ?? Math.random,
     log,
     metrics: partMetrics(parts.metrics),
+  };
+}
+
+function leadershipPort({ loop }: RunningFleet, leadership: GroupLeadership): Leadership {
+  const { groupId, ballot } = leadership;
+  const propose: Leadership['propose'] = (command) => new Promise((resolve) => loop.proposeAs(leadership, command, resolve));
+  return {
+    groupId,
+    ballot,
+    propose,
+    settle: async () => (await propose({ kind: 'local', puts: [], deletes: [], catalog: [] })).kind === 'local',
+    head: () => leadership.position,
   };
 }
 

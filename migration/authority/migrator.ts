@@ -4,6 +4,7 @@ import type { MigrationPort } from '../../compat/routes/grapevine/migration-port
 import { callerOf } from '../../compat/routes/rights.ts';
 import { jsonType, type Reply } from '../../compat/wire/http.ts';
 import { Kind } from '../../src/state/kinds.ts';
+import { topic } from '../../src/state/topics.ts';
 import { sourceIndexOf } from '../../src/state/migration/source-index.ts';
 import { migrationSource, phaseRules } from '../../src/state/migration/rules.ts';
 import { readerOf } from '../../src/state/migration/phases.ts';
@@ -251,6 +252,9 @@ export function openMigrator(
         finishPanics(gateway, phases, panicked),
         peers.onHeard(() => copier.choose()),
         gateway.onGatewaysChanged(() => copier.choose()),
+        gateway.onCommit((touched) => {
+ if (touched.has(topic.groups)) copier.choose();
+}),
       );
       refreshPhases();
       copier.choose();

@@ -170,7 +170,7 @@ export function openKeyCopyBack(context: PartContext): KeyCopyBack {
   };
 
   const onCommit = (touched: ReadonlySet<string>): void => {
-    if (touched.has(topic.zones)) realign();
+    if (touched.has(topic.zones) || touched.has(topic.groups)) realign();
     if (running.size === 0) return;
     for (const name of touched) {
       const key = keyOfTopic(name);
