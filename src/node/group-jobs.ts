@@ -1,10 +1,11 @@
+import { must } from '../kernel/assert.ts';
 import { decode, encode } from '../kernel/codec.ts';
 import { atOnce } from '../kernel/steps.ts';
 import { prefixEnd } from '../kernel/utf8-order.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import { Kind } from '../state/kinds.ts';
 import { applyTxn, treeOf, type Txn, type TxnOp, type TxnOutcome } from '../state/kv/txn.ts';
-import { restoreReplicated, type Restore } from '../state/restore/restore.ts';
+import { restoreLocal, restoreReplicated, type Restore } from '../state/restore/restore.ts';
 import { rowsInPages } from '../state/scan-rows.ts';
 import type { ReadView } from '../state/store.ts';
 import type { WriteScope } from '../state/write-scope.ts';
@@ -12,19 +13,23 @@ import { deletedTrees, haveManyKeys } from './large-commands.ts';
 
 /**
  * A large command of a group, done in one part for each batch: in one batch it would stop the heartbeats for longer than the
- * standbys wait. Other writes and consistent reads wait until the last part is chosen. Plain readers can see the parts.
+ * standbys wait. Other writes wait until the last part is chosen. Renewals do not, and readers can see the parts.
  */
 export interface Job {
-  /** Writes the next part. Returns the command's outcome with the last one. */
-  next(scope: WriteScope): CommandOutcome | undefined;
-  /** What `resumeJob` needs at a later leader, as of the last part; null where no other server can go on. */
+  /** Writes the next part. Returns whether it was the last one. */
+  next(scope: WriteScope): boolean;
+  /** Of the command. It is final after the first part, except for a restore. */
+  readonly outcome: CommandOutcome;
+  /** What `resumeJob` needs at a later leader, as of the latest part; null where no other server can go on. */
   readonly memo: Uint8Array | null;
+  /** Writes the leader's local registers, which a draft would lose, once the last part is chosen. */
+  finishLocally?(scope: WriteScope): void;
 }
 
 /** A part ends after so many full log entries, of 128 registers or `entryBytesMax`, or after so many rows were looked at. */
-const entriesPerPart = 4;
+const entriesPerPart = 8;
 const rowsPerPart = 2000;
-const entryBytesMax = 256 * 1024;
+const entryBytesMax = 128 * 1024;
 
 /** Undefined for a command that fits into a batch. The caller has checked that the group owns all that it writes. */
 export function jobOf(view: ReadView, command: Command): Job | undefined {
@@ -58,6 +63,7 @@ interface Trees {
 }
 
 class TreeDeletion implements Job {
+  readonly outcome = { kind: 'kv', applied: true } as const;
   #left: Trees;
 
   constructor(trees: Trees) {
@@ -68,7 +74,7 @@ class TreeDeletion implements Job {
     return encode(this.#left);
   }
 
-  next(scope: WriteScope): CommandOutcome | undefined {
+  next(scope: WriteScope): boolean {
     const isComplete = partOf(scope);
     const kept = new Set(this.#left.kept);
     for (const prefix of this.#left.prefixes) {
@@ -77,11 +83,11 @@ class TreeDeletion implements Job {
         if (!kept.has(row.key) && scope.mayWrite(Kind.kv, row.key)) scope.deleteHeld(row);
         if (!isComplete()) continue;
         this.#left = { ...this.#left, from: `${row.key}\0` };
-        return undefined;
+        return false;
       }
       this.#left = { ...this.#left, prefixes: this.#left.prefixes.slice(1), from: '' };
     }
-    return { kind: 'kv', applied: true };
+    return true;
   }
 }
 
@@ -94,13 +100,16 @@ function txnJob(txn: Txn, prefixes: readonly string[]): Job {
   const rest = new TreeDeletion({ prefixes, from: '', kept });
   let outcome: TxnOutcome | undefined;
   return {
+    get outcome() {
+      return must(outcome);
+    },
     get memo() {
       return rest.memo;
     },
     next: (scope) => {
-      if (outcome !== undefined) return rest.next(scope) && outcome;
+      if (outcome !== undefined) return rest.next(scope);
       outcome = readOfDeletedTree(txn) ?? applyToNamedKeys(scope, txn, kept);
-      return outcome.kind === 'txn' && outcome.errors.length === 0 ? undefined : outcome;
+      return outcome.kind !== 'txn' || outcome.errors.length > 0;
     },
   };
 }
@@ -132,14 +141,20 @@ function readOfDeletedTree({ ops }: Txn): TxnOutcome | undefined {
 function restoreJob(command: Restore): Job {
   let current: WriteScope;
   const steps = restoreReplicated(() => current, command);
+  let outcome: CommandOutcome = { kind: 'restored', written: 0, deleted: 0, unchanged: 0 };
   return {
+    get outcome() {
+      return outcome;
+    },
     memo: null,
+    finishLocally: (scope) => restoreLocal(scope, command),
     next: (scope) => {
       current = scope;
       const isComplete = partOf(scope);
       let step = steps.next();
       while (step.done !== true && !isComplete()) step = steps.next();
-      return step.done === true ? step.value : undefined;
+      if (step.done === true) outcome = step.value;
+      return step.done === true;
     },
   };
 }

@@ -1,6 +1,6 @@
 import { endpointText, sameEndpoint, type Endpoint } from '../wire/endpoint.ts';
 import type { SwimCore } from './core.ts';
-import { isLive, nameKey, type Member, type MemberFacts } from './member.ts';
+import { isLive, nameKey, sameFacts, type Member, type MemberFacts } from './member.ts';
 import type { MembershipDiff } from './membership-diff.ts';
 import type { PushPull, PushPullReply, RefusalKind, SwimMessage } from './messages.ts';
 import type { Prober } from './prober.ts';
@@ -202,6 +202,11 @@ export class PushPullExchange {
     const core = this.#core;
     this.#accept(message);
     this.#reply(from, message);
+    // A gateway that lost its disk counts its incarnations anew, and may reach the old number with other facts. No digest shows
+    // that. Once it hears what is held of it, it refutes that.
+    const held = core.roster.get(message.facts.id);
+    if (held?.factsIncarnation === message.factsIncarnation && !sameFacts(held.facts, message.facts))
+      this.#diff.onWant(from, [held.facts.id]);
     if (message.digest === core.roster.digest) return;
     this.onDifference();
     if (core.restored.mayBeTold(core.nowMs)) this.#diff.begin(from, message.members);
