@@ -98,7 +98,8 @@ function again(seed: string, { gateways, seconds, faults, lent, moves, group }: 
 }
 
 function report(result: RunResult, wallMs: number, options: Options): void {
-  const { plan, seed, problems, events, operations, virtualMs, faults, migration, ballots, settledMs } = result;
+  const { plan, seed, problems, events, operations, virtualMs, faults, migration, ballots, settledMs } =
+    result;
   const happened = Object.entries({ ...faults, ...migration, ...(ballots > 0 && { ballots }) });
   const faultText = happened.map(([kind, count]) => `${kind} ${count}`);
   const settled = settledMs === undefined ? 'never equal' : `equal after ${(settledMs / 1000).toFixed(0)} s`;

@@ -165,12 +165,14 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
 
 function leadershipPort({ loop }: RunningFleet, leadership: GroupLeadership): Leadership {
   const { groupId, ballot } = leadership;
-  const propose: Leadership['propose'] = (command) => new Promise((resolve) => loop.proposeAs(leadership, command, resolve));
+  const propose: Leadership['propose'] = (command) =>
+    new Promise((resolve) => loop.proposeAs(leadership, command, resolve));
   return {
     groupId,
     ballot,
     propose,
-    settle: async () => (await propose({ kind: 'local', puts: [], deletes: [], catalog: [] })).kind === 'local',
+    settle: async () =>
+      (await propose({ kind: 'local', puts: [], deletes: [], catalog: [] })).kind === 'local',
     head: () => leadership.position,
   };
 }

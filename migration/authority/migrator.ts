@@ -253,8 +253,8 @@ export function openMigrator(
         peers.onHeard(() => copier.choose()),
         gateway.onGatewaysChanged(() => copier.choose()),
         gateway.onCommit((touched) => {
- if (touched.has(topic.groups)) copier.choose();
-}),
+          if (touched.has(topic.groups)) copier.choose();
+        }),
       );
       refreshPhases();
       copier.choose();

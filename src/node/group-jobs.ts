@@ -31,11 +31,11 @@ const entriesPerPart = 8;
 const rowsPerPart = 2000;
 const entryBytesMax = 128 * 1024;
 
-/** Undefined for a command that fits into a batch. The caller has checked that the group owns all that it writes. */
-export function jobOf(view: ReadView, command: Command): Job | undefined {
-  if (command.kind === 'restore') return restoreJob(command);
+/** Undefined for a command that fits into a batch, and for one that the group must refuse. */
+export function jobOf(view: ReadView, command: Command, isAllowed: () => boolean): Job | undefined {
+  if (command.kind === 'restore') return isAllowed() ? restoreJob(command) : undefined;
   const prefixes = deletedTrees(command);
-  if (prefixes.length === 0 || !haveManyKeys(view, prefixes)) return undefined;
+  if (prefixes.length === 0 || !isAllowed() || !haveManyKeys(view, prefixes)) return undefined;
   if (command.kind !== 'txn') return new TreeDeletion({ prefixes, from: '', kept: [] });
   return txnJob(command, prefixes);
 }
@@ -96,7 +96,9 @@ class TreeDeletion implements Job {
  * decides whether it succeeds, and with which results. The rest of the trees follows.
  */
 function txnJob(txn: Txn, prefixes: readonly string[]): Job {
-  const kept = [...new Set(txn.ops.flatMap((op) => (op.kind === 'kv' && !op.verb.endsWith('-tree') ? [op.key] : [])))];
+  const kept = [
+    ...new Set(txn.ops.flatMap((op) => (op.kind === 'kv' && !op.verb.endsWith('-tree') ? [op.key] : []))),
+  ];
   const rest = new TreeDeletion({ prefixes, from: '', kept });
   let outcome: TxnOutcome | undefined;
   return {
@@ -117,12 +119,17 @@ function txnJob(txn: Txn, prefixes: readonly string[]): Job {
 function applyToNamedKeys(scope: WriteScope, { ops }: Txn, named: readonly string[]): TxnOutcome {
   const replaced = ops.flatMap((op, opIndex): { op: TxnOp; opIndex: number }[] =>
     op.kind === 'kv' && op.verb === 'delete-tree'
-      ? named.filter((key) => key !== '' && key.startsWith(op.key)).map((key) => ({ op: { ...op, verb: 'delete', key }, opIndex }))
+      ? named
+          .filter((key) => key !== '' && key.startsWith(op.key))
+          .map((key) => ({ op: { ...op, verb: 'delete', key }, opIndex }))
       : [{ op, opIndex }],
   );
   const outcome = atOnce(applyTxn(scope, { kind: 'txn', ops: replaced.map(({ op }) => op) }));
   if (outcome.kind !== 'txn') return outcome;
-  const errors = outcome.errors.map((error) => ({ ...error, opIndex: replaced[error.opIndex]?.opIndex ?? 0 }));
+  const errors = outcome.errors.map((error) => ({
+    ...error,
+    opIndex: replaced[error.opIndex]?.opIndex ?? 0,
+  }));
   return { ...outcome, errors };
 }
 
@@ -133,7 +140,8 @@ function readOfDeletedTree({ ops }: Txn): TxnOutcome | undefined {
     const deleted = deletedTrees({ kind: 'txn', ops: ops.slice(0, i) });
     return read !== undefined && deleted.some((prefix) => prefix.startsWith(read) || read.startsWith(prefix));
   });
-  const what = 'get-tree cannot follow the deletion of a large tree in a zone of a group: read the tree in a request of its own';
+  const what =
+    'get-tree cannot follow the deletion of a large tree in a zone of a group: read the tree in a request of its own';
   return opIndex < 0 ? undefined : { kind: 'txn', results: [], errors: [{ opIndex, what }] };
 }
 

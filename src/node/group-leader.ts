@@ -2,21 +2,27 @@ import type { Group } from '../group/group.ts';
 import { endOf, type Batch, type Slot, type SlotHeader } from '../group/slot.ts';
 import { must } from '../kernel/assert.ts';
 import type { Instant } from '../kernel/instant.ts';
+import { versionSpacing } from '../kernel/stamp.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import { putGroup, type GroupValue } from '../state/groups.ts';
 import type { WriteScope } from '../state/write-scope.ts';
-import { fromBytes, struct, toBytes } from '../wire/schema.ts';
+import { bytes, fromBytes, nullable, struct, toBytes } from '../wire/schema.ts';
+import { highestOfKeys } from './decide.ts';
+import { jobOf, resumeJob, type Job } from './group-jobs.ts';
 import type { Draft, GroupWriter } from './group-writer.ts';
 import type { Decided } from './large-commands.ts';
+import { ownershipRefusal } from './ownership.ts';
 import { Receipts, receiptsSchema, type Receipt } from './receipts.ts';
 import type { Forward, GroupRoute, LogPosition } from './rpc-messages.ts';
 
 /** See `Batch.memo`. */
 interface Memo {
   readonly receipts: readonly Receipt[];
+  /** See `Job.memo`. */
+  readonly job: Uint8Array | null;
 }
 
-const memoSchema = struct<Memo>({ receipts: receiptsSchema });
+const memoSchema = struct<Memo>({ receipts: receiptsSchema, job: nullable(bytes(16 * 1024 * 1024)) });
 
 /** Something that waits for a batch. */
 interface Proposal {
@@ -34,6 +40,7 @@ export interface LeadershipOptions {
   /** How long a request waits for an owner. */
   readonly holdMs: number;
   readonly nodeId: string;
+  readonly writeLocally: (work: (scope: WriteScope) => void) => void;
   readonly nameOf: (nodeId: string) => string | undefined;
   readonly now: () => Instant;
 }
@@ -57,6 +64,8 @@ export class Leadership {
   readonly #receipts: Receipts;
   #waiting: Proposal[] = [];
   #open: { readonly proposal: Proposal; readonly outcome: CommandOutcome }[] = [];
+  /** A large command whose last part is not chosen yet. Nothing else is decided meanwhile. */
+  #running: { readonly job: Job; proposal?: Proposal; isDrafted: boolean } | undefined;
   #chosen: Slot;
   #hasEnded = false;
 
@@ -68,9 +77,10 @@ export class Leadership {
     this.sinceMs = options.now().monoMs;
     this.writer = options.writer;
     this.#chosen = inherited;
-    const { receipts = [] } =
+    const { receipts = [], job = null } =
       inherited.memo.length === 0 ? {} : fromBytes(memoSchema, inherited.memo, 'memo');
     this.#receipts = new Receipts(receipts, 2 * holdMs, this.sinceMs);
+    if (job !== null) this.#running = { job: resumeJob(job), isDrafted: false };
   }
 
   /** How far the group's log is chosen. */
@@ -84,12 +94,12 @@ export class Leadership {
   }
 
   get hasWork(): boolean {
-    return this.#waiting.length > 0 || this.writer.hasFollowUps;
+    return this.#waiting.length > 0 || this.#running !== undefined || this.writer.hasFollowUps;
   }
 
   /** Decides a command that ends with this ballot (rule 12). After a `not-owned` a later leader may still choose it. */
   propose(command: Command, done: Decided): void {
-    this.#add({ run: (draft) => draft.decide(command), done, inDoubt: done });
+    this.#add({ run: (draft) => this.#decide(draft, command), done, inDoubt: done });
   }
 
   /** As `propose`, for any writes. */
@@ -108,9 +118,13 @@ export class Leadership {
     const earlier = route.isRepeat ? this.#receipts.find(id, now.monoMs) : 'not-taken';
     if (earlier === 'too-late') return done(this.#refusal('its leader has changed'), now);
     if (earlier === 'too-large') return done(takenUnanswered, now);
-    if (earlier !== 'not-taken') return done(earlier, now);
+    if (earlier !== 'not-taken') {
+      // The command may be the job that is still running.
+      if (this.#running === undefined) return done(earlier, now);
+      return this.#add({ run: () => earlier, done, inDoubt: () => undefined });
+    }
     const run = (draft: Draft): CommandOutcome => {
-      const outcome = draft.decide(command);
+      const outcome = this.#decide(draft, command);
       if (outcome.kind !== 'not-owned') this.#receipts.add(id, outcome, waitMs, this.#options.now().monoMs);
       return outcome;
     };
@@ -128,17 +142,26 @@ export class Leadership {
   draft(next: SlotHeader, previous: Slot): Batch {
     const { writer } = this;
     const now = this.#options.now();
+    let taken = 0;
     const batch = writer.draft({ seq: next.after, stamp: previous.stamp }, now, (draft) => {
       const register = this.#changedRegister(next);
       if (register !== undefined) draft.write((scope) => putGroup(scope, register));
+      const running = this.#running;
+      if (running !== undefined) {
+        running.isDrafted = draft.write((scope) => running.job.next(scope));
+        return;
+      }
       if (writer.hasFollowUps) draft.write((scope) => writer.followUps.run(scope));
       for (const proposal of this.#waiting) {
-        if (draft.isFull || this.#open.length >= proposalsPerBatchMax) break;
-        this.#open.push({ proposal, outcome: proposal.run(draft) });
+        if (draft.isFull || this.#running !== undefined || taken >= proposalsPerBatchMax) break;
+        taken += 1;
+        const outcome = proposal.run(draft);
+        this.#answerLater(proposal, outcome);
       }
     });
-    this.#waiting = this.#waiting.slice(this.#open.length);
-    return { ...batch, memo: toBytes(memoSchema, { receipts: this.#receipts.kept(now.monoMs) }) };
+    this.#waiting = this.#waiting.slice(taken);
+    const job = this.#running?.isDrafted === false ? this.#running.job.memo : null;
+    return { ...batch, memo: toBytes(memoSchema, { receipts: this.#receipts.kept(now.monoMs), job }) };
   }
 
   /** The last draft is chosen and merged. */
@@ -146,6 +169,11 @@ export class Leadership {
     this.#chosen = slot;
     const now = this.#options.now();
     for (const { proposal, outcome } of this.#open.splice(0)) proposal.done(outcome, now);
+    if (this.#running?.isDrafted !== true) return;
+    const { job, proposal } = this.#running;
+    this.#running = undefined;
+    this.#options.writeLocally((scope) => job.finishLocally?.(scope));
+    proposal?.done(job.outcome, now);
   }
 
   end(): void {
@@ -154,7 +182,25 @@ export class Leadership {
     const now = this.#options.now();
     const inDoubt = this.#refusal('its leader has changed; whether it took the write is not known');
     for (const { proposal } of this.#open.splice(0)) proposal.inDoubt(inDoubt, now);
+    const { job, proposal } = this.#running ?? {};
+    proposal?.inDoubt(job?.memo === null ? restoreCutShort : inDoubt, now);
     for (const { done } of this.#waiting.splice(0)) done(this.#refusal(noLeaderText), now);
+  }
+
+  /** Decides a command, or the first part of a large one. */
+  #decide(draft: Draft, command: Command): CommandOutcome {
+    const { writer } = this;
+    const job = jobOf(writer.store, command, () => ownershipRefusal(writer, command) === undefined);
+    if (job === undefined) return draft.decide(command);
+    const above = highestOfKeys(writer.store, command) + versionSpacing - 1;
+    this.#running = { job, isDrafted: draft.write((scope) => job.next(scope), above) };
+    return job.outcome;
+  }
+
+  /** With the open batch or, if the proposal has begun a job, with the job's last one. */
+  #answerLater(proposal: Proposal, outcome: CommandOutcome): void {
+    if (this.#running === undefined) this.#open.push({ proposal, outcome });
+    else this.#running.proposal = proposal;
   }
 
   #add(proposal: Proposal): void {
@@ -186,6 +232,13 @@ export class Leadership {
     return isSame ? undefined : { ...held, seats, ballot: this.ballot, leaderId: nodeId };
   }
 }
+
+const restoreCutShort: CommandOutcome = {
+  kind: 'refused',
+  status: 500,
+  message:
+    "the group's leader changed during the restore, and only a part of the archive may be restored: repeat the restore",
+};
 
 const takenUnanswered: CommandOutcome = {
   kind: 'refused',

@@ -101,6 +101,7 @@ export class GroupSeat {
       inherited,
       holdMs,
       nodeId: replica.nodeId,
+      writeLocally: (work) => replica.writeLocally(now(), work),
       nameOf: (nodeId) => member(nodeId)?.facts.name,
       now,
     });

@@ -28,8 +28,8 @@ export interface Draft {
   readonly isFull: boolean;
   /** Carries out a command, or refuses it where the group does not own all that it writes. */
   decide(command: Command): CommandOutcome;
-  /** Runs any writes under one stamp. */
-  write<T>(work: (scope: WriteScope) => T): T;
+  /** Runs any writes under one stamp, which is above `above`. */
+  write<T>(work: (scope: WriteScope) => T, above?: number): T;
 }
 
 /** A group as a writer on the replica of its leader, for one ballot. It changes nothing: it drafts batches, which are merged once chosen. */

@@ -11,6 +11,7 @@ import { ManyKeys } from '../state/kv/many-keys.ts';
 import { releaseHoldings } from '../state/sessions/end.ts';
 import { sessionValue } from '../state/sessions/health.ts';
 import { sourceIndexOf } from '../state/migration/source-index.ts';
+import type { WriteScope } from '../state/write-scope.ts';
 import type { ReadView, Row, Store } from '../state/store.ts';
 import { encodeValue, type ZoneValue } from '../state/values.ts';
 import { decide, decideInSteps, highestOfKeys } from './decide.ts';
@@ -188,6 +189,13 @@ export class Replica implements ReplicatedLog {
   /** For a server that begins to lead a group. */
   groupWriter(groupId: string, now: Instant): GroupWriter {
     return new GroupWriter(this.#core, groupId, now);
+  }
+
+  /** Runs writes of local kinds. */
+  writeLocally(now: Instant, work: (scope: WriteScope) => void): void {
+    const scope = this.#core.scope(now);
+    work(scope);
+    this.#core.finish(scope);
   }
 
   /** Stores a row of a local kind that no client reads. It takes no index, so it does not make the next stamp too low to show. */

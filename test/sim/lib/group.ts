@@ -48,13 +48,24 @@ export class SimGroup {
     if (founder?.machine === undefined) return;
     const { swim, replica } = founder.machine;
     const servers = gateways.slice(0, plan.groupSize).map(({ name }) => name);
-    const wish = { id: this.id, name: 'one', servers, region: '', members: swim.members(), groups: replica.groups };
+    const wish = {
+      id: this.id,
+      name: 'one',
+      servers,
+      region: '',
+      members: swim.members(),
+      groups: replica.groups,
+    };
     const delegate = (): void => {
       if (this.leader === undefined) return queue.after(retryMs, delegate);
-      return clients.command(founder, { kind: 'zone-delegate', prefix: '', toNodeId: this.id }, ({ kind }) => {
-        this.#ownsRoot = kind === 'zone';
-        if (!this.#ownsRoot) queue.after(retryMs, delegate);
-      });
+      return clients.command(
+        founder,
+        { kind: 'zone-delegate', prefix: '', toNodeId: this.id },
+        ({ kind }) => {
+          this.#ownsRoot = kind === 'zone';
+          if (!this.#ownsRoot) queue.after(retryMs, delegate);
+        },
+      );
     };
     const command = planGroup(wish);
     if (command.kind === 'group-create') clients.command(founder, command, delegate);
@@ -92,7 +103,8 @@ export class SimGroup {
     const name = `${row.seq} ${registerName(row)}`;
     const before = this.#shown.get(name);
     if (before !== undefined) {
-      if (rowText(before) !== rowText(row)) problem(`${rowText(before)} was seen, and is ${rowText(row)} now`);
+      if (rowText(before) !== rowText(row))
+        problem(`${rowText(before)} was seen, and is ${rowText(row)} now`);
       return false;
     }
     this.#shown.set(name, row);
@@ -103,7 +115,8 @@ export class SimGroup {
     // Clients write each value once. The release of a lock keeps its value.
     if (row.kind !== Kind.kv || row.value === null || row.key.includes('lock')) return true;
     const write = `${row.key} ${Buffer.from(row.value).toString('latin1')}`;
-    if (this.#written.has(write)) problem(`a write was applied twice: seq ${this.#written.get(write)} and ${rowText(row)}`);
+    if (this.#written.has(write))
+      problem(`a write was applied twice: seq ${this.#written.get(write)} and ${rowText(row)}`);
     this.#written.set(write, row.seq);
     return true;
   }
@@ -116,6 +129,8 @@ export class SimGroup {
     const seated = this.#fleet.up.filter(({ machine }) => machine?.groups.hasSeat(this.id));
     if (seated.length !== this.#fleet.plan.groupSize) return `the group has ${seated.length} servers`;
     const head = this.#fleet.seenUpTo(leader, groupOrigin(this.id));
-    return head < this.#lastStamp.seq ? `the leader has ${head} entries of ${this.#lastStamp.seq}` : undefined;
+    return head < this.#lastStamp.seq
+      ? `the leader has ${head} entries of ${this.#lastStamp.seq}`
+      : undefined;
   }
 }

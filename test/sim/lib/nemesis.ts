@@ -109,7 +109,8 @@ export class Nemesis {
         return fleet.takeover(victim, rng);
       case 'isolate': {
         const way = rng.pick(['from', 'to', 'from and to']);
-        const rule = (a: Host, b: Host): boolean => (a === victim && way !== 'to') || (b === victim && way !== 'from');
+        const rule = (a: Host, b: Host): boolean =>
+          (a === victim && way !== 'to') || (b === victim && way !== 'from');
         return this.#cut(rule, lastMs, `all ${way} ${victim.name}`);
       }
       case 'planned-stop':

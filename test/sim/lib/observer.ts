@@ -157,7 +157,8 @@ export class Observer {
       const isNewOfGroup = writer?.nodeId === group.id && group.shown(gateway, after);
       if (writer === undefined || (writer.nodeId !== gateway.nodeId && !isNewOfGroup)) continue;
       ledger.add({ gateway: gateway.name, ...writer, seq: after.seq, row: after, atMs: nowMs });
-      if (after.kind === Kind.kv) this.#inspectOwner(gateway, isNewOfGroup ? 'the group' : gateway.name, after);
+      if (after.kind === Kind.kv)
+        this.#inspectOwner(gateway, isNewOfGroup ? 'the group' : gateway.name, after);
     }
   }
 

@@ -130,5 +130,9 @@ export function planOf(seed: string, rng: Rng, limits: PlanLimits = {}): Plan {
     }),
   };
   if (limits.group !== true) return plan;
-  return { ...plan, groupSize: plan.gateways >= 5 && rng.chance(0.3) ? 5 : 3, faultEveryMs: plan.faultEveryMs / 2 };
+  return {
+    ...plan,
+    groupSize: plan.gateways >= 5 && rng.chance(0.3) ? 5 : 3,
+    faultEveryMs: plan.faultEveryMs / 2,
+  };
 }
