@@ -97,7 +97,7 @@ test('a restore goes in parts at the leader, and says that it must be repeated a
     reason: expect.stringContaining(leader.name),
   });
   const cutShort = quiet.send(leader, restore(leader));
-  await quiet.until(() => countAt(standby) > 0);
+  await quiet.until(() => quiet.fleet.up.some((each) => countAt(each) > 0));
   quiet.cut(leader, ...quiet.fleet.up);
   expect(await quiet.result(cutShort)).toMatchObject({
     message: expect.stringContaining('repeat the restore'),
