@@ -52,6 +52,7 @@ import { readSourceFit } from './steps/source-gates.ts';
 import { StepCoordinator, type StepCoordinatorParts } from './steps/step-coordinator.ts';
 import { serveStepCalls } from './steps/step-participant.ts';
 import { openTermKeyRestore } from './steps/term-key-restore.ts';
+import { untilApplied } from './steps/until-applied.ts';
 
 /** The migration of one gateway. */
 export interface Migrator {
@@ -130,12 +131,12 @@ export function openMigrator(
   };
 
   const writer = isTrial(context) ? undefined : proxy;
-  const sessions = writer && openSessionPairs(context, writer);
+  const sessions = writer && openSessionPairs(context, writer, () => holds.held('kv', ''));
   const requests = new ClientRequests(context, { holds, zones, sessions });
   const isOpen = (key: string): boolean => requests.intents.isOpen(key);
   const bypass = openBypass(context, { own: requests.dual?.ownWrites, isOpen });
   const tail = proxy && openTail(context, { isOpen, applying: (records) => bypass.applying(records) });
-  const reverse = openKeyCopyBack(context);
+  const reverse = openKeyCopyBack(context, (rule) => untilApplied(gateway, rule));
   const exported =
     writer &&
     openCatalogExport(context, writer, {
@@ -197,6 +198,7 @@ export function openMigrator(
     askVerdicts,
     askRights: async (of, prefix) => proxy && missingRights(proxy, token, of, prefix),
     sessionsReady: async (waitMs) => sessions?.ready(waitMs),
+    pairHolders: async (prefix) => sessions?.pairHolders(prefix) ?? true,
   };
   const coordinator = new StepCoordinator(context, coordinatorParts);
   const port = openOperatorPort(context, {
@@ -247,7 +249,14 @@ export function openMigrator(
         phases.refresh();
       };
       stops.push(
-        serveStepCalls(context, { holds, interceptor: requests.interceptor, tail, reverse, exported }),
+        serveStepCalls(context, {
+          holds,
+          interceptor: requests.interceptor,
+          tail,
+          reverse,
+          exported,
+          sessions,
+        }),
         gateway.onCommit(refreshPhases),
         finishPanics(gateway, phases, panicked),
         peers.onHeard(() => copier.choose()),

@@ -28,7 +28,7 @@ function needed(of: MigrationKind, prefix: string): readonly Right[] {
     Segment: '',
     Access: 'write',
   });
-  return of === 'kv' ? [keys(gatewayKeys), keys(prefix)] : [all('node'), all('service')];
+  return of === 'kv' ? [keys(gatewayKeys), keys(prefix), all('session')] : [all('node'), all('service')];
 }
 
 /**

@@ -85,6 +85,8 @@ export interface SessionValue {
   readonly paired?: true;
   /** The node that the session has at that source: rights on it go by that one. */
   readonly sourceNode?: string;
+  /** The node id of the gateway that has moved the session from that source, and has not started its TTL yet. */
+  readonly ttlStoppedBy?: string;
   /** Of a twin: what ends the session at the source. Nothing acts on it here until the session moves. */
   readonly atSource?: {
     readonly ttl: string;

@@ -18,6 +18,9 @@ const agreement = 'migration/copy/tail/source-agreement.ts';
 const scenarios = 'sim/scenarios';
 const bypassTest = 'migration/measure/bypass/bypass';
 const tailTest = 'migration/copy/tail/keys/key-tail';
+const heldLocks = 'sim/held-locks';
+const sourceLocks = 'migration/copy-back/keys/source-locks.ts';
+const afterCutover = 'migration/authority/routing/locks-after-cutover.ts';
 const askConsul = 'migration/authority/source-acl/ask-consul';
 
 /** `npm run planted` puts each of them back. */
@@ -120,9 +123,69 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'the way back drops held locks',
-    file: 'migration/copy-back/keys/source-locks.ts',
-    change: ['if (!isOwn(lock.key)) continue;', 'continue;'],
+    file: sourceLocks,
+    change: ["this.#lost?.has(key) === true ? '' : session", "''"],
     caughtBy: 'simulator',
+  },
+  {
+    name: 'held locks: a lock crosses without a twin',
+    file: move,
+    change: ['if (!isBack) await pairHolders();', ''],
+    caughtBy: [heldLocks, 'no twin yet'],
+  },
+  {
+    name: 'held locks: a twin ends in the write pause',
+    file: 'migration/authority/migrator.ts',
+    change: ["() => holds.held('kv', '')", '() => undefined'],
+    caughtBy: [heldLocks, 'deleted, not released'],
+  },
+  {
+    name: 'held locks: the cutover frees the lock at Consul',
+    file: 'migration/copy-back/rules/lock-ops.ts',
+    change: ["[...unlock(holder), { verb: 'lock', session: keeper }]", 'unlock(holder)'],
+    caughtBy: [heldLocks, 'keeps its holder'],
+  },
+  {
+    name: 'held locks: the keeper does not wait for all gateways',
+    file: sourceLocks,
+    change: ['void untilApplied()', 'void Promise.resolve()'],
+    caughtBy: [heldLocks, 'hears late'],
+  },
+  {
+    name: 'held locks: a kept key is deleted at Consul',
+    file: sourceLocks,
+    change: ['return this.#kept.has(key);', 'return false;'],
+    caughtBy: [heldLocks, 'keeps its holder'],
+  },
+  {
+    name: 'held locks: a lock is granted before the keeper has it',
+    file: afterCutover,
+    change: ['return answer !== false;', 'return true;'],
+    caughtBy: [heldLocks, 'before the keeper'],
+  },
+  {
+    name: 'held locks: a lock-delay ends with the cutover',
+    file: afterCutover,
+    change: ["return 'delayed';", "return 'free';"],
+    caughtBy: [heldLocks, 'a lock-delay'],
+  },
+  {
+    name: 'held locks: a rollback lowers LockIndex',
+    file: sourceLocks,
+    change: ['const lockIndexMax = 100_000;', 'const lockIndexMax = 0;'],
+    caughtBy: [heldLocks, 'keeps its holder'],
+  },
+  {
+    name: 'held locks: a rollback that is called off leaves the locks at Consul',
+    file: move,
+    change: ['actions.keepLocks()', 'Promise.resolve()'],
+    caughtBy: [heldLocks, 'called off'],
+  },
+  {
+    name: 'held locks: the TTL of a moved session starts at once',
+    file: 'migration/copy-back/sessions/ttl-starts.ts',
+    change: ["session.ttl === '' ?", 'true ?'],
+    caughtBy: [heldLocks, 'the TTL'],
   },
   {
     name: 'the locks of a failed gateway are released at once',
@@ -292,7 +355,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   {
     name: 'a way back copies nothing under its hold',
     file: move,
-    change: ['await copyBack(leftMs(), true);', ';'],
+    change: ['? copyBack(leftMs(), true) :', '? undefined :'],
     caughtBy: 'simulator',
   },
 ];

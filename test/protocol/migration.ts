@@ -141,8 +141,11 @@ export class Migration {
       compareNow: (_of: string, prefix: string) => compare(gateway, proxy, prefix),
     } as unknown as TailControl;
     // Copying back begins after the cutover: a scenario ends before.
-    const reverse = { state: () => undefined } as unknown as KeyCopyBack;
-    serveStepCalls(context, { holds, interceptor, tail, reverse, exported: undefined });
+    const reverse = {
+      state: () => undefined,
+      untilKept: () => Promise.resolve(true),
+    } as unknown as KeyCopyBack;
+    serveStepCalls(context, { holds, interceptor, tail, reverse, exported: undefined, sessions: undefined });
     const coordinator = new StepCoordinator(context, {
       requests,
       tail: undefined,
@@ -158,6 +161,7 @@ export class Migration {
       askFit: () => Promise.resolve({ ownDatacenter: 'dc1', datacenter: 'dc1' }),
       askVerdicts: () => Promise.resolve({ kind: 'no-acls' }),
       sessionsReady: () => Promise.resolve(),
+      pairHolders: () => Promise.resolve(true),
     } as unknown as StepCoordinatorParts);
     const route = kvRoutes[0] as Route;
     const routeContext = { gateway: { datacenter: 'dc1' }, limits } as unknown as RouteContext;

@@ -11,6 +11,8 @@ const peerFactsSchema = z.object({
   enforcesAcl: z.boolean().default(false),
   /** Whether it copies prepared queries with the catalog. Gateways of earlier releases do not, and do not say so. */
   copiesQueries: z.boolean().default(false),
+  /** Whether held locks cross a cutover at it. Gateways of earlier releases do not say so. */
+  keepsLocks: z.boolean().default(false),
   /** Of the copier: the source was told of all deregistrations below this index. Gateways of earlier releases do not say so. */
   catalogTold: z.number().optional(),
   /** The rules that the gateway acts on. */
@@ -74,6 +76,7 @@ export class Peers {
       hasSource,
       enforcesAcl: true,
       copiesQueries: true,
+      keepsLocks: true,
       catalogTold: catalogTold(),
       rules: phases.rules.map(({ of, prefix, step }) => ({
         of,

@@ -213,8 +213,8 @@ async function needsOf(
   for (const { state, detail } of [judgeDatacenter(fit), judgeEdition(fit)])
     if (state === 'red') needs.push({ phase: 'mirror', what: detail });
   if (locks > 0) {
-    const what = `${plural(locks, 'lock')} held by a session (held-lock): below the prefix that moves none may be`;
-    needs.push({ phase: 'local-reads', what }, { phase: 'cutover', what });
+    const what = `${plural(locks, 'lock')} held by a session (held-lock): each holder must use a gateway by then, and keeps its lock`;
+    needs.push({ phase: 'cutover', what });
   }
   if (proxy === undefined || !acl || isTrial(context)) return needs;
   const token = settings.source?.token ?? '';

@@ -7,8 +7,8 @@ import type { PartContext, TailControl } from '../../ports/parts.ts';
 import type { ClientRequests } from '../client-requests.ts';
 import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
 import type { Peers } from '../fleet/peers.ts';
-import { locksBelow } from '../../copy-back/keys/source-locks.ts';
-import { lastMoveMs } from '../steps/gate-facts.ts';
+import { locksBelow } from '../../copy-back/keys/held-locks.ts';
+import { lastMoveMs } from '../fleet/last-move.ts';
 import type { LagSamples } from './lag-samples.ts';
 
 export interface ReportFactParts {

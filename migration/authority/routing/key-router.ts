@@ -6,7 +6,6 @@ import {
   type Reply,
   type RouteResult,
 } from '../../../compat/wire/http.ts';
-import type { Command } from '../../../src/state/command.ts';
 import { authorityOf, isDual, readerOf, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import { getSession } from '../../../src/state/sessions/sessions.ts';
 import { isReadOnly, type TxnOp } from '../../../src/state/kv/txn.ts';
@@ -31,7 +30,9 @@ import {
 } from './consistent-read.ts';
 import { joinRoutings, routingBelow, routingOfKey, type KeyRouting } from './key-routing.ts';
 import { LentLockDelays } from './lent-lock-delays.ts';
+import { delayRefusal, wantedLocks } from './lock-refusal.ts';
 import { LockedKeys } from './locked-keys.ts';
+import { LocksAfterCutover } from './locks-after-cutover.ts';
 import { isListing, MergedLists } from './merged-lists.ts';
 import { mixedTree, mixedTxn } from './mixed-authority.ts';
 import { noSource, ownReplyOf } from './replies.ts';
@@ -57,6 +58,7 @@ export class KeyRouter {
   readonly #parts: KeyRouterParts;
   readonly #locked: LockedKeys;
   readonly #lockDelays: LentLockDelays;
+  readonly #afterCutover: LocksAfterCutover;
   readonly #merged: MergedLists | undefined;
 
   constructor(context: PartContext, parts: KeyRouterParts) {
@@ -64,17 +66,20 @@ export class KeyRouter {
     this.#parts = parts;
     this.#locked = new LockedKeys(context.gateway);
     this.#lockDelays = new LentLockDelays(context.gateway);
+    this.#afterCutover = new LocksAfterCutover(context);
     this.#merged = context.proxy && new MergedLists(context, context.proxy);
   }
 
   start(): void {
     this.#locked.start();
     this.#lockDelays.start();
+    this.#afterCutover.start();
   }
 
   stop(): void {
     this.#locked.stop();
     this.#lockDelays.stop();
+    this.#afterCutover.stop();
   }
 
   /** The rules that a read of keys is under. */
@@ -285,12 +290,21 @@ export class KeyRouter {
   #decideHere(own: RouteResult): RouteResult {
     const { sessions } = this.#parts;
     const { gateway } = this.#context;
-    if (own.kind !== 'write' || sessions === undefined) return own;
-    const missing = lockingSessions(own.command).filter((id) => getSession(gateway.view, id) === undefined);
-    if (missing.length === 0) return own;
+    if (own.kind !== 'write') return own;
+    const locks = wantedLocks(own.command);
+    const missing = locks.filter(
+      ({ session }) => sessions && getSession(gateway.view, session) === undefined,
+    );
+    const inDoubt = locks.filter((lock) => this.#afterCutover.isInDoubt(lock));
+    if (missing.length + inDoubt.length === 0) return own;
     const write = async (): Promise<Reply> => {
-      await Promise.allSettled(missing.map((id) => sessions.adopt(id)));
-      return own.reply(await gateway.propose(own.command));
+      await Promise.allSettled(missing.map(async ({ session }) => sessions?.adopt(session)));
+      const isDelayed = await Promise.all(inDoubt.map((lock) => this.#afterCutover.isDelayed(lock)));
+      const refusal = delayRefusal(
+        own.command,
+        inDoubt.filter((_, i) => isDelayed[i]),
+      );
+      return own.reply(refusal ?? (await gateway.propose(own.command)));
     };
     return { kind: 'deferred', reply: write() };
   }
@@ -306,13 +320,6 @@ function notYet(prefix: string): string {
     `keys below ${JSON.stringify(prefix)} are still decided by the source Consul, which has neither limit nor stream: ` +
     'read the whole list, and wait for changes of it with index'
   );
-}
-
-/** The sessions that a write takes locks with. */
-function lockingSessions(command: Command): readonly string[] {
-  if (command.kind === 'kv-put') return command.mode.kind === 'acquire' ? [command.mode.session] : [];
-  if (command.kind !== 'txn') return [];
-  return command.ops.flatMap((op) => (op.kind === 'kv' && op.verb === 'lock' ? [op.session] : []));
 }
 
 function isMigrating(rules: readonly PhaseRule[]): boolean {

@@ -3,9 +3,10 @@ import { lockDelayMsMax } from '../../../src/state/kv/lock-delays.ts';
 import { topic } from '../../../src/state/topics.ts';
 import { readZones } from '../../../src/state/zones/zones.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
+import { delayRefusal, wantedLocks } from './lock-refusal.ts';
 
 /** The delays of an older grant have ended, even where clocks disagree by minutes. They do not run again at each start. */
-const grantAgeMsMax = 10 * lockDelayMsMax;
+export const grantAgeMsMax = 10 * lockDelayMsMax;
 
 /**
  * The lock-delays that ran when their keys went back to the source. The source does not know them, so every gateway refuses
@@ -40,15 +41,10 @@ export class LentLockDelays {
   /** What Consul answers to a command that takes a lock during its delay; undefined for all others. */
   refusal(command: Command): CommandOutcome | undefined {
     const runs = (key: string): boolean => this.#gateway.monoMs() < (this.#delays.get(key)?.endMs ?? 0);
-    if (command.kind === 'kv-put' && command.mode.kind === 'acquire' && runs(command.key))
-      return { kind: 'kv', applied: false };
-    if (command.kind !== 'txn') return undefined;
-    const errors = command.ops.flatMap((op, opIndex) =>
-      op.kind === 'kv' && op.verb === 'lock' && runs(op.key)
-        ? [{ opIndex, what: `failed to lock key ${JSON.stringify(op.key)} due to lock delay` }]
-        : [],
+    return delayRefusal(
+      command,
+      wantedLocks(command).filter(({ key }) => runs(key)),
     );
-    return errors.length === 0 ? undefined : { kind: 'txn', results: [], errors };
   }
 
   #look(): void {

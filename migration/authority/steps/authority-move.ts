@@ -42,8 +42,10 @@ export interface MoveActions {
     waitMs: number,
     isHeld: boolean,
   ): Promise<{ readonly drained: boolean; readonly contested: number }>;
-  /** Has the source release the locks that it took over, where the move is called off. */
-  releaseLocksAtSource(): Promise<void>;
+  /** Gives the session of each held lock a twin. False: one of them has ended at the source since the comparison. */
+  pairHolders(): Promise<boolean>;
+  /** Returns the locks that the source took over to the keeper, where the move is called off. */
+  keepLocks(): Promise<void>;
   /** From then on the source refuses writes of gateways that have not heard of the step. */
   raiseTermKey(waitMs: number): Promise<void>;
   /** Takes that back where the move is called off. */
@@ -178,8 +180,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
 
     enter('compare');
     let entries = 0;
-    if (isBack) await copyBack(leftMs(), true);
-    else {
+    const compare = async (): Promise<void> => {
       const compared = await actions.compare(leftMs(), true);
       entries = compared.entries;
       heads.set(compared.head.origin, compared.head);
@@ -189,18 +190,26 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
             'clients that wait would start over',
         );
       }
-    }
+    };
+    await (isBack ? copyBack(leftMs(), true) : compare());
 
     enter('heads');
-    const fences = [...heads.values()];
-    await untilAllSee(fences, leftMs());
+    await untilAllSee([...heads.values()], leftMs());
+    // A lock whose session has no twin would stay held for ever. The end of the hold bounds the attempts.
+    const pairHolders = async (): Promise<void> => {
+      if (await actions.pairHolders()) return;
+      await compare();
+      await untilAllSee([...heads.values()], leftMs());
+      await pairHolders();
+    };
+    if (!isBack) await pairHolders();
 
     if (!isBack && !isTermKeyRaised) await raiseTermKey();
     await proveHolds();
 
     enter('step');
     leftMs();
-    const outcome = await actions.step(fences);
+    const outcome = await actions.step([...heads.values()]);
     isInDoubt = 'refused' in outcome && outcome.isInDoubt === true;
     if ('refused' in outcome) throw new CalledOff(outcome.refused);
     // Until all gateways have heard of the step, some read at the side that decided before.
@@ -215,7 +224,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     // Only the next leader knows whether anything is to be undone. The holds end by themselves.
     if (isInDoubt) return { ...outcome, kind: 'in-doubt' };
     if (isTermKeyRaised) await actions.restoreTermKey().catch(() => {});
-    if (isBack && heldFromMs !== undefined) await actions.releaseLocksAtSource().catch(() => {});
+    if (isBack && heldFromMs !== undefined) await actions.keepLocks().catch(() => {});
     return outcome;
   } finally {
     if (heldFromMs !== undefined && !isInDoubt) {

@@ -1,6 +1,5 @@
 import { z } from 'zod';
 import {
-  authorityOf,
   phases,
   type MigrationKind,
   type Phase,
@@ -8,17 +7,18 @@ import {
 } from '../../../src/state/migration/phases.ts';
 import type { CatalogExportPart } from '../../copy-back/catalog/catalog-export.ts';
 import type { KeyCopyBack } from '../../copy-back/keys/key-copy-back.ts';
-import { isAtSource, locksBelow } from '../../copy-back/keys/source-locks.ts';
 import type { Copier, PartContext, TailControl } from '../../ports/parts.ts';
 import { sumUncopied, uncopiedReasons } from '../../source/rules/uncopied-keys.ts';
 import type { AskVerdicts } from '../source-acl/fleet-verdicts.ts';
 import { readUnreadable, type SourceFit } from './source-gates.ts';
 import type { ClientRequests } from '../client-requests.ts';
+import { lastMoveMs } from '../fleet/last-move.ts';
 import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
 import type { Peer, Peers } from '../fleet/peers.ts';
 import type { AccessFact, Gate, GateFacts, ReverseFact } from './gates.ts';
 import { readFederation } from './federation.ts';
 import { isDnsTokenless, readLeftBehind } from './left-behind.ts';
+import { lostLocks } from './lost-locks.ts';
 
 export interface GateFactParts {
   readonly peers: Peers;
@@ -129,7 +129,6 @@ export function ownGateFacts(
 }
 
 const answerMsMax = 3000;
-const lockedShown = 3;
 
 /** Gathers from all gateways everything that the gates of a step are judged by. */
 export async function gatherGateFacts(
@@ -212,7 +211,8 @@ export async function gatherGateFacts(
       keys: all.reduce((sum, { repairs }) => sum + repairs.keys, 0),
       oldestMs: Math.max(0, ...all.map(({ repairs }) => repairs.oldestMs)),
     },
-    locked: of === 'kv' ? lostLocks(context, prefix, before.phase) : { count: 0, some: [] },
+    locked:
+      of === 'kv' ? lostLocks(context, { prefix, from: before.phase, to }, peers) : { count: 0, some: [] },
     rehearsal: rehearsal && {
       atMs: rehearsal.atMs,
       ok: rehearsal.ok,
@@ -248,29 +248,4 @@ export function copyBackOfAll(facts: readonly ReverseFact[]): ReverseFact | unde
     uncopied: sumUncopied(facts.flatMap((each) => each.uncopied ?? [])),
     problem: facts.find(({ problem }) => problem !== undefined)?.problem,
   };
-}
-
-/** When the authority over a rule last moved: a rehearsal from before that does not count. */
-export function lastMoveMs(rule: PhaseRule): number {
-  const steps = [rule, ...rule.history];
-  for (const [i, { phase, sinceMs }] of steps.entries()) {
-    const earlier = steps[i + 1];
-    if (earlier !== undefined && authorityOf(earlier.phase) !== authorityOf(phase)) return sinceMs;
-  }
-  return 0;
-}
-
-/**
- * Keys below a prefix whose lock would be lost if the authority over them moved. On the way back a lock goes along with its
- * session, unless the source does not have that.
- */
-function lostLocks(
-  { gateway: { view } }: PartContext,
-  prefix: string,
-  phase: Phase,
-): { readonly count: number; readonly some: readonly string[] } {
-  const keys = locksBelow(view, prefix)
-    .filter(({ session }) => authorityOf(phase) === 'source' || !isAtSource(view, session))
-    .map(({ key }) => key);
-  return { count: keys.length, some: keys.slice(0, lockedShown) };
 }

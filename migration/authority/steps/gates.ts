@@ -1,5 +1,4 @@
 import {
-  authorityOf,
   phases,
   type MigrationKind,
   type Phase,
@@ -20,6 +19,7 @@ import {
   type LeftBehind,
 } from './left-behind.ts';
 import { federationVerdict, type Federation } from './federation.ts';
+import { lostLocksVerdict, type LostLocks } from './lost-locks.ts';
 import type { Gate, Verdict } from './gate.ts';
 
 export type { Gate, Verdict };
@@ -51,8 +51,8 @@ export interface GateFacts {
   readonly paused: string | undefined;
   readonly lagMsMax: number;
   readonly repairs: { readonly keys: number; readonly oldestMs: number };
-  /** Keys below the prefix whose lock would be lost by the step: how many, and the first few. */
-  readonly locked: { readonly count: number; readonly some: readonly string[] };
+  /** The locks that the step would harm. */
+  readonly locked: LostLocks;
   /** The last rehearsal. `current`: authority has not moved since. */
   readonly rehearsal: { readonly atMs: number; readonly ok: boolean; readonly current: boolean } | undefined;
   /** Copying back; undefined: no gateway does it. */
@@ -173,7 +173,12 @@ const gateRules: readonly GateRule[] = [
   },
   { name: 'way-back', forward: never, rollback: outOfCutover, judge: wayBackGate },
   { name: writesPastGateways, forward: into('final'), rollback: outOfCutover, judge: bypassGate },
-  { name: heldLocks, forward: upToCutover('local-reads'), rollback: outOfCutover, judge: lockGate },
+  {
+    name: heldLocks,
+    forward: into('local-reads', 'cutover', 'final'),
+    rollback: outOfCutover,
+    judge: ({ locked, to }) => lostLocksVerdict(locked, to),
+  },
   { name: 'indexes-grow', forward: into('cutover'), judge: indexGate },
   { name: 'way-back-rights', forward: into('cutover'), judge: rightsGate },
   { name: 'rollback-rehearsed', forward: into('cutover'), judge: rehearsalGate },
@@ -303,17 +308,6 @@ function pausedGate({ paused }: GateFacts): Verdict {
 function repairGate({ repairs }: GateFacts): Verdict {
   if (repairs.keys === 0) return green('empty');
   return red(`${repairs.keys} keys, the oldest for ${Math.round(repairs.oldestMs)} ms`);
-}
-
-function lockGate({ locked, from }: GateFacts): Verdict {
-  const isBack = authorityOf(from) === 'here';
-  if (locked.count === 0) return green(isBack ? 'all go along with their sessions' : 'none');
-  const some = locked.some.map((key) => JSON.stringify(key)).join(', ');
-  const gate = red(
-    `${locked.count} keys are held by sessions${isBack ? ' that the source does not know' : ''}, ${some} among them: ` +
-      'let them be released first',
-  );
-  return { ...gate, keys: locked.some };
 }
 
 function indexGate({ indexes }: GateFacts): Verdict {

@@ -30,6 +30,7 @@ export function actionsOf(of: MigrationKind, from: Phase, to: Phase): readonly s
         ? ['raise the term key at the source: gateways that missed the step can write there no more']
         : []),
       'raise the term: this fleet decides from here on; writes go on',
+      ...(of === 'kv' ? ['keep held locks closed at Consul, so that no contender takes them there'] : []),
       'begin to copy back to the source, so that there is a way back',
     );
   } else if (authorityOf(from) === 'here' && authorityOf(to) === 'source') {

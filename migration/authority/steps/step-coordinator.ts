@@ -34,6 +34,7 @@ import {
   type StepOrder,
 } from './step-messages.ts';
 import { claimCutover, restoreTermKey } from './term-key-restore.ts';
+import { actMs, marginMs, untilApplied, type LateGateway } from './until-applied.ts';
 
 /** What came of an order to make a step. */
 export interface StepReport {
@@ -63,11 +64,6 @@ export interface StepReport {
   readonly heldMs: number | null;
 }
 
-interface LateGateway {
-  readonly gateway: string;
-  readonly why: string;
-}
-
 export type StepResult = StepReport | { readonly refused: string; readonly status: number };
 
 /** What came of a change: the new rule, or why everything is as before. */
@@ -75,10 +71,8 @@ type Change =
   | { readonly rule: PhaseRule; readonly heldMs: number | null }
   | { readonly calledOff: string; readonly heldMs: number | null };
 
-/** How long gateways get to act on a step that was made, milliseconds. */
-const actMs = 10_000;
-/** What the way of a call takes beside the wait that it asks for, milliseconds. */
-const marginMs = 2000;
+/** How long a step waits for the keeper, milliseconds. Consul may be down. */
+const keeperMs = 2000;
 /** How much faster the clock of one machine may go than that of another. Guess, far above what they do. */
 const clockDrift = 0.1;
 
@@ -86,6 +80,8 @@ export interface StepCoordinatorParts extends GateFactParts {
   readonly zones: () => Zones;
   /** Resolves once the sessions of the source are here. */
   readonly sessionsReady: (waitMs: number) => Promise<void>;
+  /** See `SessionPairs.pairHolders`. */
+  readonly pairHolders: (prefix: string) => Promise<boolean>;
 }
 
 /** Makes steps, one at a time, at the gateway that owns the zone of the prefix. */
@@ -191,6 +187,11 @@ export class StepCoordinator {
       return { ...report, result: 'would', message: isBlocked ? blocked : 'the step could be made' };
     }
     if (isBlocked) return { ...report, result: 'blocked', message: `${blocked}. Nothing was changed` };
+    const untilKept = async (): Promise<void> => {
+      if (of === 'kv') await this.#parts.reverse.untilKept({ prefix }, keeperMs);
+    };
+    // Nothing is written at Consul after `final`.
+    if (to === 'final') await untilKept();
     const change = await this.#change(order, before, report.overridden);
     const { log } = this.#context.gateway;
     const logged = { of, prefix, from: before.phase, to, reason: order.reason, writePauseMs: change.heldMs };
@@ -204,7 +205,8 @@ export class StepCoordinator {
       log.info({ of, prefix, to, gate: name, state, reason: order.reason }, 'a gate was skipped');
     if (!isRehearsalRule({ of, prefix }))
       this.#context.evidence.mark('step', `${ruleText(of, prefix)}: ${before.phase} -> ${to}`);
-    const waitingFor = await this.#untilActed(rule, without);
+    const waitingFor = await untilApplied(this.#context.gateway, rule, without);
+    if (to === 'cutover') await untilKept();
     const isDone = waitingFor.length === 0;
     const message = isDone
       ? `${ruleText(of, prefix)} is in phase ${to}, and every gateway acts on it`
@@ -229,7 +231,7 @@ export class StepCoordinator {
       const proposed = await this.#propose({ ...order, phase: before.phase }, 0, [], []);
       if ('refused' in proposed) return { calledOff: proposed.refused, heldMs: null };
       ({ rule } = proposed);
-      const [late] = await this.#untilActed(rule, without);
+      const [late] = await untilApplied(this.#context.gateway, rule, without);
       if (late !== undefined) return { calledOff: `${late.gateway}: ${late.why}`, heldMs: null };
     }
     const outcome = await this.#move(order, rule, overridden);
@@ -305,7 +307,8 @@ export class StepCoordinator {
         const body = { of, prefix, waitMs, heads, isHeld, mayLoseLocks };
         return drainAnswer.parse(await ask(name, 'drain-back', body, waitMs));
       },
-      releaseLocksAtSource: async () => {
+      pairHolders: async () => !isKv || this.#parts.pairHolders(prefix),
+      keepLocks: async () => {
         if (isKv) await ask(gateway.nodeName, 'keep-authority', { prefix }, marginMs);
       },
       // Consul checks nothing when it takes a registration: a gateway that is left out still registers (docs/migration.md).
@@ -408,29 +411,6 @@ export class StepCoordinator {
     if (outcome.kind !== 'migration' || outcome.rule === undefined)
       return { refused: 'no rule was answered' };
     return { rule: outcome.rule };
-  }
-
-  /** Waits until gateways act on the step of a rule. Answers those that do not. */
-  async #untilActed(
-    { of, prefix, step }: PhaseRule,
-    without: readonly string[],
-  ): Promise<readonly LateGateway[]> {
-    const { gateway } = this.#context;
-    const failed = gateway.gateways().filter(({ alive, nodeName }) => !alive && !without.includes(nodeName));
-    const late = await Promise.all(
-      this.#participants(without).map(async (name) => {
-        try {
-          await gateway.call(name, 'acting', { of, prefix, step, waitMs: actMs }, actMs + marginMs);
-          return [];
-        } catch (error) {
-          return [{ gateway: name, why: error instanceof Error ? error.message : String(error) }];
-        }
-      }),
-    );
-    return [
-      ...late.flat(),
-      ...failed.map(({ nodeName }) => ({ gateway: nodeName, why: 'it is not reachable' })),
-    ];
   }
 
   #participants(without: readonly string[]): readonly string[] {

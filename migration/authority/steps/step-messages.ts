@@ -95,4 +95,5 @@ export const drainAnswer = z.object({
   /** Keys that were written at the source past the gateways. */
   contested: z.int().nonnegative().default(0),
 });
+export const keptCall = z.object({ key: prefixSchema, waitMs });
 export const keepAuthorityCall = z.object({ prefix: prefixSchema });

@@ -3,6 +3,7 @@ import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 import type { CatalogExportPart } from '../../copy-back/catalog/catalog-export.ts';
 import type { KeyCopyBack } from '../../copy-back/keys/key-copy-back.ts';
 import { groupHeads } from '../../ports/leadership.ts';
+import type { SessionPairs } from '../../copy-back/sessions/session-pairs.ts';
 import type { PartContext, TailControl } from '../../ports/parts.ts';
 import { serveLong } from '../fleet/long-call.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
@@ -14,6 +15,7 @@ import {
   drainCall,
   headsCall,
   keepAuthorityCall,
+  keptCall,
   holdCall,
   releaseCall,
   learnMs,
@@ -30,6 +32,8 @@ export interface ParticipantParts {
   /** Copies from the source; undefined: this gateway has none. */
   readonly tail: TailControl | undefined;
   readonly reverse: KeyCopyBack;
+  /** Undefined: this gateway has no source. */
+  readonly sessions: Pick<SessionPairs, 'ending'> | undefined;
   /** Copies the catalog back; undefined: this gateway has no source. */
   readonly exported: Pick<CatalogExportPart, 'drained'> | undefined;
 }
@@ -37,7 +41,7 @@ export interface ParticipantParts {
 /** Answers the coordinator of a step for this gateway. Answers how to stop. */
 export function serveStepCalls(context: PartContext, parts: ParticipantParts): () => void {
   const { gateway, phases } = context;
-  const { holds, interceptor, tail, reverse, exported } = parts;
+  const { holds, interceptor, tail, reverse, exported, sessions } = parts;
   /** The rules, at the steps at which they were held. */
   const heldRules = new Map<
     string,
@@ -75,11 +79,14 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
       heldRules.delete(id);
       gateway.log.warn({ prefix, forMs }, 'writes were held, and go on: the step was not made in time');
     });
-    await until(() => interceptor.openWrites(of, prefix) === 0, forMs * drainShare);
+    // The end of a twin is a write, too: it frees locks.
+    const open = (): number =>
+      interceptor.openWrites(of, prefix) + (of === 'kv' ? (sessions?.ending ?? 0) : 0);
+    await until(() => open() === 0, forMs * drainShare);
     // Commands are taken in order: after this one all that were proposed before are in the log.
     await gateway.propose({ kind: 'local', puts: [], deletes: [], catalog: [] });
     return {
-      open: interceptor.openWrites(of, prefix),
+      open: open(),
       groupHeads: await groupHeads(gateway),
       head: gateway.ownHead(),
       highestIndex: gateway.view.highestIndex(),
@@ -117,11 +124,11 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
       return { drained: await exported.drained(leftMs()), differing: 0, contested: 0 };
     }
     let drained = await reverse.drained(prefix, waitMs);
-    if (drained && isHeld) await reverse.handOver(prefix, mayLoseLocks);
+    if (drained && isHeld) await reverse.handOver(prefix, mayLoseLocks, leftMs());
     else if (drained) {
       // Whatever changes from here on is copied by a write that fails if anybody else wrote the key.
       await reverse.sweep(prefix);
-      drained = await reverse.drained(prefix, leftMs());
+      drained = await reverse.prepareLocks(prefix, leftMs());
     }
     return { drained, differing: 0, contested: reverse.state(prefix)?.quarantined ?? 0 };
   });
@@ -129,6 +136,11 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
   gateway.serve('keep-authority', (body) => {
     reverse.keepAuthority(keepAuthorityCall.parse(body).prefix);
     return Promise.resolve({});
+  });
+
+  gateway.serve('kept', (body) => {
+    const { key, waitMs } = keptCall.parse(body);
+    return reverse.untilKept({ key }, waitMs);
   });
 
   return phases.onChange(() => {

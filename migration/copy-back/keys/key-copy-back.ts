@@ -22,13 +22,17 @@ export interface KeyCopyBack extends MigrationPart {
   drained(prefix: string, waitMs: number): Promise<boolean>;
   /** Compares all keys below the prefix. Those that differ are copied, or are contested. */
   sweep(prefix: string): Promise<SweepResult>;
+  /** Counts `LockIndex` up at Consul, before the write pause of a rollback. Resolves to false after `waitMs`. */
+  prepareLocks(prefix: string, waitMs: number): Promise<boolean>;
   /**
-   * Ends copying back for a way back, under a hold and once it is drained: the source takes over the locks that are held here.
-   * Rejects where it cannot, unless `mayLoseLocks`.
+   * Ends reverse replication for a rollback, in the write pause and once it is drained: Consul gets the locks as they are here.
+   * Rejects if it refuses one, unless `mayLoseLocks`, or after `waitMs`.
    */
-  handOver(prefix: string, mayLoseLocks: boolean): Promise<void>;
-  /** The way back was called off: locks that the source took over are released there. */
+  handOver(prefix: string, mayLoseLocks: boolean, waitMs?: number): Promise<void>;
+  /** The rollback was called off: the locks go back to the keeper. */
   keepAuthority(prefix: string): void;
+  /** Resolves once the keeper has taken the lock of a key, or all locks of a rule, that it is to hold; to false after `waitMs`. */
+  untilKept(what: { readonly key: string } | { readonly prefix: string }, waitMs: number): Promise<boolean>;
   /**
    * The index from which this gateway must keep tombstones; undefined: it need not. Only a tombstone proves that a client
    * deleted a key, so it stays until the source has the deletion.
@@ -41,8 +45,14 @@ export interface KeyCopyBack extends MigrationPart {
 }
 
 const drainPollMs = 10;
+/** The longest write pause. */
+const handOverMs = 10_000;
 
-export function openKeyCopyBack(context: PartContext): KeyCopyBack {
+/** `untilApplied`: resolves once all gateways have applied the step of a rule, or have had their time. */
+export function openKeyCopyBack(
+  context: PartContext,
+  untilApplied: (rule: PhaseRule) => Promise<unknown> = () => Promise.resolve(),
+): KeyCopyBack {
   const { gateway, phases, settings, proxy, evidence } = context;
   const store = new CopyBackStore(gateway);
   const running = new Map<string, RuleCopyBack>();
@@ -93,6 +103,7 @@ export function openKeyCopyBack(context: PartContext): KeyCopyBack {
       isOwn: (key) => isOwn(key, rule.prefix),
       leaderships,
       isMadeHere: rule.byNode === gateway.nodeId || isLedSince,
+      untilApplied: () => untilApplied(rule),
       agreed: () => phases.source,
       isNamed: settings.sourceId !== undefined,
       keysMax: settings.reverseKeysMax,
@@ -187,6 +198,18 @@ export function openKeyCopyBack(context: PartContext): KeyCopyBack {
     return Promise.resolve(one);
   };
 
+  const until = async (isSo: () => boolean, waitMs: number): Promise<boolean> => {
+    const dueMs = gateway.monoMs() + waitMs;
+    while (!isSo()) {
+      if (gateway.monoMs() >= dueMs) return false;
+      // oxlint-disable-next-line no-await-in-loop -- a poll
+      await gateway.clock.sleep(drainPollMs);
+    }
+    return true;
+  };
+  const drained = (prefix: string, waitMs: number): Promise<boolean> =>
+    until(() => running.get(prefix)?.drained === true, waitMs);
+
   return {
     start: () => {
       stops.push(gateway.onCommit(onCommit), phases.onChange(realign));
@@ -204,18 +227,28 @@ export function openKeyCopyBack(context: PartContext): KeyCopyBack {
       const one = running.get(prefix);
       return one === undefined ? undefined : { ...one.state, quarantined: store.contestedCount(prefix) };
     },
-    drained: async (prefix, waitMs) => {
-      const dueMs = gateway.monoMs() + waitMs;
-      for (;;) {
-        if (running.get(prefix)?.drained === true) return true;
-        if (gateway.monoMs() >= dueMs) return false;
-        // oxlint-disable-next-line no-await-in-loop -- a poll
-        await gateway.clock.sleep(drainPollMs);
-      }
-    },
+    drained,
     sweep: (prefix) => runningAt(prefix).then((one) => one.sweep()),
-    handOver: (prefix, mayLoseLocks) => runningAt(prefix).then((one) => one.handOver(mayLoseLocks)),
-    keepAuthority: (prefix) => running.get(prefix)?.keepAuthority(),
+    prepareLocks: async (prefix, waitMs) => {
+      const { locks } = await runningAt(prefix);
+      locks.prepare();
+      return drained(prefix, waitMs).finally(() => locks.keep());
+    },
+    handOver: async (prefix, mayLoseLocks, waitMs = handOverMs) => {
+      const one = await runningAt(prefix);
+      one.locks.restore(mayLoseLocks);
+      await one.assertUnbroken();
+      if (!(await drained(prefix, waitMs)) || running.get(prefix) !== one)
+        throw new Error('Consul did not get all locks in time: order the step with a longer -hold');
+      one.locks.assertRestored();
+    },
+    keepAuthority: (prefix) => running.get(prefix)?.locks.keep(),
+    untilKept: async (what, waitMs) => {
+      await changing;
+      if ('prefix' in what) return until(() => running.get(what.prefix)?.locks.isSettled !== false, waitMs);
+      const prefix = phases.ofKey(what.key)?.prefix ?? '';
+      return until(() => running.get(prefix)?.locks.awaitsKeeper(what.key) !== true, waitMs);
+    },
     tombstonesNeededFrom: () => {
       const zones = new Zones(readGrants(gateway.view));
       const indexes = phases.rules

@@ -3,6 +3,7 @@ import { sourceIndexOf } from '../../../src/state/migration/source-index.ts';
 import type { Row } from '../../../src/state/store.ts';
 import { decodeKv } from '../../../src/state/values.ts';
 import type { Zones } from '../../../src/state/zones/zones.ts';
+import type { KvEntry } from '../../source/read/consul-reader.ts';
 import { readKey } from '../../source/read/read-key.ts';
 import { uncopiedKey } from '../../source/rules/uncopied-keys.ts';
 import {
@@ -90,7 +91,7 @@ export class KeyVerdicts {
   }
 
   /** Null: the source has no such key. */
-  async readThere(key: string): Promise<SourceContent | null> {
+  async readThere(key: string): Promise<KvEntry | null> {
     const { source, token } = this.#options;
     const reading = await readKey(source, token, key);
     if (reading.kind === 'trouble' && reading.unnameable === true) throw new Unnameable(reading.why);

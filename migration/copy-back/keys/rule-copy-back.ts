@@ -1,12 +1,15 @@
 import { backoffMs } from '../../../src/kernel/backoff.ts';
+import { batchesOf } from '../../../src/kernel/batches.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { PhaseRule } from '../../../src/state/migration/phases.ts';
+import { decodeKv } from '../../../src/state/values.ts';
 import type { Zones } from '../../../src/state/zones/zones.ts';
+import type { KvEntry } from '../../source/read/consul-reader.ts';
 import { readKey } from '../../source/read/read-key.ts';
 import type { IndexCheck } from '../../source/write/consul-txn.ts';
 import { isPathSafe } from '../../source/rules/key-rules.ts';
 import { countUncopied, type UncopiedKeys } from '../../source/rules/uncopied-keys.ts';
-import type { ContestReason, SourceContent } from '../rules/verdict.ts';
+import type { ContestReason } from '../rules/verdict.ts';
 import {
   dropBatch,
   dropContested,
@@ -18,21 +21,28 @@ import {
 import { KeyQueue } from './key-queue.ts';
 import { contentOf, KeyVerdicts, Unnameable } from './key-verdicts.ts';
 import { resolveInDoubt } from './resolve-in-doubt.ts';
-import { SourceLocks } from './source-locks.ts';
+import { SourceLocks, type SourceLocksOptions } from './source-locks.ts';
 import { sweepKeys, type SweepResult } from './sweep-keys.ts';
 import { SourceContinuity, Trouble, type SourceContinuityOptions } from './source-continuity.ts';
-import { progressKey, writeLarge, writeTogether, type Write, type WriteOutcome } from './source-writes.ts';
+import {
+  progressKey,
+  transactionsOf,
+  txnValueBytesMax,
+  writeLarge,
+  writeTogether,
+  type Write,
+  type WriteOutcome,
+} from './source-writes.ts';
 
-/** Consul takes 64 operations in a transaction. Two of them check the term key and write the progress key. */
+/** About one transaction. */
 const keysPerBatch = 60;
-/** In base64, and with its names, a transaction must stay below `txn_max_req_len`, 512 KiB. */
-const batchBytesMax = 300 * 1024;
 const readsAtOnce = 8;
 const backoff = { firstMs: 200, ceilingMs: 5000 };
 /** How often the source is searched for writes past the gateways. Guess. */
 const sweepEveryMs = 30_000;
 
-export interface RuleCopyBackOptions extends SourceContinuityOptions {
+export interface RuleCopyBackOptions
+  extends SourceContinuityOptions, Pick<SourceLocksOptions, 'untilApplied'> {
   /** Copying back begins anew whenever those of the rule change. */
   readonly zones: Zones;
   readonly keysMax: number;
@@ -63,7 +73,7 @@ export class RuleCopyBack {
   readonly #continuity: SourceContinuity;
   readonly #verdicts: KeyVerdicts;
   readonly #queue: KeyQueue;
-  readonly #locks: SourceLocks;
+  readonly locks: SourceLocks;
   readonly #abort = new AbortController();
   #wake = (): void => {};
   /** A sweep has put every key that differs into the queue. */
@@ -97,10 +107,10 @@ export class RuleCopyBack {
       ...options,
       continuity: this.#continuity,
       signal: this.#abort.signal,
-      isByLock: (key, there) => this.#locks.explains(key, there),
+      isByLock: (key, there) => this.locks.explains(key, there),
     });
     this.#queue = new KeyQueue(options.gateway.monoMs, options.keysMax);
-    this.#locks = new SourceLocks(options);
+    this.locks = new SourceLocks({ ...options, wake: () => this.#wake() });
   }
 
   get rule(): PhaseRule {
@@ -134,9 +144,9 @@ export class RuleCopyBack {
     this.#swept = false;
   }
 
-  /** Whether nothing is left to be copied or released, as far as is known. */
+  /** Whether nothing is left to be copied, and all locks are where they belong, as far as is known. */
   get drained(): boolean {
-    return this.#swept && this.#queue.size === 0 && !this.#locks.hasToRelease;
+    return this.#swept && this.#queue.size === 0 && this.locks.isSettled;
   }
 
   get lagMs(): number {
@@ -166,6 +176,7 @@ export class RuleCopyBack {
       swept: this.#swept,
       quarantined: store.contestedCount(rule.prefix),
       unnameable: this.#unnameable.size,
+      locks: this.locks.status,
       rollback: this.#lost ? 'disabled: too many keys wait to be copied back' : 'possible',
       problem: this.#problem ?? null,
     };
@@ -184,10 +195,7 @@ export class RuleCopyBack {
       signal,
       isQueued: (key) => this.#queue.has(key),
       onDiffering: (key) => this.touched(key),
-      onLock: (lock) => {
-        this.#locks.found(lock);
-        this.#wake();
-      },
+      locks: this.locks,
     });
     this.#uncopied = result.uncopied;
     this.#sweptMs = this.#options.gateway.monoMs();
@@ -197,19 +205,9 @@ export class RuleCopyBack {
     return result;
   }
 
-  /**
-   * Ends copying back under a hold, once everything is drained: the source takes over the locks that are held here.
-   * @throws Trouble where the source lost something since, or does not take a lock that must not be lost
-   */
-  async handOver(mayLoseLocks: boolean): Promise<void> {
-    await this.#continuity.assertUnbroken();
-    await this.#locks.take(await this.#continuity.termCheck(), mayLoseLocks);
-  }
-
-  /** The way back was called off after `handOver`. */
-  keepAuthority(): void {
-    this.#locks.callOff();
-    this.#wake();
+  /** @throws Trouble where the source has lost something that was written there */
+  assertUnbroken(): Promise<void> {
+    return this.#continuity.assertUnbroken();
   }
 
   /** An operator decides that a contested key is overwritten at the source. */
@@ -249,12 +247,11 @@ export class RuleCopyBack {
   async #round(): Promise<void> {
     const termCheck = await this.#continuity.termCheck();
     await this.#resolveBatch();
-    await this.#locks.release(termCheck);
-    const isDue = this.#options.gateway.monoMs() - this.#sweptMs >= sweepEveryMs;
-    if (this.#queue.isHalfEmpty && (!this.#swept || (isDue && (await this.#othersWrote()))))
-      await this.sweep();
-    // The next round releases them, before their keys are written.
-    if (this.#locks.hasToRelease) return;
+    await this.#moveLocks(termCheck);
+    const isDue = !this.locks.isRollingBack && this.#options.gateway.monoMs() - this.#sweptMs >= sweepEveryMs;
+    // A sweep may take minutes, and the keeper must not wait for it.
+    const hasTime = this.#queue.isHalfEmpty && this.locks.isSettled;
+    if (hasTime && (!this.#swept || (isDue && (await this.#othersWrote())))) await this.sweep();
     if (this.#queue.queued === 0) {
       if (this.drained) {
         this.replicatedThrough = this.#options.gateway.view.highestIndex();
@@ -264,6 +261,34 @@ export class RuleCopyBack {
       return;
     }
     await this.#copySome(termCheck);
+  }
+
+  /** Brings some locks at Consul nearer to their goal. */
+  async #moveLocks(termCheck: IndexCheck): Promise<void> {
+    const { store } = this.#options;
+    const read: (readonly [string, KvEntry | null])[] = [];
+    for (const some of batchesOf(await this.locks.take(keysPerBatch), readsAtOnce)) {
+      // oxlint-disable-next-line no-await-in-loop -- a bounded number at once
+      read.push(...(await Promise.all(some.map(async (key) => [key, await this.#readThere(key)] as const))));
+    }
+    const writes: Write[] = [];
+    for (const [key, there] of read) {
+      const verdict = this.#verdicts.of(key, there);
+      if (this.#unnameable.has(key) || verdict.kind === 'uncopied') {
+        this.locks.leaveOut(key);
+        continue;
+      }
+      // The write makes what Consul has count as replicated, so a write that bypassed the gateways is noted first.
+      if (verdict.kind === 'contested' && !store.isContested(key)) {
+        // oxlint-disable-next-line no-await-in-loop -- rare
+        await this.#continuity.assertUnbroken();
+        // oxlint-disable-next-line no-await-in-loop -- rare
+        await store.write(this.#verdicts.contested(key, verdict.why, there));
+      }
+      const write = this.locks.writeOf(key, there);
+      if (write !== undefined) writes.push(write);
+    }
+    await this.#writeAll(termCheck, writes);
   }
 
   /** A transaction that was under way when this gateway stopped, or whose answer was lost. */
@@ -291,13 +316,14 @@ export class RuleCopyBack {
 
   #idle(): Promise<void> {
     const { gateway } = this.#options;
+    const waitMs = Math.min(sweepEveryMs, this.locks.nextMs - gateway.monoMs());
     const idle = new AbortController();
     this.#wake = () => idle.abort();
     const stop = (): void => idle.abort();
     this.#abort.signal.addEventListener('abort', stop, { once: true });
-    if (this.#queue.queued > 0 || this.#locks.hasToRelease || this.#abort.signal.aborted) idle.abort();
+    if (this.#queue.queued > 0 || waitMs <= 0 || this.#abort.signal.aborted) idle.abort();
     return gateway.clock
-      .sleep(sweepEveryMs, idle.signal)
+      .sleep(Math.max(0, waitMs), idle.signal)
       .finally(() => this.#abort.signal.removeEventListener('abort', stop));
   }
 
@@ -305,13 +331,17 @@ export class RuleCopyBack {
     const { view } = this.#options.gateway;
     const taken = this.#queue.take(
       keysPerBatch,
-      batchBytesMax,
+      txnValueBytesMax,
       (key) => view.get(Kind.kv, key)?.value?.length ?? 0,
     );
     try {
       const writes = await this.#writesOf(taken.keys);
-      if (writes.length > 0) await this.#write(termCheck, writes, taken.bytes > batchBytesMax);
-      taken.done();
+      const isDone = await this.#writeAll(
+        termCheck,
+        writes.map((write) => this.locks.keeping(write)),
+      );
+      if (isDone) taken.done();
+      else taken.failed();
     } catch (error) {
       taken.failed();
       throw error;
@@ -326,9 +356,12 @@ export class RuleCopyBack {
     const unwritten: string[] = [];
     for (const key of keys) {
       if (!isOwn(key) || store.isContested(key) || this.#unnameable.has(key)) continue;
-      const content = contentOf(gateway.view.get(Kind.kv, key));
+      const value = gateway.view.get(Kind.kv, key)?.value;
+      const content = value ? decodeKv(value) : null;
+      this.locks.changed(key, content ?? undefined);
       const index = store.written(key);
-      if (index === undefined) unwritten.push(key);
+      // Only a sweep tells which keys the keeper holds.
+      if (index === undefined || (content === null && !this.#swept)) unwritten.push(key);
       else if (content !== null || index > 0) writes.push({ key, content, index });
     }
     for (let at = 0; at < unwritten.length; at += readsAtOnce) {
@@ -338,6 +371,7 @@ export class RuleCopyBack {
       for (const [i, key] of some.entries()) {
         if (this.#unnameable.has(key)) continue;
         const there = contents[i] ?? null;
+        this.locks.saw(key, there ?? undefined);
         const verdict = this.#verdicts.of(key, there);
         if (verdict.kind === 'contested') {
           // oxlint-disable-next-line no-await-in-loop -- rare
@@ -351,10 +385,10 @@ export class RuleCopyBack {
       }
     }
     await store.write(...changes);
-    return writes;
+    return writes.filter(({ key, content }) => content !== null || !this.locks.keeps(key));
   }
 
-  async #readThere(key: string): Promise<SourceContent | null> {
+  async #readThere(key: string): Promise<KvEntry | null> {
     try {
       return await this.#verdicts.readThere(key);
     } catch (error) {
@@ -372,11 +406,18 @@ export class RuleCopyBack {
     );
   }
 
-  async #write(termCheck: IndexCheck, writes: readonly Write[], isLarge: boolean): Promise<void> {
+  /** Resolves to false if Consul refuses an operation on a lock. Then not all was written. */
+  async #writeAll(termCheck: IndexCheck, writes: readonly Write[]): Promise<boolean> {
+    // oxlint-disable-next-line no-await-in-loop -- each checks the progress key that the one before has written
+    for (const some of transactionsOf(writes)) if (!(await this.#write(termCheck, some))) return false;
+    return true;
+  }
+
+  async #write(termCheck: IndexCheck, writes: readonly Write[]): Promise<boolean> {
     const { source, token, gateway, store, rule } = this.#options;
     const { prefix, term } = rule;
     const [first] = writes;
-    if (isLarge && first !== undefined && first.content !== null) {
+    if (first?.content && first.ops === undefined && first.content.value.length > txnValueBytesMax) {
       const write = { ...first, content: first.content };
       return this.#finish(writes, await writeLarge(source, token, termCheck, write));
     }
@@ -387,7 +428,7 @@ export class RuleCopyBack {
   }
 
   /** @throws Trouble where nothing was written: the keys go back into the queue */
-  async #finish(writes: readonly Write[], outcome: WriteOutcome): Promise<void> {
+  async #finish(writes: readonly Write[], outcome: WriteOutcome): Promise<boolean> {
     const { store, rule, termKeys } = this.#options;
     const { prefix } = rule;
     // Whether it was written is found out before the next batch.
@@ -399,8 +440,9 @@ export class RuleCopyBack {
         dropBatch(prefix),
       );
       this.#ownIndex = Math.max(this.#ownIndex, ...outcome.indexes.values());
+      this.locks.written(writes);
       this.#countWrites(writes);
-      return;
+      return true;
     }
     await store.write(dropBatch(prefix));
     switch (outcome.kind) {
@@ -413,6 +455,9 @@ export class RuleCopyBack {
           if (change !== undefined) await store.write(change);
         }
         throw new Trouble('keys had another index at the source: looked at again');
+      case 'lock-refused':
+        for (const [key, why] of outcome.reasons) this.locks.refused(key, why);
+        return false;
       case 'term-changed':
         termKeys.forget(prefix);
         throw new Trouble('the term key at the source changed: looked at again');

@@ -6,6 +6,7 @@ import { isNameRefusal } from '../../source/read/url-names.ts';
 import { gatewayKeys } from '../../source/rules/gateway-keys.ts';
 import { encodeKeyPath, isPathSafe } from '../../source/rules/key-rules.ts';
 import { entryOf, isDenied, readTxnAnswer, txnBody, type IndexCheck } from '../../source/write/consul-txn.ts';
+import type { LockOp } from '../rules/lock-ops.ts';
 import type { Content } from '../rules/verdict.ts';
 
 /** A write that the source refuses unless the key still has this index there (0: is missing). */
@@ -14,6 +15,8 @@ export interface Write {
   /** Null: the key is to be removed. */
   readonly content: Content | null;
   readonly index: number;
+  /** In place of a compare-and-set: operations on the key's lock, the last of which writes the content. */
+  readonly ops?: readonly LockOp[];
 }
 
 /** The key of this gateway that each of its transactions writes. `id` is its new value. */
@@ -27,6 +30,7 @@ export interface ProgressWrite {
  * - `done`: `indexes` has the index of each key now, 0 where it was removed; `progress` that of the progress key, 0 where it
  *   was not written;
  * - `changed`: these keys had another index, and nothing was written;
+ * - `lock-refused`: an operation on the lock of each of these keys failed, and nothing was written;
  * - `term-changed`: the term key had another index, and nothing was written;
  * - `source-changed`: the progress key had another index, and nothing was written;
  * - `unnameable`: the source takes no request that names one of the keys, and nothing was written;
@@ -36,10 +40,34 @@ export interface ProgressWrite {
 export type WriteOutcome =
   | { readonly kind: 'done'; readonly indexes: ReadonlyMap<string, number>; readonly progress: number }
   | { readonly kind: 'changed'; readonly keys: readonly string[] }
+  | { readonly kind: 'lock-refused'; readonly reasons: ReadonlyMap<string, string> }
   | { readonly kind: 'term-changed' | 'source-changed' | 'unnameable' }
   | Failure;
 
 type Failure = { readonly kind: 'unknown' | 'trouble'; readonly why: string };
+
+/** Consul takes 64 operations in a transaction. Two of them check the term key and write the progress key. */
+const opsPerTxn = 62;
+/** In base64, and with its names, a transaction must stay below `txn_max_req_len`, 512 KiB. */
+export const txnValueBytesMax = 300 * 1024;
+
+/** Splits writes into transactions. */
+export function transactionsOf(writes: readonly Write[]): readonly (readonly Write[])[] {
+  const all: Write[][] = [];
+  let [ops, bytes] = [Infinity, 0];
+  for (const write of writes) {
+    const count = 1 + (write.ops?.length ?? 0);
+    const size = (write.content?.value.length ?? 0) + (count - 1) * write.key.length;
+    if (ops + count > opsPerTxn || bytes + size > txnValueBytesMax) {
+      all.push([]);
+      [ops, bytes] = [0, 0];
+    }
+    all.at(-1)?.push(write);
+    ops += count;
+    bytes += size;
+  }
+  return all;
+}
 
 export function progressKey(nodeName: string, prefix: string): string {
   return `${gatewayKeys}progress/${nodeName}/${prefix}`;
@@ -54,7 +82,10 @@ export async function writeTogether(
   writes: readonly Write[],
 ): Promise<WriteOutcome> {
   const progressOp = opOf({ key: progress.key, content: textContent(progress.id), index: progress.index });
-  const body = txnBody([termCheck], [...writes.map(opOf), progressOp], []);
+  const ops = writes.flatMap((write) =>
+    opsOf(write).map((text, i) => ({ key: write.key, text, checksIndex: i === 0 })),
+  );
+  const body = txnBody([termCheck], [...ops.map(({ text }) => text), progressOp], []);
   const answer = await source.ask({ method: 'PUT', path: '/v1/txn', token, body });
   if (answer.kind !== 'answer') return unanswered(answer);
   const said = readTxnAnswer(answer.status, answer.body.toString());
@@ -66,9 +97,16 @@ export async function writeTogether(
       return { kind: 'trouble', why: shown(answer) };
     }
     if (errors.some(({ opIndex }) => opIndex === 0)) return { kind: 'term-changed' };
-    if (errors.some(({ opIndex }) => opIndex === writes.length + 1)) return { kind: 'source-changed' };
-    const keys = errors.map(({ opIndex }) => writes[opIndex - 1]?.key).filter((key) => key !== undefined);
-    return keys.length === 0 ? { kind: 'trouble', why: shown(answer) } : { kind: 'changed', keys };
+    if (errors.some(({ opIndex }) => opIndex === ops.length + 1)) return { kind: 'source-changed' };
+    const keys: string[] = [];
+    const reasons = new Map<string, string>();
+    for (const { opIndex, what } of errors) {
+      const op = ops[opIndex - 1];
+      if (op?.checksIndex === true) keys.push(op.key);
+      else if (op !== undefined && !reasons.has(op.key)) reasons.set(op.key, what);
+    }
+    if (keys.length > 0) return { kind: 'changed', keys };
+    return reasons.size > 0 ? { kind: 'lock-refused', reasons } : { kind: 'trouble', why: shown(answer) };
   }
   const indexes = new Map(writes.map(({ key }) => [key, 0]));
   let progressIndex = 0;
@@ -138,6 +176,22 @@ function shown({ status, body }: SourceAnswer): string {
 
 function textContent(text: string): Content {
   return { value: Buffer.from(text), flags: 0n };
+}
+
+/** The first operation checks the key's index. */
+function opsOf(write: Write): readonly string[] {
+  const { key, content, index, ops } = write;
+  if (ops === undefined || content === null) return [opOf(write)];
+  const kv = (verb: string, rest: string): string =>
+    `{"KV":{"Verb":"${verb}","Key":${renderJsonString(key)}${rest}}}`;
+  const value = `,"Value":"${base64(content.value)}","Flags":${content.flags}`;
+  return [
+    index === 0 ? kv('check-not-exists', '') : kv('check-index', `,"Index":${index}`),
+    ...ops.map((op, i) => {
+      const session = op.verb === 'set' ? '' : `,"Session":${renderJsonString(op.session)}`;
+      return kv(op.verb, i === ops.length - 1 ? session + value : session);
+    }),
+  ];
 }
 
 function opOf({ key, content, index }: Write): string {

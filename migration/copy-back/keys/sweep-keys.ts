@@ -8,7 +8,7 @@ import { keepWritten, type Baseline, type Change } from './copy-back-store.ts';
 import { keyPairs } from './key-pairs.ts';
 import { Unnameable, type KeyVerdicts } from './key-verdicts.ts';
 import { Trouble, type SourceContinuityOptions } from './source-continuity.ts';
-import type { HeldLock } from './source-locks.ts';
+import type { SourceLocks } from './source-locks.ts';
 
 export interface SweepOptions extends Pick<
   SourceContinuityOptions,
@@ -20,8 +20,7 @@ export interface SweepOptions extends Pick<
   readonly isQueued: (key: string) => boolean;
   /** Called with each key that is to be copied. */
   readonly onDiffering: (key: string) => void;
-  /** Called with each lock that a session holds at the source. */
-  readonly onLock: (lock: HeldLock) => void;
+  readonly locks: Pick<SourceLocks, 'saw' | 'keeps'>;
   readonly signal: AbortSignal;
 }
 
@@ -36,7 +35,7 @@ export interface SweepResult {
 /** Compares all keys of a rule on both sides. */
 export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
   const { reader, gateway, rule, isOwn, store, verdicts, baseline, isQueued, signal } = options;
-  const { onDiffering, onLock } = options;
+  const { onDiffering, locks } = options;
   let compared = 0;
   let differing = 0;
   let bypassed = 0;
@@ -45,9 +44,10 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
     const changes: Change[] = [];
     for (const { key, there, index } of pairs) {
       if (signal.aborted) throw new Trouble('stopped');
-      if (!isOwn(key) || store.isContested(key)) continue;
+      if (!isOwn(key)) continue;
+      locks.saw(key, there);
+      if (store.isContested(key)) continue;
       compared += 1;
-      if (there !== undefined && there.session !== '') onLock({ key, session: there.session });
       const written = store.written(key);
       // Where the second is true, we wrote the key after the source gave this answer.
       if (isQueued(key) || (written !== undefined && written > index)) continue;
@@ -60,6 +60,7 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
         uncopied.push(uncopiedKey(key, there?.value.length ?? 0));
         continue;
       }
+      if (verdict.kind === 'delete' && locks.keeps(key)) continue;
       differing += 1;
       if (verdict.kind !== 'contested') onDiffering(key);
       else {

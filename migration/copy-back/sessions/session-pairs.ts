@@ -3,7 +3,6 @@ import type { ApiRequest } from '../../../compat/wire/http.ts';
 import { batchesOf } from '../../../src/kernel/batches.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { getAcl } from '../../../src/state/acl/values.ts';
-import { authorityOf } from '../../../src/state/migration/phases.ts';
 import { topic } from '../../../src/state/topics.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { canonicalSessionId, sessionIdProblem } from '../../../src/state/sessions/id.ts';
@@ -11,11 +10,15 @@ import { sessionValue } from '../../../src/state/sessions/health.ts';
 import { getSession } from '../../../src/state/sessions/sessions.ts';
 import type { SessionValue } from '../../../src/state/values.ts';
 import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
+import { keeperName } from '../../source/rules/keeper.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
+import { locksBelow } from '../keys/held-locks.ts';
 import { movedSession } from '../rules/moved-session.ts';
 import { sessionModeOf, type SessionMode } from '../rules/session-mode.ts';
 import { GatewaySessions } from './gateway-sessions.ts';
+import { movingFacts } from './moving-facts.ts';
 import { SourceSessions, type SourceSession } from './source-sessions.ts';
+import { startTtls, withStoppedTtl } from './ttl-starts.ts';
 import { Twins } from './twins.ts';
 
 /** Bounds the size of a commit that stores Consul's sessions. */
@@ -32,6 +35,13 @@ export interface SessionStrategy {
 export interface SessionPairs extends SessionStrategy, MigrationPart {
   /** Resolves once every session of the source has its twin here. Rejects after `waitMs` with a text for people. */
   ready(waitMs: number): Promise<void>;
+  /**
+   * For the write pause of a cutover: gives the session of each lock below the prefix a twin. Resolves to false if Consul no
+   * longer has one of them.
+   */
+  pairHolders(prefix: string): Promise<boolean>;
+  /** How many twins this gateway is ending. */
+  readonly ending: number;
 }
 
 /** The pause after trouble, or after a list that proves nothing. Guess. */
@@ -43,9 +53,16 @@ const canaryName = 'grapevine canary';
  * with which locks can be taken here, so that a client sees one session. The source's TTL and checks decide when a session ends;
  * its twin ends with it. When the last prefix is `final`, the twins get that TTL and those checks, and the source is not asked any
  * more.
+ *
+ * `paused` resolves when the write pause of a step is over; undefined: there is none. No twin ends during one. Its end would not
+ * touch keys that Consul still owns, and the cutover would then find a lock without knowing whether to release or delete it.
  */
-export function openSessionPairs(context: PartContext, proxy: SourceProxy): SessionPairs {
-  return new Pairs(context, proxy);
+export function openSessionPairs(
+  context: PartContext,
+  proxy: SourceProxy,
+  paused: () => Promise<void> | undefined = () => undefined,
+): SessionPairs {
+  return new Pairs(context, proxy, paused);
 }
 
 class Pairs implements SessionPairs {
@@ -53,6 +70,7 @@ class Pairs implements SessionPairs {
   readonly #requests: GatewaySessions;
   readonly #source: SourceSessions;
   readonly #twins: Twins;
+  readonly #paused: () => Promise<void> | undefined;
   readonly #stops: (() => void)[] = [];
   #mode: SessionMode = 'none';
   #looping: Promise<void> | undefined;
@@ -61,10 +79,14 @@ class Pairs implements SessionPairs {
   #canary: string | undefined;
   /** The index of the last list of which all sessions have twins. */
   #pairedAt: number | undefined;
+  /** Until the next round says otherwise. A crash may have left some. */
+  #hasStoppedTtls = true;
   #problem: string | undefined;
+  ending = 0;
 
-  constructor(context: PartContext, proxy: SourceProxy) {
+  constructor(context: PartContext, proxy: SourceProxy, paused: () => Promise<void> | undefined) {
     this.#context = context;
+    this.#paused = paused;
     this.#source = new SourceSessions(proxy, context.settings.source?.token ?? '');
     this.#requests = new GatewaySessions(context, proxy, this.#source);
     this.#twins = new Twins(context.gateway.view);
@@ -113,6 +135,26 @@ class Pairs implements SessionPairs {
     if (list.kind === 'untrusted') throw new Error(`the sessions of the source cannot be read: ${list.why}`);
     await this.#makeTwins(list.sessions, askedAt);
     if (gateway.monoMs() > endMs) throw new Error('the sessions of the source did not get here in time');
+  }
+
+  async pairHolders(prefix: string): Promise<boolean> {
+    const { gateway, phases } = this.#context;
+    // Rules below the prefix are not part of its cutover.
+    const locks = locksBelow(gateway.view, prefix).filter(({ key }) => phases.ofKey(key)?.prefix === prefix);
+    const unpaired = (): readonly string[] =>
+      [...new Set(locks.map(({ session }) => session))].filter((id) => !getSession(gateway.view, id));
+    if (unpaired().length === 0) return true;
+    const askedAt = gateway.view.highestIndex();
+    const list = await this.#source.list(0);
+    if (list.kind === 'untrusted') throw new Error(`the sessions of the source cannot be read: ${list.why}`);
+    const wanted = new Set(unpaired());
+    // A keeper holds a lock only if a rollback could not take it away. Its twin ends with it like any other.
+    await this.#makeTwins(
+      list.sessions.filter(({ id }) => wanted.has(id)),
+      askedAt,
+      [],
+    );
+    return unpaired().length === 0;
   }
 
   async adopt(id: string): Promise<void> {
@@ -165,7 +207,8 @@ class Pairs implements SessionPairs {
   #isAtWork(): boolean {
     // Each gateway moves the sessions of its own node. The copier does all else.
     if (this.#stopped || (!this.#context.copier.isHere && this.#mode !== 'here')) return false;
-    return this.#mode === 'paired' || this.#twins.ids.size > 0;
+    if (this.#mode === 'paired' || this.#twins.ids.size > 0) return true;
+    return this.#mode === 'here' && this.#hasStoppedTtls;
   }
 
   async #loop(): Promise<void> {
@@ -202,18 +245,12 @@ class Pairs implements SessionPairs {
 
   /** Turns twins into sessions of the gateways, with their TTL and checks. It needs no Consul, which may have died. */
   async #move(): Promise<number> {
-    const { gateway, copier, phases } = this.#context;
-    const listed = copier.isHere ? await this.#lastList() : undefined;
-    const facts = {
-      view: gateway.view,
-      gateways: gateway.gateways(),
-      copier: copier.nodeName ?? '',
-      servers: phases.source?.servers ?? [],
-      ownsCatalog: authorityOf(phases.catalog?.phase ?? 'passthrough') === 'here',
-    };
+    const { gateway, copier } = this.#context;
+    const listed = copier.isHere && this.#twins.ids.size > 0 ? await this.#lastList() : undefined;
+    const facts = movingFacts(this.#context);
     for (const id of [...this.#twins.ids]) {
       const row = getSession(gateway.view, id);
-      if (row === undefined) continue;
+      if (row === undefined || !this.#twins.ids.has(id)) continue;
       // A twin that an earlier release made lacks the TTL and the checks.
       const known = listed?.get(id);
       const moved = movedSession(
@@ -221,14 +258,21 @@ class Pairs implements SessionPairs {
         facts,
       );
       // oxlint-disable-next-line no-await-in-loop -- few, once
-      if (moved?.writer === gateway.nodeName) await this.#replace(moved.session);
+      if (moved === 'ended') await this.#end(copier.isHere ? [id] : []);
+      // oxlint-disable-next-line no-await-in-loop -- few, once
+      else if (moved?.writer === gateway.nodeName) await this.#replace(moved.session);
     }
-    return 0;
+    const waiting = await startTtls(gateway, this.#source);
+    this.#hasStoppedTtls = waiting !== undefined;
+    return waiting === undefined ? 0 : this.#troubled(waiting);
   }
 
   /** A twin whose check has failed ends, as Consul would end it if it were still there. */
   async #replace(session: SessionValue): Promise<void> {
-    const outcome = await this.#context.gateway.propose({ kind: 'session-create', session });
+    const outcome = await this.#context.gateway.propose({
+      kind: 'session-create',
+      session: withStoppedTtl(session, this.#context.gateway),
+    });
     if (outcome.kind !== 'refused') return;
     if (outcome.message.includes('critical state')) await this.#end([session.id]);
     else this.#troubled(`session ${session.id} cannot move from Consul: ${outcome.message}`);
@@ -245,13 +289,17 @@ class Pairs implements SessionPairs {
   }
 
   /** `askedAt`: the highest index here when the source was asked. Its answer may still have a session that has ended since. */
-  async #makeTwins(sessions: readonly SourceSession[], askedAt: number): Promise<void> {
+  async #makeTwins(
+    sessions: readonly SourceSession[],
+    askedAt: number,
+    ownNames = [canaryName, keeperName],
+  ): Promise<void> {
     const { view, nodeName } = this.#context.gateway;
     const isMissing = ({ id }: SourceSession): boolean => {
       const row = view.get(Kind.session, id);
       return row === undefined || (row.value === null && row.modifyIndex <= askedAt);
     };
-    const unpaired = sessions.filter(({ id, name }) => name !== canaryName && !this.#twins.ids.has(id));
+    const unpaired = sessions.filter(({ id, name }) => !ownNames.includes(name) && !this.#twins.ids.has(id));
     for await (const batch of scheduler.paced(batchesOf(unpaired, sessionsPerCommit))) {
       await Promise.all(batch.filter(isMissing).map((session) => this.#put(twinOf(session, nodeName))));
     }
@@ -284,19 +332,24 @@ class Pairs implements SessionPairs {
   }
 
   async #end(ids: readonly string[]): Promise<void> {
-    const { gateway } = this.#context;
     for (const id of ids) {
-      const row = getSession(gateway.view, id);
-      if (row === undefined) continue;
+      // oxlint-disable-next-line no-await-in-loop -- one pause may follow another
+      for (let pause = this.#paused(); pause !== undefined; pause = this.#paused()) await pause;
+      this.ending += 1;
       // oxlint-disable-next-line no-await-in-loop -- few
-      const outcome = await gateway.propose({ kind: 'session-destroy', id });
-      if (outcome.kind !== 'not-owned') continue;
-      // The gateway that made the twin is gone. This gateway makes it again, and may then end it.
-      // oxlint-disable-next-line no-await-in-loop
-      await this.#put({ ...sessionValue(row), node: gateway.nodeName });
-      // oxlint-disable-next-line no-await-in-loop
-      await gateway.propose({ kind: 'session-destroy', id });
+      await this.#destroy(id).finally(() => (this.ending -= 1));
     }
+  }
+
+  async #destroy(id: string): Promise<void> {
+    const { gateway } = this.#context;
+    const row = getSession(gateway.view, id);
+    if (row === undefined) return;
+    const outcome = await gateway.propose({ kind: 'session-destroy', id });
+    if (outcome.kind !== 'not-owned') return;
+    // The gateway that made the twin is gone. This gateway makes it again, and may then end it.
+    await this.#put({ ...sessionValue(row), node: gateway.nodeName });
+    await gateway.propose({ kind: 'session-destroy', id });
   }
 
   #troubled(why: string): number {

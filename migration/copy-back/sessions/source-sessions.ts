@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import type { SessionValue } from '../../../src/state/values.ts';
 import { canonicalSessionId, sessionIdProblem } from '../../../src/state/sessions/id.ts';
-import type { SourceProxy } from '../../source/proxy/source-proxy.ts';
+import type { SourceAsker } from '../../source/proxy/source-proxy.ts';
 import { decodeInSlices } from '../../source/read/decode-in-slices.ts';
 
 /** A session as Consul 1.8 and later show it. */
@@ -47,10 +47,10 @@ const waitMs = 20_000;
 
 /** Reads and writes sessions of the source with this gateway's token. */
 export class SourceSessions {
-  readonly #proxy: SourceProxy;
+  readonly #proxy: SourceAsker;
   readonly #token: string;
 
-  constructor(proxy: SourceProxy, token: string) {
+  constructor(proxy: SourceAsker, token: string) {
     this.#proxy = proxy;
     this.#token = token;
   }
@@ -66,9 +66,9 @@ export class SourceSessions {
     return this.#read(`/v1/session/info/${id}?consistent`);
   }
 
-  /** Resolves to the new session's id. Undefined: the source refuses. */
-  async create(name: string): Promise<string | undefined> {
-    const body = JSON.stringify({ Name: name, LockDelay: '0s', Checks: [], NodeChecks: [] });
+  /** Resolves to the new session's id. Undefined: the source refuses. `node`: left out, that of the agent that is asked. */
+  async create(name: string, node?: string): Promise<string | undefined> {
+    const body = JSON.stringify({ Name: name, Node: node, LockDelay: '0s', Checks: [], NodeChecks: [] });
     const answer = await this.#proxy.ask({
       method: 'PUT',
       path: '/v1/session/create',

@@ -19,6 +19,8 @@ export type SideEntry = {
   readonly content: string;
   readonly flags: bigint;
   readonly session: string;
+  /** The keeper holds the key. Its holder is the target's business then, and so is whether it exists. */
+  readonly isKept?: boolean;
   readonly modifyIndex: number;
   /** The length of a key's value in bytes, or of a catalog entry's canonical text. */
   readonly length: number;
@@ -84,13 +86,14 @@ export function mismatchOf(
   target: SideEntry | undefined,
 ): MismatchKind | null {
   if (source === undefined) return target === undefined ? null : 'extra';
+  if (target === undefined && source.isKept === true) return null;
   if (target === undefined) return source.session === '' ? 'missing' : 'session';
   if (source.content !== target.content) {
     const status = source.kind === 'check' && namesOfDifference(source, target).join() === 'Status';
     return status ? 'status' : 'value';
   }
   if (source.flags !== target.flags) return 'flags';
-  return source.session === target.session ? null : 'session';
+  return source.session === target.session || source.isKept === true ? null : 'session';
 }
 
 /** The fields in which two catalog entries differ. */

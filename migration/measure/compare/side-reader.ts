@@ -1,7 +1,8 @@
 import { mapEach } from '../../../src/kernel/steps.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
-import type { ConsulReader } from '../../source/read/consul-reader.ts';
+import type { ConsulReader, KvEntry } from '../../source/read/consul-reader.ts';
 import type { LeafSizer } from '../../source/read/plan-leaves.ts';
+import { keeperName } from '../../source/rules/keeper.ts';
 import type { PlannedLeaf } from '../../source/rules/leaves.ts';
 import { catalogSide, kvSide, type SideEntry } from './entries.ts';
 
@@ -23,6 +24,8 @@ const tooLargeBytes = 16 * 1024 * 1024;
 export class SideReader {
   readonly #options: SideReaderOptions;
   #filtered = false;
+  /** The ids of the keeper's sessions, read when the first held key is. */
+  #keepers: Promise<ReadonlySet<unknown>> | undefined;
 
   constructor(options: SideReaderOptions) {
     this.#options = options;
@@ -40,27 +43,26 @@ export class SideReader {
   }
 
   async key(key: string): Promise<SideEntry | undefined> {
-    const { reader, reveal } = this.#options;
-    const read = await reader.get(key);
+    const read = await this.#options.reader.get(key);
     if (read.kind === 'denied') {
       this.#filtered = true;
       return undefined;
     }
-    return read.entry === null ? undefined : kvSide(read.entry, reveal);
+    return read.entry === null ? undefined : (await this.#sideOf([read.entry]))(read.entry);
   }
 
   /** Null: too large for one answer. `sizer` learns from the size of the answer. */
   async leaf(leaf: PlannedLeaf, sizer?: LeafSizer): Promise<Entries | null> {
     if (!leaf.tree) return this.#keys([leaf.prefix]);
-    const { reader, reveal } = this.#options;
-    const list = await reader.list(leaf.prefix);
+    const list = await this.#options.reader.list(leaf.prefix);
     if (list.kind === 'too-large') {
       sizer?.learn(leaf.names.length, tooLargeBytes);
       return null;
     }
     sizer?.learn(list.entries.length, list.bytes);
     this.#filtered ||= list.meta.filtered;
-    const sides = mapEach(list.entries, (entry) => [`kv ${entry.key}`, kvSide(entry, reveal)] as const);
+    const sideOf = await this.#sideOf(list.entries);
+    const sides = mapEach(list.entries, (entry) => [`kv ${entry.key}`, sideOf(entry)] as const);
     return new Map(await scheduler.run('comparing keys', sides));
   }
 
@@ -88,6 +90,20 @@ export class SideReader {
       entries.set(`check ${key}`, catalogSide('check', key, entry, reveal));
     }
     return entries;
+  }
+
+  /** Resolves to the function that reduces each of these entries. */
+  async #sideOf(entries: readonly KvEntry[]): Promise<(entry: KvEntry) => SideEntry> {
+    const { reader, reveal } = this.#options;
+    if (entries.every(({ session }) => session === '')) return (entry) => kvSide(entry, reveal);
+    // A token that may not list sessions sees a kept lock as a difference.
+    this.#keepers ??= reader.sessions().then(
+      (all) => new Set(all.filter(({ Name }) => Name === keeperName).map(({ ID }) => ID)),
+      () => new Set(),
+    );
+    const keepers = await this.#keepers;
+    return (entry) =>
+      keepers.has(entry.session) ? { ...kvSide(entry, reveal), isKept: true } : kvSide(entry, reveal);
   }
 
   async #keys(keys: readonly string[]): Promise<Entries> {

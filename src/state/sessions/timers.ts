@@ -30,6 +30,8 @@ export class SessionTimers {
   readonly #deadlines = new Map<string, { readonly ttlMs: number; deadlineMs: number }>();
   /** Ids by their deadline, or by an earlier one that a renewal has moved since. Ids without a deadline are skipped. */
   readonly #queue = new TimerQueue<string>();
+  /** Sessions whose TTL has not started: see `SessionValue.ttlStoppedBy`. */
+  readonly #stopped = new Set<string>();
 
   constructor(options: SessionTimersOptions) {
     this.#options = options;
@@ -61,7 +63,7 @@ export class SessionTimers {
   /** Restarts the full time of a session. Returns false when no session of this id expires here. */
   renew(id: string, nowMs: number): boolean {
     const timer = this.#deadlines.get(id);
-    if (timer === undefined) return false;
+    if (timer === undefined) return this.#stopped.has(id);
     timer.deadlineMs = nowMs + sessionTtlMultiplier * timer.ttlMs;
     return true;
   }
@@ -78,13 +80,16 @@ export class SessionTimers {
   }
 
   #follow(id: string, row: Row | undefined, nowMs: number): void {
+    this.#stopped.delete(id);
     if (row === undefined || row.value === null) {
       this.#deadlines.delete(id);
       return;
     }
     if (!this.#options.isOwn(row) || this.#deadlines.has(id)) return;
-    const ttlMs = this.#options.ttlMsOf(sessionValue(row).ttl);
-    if (ttlMs <= 0) return;
+    const { ttl, ttlStoppedBy } = sessionValue(row);
+    if (ttlStoppedBy !== undefined) this.#stopped.add(id);
+    const ttlMs = this.#options.ttlMsOf(ttl);
+    if (ttlMs <= 0 || ttlStoppedBy !== undefined) return;
     const deadlineMs = nowMs + sessionTtlMultiplier * ttlMs;
     this.#deadlines.set(id, { ttlMs, deadlineMs });
     this.#queue.push(deadlineMs, id);

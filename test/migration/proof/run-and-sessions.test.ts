@@ -150,7 +150,7 @@ describeRealConsul('migrate run, and the sessions of a token that is scoped to i
     );
     expect(await run('-to=local-reads', '-hold=10s')).toMatchObject({ code: 0 });
     expect(await holder(consul.url)).toBe(id);
-    expect(await run('-to=cutover', '-yes', '-skip=no-held-locks', ...short)).toMatchObject({ code: 0 });
+    expect(await run('-to=cutover', '-yes', ...short)).toMatchObject({ code: 0 });
 
     await consul.stop();
     expect(await session(g2.agent.url, await create({}, root))).toMatchObject({ Node: 'g2' });

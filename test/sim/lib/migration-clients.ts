@@ -22,6 +22,8 @@ export class MigrationClients {
   readonly #fleet: Fleet;
   readonly #migration: Migration;
   readonly #rng: Rng;
+  /** How often each gateway has refused a lock that may have been free, as it may in the minute after a cutover. */
+  readonly #cautious = new Map<SimGateway, number>();
   #isRunning = false;
   #values = 0;
 
@@ -39,6 +41,10 @@ export class MigrationClients {
 
   stop(): void {
     this.#isRunning = false;
+  }
+
+  wasCautious(gateway: SimGateway): void {
+    this.#cautious.set(gateway, (this.#cautious.get(gateway) ?? 0) + 1);
   }
 
   /** A value that was never written before. */
@@ -173,7 +179,7 @@ export class MigrationClients {
     const isHolder = client.held !== undefined;
     const key = client.held ?? wanted;
     if (session === undefined) {
-      // On Consul's node: a session on a gateway's node ends when that gateway leaves.
+      // On Consul's node. Sessions on a gateway's node end with that gateway: `Leaders` has those.
       const body = JSON.stringify({ Node: 'gateway', LockDelay: '0s', Checks: [], NodeChecks: [] });
       const made = ({ status, text }: HttpAnswer): void => {
         if (status === 200) client.session = (JSON.parse(text) as { ID: string }).ID;
@@ -195,13 +201,15 @@ export class MigrationClients {
     // Most locks are held for a moment. Cutovers and ways back take them along.
     const kind = rng.chance(isHolder ? 0.9 : 0.05) ? 'release' : 'acquire';
     const id = locks.invoke(gateway.name, key, { kind, session }, this.#fleet.nowMs);
+    const cautious = this.#cautious.get(gateway);
     return this.#request(client, 'PUT', key, `?${kind}=${session}`, this.value(), (answer) => {
       this.#migration.count(
         `${kind} ${answer.status} ${answer.status === 200 ? answer.text.trim() : ''}`.trim(),
       );
       const isApplied = answer.status === 200 && answer.text.trim() === 'true';
       if (isApplied) client.held = kind === 'acquire' ? key : undefined;
-      if (answer.status === 200) locks.complete(id, { applied: isApplied }, this.#fleet.nowMs);
+      if (answer.status === 200 && !isApplied && this.#cautious.get(gateway) !== cautious) locks.refused(id);
+      else if (answer.status === 200) locks.complete(id, { applied: isApplied }, this.#fleet.nowMs);
       else if (isCertainRefusal(answer)) locks.refused(id);
       next();
     });

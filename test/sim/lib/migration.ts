@@ -1,9 +1,10 @@
-import { heldLocks, writesPastGateways } from '../../../migration/authority/steps/gates.ts';
+import { writesPastGateways } from '../../../migration/authority/steps/gates.ts';
 import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
 import { zoneOfKey } from '../../../src/state/zones/zones.ts';
 import { isLive } from '../../../src/swim/member.ts';
 import { phaseRules, PhaseTable } from '../../../src/state/migration/rules.ts';
 import { authorityOf, phases, type Phase, type PhaseRule } from '../../../src/state/migration/phases.ts';
+import { Leaders } from './leaders.ts';
 import { MigrationClients } from './migration-clients.ts';
 import { MigrationProcess } from './migration-process.ts';
 import { readReplica } from './clients.ts';
@@ -37,6 +38,7 @@ export class Migration {
   readonly links: SourceLinks;
   readonly prefixes: readonly string[];
   readonly clients: MigrationClients;
+  readonly leaders: Leaders;
   /** How often each kind of thing happened. */
   readonly counts = new Map<string, number>();
   /** Is told when a stage of a move begins. */
@@ -66,6 +68,7 @@ export class Migration {
       enter: (life, work) => this.time.run(life, work),
     });
     this.clients = new MigrationClients(fleet, this, rng.split('clients'));
+    this.leaders = new Leaders(fleet, this, rng.split('leaders'));
   }
 
   get isOn(): boolean {
@@ -99,6 +102,7 @@ export class Migration {
     const log = (fields: object, text: string): void => {
       this.#fleet.log(`${gateway.name} says: ${text} ${JSON.stringify(fields)}`);
       if (text === 'the authority moves') this.onStage(gateway, fields as StageBegun);
+      if (text === 'a lock is not granted yet after the cutover') this.clients.wasCautious(gateway);
     };
     this.#processes.set(gateway, new MigrationProcess({ life, time: this.time, log, holdMsMax }));
   }
@@ -129,6 +133,7 @@ export class Migration {
     this.#isRunning = true;
     this.onStage = (coordinator, begun) => this.#moves.begun(coordinator, begun);
     this.clients.begin();
+    this.leaders.begin();
     const rng = this.#rng;
     this.#operate(rng.split('operator'));
     this.#every(pastEveryMs, rng.split('past'), (own) => this.#writePast(own));
@@ -145,6 +150,7 @@ export class Migration {
     this.#isRunning = false;
     this.onStage = () => {};
     this.clients.stop();
+    this.leaders.stop();
     this.links.heal();
   }
 
@@ -195,6 +201,8 @@ export class Migration {
     for (const prefix of this.prefixes) {
       const phase = this.phaseOf(gateway, prefix);
       if (phase === 'passthrough' || excuses.takenOver.has(prefix) || excuses.restored.has(prefix)) continue;
+      const ofLock = this.leaders.difference(gateway, prefix);
+      if (ofLock !== undefined) return ofLock;
       for (const key of this.clients.keysOf(prefix)) {
         // Whoever wrote there past the gateways after a cutover has made it contested.
         if (authorityOf(phase) === 'here' && key.startsWith(`${prefix}by/`)) continue;
@@ -293,16 +301,12 @@ export class Migration {
     });
   }
 
-  #openGates({ gates, from }: StepReport): readonly string[] {
-    return (
-      gates
-        // On the way to the gateways the operator does not wait for locks.
-        .filter(({ name }) => name !== heldLocks || from === 'cutover')
-        .filter(
-          ({ state, name }) => state !== 'green' && !cannotBeGreen.test(name) && name !== writesPastGateways,
-        )
-        .map(({ name, detail }) => `${name} (${detail})`)
-    );
+  #openGates({ gates }: StepReport): readonly string[] {
+    return gates
+      .filter(
+        ({ state, name }) => state !== 'green' && !cannotBeGreen.test(name) && name !== writesPastGateways,
+      )
+      .map(({ name, detail }) => `${name} (${detail})`);
   }
 
   /** Somebody writes at the source past the gateways: as is usual up to a cutover, and now and then after it. */

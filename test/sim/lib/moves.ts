@@ -29,6 +29,7 @@ export class Moves {
     const rng = this.#rng;
     if (stage === 'compare') this.#comparedAt.set(prefix, migration.source.index);
     if (stage === 'done' && to === 'cutover') this.#check(coordinator, prefix);
+    migration.leaders.begun(prefix);
     if (plan.faults.length === 0) return;
     const victim = rng.pick(up);
     if (stage === 'hold') {

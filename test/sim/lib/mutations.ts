@@ -199,10 +199,10 @@ export const mutations: readonly CaughtMutation[] = [
     faults: [],
     plan: migrating,
     install: () => {
-      const { take } = SourceLocks.prototype;
-      SourceLocks.prototype.take = () => Promise.resolve();
+      const { restore, assertRestored } = SourceLocks.prototype;
+      Object.assign(SourceLocks.prototype, { restore: () => {}, assertRestored: () => {} });
       return () => {
-        SourceLocks.prototype.take = take;
+        Object.assign(SourceLocks.prototype, { restore, assertRestored });
       };
     },
   },

@@ -6,8 +6,8 @@ import { parseGoDuration } from '../../../compat/wire/go-duration.ts';
 import { wholeAnswer } from '../../../compat/wire/take-answer.ts';
 import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import { kvEntry } from '../../../src/state/kv/kv.ts';
-import { keyOfTopic } from '../../../src/state/topics.ts';
+import { kvEntry, type KvEntry } from '../../../src/state/kv/kv.ts';
+import { keyOfTopic, topic } from '../../../src/state/topics.ts';
 import { waitAbove } from '../../support/live-queries.ts';
 import { apiRequest, StateFixture } from '../../support/state.ts';
 import type { EventQueue } from './event-queue.ts';
@@ -37,6 +37,10 @@ export class SimSource {
   readonly #queue: EventQueue;
   readonly #state = new StateFixture({}, firstIndex);
   readonly #versions = new Map<string, Version[]>();
+  /** When sessions have ended, by id. */
+  readonly endedMs = new Map<string, number>();
+  /** Is told of each change of a key. */
+  onChange: (key: string) => void = () => {};
 
   constructor(queue: EventQueue) {
     this.#queue = queue;
@@ -105,6 +109,23 @@ export class SimSource {
     return this.#state.store.get(Kind.kv, key)?.ix ?? null;
   }
 
+  entry(key: string): KvEntry | undefined {
+    const row = this.#state.store.get(Kind.kv, key);
+    return row && kvEntry(row);
+  }
+
+  /** A request past the gateways that is answered at once. Returns the body. */
+  ask(method: Method, path: string, body = ''): string {
+    let text = '';
+    this.serve(
+      method,
+      path,
+      new TextEncoder().encode(body),
+      (reply) => (text = new TextDecoder().decode(reply.body)),
+    );
+    return text;
+  }
+
   /** The value of a key at an index; undefined when the key was never written by then. */
   textAt(key: string, index: number): string | null | undefined {
     return this.#versions.get(key)?.findLast((each) => each.index <= index)?.text;
@@ -126,10 +147,14 @@ export class SimSource {
   #write(result: RouteResult, path: string): SourceReply {
     if (result.kind === 'reply') return replyOf(result.status, result.body, result.contentType);
     if (result.kind !== 'write') throw new Error(`the source cannot serve a ${result.kind}: ${path}`);
+    // Lock-delays go by this clock, and so do the indexes.
+    this.#state.nowUs = Math.max(this.#state.nowUs, firstIndex + Math.floor(this.#queue.nowMs) * 1000);
     const { outcome, touched } = this.#state.step(result.command);
     for (const name of touched) {
       const key = keyOfTopic(name);
       if (key !== undefined) this.#keep(key);
+      const id = name.startsWith(topic.session('')) ? name.slice(topic.session('').length) : '';
+      if (this.#state.store.get(Kind.session, id)?.value === null) this.endedMs.set(id, this.#queue.nowMs);
     }
     const { status, body, contentType } = result.reply(outcome);
     return replyOf(status, body, contentType);
@@ -141,6 +166,7 @@ export class SimSource {
     const text = entry === undefined ? null : new TextDecoder().decode(entry.value);
     const index = row?.stamp ?? this.#state.replica.highestIndex;
     this.#versions.set(key, [...(this.#versions.get(key) ?? []), { index, text }]);
+    this.onChange(key);
   }
 
   #read(read: Read): { readonly index: number; readonly reply: SourceReply } {

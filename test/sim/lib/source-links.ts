@@ -162,6 +162,8 @@ class SimRequest extends EventEmitter {
 
   destroy(): this {
     this.#leave();
+    // As Node does. After the response nobody waits for it.
+    this.emit('error', Object.assign(new Error('socket hang up'), { code: 'ECONNRESET' }));
     return this;
   }
 }

@@ -24,7 +24,7 @@ describeRealConsul('a plan of a migration', () => {
     consul = await startRealConsul({ config: { acl } });
     const Rules =
       'key_prefix "" { policy = "read" } key_prefix "_gw/" { policy = "write" } key_prefix "app/" { policy = "write" } ' +
-      'node_prefix "" { policy = "write" } service_prefix "" { policy = "read" } session_prefix "" { policy = "read" } ' +
+      'node_prefix "" { policy = "write" } service_prefix "" { policy = "read" } session_prefix "" { policy = "write" } ' +
       'agent_prefix "" { policy = "read" } acl = "read"';
     const { ID } = await order<{ ID: string }>('/v1/acl/policy', { Name: 'gateways', Rules });
     token = (await order<{ SecretID: string }>('/v1/acl/token', { Policies: [{ ID }] })).SecretID;
@@ -62,7 +62,7 @@ describeRealConsul('a plan of a migration', () => {
     expect(made.remarks).toContainEqual({ what: 'held-lock', count: 1, some: ['app/45/lock'] });
     expect(told.length).toBeGreaterThan(1);
     expect(told.at(-1)).toEqual({ done: 9001, total: 9001 });
-    expect(made.needs).toContainEqual({ phase: 'local-reads', what: expect.stringContaining('1 lock held') });
+    expect(made.needs).toContainEqual({ phase: 'cutover', what: expect.stringContaining('1 lock held') });
   });
 
   test('names a policy with a rule that has no effect', async () => {

@@ -92,7 +92,14 @@ export class AclCluster {
     serveAcl(gateway, aclOfSource(proxy, token));
     const peers = gateway.gateways().map((member) => ({
       member,
-      facts: { nodeId: member.nodeId, hasSource: true, enforcesAcl: true, copiesQueries: true, rules: [] },
+      facts: {
+        nodeId: member.nodeId,
+        hasSource: true,
+        enforcesAcl: true,
+        keepsLocks: true,
+        copiesQueries: true,
+        rules: [],
+      },
       problem: undefined,
     }));
     const origin = viaPeer === true ? aclOfPeers(gateway, { list: () => peers }) : aclOfSource(proxy, token);

@@ -51,7 +51,7 @@ const peer = (nodeName: string, hasSource: boolean | undefined): Peer => ({
   facts:
     hasSource === undefined
       ? undefined
-      : { nodeId: nodeName, hasSource, enforcesAcl: true, copiesQueries: true, rules: [] },
+      : { nodeId: nodeName, hasSource, enforcesAcl: true, keepsLocks: true, copiesQueries: true, rules: [] },
   problem: undefined,
 });
 

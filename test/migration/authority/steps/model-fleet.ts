@@ -227,7 +227,8 @@ export class FleetModel {
           }
           return { drained: true, contested: 0 };
         }),
-      releaseLocksAtSource: () => this.#call(() => {}),
+      pairHolders: () => Promise.resolve(true),
+      keepLocks: () => this.#call(() => {}),
       raiseTermKey: () => this.#call(() => void (this.sourceTerm = this.#owner.term + 1)),
       untilLeasesExpire: undefined,
       restoreTermKey: () => this.#call(() => void (this.sourceTerm = this.#owner.term)),

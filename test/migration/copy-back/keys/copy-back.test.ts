@@ -3,6 +3,7 @@ import { Kind } from '../../../../src/state/kinds.ts';
 import { encodeKv } from '../../../../src/state/values.ts';
 import { openKeyCopyBack, type KeyCopyBack } from '../../../../migration/copy-back/keys/key-copy-back.ts';
 import { SourceProxy } from '../../../../migration/source/proxy/source-proxy.ts';
+import { keeperName } from '../../../../migration/source/rules/keeper.ts';
 import { TermKeys } from '../../../../migration/source/write/term-keys.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../../support/real-consul.ts';
 import {
@@ -356,18 +357,62 @@ describeRealConsul('after a cutover', () => {
       return row?.Session;
     };
 
-    test('the source takes over a lock with the session that holds it, and releases it where the way back is called off', async () => {
+    const isKept = async (key: string): Promise<boolean> => {
+      const id = await holder(key);
+      return (
+        id !== undefined &&
+        (await (await fetch(`${consul.url}/v1/session/info/${id}`)).text()).includes(keeperName)
+      );
+    };
+
+    test.each([1, 2, 29, 30, 100])(
+      'a rollback restores a LockIndex of %i, of a held and of a free lock',
+      async (count) => {
+        const id = await session();
+        await lock('held', id, true);
+        part.start();
+        expect(await part.drained(prefix, 10_000)).toBe(true);
+        const change = (key: string, kind: 'acquire' | 'release'): Promise<unknown> =>
+          gateway.propose({
+            kind: 'kv-put',
+            key: prefix + key,
+            value: Buffer.from('v'),
+            flags: 7n,
+            mode: { kind, session: id },
+          });
+        await change('held', 'release');
+        for (let i = 0; i < count; i++) {
+          for (const key of i < count - 2 ? ['held', 'free'] : ['free']) {
+            await change(key, 'acquire');
+            await change(key, 'release');
+          }
+        }
+        await change('held', 'acquire');
+        expect(await part.prepareLocks(prefix, 10_000)).toBe(true);
+        await part.handOver(prefix, false);
+        const entries: unknown = await (await fetch(`${consul.url}/v1/kv/${prefix}?recurse`)).json();
+        const written = { Value: 'dg==', Flags: 7 };
+        expect(entries).toMatchObject([
+          { Key: `${prefix}free`, LockIndex: count, ...written },
+          { Key: `${prefix}held`, LockIndex: Math.max(2, count), Session: id, ...written },
+          { Key: `${prefix}old` },
+        ]);
+        expect([await holder('free'), part.contested(prefix, '', 10)]).toEqual([undefined, []]);
+      },
+    );
+
+    test('the source takes over a lock with the session that holds it, and the keeper has it before, and after a rollback that is called off', async () => {
       const id = await session();
       await lock('leader', id, true);
       part.start();
       expect(await part.drained(prefix, 10_000)).toBe(true);
-      expect(await holder('leader')).toBeUndefined();
+      expect(await isKept('leader')).toBe(true);
       await part.handOver(prefix, false);
       expect(await holder('leader')).toBe(id);
       expect(await there('leader')).toBe('holder');
 
       part.keepAuthority(prefix);
-      while ((await holder('leader')) !== undefined) await new Promise((resolve) => setTimeout(resolve, 20));
+      while (!(await isKept('leader'))) await new Promise((resolve) => setTimeout(resolve, 20));
       await put('leader', 'changed');
       expect(await part.drained(prefix, 10_000)).toBe(true);
       expect(await there('leader')).toBe('changed');
@@ -376,7 +421,7 @@ describeRealConsul('after a cutover', () => {
       expect(part.contested(prefix, '', 10)).toEqual([]);
     });
 
-    test('a lock is released at the source though it does not answer at first', async () => {
+    test('the keeper gets a lock back though the source does not answer at first', async () => {
       const id = await session();
       await lock('leader', id, true);
       part.start();
@@ -391,12 +436,12 @@ describeRealConsul('after a cutover', () => {
         return { kind: 'unsent', why: 'a test' };
       };
       part.keepAuthority(prefix);
-      while ((await holder('leader')) !== undefined) await new Promise((resolve) => setTimeout(resolve, 20));
+      while (!(await isKept('leader'))) await new Promise((resolve) => setTimeout(resolve, 20));
       expect(unsent).toBe(1);
       // The next comparison would find the lock, too, half a minute later.
     }, 15_000);
 
-    test('a lock that a crash left at the source is released there', async () => {
+    test('a lock that a crash left at the source goes to the keeper', async () => {
       const id = await session();
       await lock('leader', id, true);
       part.start();
@@ -405,7 +450,7 @@ describeRealConsul('after a cutover', () => {
       await part.stop();
       part = open();
       part.start();
-      while ((await holder('leader')) !== undefined) await new Promise((resolve) => setTimeout(resolve, 20));
+      while (!(await isKept('leader'))) await new Promise((resolve) => setTimeout(resolve, 20));
       expect(part.contested(prefix, '', 10)).toEqual([]);
     });
 
@@ -425,7 +470,7 @@ describeRealConsul('after a cutover', () => {
       expect([await there('leader'), part.contested(prefix, '', 10)]).toEqual(['the next one', []]);
     });
 
-    test('a way back waits for the release of what an earlier one took, which would else drop its lock', async () => {
+    test('a way back waits until the keeper has what an earlier one took, which would else drop its lock', async () => {
       await lock('leader', await session(), true);
       part.start();
       expect(await part.drained(prefix, 10_000)).toBe(true);
@@ -433,7 +478,7 @@ describeRealConsul('after a cutover', () => {
       part.keepAuthority(prefix);
       expect(await part.drained(prefix, 0)).toBe(false);
       expect(await part.drained(prefix, 10_000)).toBe(true);
-      expect(await holder('leader')).toBeUndefined();
+      expect(await isKept('leader')).toBe(true);
     });
 
     test('a lock whose session the source does not know stands in the way, unless it may be lost', async () => {

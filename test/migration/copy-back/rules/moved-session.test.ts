@@ -59,6 +59,7 @@ test.each([
         ownsCatalog,
       },
     );
+    if (moved === 'ended') throw new Error('no gateway has left');
     expect(
       moved && { writer: moved.writer, node: moved.session.node, nodeChecks: moved.session.nodeChecks },
     ).toEqual(wanted);

@@ -1,0 +1,270 @@
+import { expect, test } from '@jest/globals';
+import { keeperName } from '../../migration/source/rules/keeper.ts';
+import { must } from '../../src/kernel/assert.ts';
+import { sessionValue } from '../../src/state/sessions/health.ts';
+import { getSession } from '../../src/state/sessions/sessions.ts';
+import type { Method } from '../../compat/wire/http.ts';
+import type { SimGateway } from './lib/gateway.ts';
+import { entryAt } from './lib/leaders.ts';
+import { cutOff, loseEntries, play, prefix, type Scene } from './lib/scene.ts';
+
+// Held locks cross every step. `npm run planted -- 'held locks'` removes each rule in turn, and one of these tests must fail.
+
+const key = `${prefix}service/leader`;
+
+/** What the scenes do with the lock, through gateways and at Consul. */
+function lockOf({ fleet, pass, owner }: Scene) {
+  const { migration, queue } = fleet;
+  const { source } = migration;
+  const through = async (gateway: SimGateway, method: Method, path: string, body = ''): Promise<string> => {
+    let text: string | undefined;
+    migration.process(gateway)?.request(method, path, body, (answer) => (text = answer.text.trim()));
+    for (let ms = 0; ms < 20_000; ms += 20) {
+      if (text !== undefined) break;
+      await pass(20);
+    }
+    return must(text);
+  };
+  const idOf = (text: string): string => (JSON.parse(text) as { ID: string }).ID;
+  const bodyOf = (fields: object): string => JSON.stringify({ LockDelay: '0s', NodeChecks: [], ...fields });
+  const sessionAtConsul = (fields = {}): string =>
+    idOf(source.ask('PUT', '/v1/session/create', bodyOf(fields)));
+  const acquireAtConsul = (id: string): boolean =>
+    source.ask('PUT', `/v1/kv/${key}?acquire=${id}`, 'at Consul').trim() === 'true';
+  return {
+    through,
+    sessionAtConsul,
+    acquireAtConsul,
+    session: async (gateway: SimGateway, fields = {}) =>
+      idOf(await through(gateway, 'PUT', '/v1/session/create', bodyOf(fields))),
+    acquire: (gateway: SimGateway, id: string, at = key) =>
+      through(gateway, 'PUT', `/v1/kv/${at}?acquire=${id}`, id),
+    release: (gateway: SimGateway, id: string, at = key) =>
+      through(gateway, 'PUT', `/v1/kv/${at}?release=${id}`),
+    end: (id: string) => source.ask('PUT', `/v1/session/destroy/${id}`),
+    isKept: () => source.ask('GET', `/v1/session/info/${source.holder(key) ?? ''}`).includes(keeperName),
+    /** A client that still waits at Consul, and tries at each change of the key. Returns whether it ever got the lock. */
+    contender: (): (() => boolean) => {
+      const id = sessionAtConsul();
+      let hasWon = false;
+      source.onChange = (changed) => {
+        if (changed === key) queue.after(1, () => (hasWon ||= acquireAtConsul(id)));
+      };
+      return () => hasWon;
+    },
+    rollBack: async (): Promise<void> => {
+      migration.step(owner, prefix, () => {});
+      await pass(5000);
+    },
+    final: async (without: readonly string[] = []): Promise<void> => {
+      for (const each of ['', prefix]) {
+        const from = migration.phaseOf(owner, each);
+        const walk = ['passthrough', 'mirror', 'dual', 'shadow', 'local-reads', 'cutover', 'final'];
+        for (const phase of walk.slice(walk.indexOf(from) + 1)) {
+          const isLast = each === prefix;
+          const order = { prefix: each, phase, override: true, skip: ['all-keys-copied'], reason: 'a test' };
+          if (isLast)
+            for (const gateway of fleet.up) if (without.includes(gateway.name)) cutOff(fleet, gateway);
+          migration.process(owner)?.order('step', { ...order, without: isLast ? without : [] }, () => {});
+          await pass(isLast ? 4000 : 2000);
+        }
+      }
+      expect([migration.phaseOf(owner, ''), migration.phaseOf(owner, prefix)]).toEqual(['final', 'final']);
+    },
+  };
+}
+
+test('a lock keeps its holder and LockIndex through a cutover, failovers and a rollback, and no contender at Consul gets it', () =>
+  play(async (scene) => {
+    const { fleet, owner, other, cutOver, pass } = scene;
+    const { source } = fleet.migration;
+    const lock = lockOf(scene);
+    const first = await lock.session(other, { Behavior: 'delete' });
+    expect(await lock.acquire(other, first)).toBe('true');
+    const hasWon = lock.contender();
+    await cutOver();
+    expect([entryAt(other, key), lock.isKept()]).toMatchObject([{ session: first, lockIndex: 1 }, true]);
+    await lock.rollBack();
+    expect(source.entry(key)).toMatchObject({ session: first, lockIndex: 1 });
+
+    await cutOver();
+    lock.end(first);
+    await pass(2000);
+    expect([entryAt(other, key), lock.isKept()]).toEqual([undefined, true]);
+    const second = await lock.session(owner);
+    const free = `${prefix}free`;
+    // More acquisitions than one transaction counts.
+    for (let i = 0; i < 40; i++) {
+      for (const at of [key, free])
+        expect([await lock.acquire(owner, second, at), await lock.release(owner, second, at)]).toEqual([
+          'true',
+          'true',
+        ]);
+    }
+    expect(await lock.acquire(owner, second)).toBe('true');
+    await lock.rollBack();
+    expect(fleet.migration.phaseOf(other, prefix)).toBe('local-reads');
+    expect(source.entry(key)).toMatchObject({ session: second, lockIndex: 41 });
+    expect(source.entry(free)).toMatchObject({ session: '', lockIndex: 40 });
+    expect(hasWon()).toBe(false);
+  }));
+
+test('a rollback deletes a kept key that a client has deleted, and one that is called off returns the locks to the keeper', () =>
+  play(async (scene) => {
+    const { fleet, owner, other, cutOver } = scene;
+    const { migration } = fleet;
+    const lock = lockOf(scene);
+    const id = await lock.session(owner);
+    await lock.acquire(owner, id);
+    await cutOver();
+    const holders: (string | null)[] = [];
+    migration.onStage = (_, { stage }) => {
+      if (stage !== 'heads') return;
+      holders.push(migration.source.holder(key));
+      other.crash('killed in the write pause');
+      fleet.restart(other);
+    };
+    await lock.rollBack();
+    migration.onStage = () => {};
+    await scene.pass(5000);
+    expect([holders, migration.phaseOf(owner, prefix), lock.isKept()]).toEqual([[id], 'cutover', true]);
+    await lock.through(owner, 'DELETE', `/v1/kv/${key}`);
+    await lock.rollBack();
+    expect([migration.phaseOf(owner, prefix), migration.source.entry(key)]).toEqual([
+      'local-reads',
+      undefined,
+    ]);
+  }));
+
+test('a lock is freed whose session has no twin yet, and ends in the write pause of a cutover', () =>
+  play(async (scene) => {
+    const { fleet, owner, cutOver } = scene;
+    const { migration } = fleet;
+    const lock = lockOf(scene);
+    // The copier makes no twin of a session with this name, as if it were late.
+    const id = lock.sessionAtConsul({ Name: 'grapevine canary' });
+    lock.acquireAtConsul(id);
+    let isCompared = false;
+    migration.onStage = (_, { stage }) => {
+      if (stage === 'heads' && isCompared) lock.end(id);
+      isCompared ||= stage === 'compare';
+    };
+    await cutOver();
+    expect(entryAt(owner, key)).toMatchObject({ session: '' });
+  }));
+
+test('a key is deleted, not released, if its session asks for that and ends in the write pause of a cutover', () =>
+  play(async (scene) => {
+    const { fleet, owner, other, cutOver } = scene;
+    const { migration } = fleet;
+    const lock = lockOf(scene);
+    const id = await lock.session(other, { Behavior: 'delete' });
+    await lock.acquire(other, id);
+    migration.onStage = (_, { stage }) => {
+      if (stage !== 'fence') return;
+      migration.links.cut(owner, 300);
+      migration.process(other)?.request('PUT', `/v1/session/destroy/${id}`, '', () => {});
+    };
+    await cutOver();
+    expect(entryAt(owner, key)).toBeUndefined();
+  }));
+
+test("a holder whose gateway hears late of the cutover never reads the keeper's id", () =>
+  play(async (scene) => {
+    const { fleet, other, cutOver } = scene;
+    const { migration, queue } = fleet;
+    const lock = lockOf(scene);
+    const id = await lock.session(other);
+    await lock.acquire(other, id);
+    const holders = new Set<string | undefined>();
+    migration.onStage = (_, { stage }) => {
+      if (stage !== 'step') return;
+      loseEntries(fleet, other, 2000);
+      for (let ms = 0; ms < 4000; ms += 100) {
+        queue.after(ms, () =>
+          migration.process(other)?.request('GET', `/v1/kv/${key}`, undefined, ({ text }) => {
+            holders.add((JSON.parse(text) as { Session?: string }[])[0]?.Session);
+          }),
+        );
+      }
+    };
+    await cutOver();
+    await scene.pass(5000);
+    expect([[...holders], lock.isKept()]).toEqual([[id], true]);
+  }));
+
+test('a contender at Consul that wins a lock before the keeper has it is never a second holder', () =>
+  play(async (scene) => {
+    const { fleet, owner, other } = scene;
+    const { migration } = fleet;
+    const lock = lockOf(scene);
+    const [first, second] = [await lock.session(owner), await lock.session(owner)];
+    await lock.acquire(owner, first);
+    const hasWon = lock.contender();
+    migration.onStage = (_, { stage }) => {
+      // The keeper waits for this gateway.
+      if (stage === 'step') loseEntries(fleet, other, 5000);
+      if (stage === 'done') lock.end(first);
+    };
+    migration.step(owner, prefix, () => {});
+    await scene.pass(2500);
+    expect([migration.phaseOf(owner, prefix), entryAt(owner, key)?.session, hasWon()]).toEqual([
+      'cutover',
+      '',
+      true,
+    ]);
+    expect(await lock.acquire(owner, second)).toBe('false');
+    await scene.pass(10_000);
+    expect([lock.isKept(), await lock.acquire(owner, second)]).toEqual([true, 'true']);
+  }));
+
+test('a lock-delay that runs at Consul goes on after the cutover, also for a deleted key and after a restart', () =>
+  play(async (scene) => {
+    const { fleet, owner, other, cutOver, pass } = scene;
+    const lock = lockOf(scene);
+    const dead = lock.sessionAtConsul({ LockDelay: '20s', Behavior: 'delete' });
+    lock.acquireAtConsul(dead);
+    const id = await lock.session(owner);
+    lock.end(dead);
+    await cutOver();
+    expect(await lock.acquire(other, id)).toBe('false');
+    other.crash('killed');
+    fleet.restart(other);
+    await pass(5000);
+    expect(await lock.acquire(other, id)).toBe('false');
+    await pass(10_000);
+    expect(await lock.acquire(other, id)).toBe('true');
+  }));
+
+test('a keeper that has ended is replaced', () =>
+  play(async (scene) => {
+    const { fleet, owner, cutOver, pass } = scene;
+    const lock = lockOf(scene);
+    const id = await lock.session(owner);
+    await lock.acquire(owner, id);
+    await cutOver();
+    lock.end(must(fleet.migration.source.holder(key) ?? undefined));
+    await lock.through(owner, 'PUT', `/v1/kv/${key}?acquire=${id}`, 'another value');
+    await pass(2000);
+    expect([lock.isKept(), fleet.migration.source.get(key)]).toEqual([true, 'another value']);
+  }));
+
+test('the TTL of a moved session starts only when a gateway that is cut off cannot renew it at Consul any more', () =>
+  play(async (scene) => {
+    const { fleet, owner, other, cutOver, pass } = scene;
+    const { migration } = fleet;
+    const lock = lockOf(scene);
+    const id = await lock.session(owner, { TTL: '60s' });
+    await lock.acquire(owner, id);
+    await cutOver();
+    const session = () => sessionValue(must(getSession(owner.store, id)));
+    await lock.final([other.name]);
+    migration.links.cut(owner, 20_000);
+    await pass(19_000);
+    expect(session()).toMatchObject({ ttl: '60s', ttlStoppedBy: owner.nodeId });
+    owner.crash('killed');
+    fleet.restart(owner);
+    await pass(30_000);
+    expect([session().ttlStoppedBy, migration.source.endedMs.has(id)]).toEqual([undefined, true]);
+    expect([entryAt(owner, key)?.session, lock.isKept()]).toEqual([id, true]);
+  }));
