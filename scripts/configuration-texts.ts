@@ -100,6 +100,10 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
       'state for up to 5 minutes. `100` turns this off.',
     '`30`',
   ],
+  'grapevine.auto_group': [
+    'Whether the servers that found a datacenter with a `bootstrap_expect` of 3 or more become a group. Without it one of them owns all keys, and needs no majority.',
+    '`false`',
+  ],
   'grapevine.zones': [
     'Zones that are placed by rule: `{ prefix = "eu/" region = "eu" }`, or with `gateway = "name"`; see below.',
     '',

@@ -424,6 +424,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       stopJoining();
       watches.stop();
       const isAlone = fleet.port.members('lan').filter(isLive).length <= 1;
+      await fleet.port.withdraw(leaving);
       if (leaving) await sayGoodbye(fleet, store);
       onGoodbye();
       if (leaving) lightAgents.attachments.detachAll();

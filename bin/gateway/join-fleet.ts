@@ -68,7 +68,7 @@ export function joinFleet(parts: JoinParts): () => void {
   stops.push(
     placeZones(fleet, config.zones, log),
     floodWan(fleet),
-    foundWithOthers(fleet, parts.store, config.bootstrapExpect, log),
+    foundWithOthers(fleet, parts.store, config, log),
   );
   return () => {
     for (const stop of stops) stop();

@@ -65,6 +65,7 @@ export function openHttp(parts: HttpParts): HttpServer {
     hasPeers: () => hasPeers,
     freshness: (scope) => fleet.freshness(scope),
     confirm: (scope) => fleet.confirm(scope),
+    catchUp: (scopes) => fleet.catchUp(scopes),
     datacenterForwarder: (datacenter) => {
       const forward = otherDatacenter(fleet, datacenter);
       return (

@@ -271,6 +271,8 @@ export interface AgentConfig {
   readonly dns: DnsConfig;
   readonly join: JoinConfig;
   readonly gossip: GossipConfig;
+  /** Whether the servers that found a datacenter by `bootstrap_expect` become a group. */
+  readonly autoGroup: boolean;
   /** Rules for zones, at most one per prefix. */
   readonly zones: readonly ZoneRule[];
   /** Origins of gateways' HTTP APIs. If there are any, this is a light agent. */

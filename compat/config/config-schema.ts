@@ -72,7 +72,8 @@ export const fragmentSchema = block({
     gateways: texts(),
     gateway_tls_server_name: text(),
     mass_failure_percent: int(),
-    zones: listOf(block({ prefix: text(), region: text(), gateway: text() })),
+    auto_group: flag(),
+    zones: listOf(block({ prefix: text(), region: text(), gateway: text(), group: flag() })),
   }),
 
   // Live migration from a Consul.

@@ -9,7 +9,7 @@ import { showValue } from './problems.ts';
 import { regionBytesMax } from './resolve-identity.ts';
 import type { Settings } from './settings.ts';
 
-type Fleet = Pick<AgentConfig, 'join' | 'gossip' | 'zones' | 'leave' | 'rpcHoldMs'>;
+type Fleet = Pick<AgentConfig, 'join' | 'gossip' | 'autoGroup' | 'zones' | 'leave' | 'rpcHoldMs'>;
 
 const hourMs = 3_600_000;
 const retryMsMin = 100;
@@ -36,6 +36,7 @@ export function resolveFleet(
   return {
     join: resolveJoin(settings, ports.serfWan !== -1),
     gossip: resolveGossip(settings, bindAddr),
+    autoGroup: set.grapevine?.auto_group ?? false,
     zones: resolveZones(settings),
     leave: {
       // As in Consul: a stopped server stays a member, a client leaves.
@@ -212,18 +213,21 @@ function resolveZones(settings: Settings): readonly ZoneRule[] {
       settings.reject(key, `${key}[${at}] (prefix ${showValue(prefix)}): ${problem}`);
       return [];
     }
-    return [region === '' ? { prefix, gateway } : { prefix, region }];
+    return [
+      region === '' ? { prefix, gateway } : { prefix, region, ...(rule.group === true && { group: true }) },
+    ];
   });
 }
 
 type ZoneFragment = NonNullable<NonNullable<Fragment['grapevine']>['zones']>[number];
 
-function zoneProblem({ prefix = '', region = '', gateway = '' }: ZoneFragment): string | undefined {
+function zoneProblem({ prefix = '', region = '', gateway = '', group }: ZoneFragment): string | undefined {
   if (prefix === '') return 'the root zone belongs to the gateway that founded the datacenter: name a prefix';
   if (Buffer.byteLength(prefix) > zonePrefixBytesMax) return `longer than ${zonePrefixBytesMax} bytes`;
   if (/\p{Cc}/u.test(prefix)) return 'its prefix holds a control character';
   if (region === '' && gateway === '') return 'it needs a region or a gateway';
   if (region !== '' && gateway !== '') return 'both a region and a gateway: name one of them';
+  if (group === true && region === '') return 'a group is made of the servers of a region: name one';
   if (Buffer.byteLength(region) > regionBytesMax) return `a region has at most ${regionBytesMax} bytes`;
   return undefined;
 }

@@ -1,24 +1,44 @@
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { instant } from '../../src/io/host/clock.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import { startBootstrapExpect } from '../../src/runtime/bootstrap-expect.ts';
 import { nodeTimers } from '../../src/runtime/timers.ts';
+import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
+import { planGroup, spareServers } from '../../src/node/group-forming.ts';
+import type { GroupCreate, GroupValue } from '../../src/state/groups.ts';
+import type { Refusal } from '../../src/state/refusal.ts';
 import type { Store } from '../../src/state/store.ts';
 import type { RunningFleet } from './gossip-fleet.ts';
 
-/** Founds the datacenter under a new cluster id, unless this gateway belongs to one. */
-export function found({ machine }: RunningFleet, store: Store): void {
+/** Founds the datacenter under a new cluster id, unless this gateway belongs to one. With a `group`, that owns the root zone. */
+export function found({ machine }: RunningFleet, store: Store, group?: GroupValue): void {
   store.transact(() => {
-    machine.found(randomBytes(8).toString('hex'), instant());
+    machine.found(randomBytes(8).toString('hex'), instant(), group);
     machine.endBatch(instant());
   });
+}
+
+/** A group of three servers of a region or, where `wanted` and the region allow it, of five. It is named after the region. */
+export function groupOfRegion(machine: GatewayMachine, region: string, wanted = 3): GroupCreate | Refusal {
+  const view = { members: machine.swim.members(), groups: machine.replica.groups };
+  const isSelf = (id: string): number => Number(id === machine.nodeId);
+  // This gateway comes first: it has the group's register, so it can begin the first election at once.
+  const spare = spareServers(view, region).toSorted((a, b) => isSelf(b.facts.id) - isSelf(a.facts.id));
+  const size = Math.min(wanted, spare.length) >= 5 ? 5 : 3;
+  const servers = spare.length < size ? [] : spare.slice(0, size).map(({ facts }) => facts.name);
+  return planGroup({ ...view, id: randomUUID(), name: region, region, servers });
 }
 
 /**
  * With `bootstrap_expect` of two or more, the gateways found their datacenter together once they have met. Returns a function
  * that stops waiting for that.
  */
-export function foundWithOthers(fleet: RunningFleet, store: Store, expect: number, log: Log): () => void {
+export function foundWithOthers(
+  fleet: RunningFleet,
+  store: Store,
+  { bootstrapExpect: expect, autoGroup }: { readonly bootstrapExpect: number; readonly autoGroup: boolean },
+  log: Log,
+): () => void {
   const { machine, loop, port } = fleet;
   if (expect < 2 || machine.cluster !== '') return () => undefined;
   const ownTags = machine.swim.self.facts.tags;
@@ -35,7 +55,15 @@ export function foundWithOthers(fleet: RunningFleet, store: Store, expect: numbe
       const endpoints = ids.flatMap((id) => machine.swim.memberById(id)?.facts.endpoint ?? []);
       if (endpoints.length > 0) void port.join(endpoints, 'lan');
     },
-    found: () => found(fleet, store),
+    found: () => {
+      const { region } = machine.swim.self.facts;
+      const plan = autoGroup && expect >= 3 ? groupOfRegion(machine, region, expect) : undefined;
+      if (plan?.kind === 'refused')
+        log.warn({ reason: plan.message }, 'the servers form no group: the root zone has no standby');
+      found(fleet, store, plan?.kind === 'group-create' ? plan.group : undefined);
+      // What the founding has changed reaches listeners with the next commit.
+      loop.input({ kind: 'tick' });
+    },
     setTimer: (run, afterMs) => nodeTimers.after(afterMs, run),
     onWaiting: (reason) => log.info({ reason }, 'no datacenter yet'),
   });

@@ -13,6 +13,7 @@ import type { ReadScope } from '../wire/read-scope.ts';
 import { notOwnedText } from '../wire/refusal-reply.ts';
 import { dropConflicts, replayConflicts, type ConflictContext } from './conflict-replay.ts';
 import type { UserEvent } from '../events/user-event.ts';
+import { LeaderCatchUp } from './leader-catch-up.ts';
 import type { PeerServices } from './peer-services.ts';
 import { packEvent } from './peer-services.ts';
 import { runKeyringOperation, type KeyringPeers } from './keyring-operations.ts';
@@ -73,6 +74,7 @@ const unproved: Freshness = { knownLeader: false, lastContactMs: neverProvedMs, 
 export class GossipFleet implements FleetPort {
   readonly #options: GossipFleetOptions;
   readonly #freshness: ZoneFreshness;
+  readonly #leaderCatchUp: LeaderCatchUp;
   readonly #listeners = new Set<() => void>();
   readonly #since = new Map<string, number>();
   readonly #startedMs: number;
@@ -87,8 +89,10 @@ export class GossipFleet implements FleetPort {
     this.#options = options;
     const { machine } = options;
     this.#startedMs = wallMs(options);
+    this.#leaderCatchUp = new LeaderCatchUp(machine, options.loop);
     this.#freshness = new ZoneFreshness({
       nodeId: machine.nodeId,
+      leads: (ownerId) => machine.groups.leadership(ownerId) !== undefined,
       nowMs: () => options.now().monoMs,
       zones: () => machine.replica.zones,
       live: () => this.#liveIds(),
@@ -202,6 +206,11 @@ export class GossipFleet implements FleetPort {
     });
   }
 
+  /** See `LeaderCatchUp.of`. */
+  catchUp(scopes: readonly ReadScope[]): Promise<boolean> | undefined {
+    return this.#leaderCatchUp.of(scopes);
+  }
+
   /** Whether this gateway alone decides all of the scope now, so that no other has to confirm. */
   #decides(scope: ReadScope): boolean {
     const { replica, nodeId, isStarting } = this.#options.machine;
@@ -228,6 +237,11 @@ export class GossipFleet implements FleetPort {
         );
       });
     });
+  }
+
+  /** Before a planned stop: hands the groups that this server leads to others. If it `leaves`, it gives up its seats too. */
+  withdraw(leaves: boolean): Promise<void> {
+    return new Promise((resolve) => this.#options.loop.ask({ kind: 'withdraw', leaves }, () => resolve()));
   }
 
   leave(): Promise<void> {

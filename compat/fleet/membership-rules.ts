@@ -1,3 +1,4 @@
+import { noSeat, seatTag } from '../../src/node/group-forming.ts';
 import { protocolMax, protocolMin } from '../../src/node/protocol.ts';
 import type { Store } from '../../src/state/store.ts';
 import type { MemberFacts } from '../../src/swim/member.ts';
@@ -25,6 +26,7 @@ export function selfFacts(
     tags: {
       ...serverTags({ gateway, bootstrap, acls: config.fleetAcl.enabled, ...wanPort }),
       ...(config.fleetAcl.enabled ? { [serverTag]: config.server ? '1' : '0' } : {}),
+      ...(config.server || config.devMode ? {} : { [seatTag]: noSeat }),
     },
     protocolMin,
     protocolMax,

@@ -1,9 +1,11 @@
 import type { Pool } from '../../src/node/machine-port.ts';
+import { topic } from '../../src/state/topics.ts';
 import { isLive } from '../../src/swim/member.ts';
 import type { Endpoint } from '../../src/wire/endpoint.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import type { RunningFleet } from './gossip-fleet.ts';
-import { nextPlacement, type ZoneRule } from './zone-placement.ts';
+import { groupOfRegion } from './founding.ts';
+import { nextPlacement, regionsOfGroups, type PlacementView, type ZoneRule } from './zone-placement.ts';
 
 // What a gateway does whenever the members change. Each function returns one that stops it.
 
@@ -36,16 +38,22 @@ export function floodWan(fleet: RunningFleet): () => void {
   });
 }
 
-/** Creates the zones of the rules, where this gateway owns the enclosing zone (`nextPlacement`). */
+/** Creates the zones of the rules, where this gateway acts for the owner of the enclosing zone (`nextPlacement`). */
 export function placeZones(fleet: RunningFleet, rules: readonly ZoneRule[], log: Log): () => void {
   const { machine, loop } = fleet;
   if (rules.length === 0) return () => undefined;
   let busy = false;
   const look = (): void => {
     if (busy) return;
-    const placement = nextPlacement({
+    const groups = machine.groups.status().filter(({ isDissolved }) => !isDissolved);
+    const view: PlacementView = {
       rules,
-      zones: machine.replica.zones,
+      zones: machine.replica.zones.map(({ prefix, ownerId }) => ({
+        prefix,
+        ownerId: machine.actorOf(ownerId) ?? '',
+      })),
+      groupOf: (region) =>
+        groups.find((group) => group.region === region && group.leaderId !== undefined)?.id,
       members: machine.swim.members().map((member) => ({
         id: member.facts.id,
         name: member.facts.name,
@@ -53,17 +61,28 @@ export function placeZones(fleet: RunningFleet, rules: readonly ZoneRule[], log:
         live: isLive(member),
       })),
       selfId: machine.nodeId,
-    });
-    if (placement === undefined) return;
+    };
+    const command =
+      nextPlacement(view) ??
+      regionsOfGroups(view)
+        .filter((region) => !groups.some((group) => group.region === region))
+        .map((region) => groupOfRegion(machine, region))
+        .find((plan) => plan.kind === 'group-create');
+    if (command === undefined) return;
     busy = true;
-    loop.propose(placement, (outcome) => {
+    loop.propose(command, (outcome) => {
       busy = false;
       if (outcome.kind === 'refused' || outcome.kind === 'not-owned') return;
-      log.info({ prefix: placement.prefix, to: placement.toNodeId }, 'zone placed by rule');
+      if (command.kind === 'group-create') log.info({ group: command.group.name }, 'group created by rule');
+      else log.info({ prefix: command.prefix, to: command.toNodeId }, 'zone placed by rule');
       look();
     });
   };
-  return onMembersOrEvery(fleet, placementIntervalMs, look);
+  const stops = [
+    onMembersOrEvery(fleet, placementIntervalMs, look),
+    loop.onCommit((touched) => (touched.has(topic.groups) ? look() : undefined)),
+  ];
+  return () => stops.forEach((stop) => stop());
 }
 
 function onMembersOrEvery({ port }: RunningFleet, intervalMs: number, look: () => void): () => void {

@@ -6,6 +6,8 @@ import { isOfEveryGateway, zonesInScope } from './zones-in-scope.ts';
 export interface FreshnessSource {
   /** Node id of this gateway. */
   readonly nodeId: string;
+  /** Whether this gateway serves as the leader of a group. Left out: never. */
+  readonly leads?: (ownerId: string) => boolean;
   /** Monotonic, milliseconds. */
   readonly nowMs: () => number;
   /** The grants in force. Must be a new array after every change. */
@@ -100,15 +102,15 @@ export class ZoneFreshness {
   #proof(scope: ReadScope, zones: readonly ZoneValue[], live: readonly string[]): Proof | undefined {
     if (scope.kind === 'key') {
       const owner = zonesInScope(zones, scope)[0]?.ownerId;
-      return owner === this.#source.nodeId ? undefined : this.#take(owner === undefined ? [] : [owner], []);
+      if (owner === undefined) return this.#take([], []);
+      return this.#isOwn(owner) ? undefined : this.#take([owner], []);
     }
     const name = scope.kind === 'prefix' ? `p${scope.prefix}` : isOfEveryGateway(scope) ? 'all' : '';
     const kept = this.#proofs.get(name);
     if (kept !== undefined && this.#source.nowMs() - kept.atMs < keptMs) return kept;
     const owners = zonesInScope(zones, scope).map(({ ownerId }) => ownerId);
     const writers = isOfEveryGateway(scope) ? live : [];
-    const isOwn = (member: string): boolean => member === this.#source.nodeId;
-    if (owners.length > 0 && owners.every(isOwn) && writers.every(isOwn)) return undefined;
+    if (owners.length > 0 && owners.every(this.#isOwn) && writers.every(this.#isOwn)) return undefined;
     const proof = this.#take(owners, writers);
     // Clients choose the prefixes, so their number must be bounded.
     if (this.#proofs.size >= proofsMax) this.#proofs.clear();
@@ -116,16 +118,19 @@ export class ZoneFreshness {
     return proof;
   }
 
+  readonly #isOwn = (id: string): boolean => id === this.#source.nodeId || this.#source.leads?.(id) === true;
+
   /** The oldest proof among these gateways, and whether all owners can be reached. */
   #take(owners: readonly string[], writers: readonly string[]): Proof {
-    const { nodeId, nowMs, provedAtMs, isAhead, reachable } = this.#source;
+    const { nowMs, provedAtMs, isAhead, reachable } = this.#source;
     let oldest: number | undefined = nowMs();
     for (const member of new Set([...owners, ...writers])) {
-      if (member === nodeId || oldest === undefined) continue;
+      if (this.#isOwn(member) || oldest === undefined) continue;
       const proved = isAhead() ? this.#kept.get(member) : provedAtMs(member);
       oldest = proved === undefined ? undefined : Math.min(oldest, proved);
     }
-    const knownLeader = owners.length > 0 && owners.every((member) => member === nodeId || reachable(member));
+    const knownLeader =
+      owners.length > 0 && owners.every((member) => this.#isOwn(member) || reachable(member));
     return { atMs: nowMs(), provedAtMs: oldest, knownLeader };
   }
 }

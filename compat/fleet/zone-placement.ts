@@ -4,8 +4,9 @@ import { zoneOfKey } from '../../src/state/zones/zones.ts';
 
 /** A rule of `grapevine { zones = [...] }`: a zone to create, and the region or gateway to own it. */
 export type ZoneRule =
-  | { readonly prefix: string; readonly region: string }
-  /** // By node name. */
+  /** With `group`, the region's group owns it. That is created once the region has three servers. */
+  | { readonly prefix: string; readonly region: string; readonly group?: boolean }
+  /** By node name. */
   | { readonly prefix: string; readonly gateway: string };
 
 export interface PlacementMember {
@@ -23,6 +24,8 @@ export interface PlacementView {
   readonly members: readonly PlacementMember[];
   /** Node id of this gateway. */
   readonly selfId: string;
+  /** The id of a region's group, once that has a leader. Left out: there is none. */
+  readonly groupOf?: (region: string) => string | undefined;
 }
 
 /**
@@ -34,16 +37,30 @@ export interface PlacementView {
  *
  * Call it again whenever members or zones have changed.
  */
-export function nextPlacement({ rules, zones, members, selfId }: PlacementView): ZonePlace | undefined {
-  // Longer prefixes first: after a shorter one was delegated, prefixes below it are decided by its new owner.
-  const ordered = rules.toSorted((a, b) => b.prefix.length - a.prefix.length);
-  for (const rule of ordered) {
-    const covering = zoneOfKey(zones, rule.prefix);
-    if (covering === undefined || covering.prefix === rule.prefix || covering.ownerId !== selfId) continue;
-    const to = targetOf(rule, members);
-    if (to !== undefined) return { kind: 'zone-place', prefix: rule.prefix, toNodeId: to.id };
+export function nextPlacement(view: PlacementView): ZonePlace | undefined {
+  for (const rule of openRules(view)) {
+    const toNodeId =
+      'region' in rule && rule.group === true
+        ? view.groupOf?.(rule.region)
+        : targetOf(rule, view.members)?.id;
+    if (toNodeId !== undefined) return { kind: 'zone-place', prefix: rule.prefix, toNodeId };
   }
   return undefined;
+}
+
+/** The regions whose group a rule waits for. */
+export function regionsOfGroups(view: PlacementView): readonly string[] {
+  return openRules(view).flatMap((rule) => ('region' in rule && rule.group === true ? rule.region : []));
+}
+
+/** The rules without a zone, in zones of this gateway. */
+function openRules({ rules, zones, selfId }: PlacementView): readonly ZoneRule[] {
+  // Longer prefixes first: after a shorter one was delegated, prefixes below it are decided by its new owner.
+  const ordered = rules.toSorted((a, b) => b.prefix.length - a.prefix.length);
+  return ordered.filter((rule) => {
+    const covering = zoneOfKey(zones, rule.prefix);
+    return covering !== undefined && covering.prefix !== rule.prefix && covering.ownerId === selfId;
+  });
 }
 
 /** The live gateway with the lowest name, so that every gateway would choose the same. */

@@ -12,6 +12,8 @@ export interface FreshnessPort {
   readonly freshness: (scope: ReadScope) => Freshness;
   /** Resolves when this replica has all that the owners had. Left out: this gateway owns everything. */
   readonly confirm?: (scope: ReadScope) => Promise<Confirmation>;
+  /** See `LeaderCatchUp.of`. Left out: this gateway is no standby of a group. */
+  readonly catchUp?: (scopes: readonly ReadScope[]) => Promise<boolean> | undefined;
 }
 
 /** Where an answer came from. */
@@ -41,6 +43,15 @@ export function scopesToConfirm(
   const staleMsMax = options.maxStaleMs ?? 0;
   if (staleMsMax <= 0) return noScopes;
   return scopes.filter((scope) => freshness(scope).lastContactMs > staleMsMax);
+}
+
+/** What a read with default consistency has to wait for at a standby of a group; undefined: nothing. */
+export function leadersWord(
+  { catchUp }: FreshnessPort,
+  scopes: readonly ReadScope[],
+  options: ReadOptions | undefined,
+): Promise<boolean> | undefined {
+  return options?.consistency === 'default' && !options.cached ? catchUp?.(scopes) : undefined;
 }
 
 export function readScopes(read: Read): readonly ReadScope[] {

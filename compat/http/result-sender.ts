@@ -15,6 +15,7 @@ import { AnswerObservers } from './answer-observers.ts';
 import {
   confirmAll,
   failedHeaders,
+  leadersWord,
   mayAskOwners,
   noScopes,
   pushConsistency,
@@ -90,6 +91,8 @@ export class ResultSender {
       case 'reply':
         return this.reply(exchange, result);
       case 'write': {
+        const word = result.scopes && leadersWord(this.#options, result.scopes, options);
+        if (word !== undefined) return this.#after(exchange, word, () => this.#write(exchange, result));
         const scopes = scopesToConfirm(this.#options, result.scopes ?? noScopes, options);
         return this.#afterConfirmation(exchange, scopes, [], () => this.#write(exchange, result));
       }
@@ -165,8 +168,13 @@ export class ResultSender {
       const refusal = failure(500, notOwnedText({ ...problem, kind: 'not-owned' }));
       return this.reply(exchange, refusal, failureHeaders);
     };
-    confirmAll(confirm, scopes).then(
-      (problem) => (exchange.req.socket.destroyed ? undefined : this.guard(exchange, () => answer(problem))),
+    return this.#after(exchange, confirmAll(confirm, scopes), answer);
+  }
+
+  /** Goes on with a request once a promise has resolved, unless the client has left. */
+  #after<T>(exchange: Exchange, promise: Promise<T>, work: (value: T) => void): void {
+    promise.then(
+      (value) => (exchange.req.socket.destroyed ? undefined : this.guard(exchange, () => work(value))),
       (error: unknown) => this.#defect(exchange, error),
     );
   }
@@ -195,7 +203,13 @@ export class ResultSender {
     options: ReadOptions | undefined,
     afterWait: AfterWait | undefined,
   ): void {
-    if (!mayAskOwners(options)) return this.#readHere(exchange, read, options, afterWait);
+    if (!mayAskOwners(options)) {
+      const word = leadersWord(this.#options, readScopes(read), options);
+      if (word === undefined) return this.#readHere(exchange, read, options, afterWait);
+      return this.#after(exchange, word, (isCurrent) =>
+        this.#readHere(exchange, read, options, afterWait, isCurrent),
+      );
+    }
     const scopes = scopesToConfirm(this.#options, readScopes(read), options);
     return this.#afterConfirmation(exchange, scopes, failedHeaders(read), () =>
       this.#readHere(exchange, read, options, afterWait, scopes.length > 0),

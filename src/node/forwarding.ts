@@ -6,9 +6,10 @@ import type { ReadView } from '../state/store.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import type { AppliedWaiters } from './applied-waiters.ts';
 import { isForwardable, type ForwardedCommand } from './command-schema.ts';
-import { withLocalRows, withStamps } from './forwarded-indexes.ts';
+import { unknownIndexes, withLocalRows, withStamps } from './forwarded-indexes.ts';
 import { noLeaderText } from './group-leader.ts';
 import type { Groups } from './groups.ts';
+import type { IndexQuestions } from './index-questions.ts';
 import type { Decided, LargeCommands } from './large-commands.ts';
 import { sessionsOf, type LockIntents } from './lock-intents.ts';
 import { ownerProblem, type Owner } from './owner.ts';
@@ -25,6 +26,7 @@ export interface ForwardingOptions {
   readonly view: ReadView;
   readonly waiters: AppliedWaiters;
   readonly intents: LockIntents;
+  readonly indexQuestions: IndexQuestions;
   readonly sessions: SessionSearch;
   /** See `Replica.refusal`. */
   readonly refusal: (command: Command) => CommandOutcome | undefined;
@@ -35,7 +37,7 @@ export interface ForwardingOptions {
   /** See `LargeCommands.postpone`. */
   readonly postpone?: LargeCommands['postpone'];
   readonly owner: (nodeId: string) => Owner | undefined;
-  readonly groups: Pick<Groups, 'leadership' | 'leaderOf'>;
+  readonly groups: Pick<Groups, 'leadership' | 'leaderOf' | 'fellowServers'>;
   /** Above the numbers that earlier runs of this gateway gave to commands. */
   readonly firstNumber: number;
   readonly send: (to: Endpoint, message: RpcMessage) => void;
@@ -171,13 +173,16 @@ export class Forwarding {
 
   /** Takes a command that this gateway may not decide, or not yet. */
   #forward(token: number, command: Command, refusal: NotOwned, now: Instant): void {
-    const { nodeId, answer, holdMs, view, intents, owner } = this.#options;
+    const { nodeId, answer, holdMs, view, intents, owner, groups, indexQuestions } = this.#options;
     const dueMs = now.monoMs + holdMs;
     if (refusal.owner === '') return answer(token, refusal);
     if (isForwardable(command)) {
       const witnesses = intents.witnesses(command).filter((witness) => witness !== refusal.owner);
-      const first = { token, command: withStamps(view, command), dueMs, asked: [], retries: 0, refusal };
-      return this.#toOwner({ ...first, witnesses }, now);
+      const first = { token, dueMs, asked: [], retries: 0, refusal, witnesses };
+      const servers = groups.fellowServers(refusal.owner);
+      return indexQuestions.ask(servers, unknownIndexes(view, command), now, (stampOf, at) =>
+        this.#toOwner({ ...first, command: withStamps(view, command, stampOf) }, at),
+      );
     }
     if (owner(refusal.owner)?.ballot !== undefined) return this.#proposeHere(token, command, refusal);
     if (refusal.owner !== nodeId) return answer(token, refusal);

@@ -87,6 +87,7 @@ export class GatewayMachine {
       rejoins: options.rejoins === true,
       member: (nodeId) => this.swim.memberById(nodeId),
       reports: () => this.replication.ownHeadReports,
+      hasGroupReported: () => this.groups.isMajority((nodeId) => this.replication.hasReportedOwnHead(nodeId)),
       isHeadKnown: (counts) => this.replication.isOwnHeadKnown(counts),
       isHeadAwaited: (counts) => this.replication.isOwnHeadAwaited(counts),
     });
@@ -127,7 +128,7 @@ export class GatewayMachine {
       holdMs,
       random,
       now: () => this.#now,
-      isReady: () => this.#startupCheck.isOver && this.isComplete,
+      isReady: () => this.#startupCheck.mayVote && this.isComplete,
       newSeatId: options.newOrigin,
       send: (nodeId, body, isEarly) => {
         const to = this.swim.memberById(nodeId)?.facts.endpoint;
@@ -422,10 +423,12 @@ export class GatewayMachine {
     return outcome;
   }
 
-  readonly #refusal = (command: Command): CommandOutcome | undefined =>
-    this.#startupCheck.isOver || !mayLog(command)
-      ? undefined
-      : { kind: 'not-owned', zone: '', owner: this.nodeId, reason: startingText };
+  readonly #refusal = (command: Command): CommandOutcome | undefined => {
+    if (this.#startupCheck.isOver || !mayLog(command)) return undefined;
+    const refusal = this.#startupCheck.mayVote ? this.replica.refusal(command) : undefined;
+    if (refusal?.kind === 'not-owned' && this.groups.hasSeat(refusal.owner)) return refusal;
+    return { kind: 'not-owned', zone: '', owner: this.nodeId, reason: startingText };
+  };
 
   #received({ pool, from, cluster, messages }: Extract<Input, { kind: 'received' }>): void {
     const foreign = pool === 'lan' && cluster !== this.#cluster;

@@ -6,6 +6,7 @@ import type { Seat, Slot } from '../group/slot.ts';
 import { heartbeatMs } from '../group/timing.ts';
 import { must } from '../kernel/assert.ts';
 import type { Instant } from '../kernel/instant.ts';
+import type { EntryBody } from '../replication/message-parts.ts';
 import type { Replication } from '../replication/replication.ts';
 import { groupOrigin } from '../state/groups.ts';
 import { Kind } from '../state/kinds.ts';
@@ -84,6 +85,14 @@ export class GroupSeat {
     this.#context.replication.vouch(origin, { head: seq, stamp: leadership.stamp, atMs }, now);
   }
 
+  /** After a takeover: a slot that is not merged may have been chosen and acknowledged, so its writes are shown as conflicts. */
+  listConflicts(): void {
+    const { replica, now } = this.#context;
+    const { id, slot } = this.group;
+    if (slot === undefined) return;
+    for (const entry of entriesOf(slot)) replica.listIfFenced({ origin: groupOrigin(id), ...entry }, now());
+  }
+
   /** Ends this server's leadership, if it has one. */
   close(): void {
     const { leadership } = this;
@@ -111,8 +120,7 @@ export class GroupSeat {
   #merge(slot: Slot): void {
     const { replication, now } = this.#context;
     const { id, leader } = this.group;
-    const entries = slot.entries.map((records, i) => ({ seq: slot.after + 1 + i, records }));
-    replication.mergeChosen(groupOrigin(id), id, entries, leader?.id === this.self.id, now());
+    replication.mergeChosen(groupOrigin(id), id, entriesOf(slot), leader?.id === this.self.id, now());
     this.leadership?.merged(slot);
   }
 
@@ -146,6 +154,10 @@ export class GroupSeat {
       return dots.some(({ origin, seq }) => origin === writer?.origin && seq === row?.seq);
     });
   }
+}
+
+function entriesOf({ entries, after }: Slot): readonly EntryBody[] {
+  return entries.map((records, i) => ({ seq: after + 1 + i, records }));
 }
 
 /** Those of the grants that a batch makes. */

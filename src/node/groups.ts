@@ -5,6 +5,7 @@ import type { Instant } from '../kernel/instant.ts';
 import { groupOrigin, type GroupValue } from '../state/groups.ts';
 import { isLive } from '../swim/member.ts';
 import type { Swim } from '../swim/swim.ts';
+import type { Endpoint } from '../wire/endpoint.ts';
 import { nextSeats, noSeat, seatTag, spareServers } from './group-forming.ts';
 import type { Leadership } from './group-leader.ts';
 import { GroupSeat, type SeatContext } from './group-seat.ts';
@@ -18,7 +19,7 @@ export interface GroupsOptions extends Pick<
   'replica' | 'replication' | 'holdMs' | 'random' | 'now'
 > {
   readonly swim: Swim;
-  /** Whether the database can be trusted to vote: it is complete, and the startup check is over. */
+  /** Whether the database can be trusted to vote: it is complete, and has not proved to be a restored backup. */
   readonly isReady: () => boolean;
   readonly newSeatId: () => string;
   readonly send: SeatContext['send'];
@@ -40,6 +41,7 @@ export interface GroupStatus extends Pick<GroupValue, 'id' | 'name' | 'region' |
   }[];
 }
 
+const none: readonly never[] = [];
 const seatMeta = 'seat';
 /** How often a leader looks whether seats have to change. */
 const seatsEveryMs = 100;
@@ -100,6 +102,30 @@ export class Groups {
   hasSeat(groupId: string): boolean {
     const group = this.#active(groupId);
     return group?.seats.some(({ seatId }) => seatId === this.#ownSeatId) === true;
+  }
+
+  /** The groups of which this server is a standby. */
+  followed(): readonly string[] {
+    if (this.#seats.size === 0) return none;
+    return [...this.#seats].flatMap(([id, { leadership }]) => (!leadership && this.hasSeat(id) ? id : []));
+  }
+
+  /** The other live servers of a group in which this one has a seat. */
+  fellowServers(groupId: string): readonly Endpoint[] {
+    if (!this.hasSeat(groupId)) return none;
+    const { swim, replica } = this.#options;
+    return (this.#active(groupId)?.seats ?? [])
+      .filter(({ nodeId }) => nodeId !== replica.nodeId && this.#isLive(nodeId))
+      .flatMap(({ nodeId }) => swim.memberById(nodeId)?.facts.endpoint ?? []);
+  }
+
+  /** Whether this server and those that `count` are a majority of one of its groups. */
+  isMajority(counts: (nodeId: string) => boolean): boolean {
+    const { groups, nodeId: self } = this.#options.replica;
+    return [...groups.values()].some(({ id, seats }) => {
+      const counted = seats.filter(({ nodeId }) => nodeId === self || counts(nodeId));
+      return this.hasSeat(id) && 2 * counted.length > seats.length;
+    });
   }
 
   /** Node id of the group's leader, as far as this gateway knows one that lives. */
@@ -231,6 +257,8 @@ export class Groups {
     let hasChanged = this.#hasFleetChanged || replica.groups !== this.#registers;
     if (replica.groups !== this.#registers) this.#followRegisters();
     if (hasChanged) replication.setGroups(new Map(this.writers().map((id) => [id, groupOrigin(id)])));
+    if (hasChanged)
+      for (const [id, seat] of this.#seats) if (this.leaderOf(id) === undefined) seat.listConflicts();
     this.#hasFleetChanged = false;
     this.#updateFacts(now);
     let leaders = '';

@@ -3,6 +3,7 @@ import { coversRanges, noSeqs, type SeqRanges } from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { ReplicationMessage } from '../replication/messages.ts';
 import type { Replication } from '../replication/replication.ts';
+import { groupOrigin } from '../state/groups.ts';
 import { isLive, type Member } from '../swim/member.ts';
 import type { Swim } from '../swim/swim.ts';
 import { endpointText, type Endpoint } from '../wire/endpoint.ts';
@@ -62,7 +63,11 @@ export class LogRemoval {
     const { unneededLogs } = replica;
     const { announced } = unneededLogs;
     const others = swim.members().filter(({ facts }) => facts.id !== replica.nodeId);
-    const inUse = new Set([replica.origin, ...others.map(({ facts }) => facts.origin)]);
+    const inUse = new Set([
+      replica.origin,
+      ...others.map(({ facts }) => facts.origin),
+      ...groupOrigins(replica),
+    ]);
     const passedMs = now.monoMs - (this.#lastMs ?? now.monoMs);
     this.#lastMs = now.monoMs;
 
@@ -169,7 +174,10 @@ export class LogRemoval {
     // Another gateway has waited long enough. One that has just joined through this one must still get its state.
     if (others.some((member) => removalsOf(member)[0] === id)) return !lagging.some(isLive);
     // A forgotten owner may be cut off and take writes. It must be able to bring them.
-    const hasAll = lagging.length === 0 && replica.zones.every(({ ownerId }) => swim.memberById(ownerId));
+    const owners = replica.zones.flatMap(
+      ({ ownerId }) => replica.groups.get(ownerId)?.seats.map(({ nodeId }) => nodeId) ?? ownerId,
+    );
+    const hasAll = lagging.length === 0 && owners.every((nodeId) => swim.memberById(nodeId));
     const beforeMs = this.#waitedMs;
     if (beforeMs === 0 && !hasAll) return false;
     this.#setWaited(beforeMs + passedMs);
@@ -204,6 +212,10 @@ export class LogRemoval {
 
 /** The removals of a gateway that has agreed to none, as those of earlier releases never do. */
 const none: readonly number[] = [0];
+
+function groupOrigins({ groups }: Replica): readonly OriginId[] {
+  return [...groups.keys()].map(groupOrigin);
+}
 
 function parsed(text: string | undefined): readonly number[] {
   return text?.split(',').map(Number) ?? none;

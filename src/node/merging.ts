@@ -87,6 +87,21 @@ export class Merging {
     });
   }
 
+  /** See `Replica.listIfFenced`. */
+  listIfFenced({ origin: id, seq, records }: LogEntry, now: Instant): void {
+    const { origins, zones } = this.#core;
+    const origin = origins.get(id);
+    if (origin === undefined || hasSeq(origin.seen, seq)) return;
+    for (const record of records) {
+      const verdict = zones.judge(record.kind, record.key, record.term, {
+        origin: id,
+        seq,
+        nodeId: origin.nodeId,
+      });
+      if (verdict.kind === 'over') this.#setAside.conflict(origin, seq, record, verdict.zone, now.wallUs);
+    }
+  }
+
   /** See `ReplicatedLog.join`. */
   join(page: Page, context: ReadonlyMap<OriginId, SeqRanges>, now: Instant): number {
     const core = this.#core;

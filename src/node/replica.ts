@@ -326,6 +326,11 @@ export class Replica implements ReplicatedLog {
     return this.#merging.merge(entry, now);
   }
 
+  /** Lists the records of an unseen entry as conflicts where a takeover has ended its writer's zone. The entry stays unseen. */
+  listIfFenced(entry: LogEntry, now: Instant): void {
+    this.#merging.listIfFenced(entry, now);
+  }
+
   hasClockStamp({ kind, key, term, timeline, stamp }: ReplicatedRecord): boolean {
     return sourceIndexOf(this.#core.zones, { kind: kind as Kind, key, term, timeline, stamp }) === undefined;
   }

@@ -99,9 +99,37 @@ export interface CallReply {
   readonly body: Uint8Array;
 }
 
+/** An index that a client gave for a key. */
+export interface KeyIndex {
+  readonly key: string;
+  readonly index: number;
+}
+
+/** Asks another server of a group which versions it shows under these indexes. */
+export interface StampsAsk {
+  readonly kind: 'stamps-ask';
+  readonly id: number;
+  readonly indexes: readonly KeyIndex[];
+}
+
+export interface StampsTell {
+  readonly kind: 'stamps-tell';
+  readonly id: number;
+  /** In the order of the question; 0 where the key has another index. */
+  readonly stamps: readonly number[];
+}
+
 export type CallService = 'keyring' | 'event' | 'session' | 'http' | 'migration' | 'sealing-key';
 
-export type RpcMessage = Forward | ForwardReply | Confirm | ConfirmReply | Call | CallReply;
+export type RpcMessage =
+  | Forward
+  | ForwardReply
+  | Confirm
+  | ConfirmReply
+  | Call
+  | CallReply
+  | StampsAsk
+  | StampsTell;
 
 const position: Schema<LogPosition> = struct<LogPosition>({
   origin: hexId<OriginId>(originForm),
@@ -161,6 +189,14 @@ export const rpcVariants = {
     }),
   ],
   'call-reply': [69, struct<Omit<CallReply, 'kind'>>({ id, error: nullable(reason), body })],
+  'stamps-ask': [
+    76,
+    struct<Omit<StampsAsk, 'kind'>>({
+      id,
+      indexes: list(struct<KeyIndex>({ key: text(64 * 1024), index: uint() }), 1024),
+    }),
+  ],
+  'stamps-tell': [77, struct<Omit<StampsTell, 'kind'>>({ id, stamps: list(uint(), 1024) })],
 } as const;
 
 export const rpcMessage: Schema<RpcMessage> = union<RpcMessage>(rpcVariants);

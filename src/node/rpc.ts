@@ -13,6 +13,7 @@ import { ConsistentReads, type Confirmation, type ConfirmedZone } from './consis
 import { Forwarding, type ForwardingOptions } from './forwarding.ts';
 import { noLeaderText } from './group-leader.ts';
 import type { Groups } from './groups.ts';
+import { IndexQuestions } from './index-questions.ts';
 import { LockIntents, type LockIntentsOptions } from './lock-intents.ts';
 import type { Owner } from './owner.ts';
 import type { ConfirmScope, Effect } from './machine-port.ts';
@@ -28,7 +29,7 @@ export interface RpcOptions
   /** How long a request waits for the owner of a zone. */
   readonly holdMs: number;
   readonly owner: (nodeId: string) => Owner | undefined;
-  readonly groups: Pick<Groups, 'leadership' | 'leaderOf' | 'writers' | 'askHead'>;
+  readonly groups: Pick<Groups, 'leadership' | 'leaderOf' | 'fellowServers' | 'writers' | 'askHead'>;
   /** All members, this gateway included. */
   readonly members: () => readonly Member[];
   readonly fetch: Fetch;
@@ -50,12 +51,14 @@ export class Rpc {
   readonly calls: Calls;
   readonly #options: RpcOptions;
   readonly #waiters: AppliedWaiters;
+  readonly #indexQuestions: IndexQuestions;
   readonly #intents: LockIntents;
   readonly #sessions: SessionSearch;
 
   constructor(options: RpcOptions) {
     this.#options = options;
     const { nodeId, replica, holdMs, owner, groups, send, emit } = options;
+    this.#indexQuestions = new IndexQuestions(replica.view, send, options.firstNumber);
     this.#waiters = new AppliedWaiters((position) => this.hasUpTo(position), options.fetch);
     this.#intents = new LockIntents(options);
     this.#sessions = new SessionSearch({
@@ -70,6 +73,7 @@ export class Rpc {
       ...shared,
       view: replica.view,
       intents: this.#intents,
+      indexQuestions: this.#indexQuestions,
       sessions: this.#sessions,
       refusal: (command) => replica.refusal(command),
       answer: (token, outcome) => emit({ kind: 'answer', token, outcome }),
@@ -97,6 +101,7 @@ export class Rpc {
       consistentReads.nextTickMs,
       calls.nextTickMs,
       this.#waiters.nextMs,
+      this.#indexQuestions.nextMs,
       this.#intents.nextMs,
       this.#sessions.nextMs,
     );
@@ -117,6 +122,9 @@ export class Rpc {
       case 'confirm':
       case 'confirm-reply':
         return this.consistentReads.receive(from, message, now);
+      case 'stamps-ask':
+      case 'stamps-tell':
+        return this.#indexQuestions.receive(from, message, now);
       case 'call': {
         const { id, service, body } = message;
         const called = { pool: 'lan', to: from, from: message.from, id, service, body } as const;
@@ -183,6 +191,7 @@ export class Rpc {
     this.forwarding.tick(now);
     this.consistentReads.tick(now);
     this.calls.tick(now);
+    this.#indexQuestions.tick(now);
     this.#intents.tick(now);
   }
 
@@ -224,7 +233,7 @@ export class Rpc {
     const { replica, isStarting } = this.#options;
     const zone = this.#zone(prefix);
     if (zone?.ownerId !== ownerId) return 'the zone was given to another gateway';
-    if (isStarting()) return startingText;
+    if (ownerId === replica.nodeId && isStarting()) return startingText;
     return replica.zoneReady(zone) ? undefined : 'its handoff to this gateway is in progress';
   }
 }

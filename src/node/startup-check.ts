@@ -24,6 +24,8 @@ export interface StartupCheckOptions {
   readonly member: (nodeId: string) => Member | undefined;
   /** How many gateways have reported how far they have this gateway's log. */
   readonly reports: () => number;
+  /** Whether they are, with this one, a majority of its group. */
+  readonly hasGroupReported: () => boolean;
   /** Whether all gateways that `count` have reported that. */
   readonly isHeadKnown: (counts: (nodeId: string) => boolean) => boolean;
   /** Whether a gateway that `counts` was asked for it, and has not reported. */
@@ -51,12 +53,16 @@ interface LostEntries {
  * was last written, this one included, and at least one. It also waits for the other live gateways, since the last entries may
  * have reached a single one. A gateway that gets too few reports, as the only survivor of a power cut does, goes on after
  * `startupMsMax`.
+ *
+ * At a server of a group, a majority of that group is enough. The server then takes part in the group at once, and only what it
+ * logs itself waits for the other live gateways.
  */
 export class StartupCheck {
   readonly #options: StartupCheckOptions;
   #isOver: boolean;
   #dueMs: number;
   #lost: LostEntries | undefined;
+  #hasGroupReported = false;
 
   constructor(options: StartupCheckOptions) {
     this.#options = options;
@@ -69,6 +75,11 @@ export class StartupCheck {
     return this.#isOver;
   }
 
+  /** Whether the gateway may vote in its group, and forward to it. */
+  get mayVote(): boolean {
+    return this.#isOver || (this.#hasGroupReported && this.#lost === undefined);
+  }
+
   /** When `update` must be called at the latest; Infinity once the check is over. */
   get nextMs(): number {
     return this.#isOver ? Infinity : this.#dueMs;
@@ -77,6 +88,7 @@ export class StartupCheck {
   /** At the end of a batch: returns the result if the check is over now, and was not before. */
   update({ monoMs }: Instant): StartupCheckResult | undefined {
     if (this.#isOver) return undefined;
+    this.#hasGroupReported ||= this.#options.hasGroupReported();
     const result = this.#lost === undefined ? this.#byReports(monoMs) : this.#byEntries(this.#lost, monoMs);
     this.#isOver = result !== undefined;
     return result;
@@ -92,7 +104,7 @@ export class StartupCheck {
   #byReports(nowMs: number): StartupCheckResult | undefined {
     const { startMs, member, reports, isHeadKnown, isHeadAwaited } = this.#options;
     const needed = this.#reportsNeeded();
-    const isEnough = reports() >= needed;
+    const isEnough = reports() >= needed || this.#hasGroupReported;
     const isUp = (nodeId: string): boolean => isLive(member(nodeId) ?? { state: 'left' });
     if (needed === 0 || (isEnough && isHeadKnown(isUp))) return 'passed';
     if (nowMs < startMs + stragglersMsMax) return undefined;

@@ -51,6 +51,10 @@ export class OwnHeadQuery {
     return this.#answered.size;
   }
 
+  hasAnswered(id: string): boolean {
+    return this.#answered.has(id);
+  }
+
   /** A member came back to life, or is heard of for the first time (`isNew`). */
   memberLives(id: string, isNew: boolean, nowMs: number): void {
     if (this.#answered.has(id) || (isNew && nowMs > this.#startMs + newcomersAfterMs)) return;

@@ -401,6 +401,11 @@ export class Replication {
     return this.#ownHeadQuery.answers;
   }
 
+  /** Whether this member is among them. */
+  hasReportedOwnHead(nodeId: string): boolean {
+    return this.#ownHeadQuery.hasAnswered(nodeId);
+  }
+
   /** See `Sync.takeCaughtUp`. */
   takeCaughtUp(): boolean {
     return this.#sync.takeCaughtUp();

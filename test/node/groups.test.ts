@@ -1,7 +1,9 @@
 import { describe, expect, it } from '@jest/globals';
 import { must } from '../../src/kernel/assert.ts';
+import { isFreshIndex } from '../../src/kernel/stamp.ts';
+import { getKv } from '../../src/state/kv/kv.ts';
 import { GroupFleet, groupId, textAt } from './group-fleet.ts';
-import { put } from './machine.ts';
+import { health, put } from './machine.ts';
 
 const applied = expect.objectContaining({ kind: 'kv', applied: true });
 const create = { kind: 'cas', index: 0n } as const;
@@ -58,6 +60,104 @@ describe('a group', () => {
     expect(await quiet.do(quiet.at(3), put('k', 'won', create))).toEqual(applied);
     heal();
     await quiet.until(() => textAt(leader, 'k') === 'won');
+  });
+
+  it('lets a standby that has missed a write wait for it before a default read', async () => {
+    const fleet = await GroupFleet.start(3);
+    const { quiet, leader } = fleet;
+    const standby = must(fleet.standbys[0]);
+    const scopes = [{ kind: 'key', key: 'k' }] as const;
+    standby.pausedUntilMs = quiet.fleet.nowMs + 100;
+    await quiet.do(leader, put('k', 'new'));
+    expect(textAt(standby, 'k')).toBeUndefined();
+    const read = must(standby.process.port.catchUp(scopes)).then((isCurrent) => [
+      isCurrent,
+      textAt(standby, 'k'),
+    ]);
+    expect(await quiet.result(read)).toEqual([true, 'new']);
+    expect(leader.process.port.catchUp(scopes)).toBeUndefined();
+  });
+
+  it('lets a standby without a leader serve default reads alone, and say so', async () => {
+    const fleet = await GroupFleet.start(3);
+    const { quiet, leader, standbys } = fleet;
+    const { port } = must(standbys[0]).process;
+    for (const server of [leader, must(standbys[1])]) server.crash('killed');
+    const scope = { kind: 'key', key: 'k' } as const;
+    expect(await quiet.result(port.catchUp([scope]))).toBe(false);
+    expect(port.freshness(scope).knownLeader).toBe(false);
+  });
+
+  it('takes the index that one server has shown for a key at every other one, until the key changes', async () => {
+    const fleet = await GroupFleet.start(3);
+    const { quiet, leader, standbys } = fleet;
+    const [shows, other] = [must(standbys[0]), must(standbys[1])];
+    for (const asked of [other, leader]) {
+      // A write of its own between the draft and the merge makes the stamp too low to be shown there.
+      shows.pausedUntilMs = quiet.fleet.nowMs + 100;
+      await quiet.do(leader, put('k', asked.name));
+      await quiet.do(shows, health(`after-${asked.name}`, 'passing'));
+      await quiet.until(() => textAt(shows, 'k') === asked.name);
+      const index = BigInt(must(getKv(shows.store, 'k')).modifyIndex);
+      expect(isFreshIndex(index)).toBe(true);
+      expect(await quiet.do(asked, put('k', 'first', { kind: 'cas', index }))).toEqual(applied);
+      expect(await quiet.do(asked, put('k', 'second', { kind: 'cas', index }))).toMatchObject({
+        applied: false,
+      });
+    }
+  });
+
+  it('keeps all tombstones while it has no leader, and proves the freshness of its log while it has one', async () => {
+    const fleet = await GroupFleet.start();
+    const { quiet } = fleet;
+    const other = quiet.at(3);
+    const stableStamp = (): number => other.machine?.stableStamp(other.now) ?? 0;
+    const startUs = other.now.wallUs;
+    while (stableStamp() < startUs) await quiet.pass(1000);
+    expect(other.machine?.ageMs(groupId, other.now)).toBeLessThan(5000);
+    // The servers still reach the other gateway, and so all members hear of each other.
+    const servers = quiet.fleet.up.slice(0, 3);
+    for (const server of servers) quiet.cut(server, ...servers);
+    const cutUs = other.now.wallUs;
+    await quiet.pass(20_000);
+    expect(stableStamp()).toBeLessThanOrEqual(cutUs);
+  });
+
+  it('delegates a part of its zone to a gateway, and takes it back', async () => {
+    const { quiet } = await GroupFleet.start();
+    const other = quiet.at(3);
+    for (const toNodeId of [other.nodeId, groupId]) {
+      const moved = quiet.send(quiet.at(1), { kind: 'zone-delegate', prefix: 'z/', toNodeId });
+      const written = quiet.fleet.up.map((at) => quiet.send(at, put(`z/${toNodeId}${at.name}`, '1', create)));
+      expect((await quiet.result(moved)).kind).toBe('zone');
+      expect(await quiet.result(Promise.all(written))).toEqual(written.map(() => applied));
+      await quiet.do(quiet.at(2), put('z/k', toNodeId));
+      const { replica } = quiet.at(2).process.machine;
+      expect(replica.writerOf(must(getKv(replica.view, 'z/k')))).toBe(toNodeId);
+    }
+  });
+
+  it('is taken over after the loss of its majority, and the survivor lists its unmerged slot as conflicts', async () => {
+    const fleet = await GroupFleet.start(3);
+    const { quiet, leader, standbys } = fleet;
+    const survivor = must(standbys[0]);
+    must(standbys[1]).crash('killed');
+    await quiet.do(leader, put('merged', '1'));
+    await quiet.pass(50);
+    quiet.fleet.network.cut((from) => from === survivor);
+    void quiet.send(leader, put('in-doubt', '1'));
+    await quiet.pass(50);
+    leader.crash('killed');
+    await quiet.pass(1500);
+    const takeover = await quiet.do(survivor, {
+      kind: 'zone-takeover',
+      prefix: '',
+      reason: 'two disks are lost',
+    });
+    expect(takeover.kind).toBe('zone');
+    expect(await quiet.do(survivor, put('k', '1'))).toEqual(applied);
+    expect([textAt(survivor, 'merged'), textAt(survivor, 'in-doubt')]).toEqual(['1', undefined]);
+    expect(survivor.store.setAside('conflicts', 0, 10).map(({ key }) => key)).toEqual(['in-doubt']);
   });
 
   it('gives its zones to one gateway when it is dissolved', async () => {

@@ -106,6 +106,7 @@ class Fleet {
         leaderOf: () => undefined,
         writers: () => [],
         askHead: () => {},
+        fellowServers: () => [],
       },
       firstNumber: 1,
       fetch: () => {},

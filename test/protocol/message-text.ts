@@ -84,6 +84,9 @@ function ofRpc(names: Names, message: RpcMessage): string {
       return `see ${names.position(message.position)}`;
     case 'call':
       return callText(names, decode(message.body) as Call);
+    case 'stamps-ask':
+    case 'stamps-tell':
+      return '';
     case 'call-reply':
       return message.error ?? callReplyText(names, decode(message.body));
   }

@@ -7,10 +7,13 @@ const entryBytes = 300;
 /** Rows with larger values are not cached: reading them again is cheaper. Guess. */
 const valueBytesMax = 2048;
 
+/** The rollback of more writes than this empties the cache. */
+const undoneMax = 4096;
+
 /**
  * Rows that were read or written lately, so that a write does not have to ask SQLite for the row that it replaces.
  * There are two generations: when the young one is full it becomes the old one, and the rows of the old one that were
- * not read meanwhile are dropped. The store writes through the cache and clears it on every rollback, so it always
+ * not read meanwhile are dropped. The store writes through the cache and undoes that on every rollback, so it always
  * agrees with the transaction.
  */
 export class RowCache {
@@ -18,6 +21,10 @@ export class RowCache {
   #young = new RegisterMap<Row | null>();
   #old = new RegisterMap<Row | null>();
   #youngBytes = 0;
+  /** What was cached before each write since the outermost savepoint. Undefined: there is none, or it has too many writes. */
+  #before:
+    | { readonly kind: number; readonly key: string; readonly row: Row | null | undefined }[]
+    | undefined;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
@@ -34,22 +41,48 @@ export class RowCache {
 
   set(row: Row): void {
     const { kind, key, value } = row;
-    if (value !== null && value.length > valueBytesMax) {
-      this.#young.delete(kind, key);
-      this.#old.delete(kind, key);
-    } else {
-      this.#add(kind, key, row);
-    }
+    if (value !== null && value.length > valueBytesMax) this.#forget(kind, key);
+    else this.#add(kind, key, row);
   }
 
   setMissing(kind: number, key: string): void {
     this.#add(kind, key, null);
   }
 
+  /** To be called before a register is written. */
+  beforeWrite(kind: number, key: string): void {
+    if (this.#before === undefined) return;
+    if (this.#before.length >= undoneMax) this.#before = undefined;
+    else this.#before.push({ kind, key, row: this.get(kind, key) });
+  }
+
+  /** Returns how to end the savepoint. A group's leader rolls back every batch, which must not empty the cache. */
+  savepoint(): (keep: boolean) => void {
+    const isOutermost = this.#before === undefined;
+    const before = (this.#before ??= []);
+    const { length } = before;
+    return (keep) => {
+      const isComplete = this.#before === before;
+      if (isOutermost) this.#before = undefined;
+      if (keep) return;
+      if (!isComplete) return this.clear();
+      for (const { kind, key, row } of before.splice(length).toReversed()) {
+        if (row === undefined) this.#forget(kind, key);
+        else this.#add(kind, key, row);
+      }
+    };
+  }
+
   clear(): void {
+    this.#before = undefined;
     this.#young = new RegisterMap();
     this.#old = new RegisterMap();
     this.#youngBytes = 0;
+  }
+
+  #forget(kind: number, key: string): void {
+    this.#young.delete(kind, key);
+    this.#old.delete(kind, key);
   }
 
   #add(kind: number, key: string, row: Row | null): void {

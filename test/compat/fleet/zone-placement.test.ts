@@ -1,6 +1,11 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
-import { nextPlacement, type PlacementMember, type ZoneRule } from '../../../compat/fleet/zone-placement.ts';
+import {
+  nextPlacement,
+  regionsOfGroups,
+  type PlacementMember,
+  type ZoneRule,
+} from '../../../compat/fleet/zone-placement.ts';
 import type { ZoneValue } from '../../../src/state/values.ts';
 
 const gateway = (name: string, region: string, live = true): PlacementMember => ({
@@ -55,6 +60,15 @@ describe('placing a zone by its rule', () => {
     expect(
       nextPlacement({ rules: [rules[0] as ZoneRule], zones, members: without, selfId: 'id-us-1' })?.toNodeId,
     ).toBe('id-eu-2');
+  });
+
+  test('a rule with a group waits for the group of its region, and takes no single gateway meanwhile', () => {
+    const rule = { prefix: 'eu/', region: 'eu', group: true };
+    const view = { rules: [rule], zones: [zone('', 'us-1')], members, selfId: 'id-us-1' };
+    expect(nextPlacement(view)).toBeUndefined();
+    expect(regionsOfGroups(view)).toEqual(['eu']);
+    expect(nextPlacement({ ...view, groupOf: (region) => `group-${region}` })?.toNodeId).toBe('group-eu');
+    expect(regionsOfGroups({ ...view, zones: [...view.zones, zone('eu/', 'eu-1')] })).toEqual([]);
   });
 
   test('other gateways propose nothing', () => {

@@ -248,13 +248,12 @@ export class SqliteStore implements Store {
     assert(this.#connection.inTransaction, 'attempt needs a transaction');
     const tableIndexes = this.#connection.tableIndexes.slice();
     this.#afterWrites('SAVEPOINT attempt').run();
+    const endInCache = this.#connection.cache.savepoint();
     return (keep) => {
+      endInCache(keep);
       // On a full or failing disk SQLite has already rolled back the whole transaction, and its error must be thrown
       // on.
-      if (!keep) {
-        this.#unwritten = new RegisterMap();
-        this.#connection.cache.clear();
-      }
+      if (!keep) this.#unwritten = new RegisterMap();
       if (!this.#connection.isAborted) {
         if (!keep) {
           this.#statement('ROLLBACK TO attempt').run();
@@ -347,6 +346,7 @@ export class SqliteStore implements Store {
   #beginWriteOf(kind: Kind, key: string): void {
     this.#beginWrite();
     this.#recorders.written(kind, key);
+    this.#connection.cache.beforeWrite(kind, key);
     this.#connection.snapshots.beforeWrite(kind, key, () => this.get(kind, key));
   }
 
