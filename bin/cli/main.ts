@@ -5,6 +5,7 @@ import { misuseExitCode } from './shared/failure.ts';
 import { FlagsFirstCommand } from './shared/flags-first.ts';
 import { kindOfFlag } from './shared/flags.ts';
 import { reflow } from './shared/help-text.ts';
+import { printLastHint } from './shared/hints.ts';
 import { packageDirectory } from './shared/package-version.ts';
 import { calledAsConsul, programName } from './shared/program-name.ts';
 
@@ -93,7 +94,9 @@ export async function main(args: readonly string[]): Promise<number> {
     if (error.code !== 'commander.help') console.error(explain(error, program, words));
     return usageExitCode(Object.hasOwn(commands, words[0] ?? ''));
   }
-  return process.exitCode ?? 0;
+  const code = process.exitCode ?? 0;
+  printLastHint(code);
+  return code;
 }
 
 const helpWidthMin = 60;

@@ -94,7 +94,13 @@ export async function assess(options: AssessOptions): Promise<Assessment> {
       ...(uncopied.count > 0 ? [`${uncopiedText(uncopied)}. Split, rename or delete them`] : []),
       ...(plan.leftBehind ?? []),
     ].map(sentence),
-    needs: plan.needs ?? [],
+    needs: [
+      ...(plan.needs ?? []),
+      ...(plan.datacenters ?? []).map((state) => ({
+        phase: 'cutover',
+        what: `Consul is federated, and ${state}. Each datacenter needs gateways of its own`,
+      })),
+    ],
     watchedMs: options.watchMs,
     prefixes: prefixes.slice(0, prefixesShown),
     prefixesOmitted: Math.max(0, prefixes.length - prefixesShown),

@@ -57,10 +57,18 @@ export interface TokenUse {
 export function tokenHint(message: string, { isSent, givenBy }: TokenUse): string | undefined {
   if (/ACL not found|token does not exist/.test(message) && isSent)
     return `the server does not know this token: it is mistyped, deleted, or of another cluster. Give its SecretID with ${givenBy}`;
-  if (!/Permission denied|ACL not found|token does not exist/.test(message)) return undefined;
+  if (!/Permission denied|ACL not found|token does not exist|the token may not/.test(message))
+    return undefined;
   return isSent
     ? `the token lacks a permission for this request. Add it to the token's policy, or give another token with ${givenBy}`
     : `ACLs are on, and no token was sent. Give one with ${givenBy}`;
+}
+
+/** For a list that ACLs may have left empty. */
+export function filteredHint({ isSent, givenBy }: TokenUse): string {
+  return isSent
+    ? `entries that this token may not read were left out. Give another token with ${givenBy}`
+    : `ACLs are on and no token was sent, so entries may be left out. Give one with ${givenBy}`;
 }
 
 function withScheme(scheme: 'http' | 'https', address: string): string {

@@ -1,5 +1,6 @@
 import { Command, type Option } from 'commander';
 import { CommandFailure, Misuse, warnNoEffect } from '../shared/failure.ts';
+import { printFailure } from '../shared/hints.ts';
 import { FlagsFirstCommand } from '../shared/flags-first.ts';
 import { boolFlag, formatFlag, textFlag, type Format } from '../shared/flags.ts';
 import { addClientFlags } from '../shared/client-flags.ts';
@@ -107,7 +108,7 @@ async function runCommand<Flags extends object>(
     return 0;
   } catch (error) {
     if (!(error instanceof CommandFailure)) throw error;
-    if (error.message !== '') console.error(error.message);
+    if (error.message !== '') printFailure(error.message);
     return error.exitCode;
   }
 }

@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { count } from '../shared/table.ts';
 import { addConsulCommand, partitionFlag } from '../consul/command.ts';
 import { CommandFailure, during, Misuse } from '../shared/failure.ts';
+import { printFailure } from '../shared/hints.ts';
 import { boolFlag } from '../shared/flags.ts';
 import type { Api } from '../shared/api.ts';
 import { readZones } from './zone.ts';
@@ -35,7 +36,7 @@ Exit codes: 0 at least one was joined; 1 none was.`,
           joined.push(address);
         } catch (error) {
           if (!(error instanceof CommandFailure)) throw error;
-          console.error(`Error joining address '${address}': ${error.message}`);
+          printFailure(`Error joining address '${address}': ${error.message}`);
         }
       }
       if (joined.length === 0) throw new CommandFailure('Failed to join any nodes.');

@@ -3,7 +3,8 @@ import type { Readable } from 'node:stream';
 import { parseJson, renderJson } from '../../../compat/wire/go-json.ts';
 import { CommandFailure } from './failure.ts';
 import type { ClientFlags } from './client-flags.ts';
-import { openClient, type GatewayClient } from './http-client.ts';
+import { noteHint } from './hints.ts';
+import { hintOfAnswer, openClient, type GatewayClient } from './http-client.ts';
 
 export interface ApiFlags extends ClientFlags {
   readonly datacenter?: string;
@@ -76,7 +77,10 @@ export class Api {
     if (opened.value.statusCode === 200) return opened.value;
     const chunks: Buffer[] = [];
     for await (const chunk of opened.value) chunks.push(chunk as Buffer);
-    throw unexpected(opened.value.statusCode ?? 0, Buffer.concat(chunks));
+    const { statusCode: status = 0, headers } = opened.value;
+    const body = Buffer.concat(chunks);
+    noteHint(hintOfAnswer(this.client.target, { status, headers, body }));
+    throw unexpected(status, body);
   }
 
   /** The body of an answer with status 200; any other status is a failure. */

@@ -1,4 +1,5 @@
 import { terminalText } from '../../../migration/terminal/format.ts';
+import { printFailure } from './hints.ts';
 import { calledAsConsul } from './program-name.ts';
 
 /** A command could not do what it was asked to. The message is what stderr shows. */
@@ -28,7 +29,7 @@ export async function exitCodeOf(work: () => Promise<number | void>): Promise<nu
     return (await work()) ?? 0;
   } catch (error) {
     if (!(error instanceof CommandFailure)) throw error;
-    console.error(terminalText(error.message));
+    printFailure(terminalText(error.message));
     return error.exitCode;
   }
 }

@@ -7,11 +7,13 @@ import {
 } from 'node:http';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
+import { addressHint, connectionHint, filteredHint, tokenHint } from '../../../migration/terminal/hints.ts';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import { parseGoBool } from './argv.ts';
 import type { ClientFlags } from './client-flags.ts';
 import { allowSlowAddresses } from './slow-addresses.ts';
 import { fileProblem } from './file-problem.ts';
+import { noteHint, type Hint } from './hints.ts';
 import { productName } from './program-name.ts';
 
 /** Where a client connects, and what it sends with every request. */
@@ -189,7 +191,14 @@ function clientOf(target: Target, tls: RequestOptions): GatewayClient {
     allowSlowAddresses();
     const send = target.secure ? await loadHttps() : httpRequest;
     return new Promise((resolve) => {
-      const fail = (error: Error): void => resolve(err(describeFailure(method, target, path, error)));
+      noteHint(undefined);
+      const fail = (error: NodeJS.ErrnoException): void => {
+        const failure = describeFailure(method, target, path, error);
+        // Some failures have their hint in brackets.
+        const text = failure.endsWith(')') ? undefined : connectionHint(error.code ?? '', target.shown);
+        if (text !== undefined && target.socketPath === undefined) noteHint({ text, quotes: [failure] });
+        resolve(err(failure));
+      };
       const request = send(
         {
           method,
@@ -222,13 +231,37 @@ function clientOf(target: Target, tls: RequestOptions): GatewayClient {
       const chunks: Buffer[] = [];
       for await (const chunk of opened.value) chunks.push(chunk as Buffer);
       const { statusCode: status = 0, headers } = opened.value;
-      return ok({ status, headers, body: Buffer.concat(chunks) });
+      const answer = { status, headers, body: Buffer.concat(chunks) };
+      noteHint(hintOfAnswer(target, answer));
+      return ok(answer);
     } catch (error) {
       return err(describeFailure(method, target, path, error));
     }
   };
 
   return { target, request, open };
+}
+
+/** What a response says about a wrong address or token. */
+export function hintOfAnswer(
+  { shown, headers: sent }: Target,
+  { status, headers, body }: Answer,
+): Hint | undefined {
+  const said = body.toString('utf8', 0, 200).trim();
+  const token = { isSent: 'X-Consul-Token' in sent, givenBy: '-token, -token-file or CONSUL_HTTP_TOKEN' };
+  // Only Consul's API has an index, and a key's value may look like anything.
+  const isOfApi = 'x-consul-index' in headers;
+  const wrongAddress = isOfApi ? undefined : addressHint(status, said, shown);
+  if (wrongAddress !== undefined) return { text: wrongAddress, quotes: [] };
+  const refused = status >= 400 ? tokenHint(said, token) : undefined;
+  if (refused !== undefined)
+    return { text: refused, quotes: [said.split('\n')[0] ?? '', `response code: ${status}`] };
+  // Lists are filtered, not refused. For a request without a token only the default policy shows that.
+  const isEmpty = (status === 404 && said === '') || (status === 200 && /^(\[\s*\]|\{\s*\})$/.test(said));
+  const isFiltered = token.isSent
+    ? headers['x-consul-results-filtered-by-acls'] === 'true'
+    : headers['x-consul-default-acl-policy'] === 'deny';
+  return isEmpty && isFiltered ? { text: filteredHint(token), quotes: [] } : undefined;
 }
 
 /** Go's text of a failed request, and for the commonest failure what to do about it. */
@@ -250,7 +283,7 @@ function describeFailure(method: string, target: Target, path: string, error: un
     case 'ENOTFOUND':
       return `${what}: ${dial}: lookup ${target.host}: no such host`;
     case 'EPROTO':
-      return `${what}: the server does not speak HTTPS here`;
+      return `${what}: http: server gave HTTP response to HTTPS client`;
     case 'DEPTH_ZERO_SELF_SIGNED_CERT':
     case 'SELF_SIGNED_CERT_IN_CHAIN':
     case 'UNABLE_TO_GET_ISSUER_CERT_LOCALLY':

@@ -6,6 +6,7 @@ import {
   type JsonValue,
 } from '../../../compat/wire/go-json.ts';
 import { Connection, ConnectionError } from '../../source/http/connection.ts';
+import { addressHint } from '../../terminal/hints.ts';
 import {
   type ApplyOutcome,
   type HeldEntry,
@@ -109,6 +110,8 @@ export class HttpTarget implements MirrorTarget {
     const answer = await this.#connection.request(request);
     if (answer.kind === 'too-large') throw this.#trouble('bad-answer', path, `above ${answerBytesMax} bytes`);
     const text = answer.body.toString('utf8');
+    const hint = addressHint(answer.status, text.slice(0, 200), this.address);
+    if (hint !== undefined) throw this.#trouble('refused', path, hint);
     if (answer.status === 404) {
       throw this.#trouble(
         'refused',

@@ -53,6 +53,8 @@ export type ConnectionOptions = {
     readonly reason: string;
     readonly waitMs: number;
     readonly attempt: number;
+    /** The likely cause and the next step, where no answer came. */
+    readonly hint?: string;
   }) => void;
   /** Called when the bound on requests per second makes a request wait. */
   readonly onThrottle?: (waitMs: number) => void;
@@ -113,6 +115,7 @@ export class Connection implements Requester {
   readonly #agents: readonly http.Agent[];
   readonly #slots: Slots;
   readonly #bucket: TokenBucket;
+  #isClosed = false;
 
   constructor(options: ConnectionOptions) {
     this.#options = options;
@@ -152,6 +155,7 @@ export class Connection implements Requester {
     if (this.#options.isReadOnly === true && !changesNothing(request)) return refusedAsReadOnly;
     for (let attempt = 0; ; attempt += 1) {
       const answer = await this.#attempt(request);
+      if (this.#isClosed && answer.kind === 'none') throw new ConnectionError('aborted', 'interrupted');
       const verdict = judgeAttempt(answer);
       const { attemptsMax } = this.#options;
       const most =
@@ -164,12 +168,20 @@ export class Connection implements Requester {
         verdict.notBeforeMs,
         backoffMs(attempt, backoffs.background, this.#options.chance()),
       );
-      this.#options.onRetry?.({ reason: verdict.reason, waitMs, attempt: attempt + 1 });
+      const hint = answer.kind === 'none' ? connectionHint(answer.code, this.address) : undefined;
+      this.#options.onRetry?.({
+        reason: verdict.reason,
+        waitMs,
+        attempt: attempt + 1,
+        ...(hint && { hint }),
+      });
       await this.#options.clock.sleep(waitMs, this.#signalOf(request));
     }
   }
 
+  /** Requests under way fail, and are not sent again. */
   close(): void {
+    this.#isClosed = true;
     for (const agent of this.#agents) agent.destroy();
   }
 

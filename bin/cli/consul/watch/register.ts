@@ -2,6 +2,7 @@ import { setTimeout } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { renderJson, type JsonValue } from '../../../../compat/wire/go-json.ts';
 import { CommandFailure, Misuse, during } from '../../shared/failure.ts';
+import { printFailure } from '../../shared/hints.ts';
 import { boolFlag, boolTextFlag, listFlag, textFlag } from '../../shared/flags.ts';
 import { jsonOf, unexpected, type Api } from '../../shared/api.ts';
 import { startChild, type Child } from '../child.ts';
@@ -110,7 +111,7 @@ class Changes {
         if (!(error instanceof CommandFailure) || this.#ended.signal.aborted) throw error;
         failures += 1;
         const ms = Math.min(5000 * failures ** 2, retryMsMax);
-        console.error(`${error.message}, retry in ${ms / 1000}s`);
+        printFailure(`${error.message}, retry in ${ms / 1000}s`);
         await setTimeout(ms, undefined, { signal: this.#ended.signal });
       }
     }

@@ -2,7 +2,7 @@ import { renderJson, type JsonObject } from '../../../../compat/wire/go-json.ts'
 import type { Requester } from '../../../../migration/source/http/connection.ts';
 import { count } from '../../../../migration/terminal/format.ts';
 import type { ExitCode, Host } from '../host.ts';
-import { openSides, readSettings, type CommonFlags } from './settings.ts';
+import { openSides, readSettings, withTokenHint, type CommonFlags } from './settings.ts';
 import { passAclGates, skippableGate } from '../../../../migration/copy/once/acl-gates.ts';
 import {
   answerBytesMax,
@@ -79,7 +79,7 @@ export async function aclCommand(flags: AclFlags, host: Host): Promise<ExitCode>
     return reading.left.length > 0 ? 1 : 0;
   } catch (error) {
     host.progress.end();
-    host.complain(error instanceof Error ? error.message : String(error));
+    host.complain(withTokenHint(error instanceof Error ? error.message : String(error), tokens));
     host.complain(isLastSent ? unknownEnd : 'Nothing was taken over.');
     return 2;
   } finally {

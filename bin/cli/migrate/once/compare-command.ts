@@ -6,8 +6,9 @@ import type { ConsulReader } from '../../../../migration/source/read/consul-read
 import { HttpConsulReader } from '../../../../migration/source/read/http-consul-reader.ts';
 import { withoutGatewayKeys } from '../../../../migration/source/read/without-gateway-keys.ts';
 import { count, shellWord } from '../../../../migration/terminal/format.ts';
+import { filteredHint } from '../../../../migration/terminal/hints.ts';
 import type { ExitCode, Host } from '../host.ts';
-import { openSides, parseDelays, readSettings, type CommonFlags } from './settings.ts';
+import { openSides, parseDelays, readSettings, withTokenHint, type CommonFlags } from './settings.ts';
 import { replaceFile } from '../../../../migration/measure/replace-file.ts';
 import { Redactor } from '../../../../migration/measure/rules/redactor.ts';
 import { compareText } from '../../../../migration/measure/compare/compare-text.ts';
@@ -41,6 +42,14 @@ export async function compareCommand(flags: CompareFlags, host: Host): Promise<E
       withoutGatewayKeys(new HttpConsulReader(side)),
     ) as [ConsulReader, ConsulReader];
     const [sourceSelf, targetSelf] = await Promise.all([source.self(), target.self()]);
+    const { sourceToken, targetToken } = settings.value;
+    for (const [self, token, givenBy] of [
+      [sourceSelf, sourceToken, '-token, -from-token-file or CONSUL_HTTP_TOKEN'],
+      [targetSelf, targetToken, '-to-token or GRAPEVINE_HTTP_TOKEN'],
+    ] as const) {
+      if (self.aclsEnabled && token === '')
+        host.complain(`Hint: ${filteredHint({ isSent: false, givenBy })}.`);
+    }
     const startedAtMs = host.clock.now();
     const { prefixes, kv, catalog } = settings.value;
     const sweep = new Sweep({
@@ -86,7 +95,7 @@ export async function compareCommand(flags: CompareFlags, host: Host): Promise<E
       host.complain('Interrupted: no report was written, because half a comparison says nothing.');
       return 130;
     }
-    host.complain(error instanceof Error ? error.message : String(error));
+    host.complain(withTokenHint(error instanceof Error ? error.message : String(error), settings.value));
     return 2;
   } finally {
     sides.close();

@@ -11,7 +11,7 @@ import { HttpTarget } from '../../../../migration/copy/once/http-target.ts';
 import { copyText, needsDecision } from '../../../../migration/copy/once/copy-text.ts';
 import { bytes, count, shellWord, shownKey } from '../../../../migration/terminal/format.ts';
 import type { ExitCode, Host } from '../host.ts';
-import { openSides, readSettings, type CommonFlags } from './settings.ts';
+import { openSides, readSettings, withTokenHint, type CommonFlags } from './settings.ts';
 
 export type CopyFlags = CommonFlags & {
   readonly dryRun?: boolean;
@@ -81,7 +81,7 @@ export async function copyCommand(flags: CopyFlags, host: Host): Promise<ExitCod
       host.complain(`Interrupted. To go on from here: ${again}`);
       return 130;
     }
-    host.complain(error instanceof Error ? error.message : String(error));
+    host.complain(withTokenHint(error instanceof Error ? error.message : String(error), settings.value));
     host.complain(
       `Whatever was copied before this stays. When that is fixed, run it again and it goes on from there: ${again}`,
     );

@@ -8,7 +8,7 @@ import {
   type HttpAddress,
   type TlsSettings,
 } from '../../../../migration/source/http/address.ts';
-import { Connection } from '../../../../migration/source/http/connection.ts';
+import { Connection, type ConnectionOptions } from '../../../../migration/source/http/connection.ts';
 import {
   certificatesOf,
   gatewayAddressOf,
@@ -137,9 +137,11 @@ export function openSides(
   onRetry: (side: 'source' | 'target', text: string) => void,
 ): OpenSides {
   const shared = { timeoutMs: settings.timeoutMs, attemptsMax: 10, clock, chance: Math.random };
-  const told = (side: 'source' | 'target', address: string) => ({
-    onRetry: ({ reason, waitMs, attempt }: { reason: string; waitMs: number; attempt: number }): void =>
-      onRetry(side, `waiting for ${address}: ${reason} (attempt ${attempt}, again in ${waitMs} ms)`),
+  const told = (side: 'source' | 'target', address: string): Pick<ConnectionOptions, 'onRetry'> => ({
+    onRetry: ({ reason, waitMs, attempt, hint }) => {
+      onRetry(side, `waiting for ${address}: ${reason} (attempt ${attempt}, again in ${waitMs} ms)`);
+      if (attempt === 2 && hint !== undefined) onRetry(side, `Hint: ${hint}.`);
+    },
   });
   const source = new Connection({
     ...shared,
