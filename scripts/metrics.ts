@@ -60,9 +60,8 @@ const replacements = [
   [
     'raft.state.leader, raft.state.candidate',
     '`grapevine.zones_unreachable`',
-    'there are no elections; alert on zones for which nobody takes writes',
+    'alert on zones for which nobody takes writes; `grapevine.group.ballot` rises with each election',
   ],
-  ['autopilot.failure_tolerance', 'none', 'no quorum can be lost; `autopilot.healthy` has the same meaning'],
   [
     'client.rpc, rpc.request, rpc.query',
     '`api.http`',

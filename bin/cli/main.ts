@@ -26,6 +26,7 @@ const commands: Readonly<Record<string, () => Promise<Register>>> = {
   'force-leave': async () => (await import('./fleet/join.ts')).registerForceLeave,
   info: async () => (await import('./agent/info.ts')).registerInfo,
   intention: async () => (await import('./consul/refused.ts')).registerIntention,
+  group: async () => (await import('./fleet/group.ts')).registerGroup,
   join: async () => (await import('./fleet/join.ts')).registerJoin,
   keygen: async () => (await import('./agent/keygen.ts')).registerKeygen,
   keyring: async () => (await import('./fleet/keyring.ts')).registerKeyring,
@@ -107,7 +108,7 @@ export async function buildProgram(name = ''): Promise<Command> {
   const helpWidth = Math.min(Math.max(process.stdout.columns ?? helpWidthMax, helpWidthMin), helpWidthMax);
   const program = new Command('grapevine')
     .usage('<command> [flags]')
-    .description("A gateway that speaks Consul's HTTP API over replicated SQLite, with no quorum anywhere.")
+    .description("A gateway that speaks Consul's HTTP API over replicated SQLite, with no quorum between regions.")
     .helpOption('-h, --help', 'Show this text.')
     .helpCommand('help [command]', 'Show the help of a command')
     .exitOverride()

@@ -1,5 +1,6 @@
 import { isLive, serfStatus, serverAddressOf } from '../fleet/member-status.ts';
 import type { FleetPort, MemberView } from '../fleet/fleet-port.ts';
+import { rootGroup, rootLeaderId, voterTest } from '../fleet/root-zone.ts';
 import type { GatewayFacts } from '../routes/context.ts';
 import { multiError } from '../wire/catalog-decode.ts';
 import { sameEndpoint } from '../../src/wire/endpoint.ts';
@@ -26,7 +27,7 @@ export function consulMembers(options: ConsulMembersOptions): ClusterPort {
     join: (address, wan) => join(options, address, wan),
     forceLeave: (node, prune) => forceLeave(options, node, prune),
     leader: () => leader(fleet),
-    peers: () => fleet.members('lan').filter(isLive).map(serverAddressOf).toSorted(),
+    peers: () => peers(fleet).map(serverAddressOf).toSorted(),
   };
 }
 
@@ -107,8 +108,14 @@ async function forceLeave(
 }
 
 function leader(fleet: FleetPort): string {
-  const root = fleet.zones().find(({ prefix }) => prefix === '');
-  if (!fleet.isComplete || root === undefined || !root.reachable || !root.ready) return '';
-  const owner = fleet.members('lan').find(({ facts }) => facts.id === root.ownerId);
-  return owner === undefined ? '' : serverAddressOf(owner);
+  const id = fleet.isComplete ? rootLeaderId(fleet) : undefined;
+  const member = fleet.members('lan').find(({ facts }) => facts.id === id);
+  return member === undefined ? '' : serverAddressOf(member);
+}
+
+/** The servers of the root zone's group, failed ones too, as Consul's voters. Without a group, the live gateways. */
+function peers(fleet: FleetPort): readonly MemberView[] {
+  if (rootGroup(fleet) === undefined) return fleet.members('lan').filter(isLive);
+  const isVoter = voterTest(fleet);
+  return fleet.members('lan').filter(({ facts }) => isVoter(facts.id));
 }

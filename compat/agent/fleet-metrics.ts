@@ -1,5 +1,7 @@
-import type { FleetPort } from '../fleet/fleet-port.ts';
+import { standbysOf } from '../fleet/fleet-json.ts';
+import type { FleetPort, GroupView } from '../fleet/fleet-port.ts';
 import { isLive, serfStatus } from '../fleet/member-status.ts';
+import { failureTolerance } from '../fleet/root-zone.ts';
 import { metricText } from './metric-texts/all.ts';
 import type { GaugeValue, Metrics } from './metrics.ts';
 
@@ -13,6 +15,7 @@ export function addFleetMetrics(metrics: Metrics, fleet: FleetPort): void {
   metrics.gauges('grapevine.zones_unreachable', () => [
     { labels: {}, value: fleet.zones().filter(({ reachable, ready }) => !reachable || !ready).length },
   ]);
+  addGroupMetrics(metrics, fleet);
   metrics.gauges('grapevine.gossip.queue_length', () =>
     counters().queues.map(({ name, length }) => ({ labels: { queue: name }, value: length })),
   );
@@ -35,6 +38,20 @@ export function addFleetMetrics(metrics: Metrics, fleet: FleetPort): void {
     if (metricText(name)?.kind === 'gauge') metrics.gauge(name, read);
     else metrics.follow(name, read);
   }
+}
+
+function addGroupMetrics(metrics: Metrics, fleet: FleetPort): void {
+  const ofGroups = (name: string, read: (group: GroupView) => number): void =>
+    metrics.gauges(`grapevine.group.${name}`, () =>
+      fleet.groups.list().map((group) => ({ labels: { group: group.name }, value: read(group) })),
+    );
+  ofGroups('has_leader', ({ leaderId }) => Number(leaderId !== undefined));
+  ofGroups('is_leader', ({ leaderId }) => Number(leaderId === fleet.self('lan').facts.id));
+  ofGroups('failure_tolerance', ({ tolerates }) => tolerates);
+  ofGroups('ballot', ({ ballot }) => ballot);
+  ofGroups('rtt_ms', ({ seats }) => Math.max(0, ...seats.map(({ rttMs = 0 }) => rttMs)));
+  metrics.gauge('autopilot.failure_tolerance', () => failureTolerance(fleet));
+  metrics.gauge('grapevine.zones_without_standby', () => fleet.zones().filter((zone) => standbysOf(zone) === 0).length);
 }
 
 /** As `/v1/operator/autopilot/health` says. */

@@ -6,7 +6,7 @@ import { goTime, goTimeMs } from '../wire/go-time.ts';
 import type { JsonValue } from '../wire/go-json.ts';
 import { base64 } from '../wire/kv-json.ts';
 import { serfStatus } from './member-status.ts';
-import type { ConflictView, MemberView, OriginView, QuarantineView, ZoneView } from './fleet-port.ts';
+import type { ConflictView, GroupView, MemberView, OriginView, QuarantineView, ZoneView } from './fleet-port.ts';
 
 // JSON of the fleet in `/v1/grapevine/…`, which the command line reads too. Fields are named in Consul's style.
 // Times are RFC 3339, durations are milliseconds with their unit in the name, and unknown values are null.
@@ -58,6 +58,8 @@ export interface ZoneRow {
   readonly ExternalNodes: boolean;
   readonly Owner: string;
   readonly OwnerID: string;
+  /** Live servers of the owning group beside its leader; 0 if a gateway owns it. Earlier releases leave it out. */
+  readonly Standbys?: number;
   readonly Region: string;
   readonly Term: number;
   readonly Since: string;
@@ -75,6 +77,7 @@ export function zoneRow(zone: ZoneView): ZoneRow {
     ExternalNodes: zone.prefix === externalNodes,
     Owner: zone.owner,
     OwnerID: zone.ownerId,
+    Standbys: standbysOf(zone),
     Region: zone.region,
     Term: zone.term,
     Since: goTime(zone.sinceMs),
@@ -84,6 +87,48 @@ export function zoneRow(zone: ZoneView): ZoneRow {
     Reachable: zone.reachable,
     Ready: zone.ready,
     Problem: zone.problem,
+  };
+}
+
+export function standbysOf({ group }: ZoneView): number {
+  return group?.seats.filter(({ isLive, nodeId }) => isLive && nodeId !== group.leaderId).length ?? 0;
+}
+
+export interface GroupRow {
+  readonly ID: string;
+  readonly Name: string;
+  readonly Region: string;
+  /** Node name; '' while it has no leader. */
+  readonly Leader: string;
+  readonly Ballot: number;
+  /** How many seats it should have. */
+  readonly Size: number;
+  /** How many further servers may fail; -1 if it has no majority. */
+  readonly FailureTolerance: number;
+  readonly Servers: readonly {
+    readonly Name: string;
+    readonly ID: string;
+    readonly Alive: boolean;
+    /** Null unless the gateway that answers is in this group. */
+    readonly RTTMs: number | null;
+  }[];
+}
+
+export function groupRow(group: GroupView): GroupRow {
+  return {
+    ID: group.id,
+    Name: group.name,
+    Region: group.region,
+    Leader: group.seats.find(({ nodeId }) => nodeId === group.leaderId)?.name ?? '',
+    Ballot: group.ballot,
+    Size: group.size,
+    FailureTolerance: group.tolerates,
+    Servers: group.seats.map(({ name, nodeId, isLive, rttMs }) => ({
+      Name: name,
+      ID: nodeId,
+      Alive: isLive,
+      RTTMs: rttMs === undefined ? null : rounded(rttMs),
+    })),
   };
 }
 
@@ -199,6 +244,8 @@ const kindNames: Readonly<Partial<Record<number, string>>> = {
   [Kind.preparedQuery]: 'preparedQuery',
   [Kind.acl]: 'acl',
   [Kind.logRemoval]: 'logRemoval',
+  [Kind.groupLockDelay]: 'groupLockDelay',
+  [Kind.groupLockIntent]: 'groupLockIntent',
   [Kind.memberHealth]: 'memberHealth',
   [Kind.lockDelay]: 'lockDelay',
   [Kind.indexFloor]: 'serviceFloor',

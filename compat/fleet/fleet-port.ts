@@ -25,13 +25,56 @@ export interface MemberView {
 /** How a zone got its present owner. */
 export type ZoneCause = 'founded' | 'delegated' | 'placed' | 'taken-over' | 'lent' | 'taken-back';
 
+/** Servers of one region that own zones together. */
+export interface GroupView {
+  readonly id: string;
+  readonly name: string;
+  readonly region: string;
+  /** How many seats it should have. */
+  readonly size: number;
+  /** Rises with each election, as Raft's term. */
+  readonly ballot: number;
+  /** Node id; undefined while it has no leader. */
+  readonly leaderId: string | undefined;
+  /** How many further servers may fail; -1 if it has no majority. */
+  readonly tolerates: number;
+  readonly seats: readonly SeatView[];
+}
+
+export interface SeatView {
+  readonly nodeId: string;
+  readonly name: string;
+  readonly isLive: boolean;
+  /** Round-trip time in milliseconds from this gateway, if it has a seat in the same group and has measured it. */
+  readonly rttMs: number | undefined;
+}
+
+/** What an operator asks for. What is left empty is chosen. */
+export interface GroupRequest {
+  readonly name: string;
+  readonly region: string;
+  /** Node names. */
+  readonly servers: readonly string[];
+}
+
+export interface GroupPort {
+  /** The groups that were not dissolved, by name. */
+  list(): readonly GroupView[];
+  /** Creates a group without zones, and resolves once it has a leader. */
+  create(request: GroupRequest): Promise<GroupView | FleetRefusal>;
+  /** Gives the zones and sessions of a group to the gateway of this node name. */
+  dissolve(name: string, gateway: string): Promise<FleetOutcome>;
+}
+
 export interface ZoneView {
   /** A prefix of keys, or `externalNodes` (src/state/zones/zones.ts). */
   readonly prefix: string;
-  /** Node id of the owner. */
+  /** Node id of the owner, or the id of its group. */
   readonly ownerId: string;
-  /** Node name of the owner; '' if it is no known member. */
+  /** Node name of the owner, or `group NAME`; '' if it is no known member. */
   readonly owner: string;
+  /** Set if the owner is a group. */
+  readonly group?: GroupView;
   readonly region: string;
   readonly term: number;
   /** When the zone got this owner, by the clock of the granting gateway: milliseconds since the epoch. */
@@ -104,9 +147,13 @@ export type JoinResult =
 /**
  * The outcome of a change to the fleet. If refused, nothing was changed; `message` is one line, sent with `status`.
  */
-export type FleetOutcome =
-  | { readonly kind: 'done' }
-  | { readonly kind: 'refused'; readonly status: 400 | 404 | 409 | 413 | 500; readonly message: string };
+export type FleetOutcome = { readonly kind: 'done' } | FleetRefusal;
+
+export interface FleetRefusal {
+  readonly kind: 'refused';
+  readonly status: 400 | 404 | 409 | 413 | 500;
+  readonly message: string;
+}
 
 /** The keyring of one member, or why the operation failed there. Keys are in base64. */
 export type KeyringAnswer =
@@ -165,7 +212,7 @@ export interface QuarantineView {
 
 /** Changes to zones and conflicts. The owner carries them out; a takeover is carried out by this gateway. */
 export interface ZonePort {
-  /** Gives a zone, or a longer prefix in one, to the gateway of this node name. */
+  /** Gives a zone, or a longer prefix in one, to the gateway or the group of this name. */
   delegate(prefix: string, gateway: string): Promise<FleetOutcome>;
   /** Makes this gateway the owner without the present owner's consent. */
   takeover(prefix: string, reason: string): Promise<FleetOutcome>;
@@ -222,7 +269,8 @@ export interface FleetPort {
 
   zones(): readonly ZoneView[];
   readonly zone: ZonePort;
-  /** Whether this gateway owns the zone of external nodes. */
+  readonly groups: GroupPort;
+  /** Whether this gateway owns the zone of external nodes, or leads the group that does. */
   ownsCatalog(): boolean;
 
   origins(): readonly OriginView[];

@@ -4,7 +4,7 @@ import { readZones } from '../../src/state/zones/zones.ts';
 import type { MemberFacts } from '../../src/swim/member.ts';
 import { serverTags } from '../agent/server-tags.ts';
 import type { GatewayFacts } from '../routes/context.ts';
-import type { FleetCounters, FleetOutcome, FleetPort, MemberView, Pool, ZoneView } from './fleet-port.ts';
+import type { FleetCounters, FleetPort, FleetRefusal, MemberView, Pool, ZoneView } from './fleet-port.ts';
 
 export interface SoloFleetOptions {
   readonly gateway: GatewayFacts;
@@ -15,7 +15,7 @@ export interface SoloFleetOptions {
 }
 
 const alone = 'this gateway is a cluster of one';
-const refusedAlone: FleetOutcome = { kind: 'refused', status: 500, message: alone };
+const refusedAlone: FleetRefusal = { kind: 'refused', status: 500, message: alone };
 
 /** The fleet of a gateway without gossip, which consists of that gateway. */
 export function soloFleet(options: SoloFleetOptions): FleetPort {
@@ -58,6 +58,11 @@ export function soloFleet(options: SoloFleetOptions): FleetPort {
       takeover: () => Promise.resolve(refusedAlone),
       replay: () => Promise.resolve([]),
       drop: () => Promise.resolve([]),
+    },
+    groups: {
+      list: () => [],
+      create: () => Promise.resolve(refusedAlone),
+      dissolve: () => Promise.resolve(refusedAlone),
     },
     ownsCatalog: () => zones().some(({ prefix, ownerId }) => prefix === '' && isOwn(ownerId)),
     origins: () => [],

@@ -34,6 +34,7 @@ import { sessionRoutes } from './session/session.ts';
 import { snapshotRoutes } from './operator/snapshot.ts';
 import { statusRoutes } from './operator/status.ts';
 import { txnRoutes } from './txn/txn.ts';
+import { groupRoutes } from './grapevine/groups.ts';
 import { zoneRoutes } from './grapevine/zones.ts';
 import { readinessRoutes } from './readiness.ts';
 import type { Route } from './route.ts';
@@ -77,5 +78,6 @@ export const routeTable: readonly Route[] = [
   ...statusRoutes,
   ...txnRoutes,
   ...zoneRoutes,
+  ...groupRoutes,
   openApiRoute(() => routeTable),
 ];

@@ -1,4 +1,4 @@
-# A fleet of three gateways. Before the first start make a key for its gossip:
+# Three servers that form a group: any one of them may fail. Before the first start make a key for their gossip:
 #
 #   kubectl create namespace grapevine
 #   kubectl -n grapevine create secret generic grapevine-gossip \
@@ -69,7 +69,7 @@ metadata:
 spec:
   serviceName: grapevine-gossip
   replicas: 3
-  # The first three found the datacenter together.
+  # The first three found the datacenter together, and none is ready without a majority.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app.kubernetes.io/name: grapevine }

@@ -35,7 +35,7 @@ tests:
           - exp_labels: { severity: critical, job: grapevine, instance: 'us:8500' }
             exp_annotations:
               summary: 'The gateway us:8500 does not answer'
-              description: 'It is down, or its machine is. Others go on; nobody can write to its zones.'
+              description: 'It is down, or its machine is. Zones that it owns without a group accept no writes.'
       - eval_time: 3m
         alertname: GrapevineZoneUnreachable
         exp_alerts:
@@ -44,6 +44,21 @@ tests:
               summary: 'Nobody takes writes for 1 zones, as eu:8500 sees it'
               description: '`grapevine zone list` says which, and why.'
       - { eval_time: 3m, alertname: GrapevineMemberFailed }
+  - name: one group that restarts a server, and one that has lost one
+    interval: 30s
+    input_series:
+      - { series: 'grapevine_group_failure_tolerance{instance="eu:8500", group="eu"}', values: '1 0 0 1x40' }
+      - { series: 'grapevine_group_ballot{instance="eu:8500", group="eu"}', values: '1 2x40' }
+      - { series: 'grapevine_group_failure_tolerance{instance="eu:8500", group="us"}', values: '1 0x40' }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: GrapevineGroupAtRisk
+        exp_alerts:
+          - exp_labels: { severity: warning, group: us }
+            exp_annotations:
+              summary: 'The group us tolerates no further failure'
+              description: '`grapevine group list` names the missing servers. Start or replace them.'
+      - { eval_time: 10m, alertname: GrapevineGroupElections }
   - name: a migration that nobody copies for
     interval: 30s
     input_series:

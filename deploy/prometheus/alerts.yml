@@ -9,7 +9,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'The gateway {{ $labels.instance }} does not answer'
-          description: 'It is down, or its machine is. Others go on; nobody can write to its zones.'
+          description: 'It is down, or its machine is. Zones that it owns without a group accept no writes.'
       - alert: GrapevineZoneUnreachable
         expr: grapevine_zones_unreachable > 0
         for: 1m
@@ -17,6 +17,26 @@ groups:
         annotations:
           summary: 'Nobody takes writes for {{ $value }} zones, as {{ $labels.instance }} sees it'
           description: '`grapevine zone list` says which, and why.'
+      - alert: GrapevineGroupAtRisk
+        expr: min by (group) (grapevine_group_failure_tolerance) < 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The group {{ $labels.group }} tolerates no further failure'
+          description: '`grapevine group list` names the missing servers. Start or replace them.'
+      - alert: GrapevineGroupElections
+        expr: max by (group) (changes(grapevine_group_ballot[15m])) > 5
+        labels: { severity: warning }
+        annotations:
+          summary: 'The group {{ $labels.group }} keeps changing its leader'
+          description: 'Look for slow disks, overloaded machines and packet loss among its servers.'
+      - alert: GrapevineGroupFarApart
+        expr: max by (group) (grapevine_group_rtt_ms) > 10
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Round trips in the group {{ $labels.group }} take {{ $value | humanize }} ms'
+          description: 'Every write waits for one. Keep the servers of a group in one region.'
       - alert: GrapevineMemberFailed
         expr: max by (region) (grapevine_members{state="failed"}) > 0
         for: 5m

@@ -5,6 +5,7 @@ import type {
   FleetOutcome,
   FleetPort,
   Freshness,
+  GroupView,
   JoinResult,
   KeyringOperation,
   KeyringReport,
@@ -75,6 +76,13 @@ export function zoneView(prefix: string, owner: string, over: Partial<ZoneView> 
   };
 }
 
+/** The first server leads. */
+export function groupView(name: string, servers: readonly string[], over: Partial<GroupView> = {}): GroupView {
+  const seats = servers.map((each) => ({ nodeId: nodeIdOf(each), name: each, isLive: true, rttMs: 1 }));
+  const leaderId = seats[0]?.nodeId;
+  return { id: nodeIdOf(name), name, region: 'eu', size: 3, ballot: 1, leaderId, tolerates: 1, seats, ...over };
+}
+
 export function originView(node: string, over: Partial<OriginView> = {}): OriginView {
   return {
     origin: originOf(node),
@@ -100,6 +108,7 @@ export class FakeFleet implements FleetPort {
   lan: MemberView[];
   wan: MemberView[] = [];
   zoneList: ZoneView[];
+  groupList: GroupView[] = [];
   originList: OriginView[] = [];
   fresh: (scope: ReadScope) => Freshness = () => ({ knownLeader: true, lastContactMs: 0 });
   confirmation: (scope: ReadScope) => Promise<Confirmation> = () => Promise.resolve({ kind: 'confirmed' });
@@ -167,6 +176,15 @@ export class FakeFleet implements FleetPort {
       this.asked.push(`drop ${ids?.join(',') ?? 'replayed'}`);
       return Promise.resolve(this.replayed);
     },
+  };
+
+  readonly groups: FleetPort['groups'] = {
+    list: () => this.groupList,
+    create: ({ name, region, servers }) => {
+      this.asked.push(`create ${name} ${region} ${servers.join(',')}`);
+      return Promise.resolve(this.outcome.kind === 'refused' ? this.outcome : groupView(name, servers));
+    },
+    dissolve: (name, gateway) => this.#ask(`dissolve ${name} ${gateway}`),
   };
 
   #ask(order: string): Promise<FleetOutcome> {

@@ -79,10 +79,19 @@ export interface Zone {
   readonly Prefix: string;
   readonly ExternalNodes: boolean;
   readonly Owner: string;
+  readonly Standbys: number;
   readonly Region: string;
   readonly Reachable: boolean;
   readonly Ready: boolean;
   readonly Problem: string;
+}
+
+export interface Group {
+  readonly Name: string;
+  readonly Region: string;
+  readonly Leader: string;
+  readonly FailureTolerance: number;
+  readonly Servers: readonly { readonly Name: string; readonly Alive: boolean }[];
 }
 
 export interface Log {
@@ -96,6 +105,7 @@ export interface Log {
 export interface FleetStatus {
   readonly Members: readonly Member[];
   readonly Zones: readonly Zone[];
+  readonly Groups: readonly Group[];
   readonly Origins: readonly Log[];
 }
 

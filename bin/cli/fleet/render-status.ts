@@ -1,6 +1,7 @@
-import type { MemberRow, OriginRow, ZoneRow } from '../../../compat/fleet/fleet-json.ts';
+import type { GroupRow, MemberRow, OriginRow, ZoneRow } from '../../../compat/fleet/fleet-json.ts';
 import { duration } from '../../../migration/terminal/format.ts';
 import { ago, columns, count, roundTrip } from '../shared/table.ts';
+import { groupProblems, groupWarnings, renderGroups, standbyNote } from './render-groups.ts';
 import { causeText, ownerName, zoneName } from './zone.ts';
 
 /** `/v1/grapevine/status`. */
@@ -12,6 +13,8 @@ export interface StatusView {
   readonly Waiting?: string;
   readonly Members: readonly MemberRow[];
   readonly Zones: readonly ZoneRow[];
+  /** Earlier releases leave it out. */
+  readonly Groups?: readonly GroupRow[];
   readonly Origins: readonly OriginRow[];
   readonly Index: number;
   readonly HealthScore: number;
@@ -45,14 +48,22 @@ export function renderStatus(
   const policies = (isInvalid: boolean): readonly string[] => [
     ...new Set(status.PolicyWarnings?.filter(({ Invalid }) => Invalid === isInvalid).map(({ Text }) => Text)),
   ];
-  const problems = [...problemsOf(status, nowMs), ...policies(true), ...migrationTroubles];
+  const { Groups: groups = [] } = status;
+  const problems = [
+    ...groups.flatMap(groupProblems),
+    ...problemsOf(status, nowMs),
+    ...policies(true),
+    ...migrationTroubles,
+  ];
+  const notes = [...standbyNote(status.Zones, status.Members), ...groups.flatMap(groupWarnings), ...policies(false)];
   const parts = [
     gateway(status),
     regions(status.Members),
+    groups.length === 0 ? '' : renderGroups(groups),
     zones(status.Zones, nowMs),
     origins(status.Origins),
     queues(status),
-    policies(false)
+    notes
       .map((text) => `Note: ${text}.`)
       .join('\n'),
     problems.length === 0

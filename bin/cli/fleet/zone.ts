@@ -72,15 +72,15 @@ function registerDelegate(zone: Command): void {
   addClientFlags(
     zone
       .command('delegate')
-      .summary('Give a zone, or a part of one, to another gateway')
+      .summary('Give a zone, or a part of one, to another gateway or a group')
       .description(
-        'Gives PREFIX to GATEWAY (a node name). PREFIX may be a zone of its own already, or any longer prefix of one,\n' +
+        'Gives PREFIX to GATEWAY (or a group). PREFIX may be a zone of its own already, or any longer prefix of one,\n' +
           'which then becomes a zone. The present owner decides it, so it must be reachable; the order may be given to\n' +
           'any gateway. No write is lost: the owner stops taking writes, and the new owner takes them as soon as it has\n' +
           'all that came before; clients wait for that, usually one round trip.',
       )
       .argument('<prefix>', "keys that begin so; '' is the root zone")
-      .argument('<gateway>', 'node name of the new owner')
+      .argument('<gateway>', 'node name of the new owner, or the name of a group')
       .addOption(externalFlag())
       .addOption(textFlag('wait', 'duration', 'How long to wait for the new owner to serve. Default: 30s.'))
       .addOption(jsonFlag()),

@@ -8,6 +8,15 @@ export const fleetTexts: MetricTexts = {
     'state',
   ),
   'grapevine.zones_unreachable': gauge('Zones for which nobody takes writes now. Alert on it.'),
+  'grapevine.zones_without_standby': gauge('Zones that accept no writes if one particular gateway fails.'),
+  'grapevine.group.has_leader': gauge('1 while this gateway knows a leader of the group; else 0.', 'group'),
+  'grapevine.group.is_leader': gauge('1 while this gateway leads the group; else 0.', 'group'),
+  'grapevine.group.failure_tolerance': gauge('Further servers that may fail; -1 without a majority.', 'group'),
+  'grapevine.group.ballot': gauge('Rises with each election.', 'group'),
+  'grapevine.group.rtt_ms': gauge(
+    'The longest round trip from this server to another of its group; 0 outside the group.',
+    'group',
+  ),
   'grapevine.origin.head': gauge("Entries that the gateway's log is known to have.", 'node'),
   'grapevine.origin.missing': gauge(
     'Those of them that are not here. Above 0 for more than seconds: alert.',

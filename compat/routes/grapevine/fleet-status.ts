@@ -5,7 +5,7 @@ import { phaseRules, PhaseTable } from '../../../src/state/migration/rules.ts';
 import { sourceIndexOf } from '../../../src/state/migration/source-index.ts';
 import { readGrants, Zones } from '../../../src/state/zones/zones.ts';
 import { decodeKv } from '../../../src/state/values.ts';
-import { memberRow, originRow, zoneRow } from '../../fleet/fleet-json.ts';
+import { groupRow, memberRow, originRow, zoneRow } from '../../fleet/fleet-json.ts';
 import { goTimeMs } from '../../wire/go-time.ts';
 import { failure, json, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import type { RouteContext } from '../context.ts';
@@ -38,6 +38,7 @@ function statusRoute({ query, caller }: ApiRequest, context: RouteContext): Rout
     Waiting: fleet.waiting,
     Members: fleet.members('lan').map((member) => memberRow(member, self.facts.id)),
     Zones: sortedZones(fleet).map(zoneRow),
+    Groups: fleet.groups.list().map(groupRow),
     Origins: fleet.origins().map(originRow),
     Index: Math.max(1, ...Object.values(Kind).map((kind) => view.tableIndex(kind))),
     HealthScore: healthScore,

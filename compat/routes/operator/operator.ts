@@ -7,6 +7,7 @@ import { topic } from '../../../src/state/topics.ts';
 import { consulVersion, nodeMeta } from '../../agent/own-catalog-entries.ts';
 import { isLive, serfStatus, serverAddressOf } from '../../fleet/member-status.ts';
 import type { MemberView } from '../../fleet/fleet-port.ts';
+import { failureTolerance, rootGroup, rootLeaderId, voterTest } from '../../fleet/root-zone.ts';
 import { goTime } from '../../wire/go-time.ts';
 import { failure, json, jsonBody, jsonType, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import { queryMetaFields } from '../../wire/query-meta.ts';
@@ -16,21 +17,23 @@ import type { RouteContext } from '../context.ts';
 import { needsOperator } from '../rights.ts';
 import type { Handler, Route } from '../route.ts';
 
-// Tools read these endpoints to learn whether a cluster is healthy. Grapevine has no Raft and no autopilot: the
-// gateways are shown as healthy servers, and nothing can be changed here.
+// Tools read these endpoints to learn whether a cluster is healthy. They show the gateways as servers, and the group
+// of the root zone as the voters. Nothing can be changed here.
 
-/** Shown as Raft's term. Tools only check that there is one. */
-const term = 1;
+/** Shown as Raft's term. */
+function termOf({ agent }: RouteContext): number {
+  return rootGroup(agent.fleet)?.ballot ?? 1;
+}
 
 function raftConfiguration({ query }: ApiRequest, context: RouteContext): RouteResult {
-  const leader = leaderId(context);
+  const [leader, isVoter] = [leaderId(context), voterTest(context.agent.fleet)];
   const servers = gateways(context).map((member) => ({
     ID: member.facts.id,
     Node: member.facts.name,
     Address: serverAddressOf(member),
     Leader: member.facts.id === leader,
     ProtocolVersion: '3',
-    Voter: true,
+    Voter: isVoter(member.facts.id),
     LastIndex: highestIndex(context.view),
   }));
   return deferredReply(json({ Servers: servers, Index: 0 }, query.has('pretty')));
@@ -44,13 +47,9 @@ function gateways({ agent }: RouteContext): readonly MemberView[] {
     .toSorted((a, b) => compareUtf8(a.facts.name, b.facts.name));
 }
 
-/**
- * Node id of the gateway that owns the root zone; undefined while it cannot be reached, or if the datacenter is not
- * founded.
- */
+/** Node id of the gateway that `/v1/status/leader` names. */
 function leaderId({ agent }: RouteContext): string | undefined {
-  if (agent.cluster.leader() === '') return undefined;
-  return agent.fleet.zones().find(({ prefix }) => prefix === '')?.ownerId;
+  return agent.cluster.leader() === '' ? undefined : rootLeaderId(agent.fleet);
 }
 
 /** Consul's defaults. */
@@ -72,7 +71,7 @@ function autopilotConfiguration({ query }: ApiRequest, context: RouteContext): R
 }
 
 function autopilotHealth({ query }: ApiRequest, context: RouteContext): RouteResult {
-  const leader = leaderId(context);
+  const [leader, isVoter] = [leaderId(context), voterTest(context.agent.fleet)];
   const servers = gateways(context).map((member) => ({
     ID: member.facts.id,
     Name: member.facts.name,
@@ -81,14 +80,14 @@ function autopilotHealth({ query }: ApiRequest, context: RouteContext): RouteRes
     Version: consulVersion,
     Leader: member.facts.id === leader,
     LastContact: '0s',
-    LastTerm: term,
+    LastTerm: termOf(context),
     LastIndex: highestIndex(context.view),
     Healthy: isHealthy(member, leader),
-    Voter: true,
+    Voter: isVoter(member.facts.id),
     StableSince: stableSince(context),
   }));
   const healthy = leader !== undefined && servers.every((server) => server.Healthy);
-  const health = { Healthy: healthy, FailureTolerance: 0, Servers: servers };
+  const health = { Healthy: healthy, FailureTolerance: failureTolerance(context.agent.fleet), Servers: servers };
   const pretty = query.has('pretty');
   // Consul answers 429 when the cluster is not healthy, so that load balancers can ask here.
   return deferredReply({
@@ -101,7 +100,7 @@ function autopilotHealth({ query }: ApiRequest, context: RouteContext): RouteRes
 
 /** Since Consul 1.9. */
 function autopilotState({ query }: ApiRequest, context: RouteContext): RouteResult {
-  const leader = leaderId(context);
+  const [leader, isVoter] = [leaderId(context), voterTest(context.agent.fleet)];
   const members = gateways(context);
   const servers = members.map((member) => ({
     ID: member.facts.id,
@@ -110,22 +109,22 @@ function autopilotState({ query }: ApiRequest, context: RouteContext): RouteResu
     NodeStatus: statusText(member),
     Version: consulVersion,
     LastContact: '0s',
-    LastTerm: term,
+    LastTerm: termOf(context),
     LastIndex: highestIndex(context.view),
     Healthy: isHealthy(member, leader),
     StableSince: stableSince(context),
     ReadReplica: false,
-    Status: member.facts.id === leader ? 'leader' : 'voter',
+    Status: member.facts.id === leader ? 'leader' : isVoter(member.facts.id) ? 'voter' : 'non-voter',
     Meta: member.facts.id === context.gateway.nodeId ? nodeMeta(context.gateway) : {},
     NodeType: 'voter',
   }));
   const state = {
     Healthy: leader !== undefined && servers.every((server) => server.Healthy),
-    FailureTolerance: 0,
-    OptimisticFailureTolerance: 0,
+    FailureTolerance: failureTolerance(context.agent.fleet),
+    OptimisticFailureTolerance: failureTolerance(context.agent.fleet),
     Servers: Object.fromEntries(servers.map((server) => [server.ID, server])),
     Leader: leader ?? '',
-    Voters: servers.map((server) => server.ID),
+    Voters: servers.map((server) => server.ID).filter(isVoter),
   };
   return deferredReply(json(state, query.has('pretty')));
 }
@@ -213,7 +212,7 @@ export const operatorRoutes: readonly Route[] = [
     common: 'dc',
     enterprise: 'ignored',
     state: 'differs',
-    note: 'There is no Raft: shows the gateways as voters, and the owner of the root zone as the leader.',
+    note: "Shows all gateways. The servers of the root zone's group are the voters; without a group, all are.",
   },
   {
     path: '/v1/operator/raft/peer',
@@ -229,7 +228,7 @@ export const operatorRoutes: readonly Route[] = [
     methods: { POST: noRaft },
     common: 'none',
     state: 'refused',
-    note: 'There is no Raft, and no leader to change: 501.',
+    note: '501. A leader that is stopped hands over first.',
   },
   {
     path: '/v1/operator/autopilot/configuration',

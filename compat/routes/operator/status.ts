@@ -23,9 +23,7 @@ export const statusRoutes: readonly Route[] = [
     common: 'dc',
     enterprise: 'ignored',
     state: 'differs',
-    note:
-      'There is no election: the address is that of the gateway that owns the root zone, or empty while it cannot be ' +
-      'reached.',
+    note: "The leader of the root zone's group, or the gateway that owns that zone. Empty while it cannot be reached.",
   },
   {
     path: '/v1/status/peers',
@@ -34,6 +32,6 @@ export const statusRoutes: readonly Route[] = [
     common: 'dc',
     enterprise: 'ignored',
     state: 'differs',
-    note: 'Lists the gateways that live: there is no consensus to have peers in.',
+    note: "The servers of the root zone's group. Without a group, the live gateways.",
   },
 ];

@@ -1,4 +1,4 @@
-import type { FleetStatus, Member, Zone } from '../consul.ts';
+import type { FleetStatus, Group, Member, Zone } from '../consul.ts';
 import { useLive } from '../live.ts';
 import { OwnedByConsul } from '../migration/owned-by-consul.tsx';
 import { Chip } from '../parts/chip.tsx';
@@ -10,7 +10,7 @@ export function MembersPage() {
   const status = useLive<FleetStatus>('/v1/grapevine/status');
   return (
     <Loaded of={status}>
-      {({ Members, Zones, Origins }) => (
+      {({ Members, Groups, Zones, Origins }) => (
         <>
           <h2>Gateways</h2>
           {regionsOf(Members).map((region) => (
@@ -34,6 +34,7 @@ export function MembersPage() {
               />
             </section>
           ))}
+          {Groups.length > 0 && <GroupList groups={Groups} />}
           <h2>Zones</h2>
           <OwnedByConsul />
           <p class="hint">The owner of a zone decides every write to its keys. All gateways can read them.</p>
@@ -46,6 +47,7 @@ export function MembersPage() {
               { title: 'Keys', cell: (zone) => <strong>{nameOf(zone, Zones.length)}</strong> },
               { title: 'Owner', cell: ({ Owner }) => visible(Owner) },
               { title: 'Region', cell: ({ Region }) => visible(Region) },
+              { title: 'Standbys', cell: ({ Standbys }) => (Standbys === 0 ? 'no standby' : String(Standbys)) },
               {
                 title: 'Writes',
                 cell: ({ Ready, Reachable, Problem }) =>
@@ -62,6 +64,37 @@ export function MembersPage() {
         </>
       )}
     </Loaded>
+  );
+}
+
+function GroupList({ groups }: { readonly groups: readonly Group[] }) {
+  const servers = ({ Servers }: Group): string =>
+    Servers.map(({ Name, Alive }) => `${visible(Name)}${Alive ? '' : ' (failed)'}`).join(', ');
+  return (
+    <>
+      <h2>Groups</h2>
+      <p class="hint">A group accepts writes for its zones while a majority of its servers is alive.</p>
+      <List
+        label="Groups"
+        rows={groups}
+        keyOf={({ Name }) => Name}
+        empty="No groups"
+        columns={[
+          { title: 'Group', cell: ({ Name }) => <strong>{visible(Name)}</strong> },
+          { title: 'Region', cell: ({ Region }) => visible(Region) },
+          { title: 'Leader', cell: ({ Leader }) => visible(Leader) || <Chip tone="bad">none</Chip> },
+          { title: 'Servers', cell: servers },
+          {
+            title: 'Tolerates',
+            cell: ({ FailureTolerance: failures }) => (
+              <Chip tone={failures > 0 ? 'good' : 'bad'}>
+                {failures < 0 ? 'no majority' : plural(failures, 'failure')}
+              </Chip>
+            ),
+          },
+        ]}
+      />
+    </>
   );
 }
 

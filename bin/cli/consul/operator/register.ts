@@ -9,7 +9,7 @@ export function registerOperator(program: Command): void {
     program,
     'operator',
     "Show what Consul's operators look at",
-    'A fleet has no Raft: its gateways show as the peers, the owner of the root zone as their leader.',
+    'All gateways show as peers. The voters and the leader are those of the root zone: see `group list`.',
   );
   for (const add of [addAutopilot, addRaft, addUsage]) add(operator);
 }
