@@ -23,6 +23,7 @@ import { migrationSource, phaseRules } from '../../src/state/migration/rules.ts'
 import type { Store } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
 import { handOn } from '../fleet/other-datacenter.ts';
+import { rootLeaderId } from '../fleet/root-zone.ts';
 
 export interface AclParts {
   readonly config: Pick<AgentConfig, 'acl' | 'fleetAcl' | 'server' | 'dataDir' | 'stateInMemory'> & {
@@ -47,7 +48,7 @@ export interface Acl {
   readonly access: AccessControl;
   readonly port: AclPort;
   /** Answers another server that asks for a key. @throws where it gets none */
-  readonly sealingKey: (body: Uint8Array, from: string) => Uint8Array;
+  readonly sealingKey: (body: Uint8Array, from: string) => Promise<Uint8Array>;
   start(): void;
   stop(): void;
 }
@@ -148,7 +149,7 @@ export function openAcl(parts: AclParts): Acl {
         : handOn(fleet, 'lan', server, request);
     },
     propose: async (command) => {
-      const outcome = await propose((await sealing?.sealed(command)) ?? command);
+      const outcome = await (sealing?.propose(command) ?? propose(command));
       await sealing?.fetching;
       return outcome;
     },
@@ -178,8 +179,7 @@ export function openAcl(parts: AclParts): Acl {
       );
   };
   const expire = async (): Promise<void> => {
-    const ownsRoot = fleet.zones().find(({ prefix }) => prefix === '')?.ownerId === gateway.nodeId;
-    const over = ownsRoot
+    const over = rootLeaderId(fleet) === gateway.nodeId
       ? await scheduler.run('looking for expired tokens', tokensOver(store, Date.now()))
       : [];
     while (over.length > 0 && !stopped.signal.aborted)

@@ -4,14 +4,16 @@ import { seal, sealedBy, sealingKeys, type SealingKey } from '../../src/state/ac
 import { anonymousSecret, getAcl, listAcl, type AclAuthMethod } from '../../src/state/acl/values.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
+import type { Refusal } from '../../src/state/refusal.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
 import type { GossipFleet } from '../fleet/gossip-fleet.ts';
+import { rootGroup } from '../fleet/root-zone.ts';
 import { allReadSealed, otherServers } from './servers.ts';
 
 export interface SealingOptions {
   readonly view: ReadView;
-  readonly fleet: Pick<GossipFleet, 'members' | 'self' | 'call'>;
+  readonly fleet: Pick<GossipFleet, 'members' | 'self' | 'call' | 'zones'>;
   readonly propose: (command: Command) => Promise<CommandOutcome>;
   readonly randomBytes: (count: number) => Uint8Array;
   readonly random: () => number;
@@ -19,12 +21,22 @@ export interface SealingOptions {
 
 type Secret = AclSeal['secrets'][number];
 
+const withSecrets: ReadonlySet<AclCommand['kind']> = new Set([
+  'acl-bootstrap',
+  'acl-token-put',
+  'acl-auth-method-put',
+  'acl-take-over',
+]);
+
 const keyBytes = 32;
 /** How many servers are asked for a key at one attempt, and how long each may take. Guesses. */
 const serversMax = 4;
 const answerMsMax = 2000;
 /** Plain secrets that one command seals. */
 const secretsMax = 1000;
+
+/** Before the id of a key: the caller does not ask for the key, but asks the other server to fetch it. */
+const fetchRequest = 'fetch ';
 
 const tokenTopic = topic.aclToken('');
 
@@ -50,10 +62,16 @@ export class Sealing {
     return this.#fetching;
   }
 
-  /** The command with its secrets sealed. */
-  async sealed(command: AclCommand): Promise<AclCommand> {
-    if (!allReadSealed(this.#options.fleet)) return command;
+  /** Seals the secrets of a command, and proposes it. */
+  async propose(command: AclCommand): Promise<CommandOutcome> {
+    const { fleet, propose } = this.#options;
+    if (!withSecrets.has(command.kind) || !allReadSealed(fleet)) return propose(command);
     const key = await this.#key();
+    return (await this.#share(key)) ?? propose(this.sealed(command, key));
+  }
+
+  /** The command with its secrets sealed. */
+  sealed(command: AclCommand, key: SealingKey): AclCommand {
     const token = <T extends { readonly secretId: string }>(each: T): T =>
       isSecret(each.secretId) ? { ...each, secretId: seal(key, each.secretId) } : each;
     const method = (each: AclAuthMethod): AclAuthMethod =>
@@ -90,17 +108,44 @@ export class Sealing {
     this.#hasPlain = plain.length > 0;
     if (!this.#hasPlain) return;
     const key = await this.#key();
+    if ((await this.#share(key)) !== undefined) return;
     const secrets = plain.slice(0, secretsMax).map((each) => ({ ...each, text: seal(key, each.text) }));
     await propose({ kind: 'acl-seal', secrets });
   }
 
   /** Answers the call of another server for a key. @throws where the caller is no server, or the key is not here */
-  keyFor(body: Uint8Array, from: string): Uint8Array {
+  async keyFor(body: Uint8Array, from: string): Promise<Uint8Array> {
     const { view, fleet } = this.#options;
     if (!otherServers(fleet).some(({ facts }) => facts.id === from)) throw new Error('only servers get keys');
-    const key = view.get(Kind.sealingKey, Buffer.from(body).toString('utf8'))?.value;
+    const text = Buffer.from(body).toString('utf8');
+    if (text.startsWith(fetchRequest)) {
+      const id = text.slice(fetchRequest.length);
+      if (this.#has(id) || (await this.#fetchFrom(from, id))) return new Uint8Array();
+      throw new Error('this server could not fetch the key');
+    }
+    const key = view.get(Kind.sealingKey, text)?.value;
     if (!key) throw new Error('this server lacks the key');
     return key;
+  }
+
+  /**
+   * Resolves with undefined once a majority of the root zone's group has stored the key, or with a refusal. The group keeps a
+   * secret through the loss of a server, so the key must not be lost with its maker.
+   */
+  #share({ id }: SealingKey): Promise<Refusal | undefined> | undefined {
+    const { fleet } = this.#options;
+    const group = rootGroup(fleet);
+    if (group === undefined) return undefined;
+    const [self, request] = [fleet.self('lan').facts.id, Buffer.from(fetchRequest + id)];
+    const reason = 'no majority of its servers has stored the key that seals secrets';
+    let needed = Math.floor(group.seats.length / 2) + 1;
+    return new Promise((resolve) => {
+      const asked = group.seats.map(async ({ nodeId }) => {
+        const hasKey = nodeId === self || (await fleet.call(nodeId, 'sealing-key', request, 2 * answerMsMax)).ok;
+        if (hasKey && --needed === 0) resolve(undefined);
+      });
+      void Promise.all(asked).then(() => resolve({ kind: 'not-owned', zone: '', owner: `group ${group.name}`, reason }));
+    });
   }
 
   /** The stored secrets of all auth methods, and of these tokens (all). */
@@ -138,13 +183,17 @@ export class Sealing {
       const servers = shuffled(otherServers(fleet), random).map(({ facts }) => facts.id);
       const makerFirst = servers.toSorted((a, b) => Number(id.startsWith(b)) - Number(id.startsWith(a)));
       for (const server of makerFirst.slice(0, serversMax)) {
-        const answer = await fleet.call(server, 'sealing-key', Buffer.from(id), answerMsMax);
-        if (!answer.ok || answer.body.length !== keyBytes) continue;
-        await this.#keep({ id, bytes: answer.body });
-        this.#missing.delete(id);
-        break;
+        if (await this.#fetchFrom(server, id)) break;
       }
     }
+  }
+
+  async #fetchFrom(server: string, id: string): Promise<boolean> {
+    const answer = await this.#options.fleet.call(server, 'sealing-key', Buffer.from(id), answerMsMax);
+    if (!answer.ok || answer.body.length !== keyBytes) return false;
+    await this.#keep({ id, bytes: answer.body });
+    this.#missing.delete(id);
+    return true;
   }
 
   /** Any key will do. The id of a new one begins with this server's, which tells others whom to ask first. */

@@ -29,7 +29,7 @@ export interface PeerServicesOptions {
   /** Answers the migration part of another gateway, whose node id is `from`. */
   readonly migration?: (body: Uint8Array, from: string) => Promise<Uint8Array>;
   /** Answers a server that asks for a key to the secrets of access control lists. */
-  readonly sealingKey?: (body: Uint8Array, from: string) => Uint8Array | undefined;
+  readonly sealingKey?: (body: Uint8Array, from: string) => Promise<Uint8Array> | undefined;
 }
 
 const text = (lengthMax: number) => z.string().check(z.maxLength(lengthMax));

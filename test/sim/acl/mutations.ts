@@ -57,7 +57,7 @@ export const aclMutations: Readonly<Record<string, AclMutation>> = {
   'secrets are sealed only after they were sent': replacing(
     Sealing.prototype,
     'sealed',
-    () => (command) => Promise.resolve(command),
+    () => (command) => command,
   ),
   'a policy that has not arrived is skipped': {
     view: (store) => {
