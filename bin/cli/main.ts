@@ -108,7 +108,9 @@ export async function buildProgram(name = ''): Promise<Command> {
   const helpWidth = Math.min(Math.max(process.stdout.columns ?? helpWidthMax, helpWidthMin), helpWidthMax);
   const program = new Command('grapevine')
     .usage('<command> [flags]')
-    .description("A gateway that speaks Consul's HTTP API over replicated SQLite, with no quorum between regions.")
+    .description(
+      "A gateway that speaks Consul's HTTP API over replicated SQLite, with no quorum between regions.",
+    )
     .helpOption('-h, --help', 'Show this text.')
     .helpCommand('help [command]', 'Show the help of a command')
     .exitOverride()

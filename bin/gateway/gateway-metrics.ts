@@ -9,14 +9,14 @@ import { databaseFile } from '../../src/io/host/data-dir.ts';
 import type { Replica } from '../../src/node/replica.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import { startBeats, type LoopHolds } from '../../src/runtime/loop-holds.ts';
-import type { SessionTimers } from '../../src/state/sessions/timers.ts';
 
 export interface GatewayParts {
   readonly replica: Replica;
   readonly loop: DriveLoop;
   readonly live: LiveQueries;
   readonly keyChanges: KeyChanges;
-  readonly timers: SessionTimers;
+  /** How many sessions expire at this gateway. */
+  readonly sessionCount: () => number;
   readonly http: HttpServer;
   readonly holds: LoopHolds;
   /** Where the database is; unset while state is in memory. */
@@ -25,8 +25,8 @@ export interface GatewayParts {
 
 /** Shows what the parts count themselves (docs/metrics.md), and ends the metrics' intervals until it is called off. */
 export function startMetrics(metrics: Metrics, parts: GatewayParts): () => void {
-  const { replica, loop, live, keyChanges, timers, http, holds, dataDir } = parts;
-  metrics.gauge('session_ttl.active', () => timers.size);
+  const { replica, loop, live, keyChanges, sessionCount, http, holds, dataDir } = parts;
+  metrics.gauge('session_ttl.active', sessionCount);
   metrics.gauge('grapevine.index', () => replica.highestIndex);
   metrics.gauge('grapevine.head_seq', () => replica.headSeq);
   metrics.gauge('grapevine.zones', () => replica.zones.length);

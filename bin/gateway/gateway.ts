@@ -340,7 +340,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     loop,
     live,
     keyChanges,
-    timers,
+    sessionCount: () => timers.size + fleet.machine.groupSessions.size,
     http,
     holds,
     dataDir: config.stateInMemory ? undefined : config.dataDir,

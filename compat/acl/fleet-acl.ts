@@ -179,9 +179,10 @@ export function openAcl(parts: AclParts): Acl {
       );
   };
   const expire = async (): Promise<void> => {
-    const over = rootLeaderId(fleet) === gateway.nodeId
-      ? await scheduler.run('looking for expired tokens', tokensOver(store, Date.now()))
-      : [];
+    const over =
+      rootLeaderId(fleet) === gateway.nodeId
+        ? await scheduler.run('looking for expired tokens', tokensOver(store, Date.now()))
+        : [];
     while (over.length > 0 && !stopped.signal.aborted)
       await propose({ kind: 'acl-expire', ids: over.splice(-expiredAtOnce) });
   };

@@ -141,10 +141,13 @@ export class Sealing {
     let needed = Math.floor(group.seats.length / 2) + 1;
     return new Promise((resolve) => {
       const asked = group.seats.map(async ({ nodeId }) => {
-        const hasKey = nodeId === self || (await fleet.call(nodeId, 'sealing-key', request, 2 * answerMsMax)).ok;
+        const hasKey =
+          nodeId === self || (await fleet.call(nodeId, 'sealing-key', request, 2 * answerMsMax)).ok;
         if (hasKey && --needed === 0) resolve(undefined);
       });
-      void Promise.all(asked).then(() => resolve({ kind: 'not-owned', zone: '', owner: `group ${group.name}`, reason }));
+      void Promise.all(asked).then(() =>
+        resolve({ kind: 'not-owned', zone: '', owner: `group ${group.name}`, reason }),
+      );
     });
   }
 

@@ -51,7 +51,10 @@ function addGroupMetrics(metrics: Metrics, fleet: FleetPort): void {
   ofGroups('ballot', ({ ballot }) => ballot);
   ofGroups('rtt_ms', ({ seats }) => Math.max(0, ...seats.map(({ rttMs = 0 }) => rttMs)));
   metrics.gauge('autopilot.failure_tolerance', () => failureTolerance(fleet));
-  metrics.gauge('grapevine.zones_without_standby', () => fleet.zones().filter((zone) => standbysOf(zone) === 0).length);
+  metrics.gauge(
+    'grapevine.zones_without_standby',
+    () => fleet.zones().filter((zone) => standbysOf(zone) === 0).length,
+  );
 }
 
 /** As `/v1/operator/autopilot/health` says. */

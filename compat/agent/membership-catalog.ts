@@ -49,7 +49,7 @@ export class MembershipCatalog {
     this.#ends.push(
       fleet.onMembersChanged(() => this.#soon()),
       onCommit((touched) => {
-        if (touched.has(topic.nodes) || touched.has(topic.zones)) this.#later(settleMs);
+        if ([topic.nodes, topic.zones, topic.groups].some((name) => touched.has(name))) this.#later(settleMs);
       }),
     );
     this.#react();
@@ -95,7 +95,11 @@ export class MembershipCatalog {
       ownsCatalog: fleet.ownsCatalog(),
     });
     this.#open = commands.length;
-    for (const command of commands) propose(command, (outcome) => this.#done(command, outcome));
+    for (const command of commands) {
+      // That a gateway has left is this leader's view, which its successor may not share.
+      const asLeader = command.kind === 'catalog-deregister' ? fleet.asCatalogLeader?.() : undefined;
+      (asLeader ?? propose)(command, (outcome) => this.#done(command, outcome));
+    }
   }
 
   #remember(present: readonly { readonly name: string; readonly id: string }[]): void {

@@ -8,6 +8,7 @@ const nameOf: Readonly<Record<Command['kind'], string>> = {
   'kv-delete-tree': 'kvs.apply',
   txn: 'txn.apply',
   'session-create': 'session.apply',
+  'lock-intent': 'session.apply',
   'session-destroy': 'session.apply',
   'catalog-register': 'catalog.register',
   'catalog-deregister': 'catalog.deregister',

@@ -6,7 +6,14 @@ import { goTime, goTimeMs } from '../wire/go-time.ts';
 import type { JsonValue } from '../wire/go-json.ts';
 import { base64 } from '../wire/kv-json.ts';
 import { serfStatus } from './member-status.ts';
-import type { ConflictView, GroupView, MemberView, OriginView, QuarantineView, ZoneView } from './fleet-port.ts';
+import type {
+  ConflictView,
+  GroupView,
+  MemberView,
+  OriginView,
+  QuarantineView,
+  ZoneView,
+} from './fleet-port.ts';
 
 // JSON of the fleet in `/v1/grapevine/…`, which the command line reads too. Fields are named in Consul's style.
 // Times are RFC 3339, durations are milliseconds with their unit in the name, and unknown values are null.
@@ -244,6 +251,7 @@ const kindNames: Readonly<Partial<Record<number, string>>> = {
   [Kind.preparedQuery]: 'preparedQuery',
   [Kind.acl]: 'acl',
   [Kind.logRemoval]: 'logRemoval',
+  [Kind.group]: 'group',
   [Kind.groupLockDelay]: 'groupLockDelay',
   [Kind.groupLockIntent]: 'groupLockIntent',
   [Kind.memberHealth]: 'memberHealth',

@@ -1,5 +1,6 @@
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import type { Coordinate } from '../../src/state/catalog/coordinates.ts';
+import type { Propose } from '../../src/state/command.ts';
 import type { MemberFacts, MemberState } from '../../src/swim/member.ts';
 import type { Endpoint } from '../../src/wire/endpoint.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
@@ -272,6 +273,8 @@ export interface FleetPort {
   readonly groups: GroupPort;
   /** Whether this gateway owns the zone of external nodes, or leads the group that does. */
   ownsCatalog(): boolean;
+  /** Where it leads that group: proposes commands that end with its ballot, instead of going to a later leader. */
+  asCatalogLeader?(): Propose | undefined;
 
   origins(): readonly OriginView[];
   /** The gateway that wrote a register, by the local number in its row (`Row.origin`). */

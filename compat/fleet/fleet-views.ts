@@ -6,25 +6,46 @@ import { startingText } from '../../src/node/startup-check.ts';
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import type { Replica } from '../../src/node/replica.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import { isLive, type Member } from '../../src/swim/member.ts';
-import type { ConflictView, FleetCounters, OriginView, QuarantineView, ZoneView } from './fleet-port.ts';
+import type {
+  ConflictView,
+  FleetCounters,
+  GroupView,
+  OriginView,
+  QuarantineView,
+  ZoneView,
+} from './fleet-port.ts';
 
 // What the fleet's endpoints show of this gateway's machine.
 
 /** Number of gaps that are shown of each origin. */
 const gapsShownMax = 10;
 
+export function groupViews({ groups, swim }: GatewayMachine): readonly GroupView[] {
+  return groups
+    .status()
+    .filter(({ isDissolved }) => !isDissolved)
+    .map((group) => {
+      const rttMs = (nodeId: string): number | undefined =>
+        groups.hasSeat(group.id) ? swim.rttMs(nodeId) : undefined;
+      return { ...group, seats: group.seats.map((seat) => ({ ...seat, rttMs: rttMs(seat.nodeId) })) };
+    })
+    .toSorted((a, b) => (a.name < b.name ? -1 : 1));
+}
+
 export function zoneViews(machine: GatewayMachine): readonly ZoneView[] {
+  const groups = groupViews(machine);
   return machine.replica.zones.map((zone) => {
-    const owner = machine.swim.memberById(zone.ownerId);
-    const isOwn = zone.ownerId === machine.nodeId;
-    const reachable = isOwn || (owner !== undefined && isLive(owner));
+    const { node: owner, region } = ownerView(machine, zone.ownerId);
+    const group = groups.find(({ id }) => id === zone.ownerId);
+    const isOwn = machine.actsFor(zone.ownerId);
+    const reachable = machine.isReachable(zone.ownerId);
     const ready = !isOwn || machine.replica.zoneReady(zone);
     return {
       prefix: zone.prefix,
       ownerId: zone.ownerId,
-      owner: owner?.facts.name ?? '',
-      region: owner?.facts.region ?? '',
+      owner,
+      ...(group && { group }),
+      region,
       term: zone.term,
       sinceMs: zone.atMs ?? foundedMs(machine.replica, zone.prefix),
       cause: zone.cause ?? 'founded',
@@ -32,12 +53,13 @@ export function zoneViews(machine: GatewayMachine): readonly ZoneView[] {
       reason: zone.reason ?? '',
       reachable,
       ready,
-      problem: (isOwn && waitingText(machine)) || zoneProblem(owner, reachable, ready),
+      problem: (isOwn && waitingText(machine)) || zoneProblem(owner, group, reachable, ready),
     };
   });
 }
 
 export function originViews(machine: GatewayMachine, now: Instant): readonly OriginView[] {
+  const groups = machine.groups.writers();
   return [...machine.replica.origins()].map(({ origin, nodeId, seen }) => {
     const member = machine.swim.memberById(nodeId);
     const headKnown = Math.max(machine.replication.headKnown(origin), headOf(seen));
@@ -46,15 +68,14 @@ export function originViews(machine: GatewayMachine, now: Instant): readonly Ori
     return {
       origin,
       nodeId,
-      node: member?.facts.name ?? '',
-      region: member?.facts.region ?? '',
+      ...ownerView(machine, nodeId),
       headKnown,
       headSeen: headOf(seen),
       contiguous: contiguousHead(seen),
       missing: countSeqs(gaps),
       gaps: gaps.slice(0, gapsShownMax),
       ageMs: isOwn ? 0 : machine.replication.freshness(origin, now)?.ageMs,
-      active: isOwn || member?.facts.origin === origin,
+      active: isOwn || member?.facts.origin === origin || groups.includes(nodeId),
     };
   });
 }
@@ -66,8 +87,7 @@ export function writerView(
 ): Pick<OriginView, 'origin' | 'node' | 'nodeId' | 'region'> | undefined {
   const row = machine.replica.writer(originRef);
   if (row === undefined) return undefined;
-  const facts = machine.swim.memberById(row.nodeId)?.facts;
-  return { origin: row.origin, nodeId: row.nodeId, node: facts?.name ?? '', region: facts?.region ?? '' };
+  return { origin: row.origin, nodeId: row.nodeId, ...ownerView(machine, row.nodeId) };
 }
 
 export function conflictViews(
@@ -142,9 +162,9 @@ export function fleetCounters(
   };
 }
 
-/** The name of a member, or its id if it is no member. */
+/** The name of a member or a group, or its id if it is neither. */
 export function nodeNameOf(machine: GatewayMachine, nodeId: string): string {
-  return machine.swim.memberById(nodeId)?.facts.name ?? nodeId;
+  return machine.ownerName(nodeId) ?? nodeId;
 }
 
 function writerName(machine: GatewayMachine, origin: OriginId): string {
@@ -158,10 +178,22 @@ export function waitingText({ isComplete, isStarting }: GatewayMachine): string 
   return isStarting ? startingText : '';
 }
 
-function zoneProblem(owner: Member | undefined, reachable: boolean, ready: boolean): string {
-  if (owner === undefined) return 'its gateway is not a member';
-  if (!reachable) return `${owner.facts.name} is not reachable`;
-  return ready ? '' : 'its handoff to this gateway is in progress';
+/** The name and region of a gateway or group; empty if it is not known. */
+function ownerView(machine: GatewayMachine, id: string): Pick<OriginView, 'node' | 'region'> {
+  const region = (machine.replica.groups.get(id) ?? machine.swim.memberById(id)?.facts)?.region;
+  return { node: machine.ownerName(id) ?? '', region: region ?? '' };
+}
+
+function zoneProblem(
+  owner: string,
+  group: GroupView | undefined,
+  reachable: boolean,
+  ready: boolean,
+): string {
+  if (owner === '') return 'its gateway is not a member';
+  if (reachable) return ready ? '' : 'its handoff to this gateway is in progress';
+  if (group === undefined) return `${owner} is not reachable`;
+  return `${owner} has no ${group.tolerates < 0 ? 'majority' : 'leader'}`;
 }
 
 /** When a zone was founded. The founding grant has no time of its own, but its stamp is one. */

@@ -4,7 +4,7 @@ import type { CallService } from '../../src/node/rpc-messages.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import { isLive, type Member } from '../../src/swim/member.ts';
 import type { CallResult } from '../../src/node/calls.ts';
-import type { Command } from '../../src/state/command.ts';
+import type { Command, Propose } from '../../src/state/command.ts';
 import type { Coordinate } from '../../src/state/catalog/coordinates.ts';
 import { externalNodes, zoneOfKey } from '../../src/state/zones/zones.ts';
 import type { Swim } from '../../src/swim/swim.ts';
@@ -42,6 +42,7 @@ import {
   writerView,
   zoneViews,
 } from './fleet-views.ts';
+import { GossipGroups } from './gossip-groups.ts';
 import { isOfEveryGateway, zonesInScope } from './zones-in-scope.ts';
 import { neverProvedMs, ZoneFreshness } from './zone-freshness.ts';
 
@@ -83,6 +84,7 @@ export class GossipFleet implements FleetPort {
   #isComplete = false;
   readonly #awaitingData = new Set<() => void>();
   readonly zone: ZonePort;
+  readonly groups: GossipGroups;
   readonly keyring: FleetPort['keyring'];
 
   constructor(options: GossipFleetOptions) {
@@ -110,9 +112,14 @@ export class GossipFleet implements FleetPort {
       replay: (ids) => replayConflicts(this.#conflictOrders, ids),
       drop: (ids) => dropConflicts(this.#conflictOrders, ids),
     };
+    this.groups = new GossipGroups(machine, (command) => this.#order(command));
     this.keyring = options.encrypted
       ? { run: (order) => runKeyringOperation(this.#keyringOrders, order) }
       : undefined;
+  }
+
+  now(): Instant {
+    return this.#options.now();
   }
 
   get clusterId(): string {
@@ -177,9 +184,18 @@ export class GossipFleet implements FleetPort {
   }
 
   ownsCatalog(): boolean {
-    const { replica, nodeId } = this.#options.machine;
-    const external = replica.zones.find(({ prefix }) => prefix === externalNodes);
-    return (external ?? zoneOfKey(replica.zones, ''))?.ownerId === nodeId;
+    return this.#options.machine.actsFor(this.#catalogOwnerId);
+  }
+
+  asCatalogLeader(): Propose | undefined {
+    const { machine, loop } = this.#options;
+    const leadership = machine.groups.leadership(this.#catalogOwnerId);
+    return leadership && ((command, done) => loop.proposeAs(leadership, command, done));
+  }
+
+  get #catalogOwnerId(): string {
+    const { zones } = this.#options.machine.replica;
+    return (zones.find(({ prefix }) => prefix === externalNodes) ?? zoneOfKey(zones, ''))?.ownerId ?? '';
   }
 
   origins(): readonly OriginView[] {
@@ -272,12 +288,8 @@ export class GossipFleet implements FleetPort {
   }
 
   async #delegate(prefix: string, gateway: string): Promise<FleetOutcome> {
-    const member = this.#options.machine.swim.member(gateway);
-    if (member === undefined || !isLive(member)) {
-      const message = `no live gateway has the name ${JSON.stringify(gateway)}: see "grapevine members"`;
-      return { kind: 'refused', status: 404, message };
-    }
-    return this.#order({ kind: 'zone-delegate', prefix, toNodeId: member.facts.id });
+    const toNodeId = this.groups.ownerId(gateway);
+    return typeof toNodeId === 'string' ? this.#order({ kind: 'zone-delegate', prefix, toNodeId }) : toNodeId;
   }
 
   get #conflictOrders(): ConflictContext {

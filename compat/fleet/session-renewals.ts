@@ -1,21 +1,37 @@
-import { possibleLocks } from '../../src/node/lock-intents.ts';
 import { renewalMsMax } from '../../src/node/lost-sessions.ts';
+import type { ConfirmScope } from '../../src/node/machine-port.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
+import { possibleLocks } from '../../src/state/sessions/intents.ts';
 import { getSession } from '../../src/state/sessions/sessions.ts';
 import type { SessionTimers } from '../../src/state/sessions/timers.ts';
 import type { ReadView } from '../../src/state/store.ts';
+import { topic } from '../../src/state/topics.ts';
 import { zoneOfKey } from '../../src/state/zones/zones.ts';
 import type { Unavailable } from '../routes/session/renewals.ts';
 import { notOwnedText } from '../wire/refusal-reply.ts';
+import type { Confirmation } from './fleet-port.ts';
 import type { RunningFleet } from './gossip-fleet.ts';
 import { packRenewal, unpackRenewal } from './peer-services.ts';
 
 /** How long the gateway that created a session has to answer that it renewed it. */
 const waitMsMax = renewalMsMax + 1000;
 
+/** After a refusal, the same leader is asked again so much later. */
+const retryMs = 250;
+
+/** False: the session has expired. */
+type Renewal = boolean | Unavailable;
+
+/** A wait for another leader. */
+interface Change {
+  readonly happened: Promise<undefined>;
+  cancel(): void;
+  endWithin(ms: number): void;
+}
+
 /**
- * Renews sessions. A session's time runs at the gateway that created it, and clients may renew it at any gateway. It is
+ * Renews sessions. A session's time runs at the gateway that created it or at its group's leader, and clients may renew it at any gateway. It is
  * renewed only if the owners of all locks that it may hold confirm that they can be reached: an owner that cannot be gives
  * the lock to somebody else after a while (`LostSessions`).
  */
@@ -35,14 +51,10 @@ export class SessionRenewals {
    * restored backup may have one that has ended.
    */
   find(id: string): Promise<Unavailable | undefined> | undefined {
-    const { machine, loop } = this.#fleet;
+    const { machine } = this.#fleet;
     if (!machine.isStarting && this.#view.get(Kind.session, id) !== undefined) return undefined;
-    return new Promise((resolve) =>
-      loop.ask({ kind: 'confirm', scope: { kind: 'session', id } }, (answer) => {
-        if (answer.kind !== 'confirmed') return;
-        const { confirmation } = answer;
-        resolve(confirmation.kind === 'confirmed' ? undefined : noLeader(confirmation.reason));
-      }),
+    return this.#ask({ kind: 'session', id }).then((found) =>
+      found.kind === 'confirmed' ? undefined : noLeader(found.reason),
     );
   }
 
@@ -51,54 +63,146 @@ export class SessionRenewals {
   }
 
   /** Renews a session for a client of this gateway. Returns false when it has expired. */
-  renew(id: string): boolean | Promise<boolean | Unavailable> {
-    const row = getSession(this.#view, id);
-    const creator = row === undefined ? undefined : this.#fleet.port.writer(row.origin);
-    if (creator === undefined || creator.nodeId === this.#fleet.machine.nodeId) return this.#renewOwn(id);
-    return this.#renewAt(creator.nodeId, id);
+  renew(id: string): boolean | Promise<Renewal> {
+    const { machine } = this.#fleet;
+    const ownerId = this.#ownerOf(id);
+    if (machine.replica.groups.has(ownerId)) return this.#renewInGroup(ownerId, id);
+    return ownerId === machine.nodeId ? this.#renewOwn(id) : this.#renewAt(ownerId, id);
   }
 
-  /** Renews a session that this gateway created, for another gateway. @throws when it cannot be renewed now */
+  /** Renews a session that this gateway acts for, for another gateway. @throws when it cannot be renewed now */
   async renewForPeer(id: string): Promise<boolean> {
-    const renewed = (await this.find(id)) ?? (await this.#renewOwn(id));
+    const renewed = (await this.find(id)) ?? (await this.#renewHere(id));
     if (typeof renewed !== 'boolean') throw new Error(renewed.problem);
     return renewed;
   }
 
-  #renewOwn(id: string): boolean | Promise<boolean | Unavailable> {
+  /** Id of the session's gateway or group. This gateway stands in for one that is not known. */
+  #ownerOf(id: string): string {
+    const { replica, nodeId } = this.#fleet.machine;
+    const row = getSession(this.#view, id);
+    return (row && replica.writerOf(row)) ?? nodeId;
+  }
+
+  #renewHere(id: string): Renewal | Promise<Renewal> {
+    const { replica, nodeId } = this.#fleet.machine;
+    const ownerId = this.#ownerOf(id);
+    if (replica.groups.has(ownerId)) return this.#renewAsLeader(ownerId, id);
+    return ownerId === nodeId ? this.#renewOwn(id) : noLeader('another gateway keeps the session now');
+  }
+
+  #renewOwn(id: string): boolean | Promise<Renewal> {
     const keys = this.#locksOfOthers(id);
     const renew = (): boolean => this.#timers.renew(id, performance.now());
     return keys.length === 0 ? renew() : this.#confirm(keys).then((problem) => problem ?? renew());
   }
 
-  async #renewAt(nodeId: string, id: string): Promise<boolean | Unavailable> {
+  async #renewAt(nodeId: string, id: string): Promise<Renewal> {
     // A gateway of an earlier release keeps no intents, and may not have heard of a lock that was taken here.
-    const problem = await this.#confirm(this.#locksOfOthers(id));
-    if (problem !== undefined) return problem;
-    const result = await this.#fleet.port.call(nodeId, 'session', packRenewal(id), waitMsMax);
-    if (result.ok) return unpackRenewal(result.body);
-    return { problem: `the gateway that created the session could not renew it: ${result.error}` };
+    return (await this.#confirm(this.#locksOfOthers(id))) ?? this.#call(nodeId, id);
   }
 
-  /** One key for each zone of another gateway in which the session may hold locks. */
-  #locksOfOthers(id: string): readonly string[] {
-    const { replica, nodeId } = this.#fleet.machine;
+  async #call(nodeId: string, id: string): Promise<Renewal> {
+    const result = await this.#fleet.port.call(nodeId, 'session', packRenewal(id), waitMsMax);
+    if (result.ok) return unpackRenewal(result.body);
+    return { problem: `the gateway that keeps the session could not renew it: ${result.error}` };
+  }
+
+  /**
+   * Asks the group's leader, and each new one as soon as it is known: a dead leader never responds, and some clients give up
+   * their lock after one error.
+   */
+  async #renewInGroup(groupId: string, id: string): Promise<Renewal> {
+    const { machine } = this.#fleet;
+    const dueMs = performance.now() + machine.holdMs;
+    let problem = noLeader(
+      `${machine.ownerName(groupId)}, which keeps the session, has no leader that responds`,
+    );
+    while (performance.now() < dueMs && machine.groups.owner(groupId)?.reachable === true) {
+      const leaderId = machine.actorOf(groupId);
+      const change = this.#leaderChange(groupId, dueMs);
+      if (leaderId !== undefined) {
+        const asked =
+          leaderId === machine.nodeId ? this.#renewAsLeader(groupId, id) : this.#call(leaderId, id);
+        const renewed = await Promise.race([asked, change.happened]);
+        if (typeof renewed === 'boolean') {
+          change.cancel();
+          return renewed;
+        }
+        problem = renewed ?? problem;
+        change.endWithin(retryMs);
+      }
+      await change.happened;
+    }
+    // The session has ended meanwhile, or its group was dissolved.
+    return this.#ownerOf(id) === groupId ? problem : this.renew(id);
+  }
+
+  /** Happens when a group has another leader or none, and at `dueMs` at the latest. */
+  #leaderChange(groupId: string, dueMs: number): Change {
+    const { machine, loop } = this.#fleet;
+    const ballot = (): number | undefined => machine.groups.owner(groupId)?.ballot;
+    const before = ballot();
+    let resolve: ((nothing: undefined) => void) | undefined;
+    const happened = new Promise<undefined>((settle) => (resolve = settle));
+    const cancel = (): void => {
+      for (const timer of timers) clearTimeout(timer);
+      stop();
+      resolve?.(undefined);
+    };
+    const timers = [setTimeout(cancel, dueMs - performance.now())];
+    const stop = loop.onCommit((touched) => touched.has(topic.groups) && ballot() !== before && cancel());
+    return { happened, cancel, endWithin: (ms) => void timers.push(setTimeout(cancel, ms)) };
+  }
+
+  /**
+   * A majority must confirm this leader after the request came (rule 8). So any later leader starts the session's time after the
+   * client did.
+   */
+  async #renewAsLeader(groupId: string, id: string): Promise<Renewal> {
+    const { machine, port } = this.#fleet;
+    const leadership = machine.groups.leadership(groupId);
+    if (leadership === undefined) return noLeader("this server does not lead the session's group");
+    const problem = await this.#confirm(this.#locksOfOthers(id, groupId), groupId);
+    if (problem !== undefined) return problem;
+    if (machine.groupSessions.renew(leadership, id, port.now())) return true;
+    // An expiry is final only once a majority has it.
+    return getSession(this.#view, id) === undefined ? false : noLeader('the session is expiring');
+  }
+
+  /** One key for each zone of another owner in which the session may hold locks. */
+  #locksOfOthers(id: string, ownerId = this.#fleet.machine.nodeId): readonly string[] {
+    const { replica } = this.#fleet.machine;
     const keys = new Map<string, string>();
     for (const key of possibleLocks(this.#view, id)) {
       const zone = zoneOfKey(replica.zones, key);
-      if (zone !== undefined && zone.ownerId !== nodeId) keys.set(zone.prefix, key);
+      if (zone !== undefined && zone.ownerId !== ownerId) keys.set(zone.prefix, key);
     }
     return [...keys.values()];
   }
 
-  async #confirm(keys: readonly string[]): Promise<Unavailable | undefined> {
+  /** Asks the owners of these keys and, for a session of a group, that group's majority. */
+  async #confirm(keys: readonly string[], groupId?: string): Promise<Unavailable | undefined> {
     const startMs = performance.now();
     const { port } = this.#fleet;
-    const confirmations = await Promise.all(keys.map((key) => port.confirm({ kind: 'key', key })));
+    const scopes = keys.map((key) => ({ kind: 'key', key }) as const);
+    const confirmations = await Promise.all(
+      groupId === undefined
+        ? scopes.map((scope) => port.confirm(scope))
+        : [{ kind: 'group', id: groupId } as const, ...scopes].map((scope) => this.#ask(scope, groupId)),
+    );
     const refusal = confirmations.find((each) => each.kind === 'unconfirmed');
     if (refusal !== undefined) return { problem: notOwnedText({ ...refusal, kind: 'not-owned' }) };
     const isLate = performance.now() - startMs > renewalMsMax;
     return isLate ? noLeader('the owner of a lock of this session answered too late') : undefined;
+  }
+
+  #ask(scope: ConfirmScope, asker?: string): Promise<Confirmation> {
+    return new Promise((resolve) =>
+      this.#fleet.loop.ask({ kind: 'confirm', scope, ...(asker && { asker }) }, (answer) => {
+        if (answer.kind === 'confirmed') resolve(answer.confirmation);
+      }),
+    );
   }
 }
 

@@ -252,7 +252,8 @@ const variants = {
   'kv-delete': [2, dense(struct({ key, cas: absent(uint64) }))],
   'kv-delete-tree': [3, struct({ prefix: key })],
   txn: [4, struct({ ops: list(txnOp, 1024) })],
-  'session-create': [5, struct({ session })],
+  'session-create': [5, dense(struct({ session, groupId: absent(hexId(nodeIdForm)) }))],
+  'lock-intent': [41, struct({ session: text(64), key })],
   'session-destroy': [6, struct({ id: text(64) })],
   'catalog-register': [
     7,

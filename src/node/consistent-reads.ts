@@ -30,7 +30,7 @@ export interface ConsistentReadsOptions {
   readonly waiters: AppliedWaiters;
   readonly position: () => LogPosition;
   readonly owner: (nodeId: string) => Owner | undefined;
-  readonly groups: Pick<Groups, 'leadership'>;
+  readonly groups: Pick<Groups, 'leadership' | 'hasMajority'>;
   /** Why this gateway, or a group that it leads, does not decide for a zone now; undefined when it does. */
   readonly ownProblem: (prefix: string, ownerId: string) => string | undefined;
   /** The term of a zone as far as is known here; 0 when there is no such zone. */
@@ -46,6 +46,8 @@ interface Read {
   readonly zones: () => readonly ConfirmedZone[];
   readonly dueMs: number;
   readonly done: (result: Confirmation) => void;
+  /** See `Confirm.asker`. */
+  readonly asker: string | undefined;
   retries: number;
   isDone: boolean;
 }
@@ -115,10 +117,15 @@ export class ConsistentReads {
   }
 
   /** Calls `done` once: when this replica has everything, or with the first problem. */
-  confirm(zones: () => readonly ConfirmedZone[], now: Instant, done: (result: Confirmation) => void): void {
+  confirm(
+    zones: () => readonly ConfirmedZone[],
+    now: Instant,
+    done: (result: Confirmation) => void,
+    asker?: string,
+  ): void {
     this.#nowMs = now.monoMs;
     const dueMs = now.monoMs + this.#options.holdMs;
-    this.#startRound({ zones, dueMs, done, retries: 0, isDone: false });
+    this.#startRound({ zones, dueMs, done, asker, retries: 0, isDone: false });
   }
 
   receive(from: Endpoint, message: Confirm | ConfirmReply, now: Instant): void {
@@ -180,7 +187,7 @@ export class ConsistentReads {
         else prefixes.push(prefix);
         continue;
       }
-      const reason = ownProblem(prefix, nodeId);
+      const reason = this.#askerProblem(read.asker) ?? ownProblem(prefix, nodeId);
       if (reason !== undefined) return this.#retry(read, this.#unconfirmed(prefix, nodeId, reason));
       round.terms.set(prefix, term);
     }
@@ -219,7 +226,15 @@ export class ConsistentReads {
     asked.ballot = ballot;
     if (ballot === 0) return;
     const group = ballot === undefined ? {} : { groupId: asked.owner };
-    send(endpoint, { kind: 'confirm', id, from: nodeId, zones: asked.zones, ...group });
+    const { asker } = asked.round.read;
+    send(endpoint, {
+      kind: 'confirm',
+      id,
+      from: nodeId,
+      zones: asked.zones,
+      ...group,
+      ...(asker && { asker }),
+    });
   }
 
   #serve(from: Endpoint, question: Confirm): void {
@@ -237,20 +252,26 @@ export class ConsistentReads {
     );
   }
 
-  #answer(from: Endpoint, { id, from: asker, zones, groupId }: Confirm, position: LogPosition): void {
+  #answer(from: Endpoint, { id, from: sender, asker, zones, groupId }: Confirm, position: LogPosition): void {
     const { send, ownProblem, termOf, nodeId } = this.#options;
     // The locks of its sessions may be released here: it must not renew them any more (`LostSessions`).
-    const isFailed = this.#options.owner(asker)?.reachable === false;
+    const isFailed = this.#options.owner(sender)?.reachable === false;
     let refused: ConfirmReply['refused'] = isFailed
       ? { zone: zones[0] ?? '', reason: 'its owner counts this gateway as failed' }
       : null;
     for (const zone of zones) {
       if (refused !== null) break;
-      const reason = ownProblem(zone, groupId ?? nodeId);
+      const reason = this.#askerProblem(asker) ?? ownProblem(zone, groupId ?? nodeId);
       if (reason !== undefined) refused = { zone, reason };
     }
     const terms = refused === null ? zones.map(termOf) : [];
     send(from, { kind: 'confirm-reply', id, refused, terms, position });
+  }
+
+  /** A group that counts as failed here must not renew its sessions either. */
+  #askerProblem(groupId: string | undefined): string | undefined {
+    const isFailed = groupId !== undefined && !this.#options.groups.hasMajority(groupId);
+    return isFailed ? "its owner counts the session's group as failed" : undefined;
   }
 
   #receiveReply(from: Endpoint, { id, refused, terms, position }: ConfirmReply, now: Instant): void {

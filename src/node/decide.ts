@@ -15,6 +15,7 @@ import { applyMigrationCommand } from '../state/migration/commands.ts';
 import { applyMirror } from '../state/migration/mirror.ts';
 import { applyPreparedQueryCommand } from '../state/catalog/prepared-queries.ts';
 import { applyRestore } from '../state/restore/restore.ts';
+import { putIntent } from '../state/sessions/intents.ts';
 import { createSession, destroySession } from '../state/sessions/sessions.ts';
 import { applyTxn } from '../state/kv/txn.ts';
 import type { WriteScope } from '../state/write-scope.ts';
@@ -45,6 +46,9 @@ export function decide(
       return createSession(scope, command);
     case 'session-destroy':
       return destroySession(scope, command.id);
+    case 'lock-intent':
+      putIntent(scope, command);
+      return { kind: 'session' };
     case 'prepared-query-put':
     case 'prepared-query-delete':
       return applyPreparedQueryCommand(scope, command);

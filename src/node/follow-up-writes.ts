@@ -37,8 +37,9 @@ export class FollowUpWrites {
     return this.#changes.length + this.#conflicts.length + this.#ready.length > 0;
   }
 
-  /** A record of another gateway has changed a register. */
+  /** Another writer has changed a register. For a group, that may be its leader's own gateway. */
   merged(before: Row | undefined, after: Row): void {
+    if (after.origin === this.#writer.log.ref) return;
     switch (after.kind) {
       case Kind.session:
         this.#changes.push({ before, after });
@@ -48,6 +49,10 @@ export class FollowUpWrites {
         return;
       case Kind.check:
         if (after.value === null || checkValue(after).status === 'critical')
+          this.#changes.push({ before, after });
+        return;
+      case Kind.memberHealth:
+        if (after.value !== null && checkValue(after).status === 'critical')
           this.#changes.push({ before, after });
         return;
       default:
@@ -157,6 +162,7 @@ function followChange(scope: WriteScope, { before, after }: Change): void {
       invalidateSessionsOfNode(scope, node);
       return;
     case Kind.check:
+    case Kind.memberHealth:
       invalidateSessionsOfCheck(scope, node, part);
       return;
     default:

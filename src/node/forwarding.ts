@@ -7,6 +7,7 @@ import type { Endpoint } from '../wire/endpoint.ts';
 import type { AppliedWaiters } from './applied-waiters.ts';
 import { isForwardable, type ForwardedCommand } from './command-schema.ts';
 import { unknownIndexes, withLocalRows, withStamps } from './forwarded-indexes.ts';
+import type { GroupIntents } from './group-intents.ts';
 import { noLeaderText } from './group-leader.ts';
 import type { Groups } from './groups.ts';
 import type { IndexQuestions } from './index-questions.ts';
@@ -27,6 +28,7 @@ export interface ForwardingOptions {
   readonly waiters: AppliedWaiters;
   readonly intents: LockIntents;
   readonly indexQuestions: IndexQuestions;
+  readonly groupIntents: GroupIntents;
   readonly sessions: SessionSearch;
   /** See `Replica.refusal`. */
   readonly refusal: (command: Command) => CommandOutcome | undefined;
@@ -357,7 +359,12 @@ export class Forwarding {
       return reply({ kind: 'not-owned', zone: '', owner: groupId, reason: noLeaderText }, now);
     const refusal = ownershipRefusal(leadership.writer, forward.command);
     const isHandoff = refusal?.kind === 'not-owned' && refusal.owner === groupId;
-    if (!isHandoff) return leadership.serve(forward, route, reply);
+    if (!isHandoff) {
+      const { groupIntents } = this.#options;
+      return groupIntents.tell(groupIntents.needed(forward.command, groupId), now, (problem, at) =>
+        problem === undefined ? leadership.serve(forward, route, reply) : reply(problem, at),
+      );
+    }
     if (now.monoMs >= dueMs || this.#awaitingZones.length >= pendingMax) return reply(refusal, now);
     this.#awaitingZones.push((at) => this.#serveAsLeader(forward, route, dueMs, reply, at));
     return undefined;
@@ -434,8 +441,14 @@ export class Forwarding {
 
   /** Decides the command now or, if it is large, in a transaction of its own. */
   #decide(command: Command, now: Instant, done: Decided): void {
-    const { decide, postpone } = this.#options;
-    if (postpone?.(command, done) !== true) done(decide(command), now);
+    const { decide, postpone, groupIntents, nodeId, refusal } = this.#options;
+    const locks = groupIntents.needed(command, nodeId);
+    const refused = locks.length === 0 ? undefined : refusal(command);
+    if (refused !== undefined) return done(refused, now);
+    return groupIntents.tell(locks, now, (problem, at) => {
+      if (problem !== undefined) done(problem, at);
+      else if (postpone?.(command, done) !== true) done(decide(command), at);
+    });
   }
 
   /** Whether this gateway is the owner, and cannot write yet. */

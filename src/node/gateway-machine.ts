@@ -13,6 +13,7 @@ import { sameEndpoint, type Endpoint } from '../wire/endpoint.ts';
 import type { Calls } from './calls.ts';
 import { Completeness } from './completeness.ts';
 import { noLeaderText } from './group-leader.ts';
+import { GroupSessions } from './group-sessions.ts';
 import { Groups } from './groups.ts';
 import { LargeCommands } from './large-commands.ts';
 import { LogRemoval } from './log-removal.ts';
@@ -51,6 +52,7 @@ export class GatewayMachine {
   readonly replication: Replication;
   readonly rpc: Rpc;
   readonly groups: Groups;
+  readonly groupSessions: GroupSessions;
   readonly large: LargeCommands | undefined;
   /** The pool of all datacenters; undefined where this gateway takes no part in it. */
   readonly wan: WanPool | undefined;
@@ -93,7 +95,6 @@ export class GatewayMachine {
     });
     replica.followUpsPaused = !this.#startupCheck.isOver;
     this.#completeness = new Completeness(replica);
-    this.#lostSessions = new LostSessions(replica, options.ttlMsOf);
     this.#safeStamp = new SafeStamp(replica, now);
     this.swim = new Swim({
       self: { ...self, origin: replica.origin },
@@ -138,6 +139,12 @@ export class GatewayMachine {
         effects.push({ kind: 'send', pool: 'lan', to, lane: 'stream', bulk: false, message });
       },
       emit: (effect) => this.#effects.push(effect),
+    });
+    this.#lostSessions = new LostSessions(replica, options.ttlMsOf, this.groups);
+    this.groupSessions = new GroupSessions({
+      ...options,
+      leaderships: () => this.groups.leaderships(),
+      ageMs: (id, at) => this.ageMs(id, at),
     });
     if (options.postponesLarge === true) {
       this.large = new LargeCommands({
@@ -197,6 +204,11 @@ export class GatewayMachine {
     return this.#options.self.id;
   }
 
+  /** How long a request waits for an owner. */
+  get holdMs(): number {
+    return this.#options.holdMs;
+  }
+
   /** See `Completeness`. */
   get isComplete(): boolean {
     return this.#completeness.isComplete;
@@ -220,6 +232,7 @@ export class GatewayMachine {
       this.rpc.nextTickMs,
       this.groups.nextTickMs,
       this.#toSelf.length > 0 ? this.#now.monoMs : Infinity,
+      this.groupSessions.nextMs,
       this.#startupCheck.nextMs,
       this.#startupCheck.isOver ? this.#lostSessions.nextMs : Infinity,
       this.wan?.nextTickMs ?? Infinity,
@@ -245,7 +258,7 @@ export class GatewayMachine {
       case 'tick':
         return this.#tick();
       case 'confirm':
-        return this.rpc.confirm(input.token, input.scope, now);
+        return this.rpc.confirm(input.token, input.scope, now, input.asker);
       case 'join':
       case 'call': {
         const refusal = beginInPool(input, this.#poolSwim(input.pool), this.#poolCalls(input.pool), now);
@@ -292,6 +305,7 @@ export class GatewayMachine {
       const touched = this.replica.takeTouched();
       this.#touched = withTopics(this.#touched, touched);
       if (touched.has(topic.zones)) this.#zonesChanged();
+      this.groupSessions.touch(touched, now);
       if (!this.isComplete) busy = this.#completeness.update(this.replication.takeCaughtUp(), now) || busy;
       busy = this.#updateStartupCheck() || busy;
       const { headSeq } = this.replica;
@@ -321,6 +335,8 @@ export class GatewayMachine {
   #groupsChanged(): void {
     this.#touched.add(topic.groups);
     this.rpc.groupsChanged(this.#now);
+    this.groupSessions.groupsChanged(this.#now);
+    this.#lostSessions.groupsChanged(this.#now);
     this.#prioritise();
   }
 
@@ -410,7 +426,7 @@ export class GatewayMachine {
 
   #command(token: number, command: Command, as: Ballot | undefined): void {
     if (as !== undefined) return this.#propose(token, command, as);
-    this.rpc.forwarding.command(token, command, this.#now);
+    this.rpc.command(token, command, this.#now);
     if (command.kind === 'collect-tombstones' && this.#startupCheck.isOver)
       this.#logRemoval.advance(this.#now);
   }
@@ -467,6 +483,7 @@ export class GatewayMachine {
     this.replication.tick(now);
     this.rpc.tick(now);
     if (this.#startupCheck.isOver) this.#lostSessions.tick(now);
+    this.groupSessions.tick(now);
     this.wan?.tick(now);
   }
 

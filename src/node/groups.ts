@@ -128,6 +128,12 @@ export class Groups {
     });
   }
 
+  /** Whether most servers of a group that was not dissolved are live members. Otherwise its sessions count as lost. */
+  hasMajority(groupId: string): boolean {
+    const group = this.#active(groupId);
+    return group !== undefined && this.#tolerates(group) >= 0;
+  }
+
   /** Node id of the group's leader, as far as this gateway knows one that lives. */
   leaderOf(groupId: string): string | undefined {
     const group = this.#active(groupId);
@@ -159,7 +165,7 @@ export class Groups {
   forSessions(): string | undefined {
     const { replica, swim } = this.#options;
     const near = [...replica.groups.values()]
-      .filter(({ id, region }) => region === swim.self.facts.region && this.owner(id)?.reachable === true)
+      .filter(({ id, region }) => region === swim.self.facts.region && this.hasMajority(id))
       .map(({ id }) => id);
     return near.find((id) => this.hasSeat(id)) ?? near[0];
   }

@@ -1,19 +1,12 @@
 import type { Instant } from '../kernel/instant.ts';
-import { prefixEnd } from '../kernel/utf8-order.ts';
 import type { Command } from '../state/command.ts';
 import { Kind } from '../state/kinds.ts';
 import { sessionValue } from '../state/sessions/health.ts';
 import { canonicalSessionId, sessionIdProblem } from '../state/sessions/id.ts';
+import { lockOfIntent, type Lock } from '../state/sessions/intents.ts';
 import { getSession } from '../state/sessions/sessions.ts';
-import type { ReadView } from '../state/store.ts';
 import { zoneOfKey } from '../state/zones/zones.ts';
 import type { Replica } from './replica.ts';
-
-/** A lock that a command asks for. */
-interface Lock {
-  readonly session: string;
-  readonly key: string;
-}
 
 interface Intent extends Lock {
   /** Forwarded commands whose outcome is awaited here. */
@@ -32,8 +25,12 @@ export interface LockIntentsOptions {
 
 /** How long a forwarded command may be on its way, beside the times for which gateways hold it. */
 const transitMsMax = 30_000;
-const sweepEveryMs = 5000;
-const sessionIdLength = 36;
+export const sweepEveryMs = 5000;
+
+/** For how long after its intent a lock may still be granted. */
+export function intentMs(holdMs: number): number {
+  return transitMsMax + 3 * holdMs;
+}
 
 /**
  * The locks that this gateway's sessions may hold without this replica having heard of it.
@@ -57,12 +54,7 @@ export class LockIntents {
     this.#options = options;
     for (const { key, value } of options.replica.view.range(Kind.lockIntent, '', undefined)) {
       if (value === null) continue;
-      const intent = {
-        session: key.slice(0, sessionIdLength),
-        key: key.slice(sessionIdLength),
-        open: 0,
-        untilMs: 0,
-      };
+      const intent = { ...lockOfIntent({ key }), open: 0, untilMs: 0 };
       this.#intents.set(key, intent);
       this.#keep(intent, options.nowMs);
     }
@@ -74,15 +66,16 @@ export class LockIntents {
 
   /** The gateways, beside this one, that must see a command before its owner does. */
   witnesses(command: Command): readonly string[] {
-    const creators = locksOf(command).flatMap((lock) => this.#renewer(lock) ?? []);
-    return [...new Set(creators)].filter((nodeId) => nodeId !== this.#options.replica.nodeId);
+    const { replica } = this.#options;
+    const creators = locksOf(command).flatMap((lock) => renewerOf(replica, lock) ?? []);
+    return [...new Set(creators)].filter((id) => id !== replica.nodeId && !replica.groups.has(id));
   }
 
   /** The command goes to another gateway. Returns a function to call at its end, with whether this replica has its outcome. */
   open(command: Command, now: Instant): (isKnown: boolean, now: Instant) => void {
-    const { nodeId } = this.#options.replica;
+    const { replica } = this.#options;
     const intents = locksOf(command)
-      .filter((lock) => this.#renewer(lock) === nodeId)
+      .filter((lock) => renewerOf(replica, lock) === replica.nodeId)
       .map((lock) => this.#add(lock, now));
     return (isKnown, at) => {
       for (const intent of intents) {
@@ -106,16 +99,6 @@ export class LockIntents {
     this.#nextMs = this.#intents.size === 0 ? Infinity : now.monoMs + sweepEveryMs;
   }
 
-  /** The gateway that renews the session, unless the session needs no renewal or is known to hold the lock. */
-  #renewer({ session, key }: Lock): string | undefined {
-    const { replica } = this.#options;
-    const row = getSession(replica.view, session);
-    const held = row && replica.view.get(Kind.kv, key);
-    if (row === undefined || (held?.value && held.ix === session)) return undefined;
-    const { ttl, paired } = sessionValue(row);
-    return ttl === '' || paired === true ? undefined : replica.writer(row.origin)?.nodeId;
-  }
-
   #add(lock: Lock, now: Instant): Intent {
     const key = lock.session + lock.key;
     let intent = this.#intents.get(key);
@@ -129,7 +112,7 @@ export class LockIntents {
   }
 
   #keep(intent: Intent, nowMs: number): void {
-    intent.untilMs = nowMs + transitMsMax + 3 * this.#options.holdMs;
+    intent.untilMs = nowMs + intentMs(this.#options.holdMs);
     this.#nextMs = Math.min(this.#nextMs, nowMs + sweepEveryMs);
   }
 
@@ -141,13 +124,13 @@ export class LockIntents {
   }
 }
 
-/** The keys that a session holds, or may hold. */
-export function possibleLocks(view: ReadView, session: string): readonly string[] {
-  const held = [...view.byIndex(Kind.kv, session)].filter(({ value }) => value !== null);
-  const intents = [...view.range(Kind.lockIntent, session, prefixEnd(session))].filter(
-    ({ value }) => value !== null,
-  );
-  return [...held.map(({ key }) => key), ...intents.map(({ key }) => key.slice(sessionIdLength))];
+/** The gateway or group that renews the session, unless the session needs no renewal or is known to hold the lock. */
+export function renewerOf(replica: Replica, { session, key }: Lock): string | undefined {
+  const row = getSession(replica.view, session);
+  const held = row && replica.view.get(Kind.kv, key);
+  if (row === undefined || (held?.value && held.ix === session)) return undefined;
+  const { ttl, paired } = sessionValue(row);
+  return ttl === '' || paired === true ? undefined : replica.writerOf(row);
 }
 
 /** The sessions that must exist for a command to succeed. */
@@ -156,7 +139,7 @@ export function sessionsOf(command: Command): readonly string[] {
   return lockOf('', command.query.session).map(({ session }) => session);
 }
 
-function locksOf(command: Command): readonly Lock[] {
+export function locksOf(command: Command): readonly Lock[] {
   if (command.kind === 'kv-put')
     return command.mode.kind === 'acquire' ? lockOf(command.key, command.mode.session) : [];
   if (command.kind !== 'txn') return [];

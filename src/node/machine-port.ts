@@ -80,7 +80,13 @@ export type Input =
   /** A message over the stream could not be delivered. */
   | { readonly kind: 'lost'; readonly pool: Pool; readonly to: Endpoint; readonly reason: string }
   /** Asks whether this replica has everything that a consistent read of this scope must see. */
-  | { readonly kind: 'confirm'; readonly token: number; readonly scope: ConfirmScope }
+  | {
+      readonly kind: 'confirm';
+      readonly token: number;
+      readonly scope: ConfirmScope;
+      /** See `Confirm.asker`. */
+      readonly asker?: string;
+    }
   | {
       readonly kind: 'join';
       readonly token: number;

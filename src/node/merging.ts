@@ -294,7 +294,8 @@ export class Merging {
     raiseIndexFloors(scope, held, row);
     if (row.kind === Kind.zone && row.value !== null) {
       const grant = zoneValue(row);
-      if (grant.ownerId === core.nodeId) takeLockDelays(scope, grant);
+      // Any server may come to lead a group.
+      if (grant.ownerId === core.nodeId || core.groups.has(grant.ownerId)) takeLockDelays(scope, grant);
     }
     this.#changed(held, row);
     return true;

@@ -126,6 +126,14 @@ function claimsOf(core: Writer, command: Exclude<Command, Txn>): readonly Claim[
     case 'prepared-query-put':
     case 'prepared-query-delete':
       return [claimOf(core, zones.ofExternalNodes(), 'a prepared query', Kind.preparedQuery)];
+    case 'session-create': {
+      const { groupId: owner = '', session } = command;
+      const group = core.groups.get(owner);
+      if (group === undefined || group.heirId !== undefined) return [];
+      return [{ zone: `session ${session.id}`, owner, ready: true, what: `session ${session.id}` }];
+    }
+    case 'lock-intent':
+      return claimsOfSession(core, command.session);
     case 'session-destroy':
       return claimsOfSession(core, command.id);
     case 'zone-delegate':
@@ -153,8 +161,7 @@ function claimsOf(core: Writer, command: Exclude<Command, Txn>): readonly Claim[
     // Any gateway may relay what a source Consul decides, once the datacenter is founded.
     case 'mirror-apply':
       return zones.get('') === undefined ? [claimOf(core, undefined, '')] : [];
-    // These concern the gateway's own node, its sessions and its local registers, which no other gateway owns.
-    case 'session-create':
+    // These concern the gateway's own node and its local registers, which no other gateway owns.
     case 'member-health':
     case 'attached-node':
     case 'local':
@@ -245,7 +252,7 @@ function claimsOfGroup(core: Writer, id: string): readonly Claim[] {
   );
 }
 
-/** A session belongs to the gateway that created it. */
+/** A session belongs to the gateway or group that created it. */
 function claimsOfSession(core: Writer, id: string): readonly Claim[] {
   const row = getSession(core.store, id);
   const owner = row && core.writerOf(row);

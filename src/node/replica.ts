@@ -8,8 +8,6 @@ import type { Command, CommandOutcome } from '../state/command.ts';
 import { putGroup, type GroupValue } from '../state/groups.ts';
 import { Kind } from '../state/kinds.ts';
 import { ManyKeys } from '../state/kv/many-keys.ts';
-import { releaseHoldings } from '../state/sessions/end.ts';
-import { sessionValue } from '../state/sessions/health.ts';
 import { sourceIndexOf } from '../state/migration/source-index.ts';
 import type { WriteScope } from '../state/write-scope.ts';
 import type { ReadView, Row, Store } from '../state/store.ts';
@@ -21,6 +19,7 @@ import { Merging } from './merging.ts';
 import { ownershipRefusal } from './ownership.ts';
 import { readEntries, readPage } from './log-reader.ts';
 import { UnneededLogs } from './unneeded-logs.ts';
+import type { Writer } from './writer.ts';
 
 import { ReplicaCore, type ReplicaOptions } from './replica-core.ts';
 
@@ -151,39 +150,11 @@ export class Replica implements ReplicatedLog {
     return { outcome: step.value, ...(scope.changed && { keys }) };
   }
 
-  /**
-   * Frees what sessions that ended with their gateway hold in this gateway's zones. `endMs`: when a session with this
-   * TTL of this gateway ends for good as a holder in these zones, monotonic; Infinity while the gateway lives. Answers when to call it again.
-   */
-  releaseLostLocks(
-    now: Instant,
-    endMs: (nodeId: string, ttl: string, zones: readonly ZoneValue[]) => number,
-  ): number {
-    const core = this.#core;
-    const scope = core.scope(now);
-    const holders = new Map<string, ZoneValue[]>();
-    for (const kind of [Kind.kv, Kind.preparedQuery]) {
-      for (const { key, value, ix } of this.#store.indexed(kind)) {
-        const zone = core.zones.ofRegister(kind, key);
-        if (value === null || ix === null || zone === undefined || !core.isReady(zone)) continue;
-        const zones = holders.get(ix) ?? [];
-        if (!zones.includes(zone.value)) holders.set(ix, [...zones, zone.value]);
-      }
-    }
-    let next = Infinity;
-    for (const [id, zones] of holders) {
-      const row = this.#store.get(Kind.session, id);
-      const maker = row?.value ? core.writerOf(row) : undefined;
-      if (row === undefined || maker === undefined || maker === this.nodeId) continue;
-      const session = sessionValue(row);
-      // Its client renews it at the source Consul, through any gateway.
-      if (session.paired === true) continue;
-      const end = endMs(maker, session.ttl, zones);
-      if (end <= now.monoMs) releaseHoldings(scope, id, session);
-      else next = Math.min(next, end);
-    }
-    core.finish(scope);
-    return next;
+  /** Runs any writes of this gateway under one stamp. */
+  write(now: Instant, work: (scope: WriteScope, writer: Writer) => void): void {
+    const scope = this.#core.scope(now);
+    work(scope, this.#core);
+    this.#core.finish(scope);
   }
 
   /** For a server that begins to lead a group. */

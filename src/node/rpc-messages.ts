@@ -71,6 +71,8 @@ export interface Confirm {
   readonly zones: readonly string[];
   /** Set where the receiver is asked as the leader of this group. */
   readonly groupId?: string;
+  /** Set where the sender asks in order to renew a session of this group. */
+  readonly asker?: string;
 }
 
 export interface ConfirmReply {
@@ -168,7 +170,10 @@ export const rpcVariants = {
   'forward-reply': [65, struct<Omit<ForwardReply, 'kind'>>({ id, outcome: forwardedOutcome, position })],
   confirm: [
     66,
-    extended<Omit<Confirm, 'kind'>>({ id, from, zones: list(text(64 * 1024), zonesMax) }, { groupId: from }),
+    extended<Omit<Confirm, 'kind'>>(
+      { id, from, zones: list(text(64 * 1024), zonesMax) },
+      { groupId: from, asker: from },
+    ),
   ],
   'confirm-reply': [
     67,

@@ -11,6 +11,7 @@ import { Calls } from './calls.ts';
 import { incompleteText } from './completeness.ts';
 import { ConsistentReads, type Confirmation, type ConfirmedZone } from './consistent-reads.ts';
 import { Forwarding, type ForwardingOptions } from './forwarding.ts';
+import { GroupIntents } from './group-intents.ts';
 import { noLeaderText } from './group-leader.ts';
 import type { Groups } from './groups.ts';
 import { IndexQuestions } from './index-questions.ts';
@@ -29,7 +30,10 @@ export interface RpcOptions
   /** How long a request waits for the owner of a zone. */
   readonly holdMs: number;
   readonly owner: (nodeId: string) => Owner | undefined;
-  readonly groups: Pick<Groups, 'leadership' | 'leaderOf' | 'fellowServers' | 'writers' | 'askHead'>;
+  readonly groups: Pick<
+    Groups,
+    'leadership' | 'leaderOf' | 'fellowServers' | 'writers' | 'askHead' | 'hasMajority' | 'forSessions'
+  >;
   /** All members, this gateway included. */
   readonly members: () => readonly Member[];
   readonly fetch: Fetch;
@@ -53,6 +57,7 @@ export class Rpc {
   readonly #waiters: AppliedWaiters;
   readonly #indexQuestions: IndexQuestions;
   readonly #intents: LockIntents;
+  readonly #groupIntents: GroupIntents;
   readonly #sessions: SessionSearch;
 
   constructor(options: RpcOptions) {
@@ -61,6 +66,10 @@ export class Rpc {
     this.#indexQuestions = new IndexQuestions(replica.view, send, options.firstNumber);
     this.#waiters = new AppliedWaiters((position) => this.hasUpTo(position), options.fetch);
     this.#intents = new LockIntents(options);
+    this.#groupIntents = new GroupIntents({
+      ...options,
+      command: (token, command, now) => this.forwarding.command(token, command, now),
+    });
     this.#sessions = new SessionSearch({
       ...options,
       view: replica.view,
@@ -74,9 +83,12 @@ export class Rpc {
       view: replica.view,
       intents: this.#intents,
       indexQuestions: this.#indexQuestions,
+      groupIntents: this.#groupIntents,
       sessions: this.#sessions,
       refusal: (command) => replica.refusal(command),
-      answer: (token, outcome) => emit({ kind: 'answer', token, outcome }),
+      answer: (token, outcome) => {
+        if (!this.#groupIntents.answered(token, outcome)) emit({ kind: 'answer', token, outcome });
+      },
     });
     this.consistentReads = new ConsistentReads({
       ...shared,
@@ -135,12 +147,22 @@ export class Rpc {
     }
   }
 
-  confirm(token: number, scope: ConfirmScope, now: Instant): void {
+  /** Takes a client's command. A new session goes to the group of this region. Twins of Consul's sessions stay with gateways. */
+  command(token: number, command: Command, now: Instant): void {
+    const isNew =
+      command.kind === 'session-create' &&
+      command.session.paired !== true &&
+      !this.#sessions.knows(command.session.id);
+    const groupId = isNew ? this.#options.groups.forSessions() : undefined;
+    this.forwarding.command(token, isNew && groupId !== undefined ? { ...command, groupId } : command, now);
+  }
+
+  confirm(token: number, scope: ConfirmScope, now: Instant, asker?: string): void {
     const { emit } = this.#options;
     const done = (confirmation: Confirmation): void => emit({ kind: 'confirmed', token, confirmation });
     if (scope.kind === 'session') this.#sessions.find(scope.id, now, done);
     else if (scope.kind === 'leader') this.#catchUpWithLeader(scope.id, now, done);
-    else this.consistentReads.confirm(() => this.#zonesOf(scope), now, done);
+    else this.consistentReads.confirm(() => this.#zonesOf(scope), now, done, asker);
   }
 
   /** Sends what waits for a group to its new leader. */
@@ -185,6 +207,7 @@ export class Rpc {
     this.forwarding.check(now);
     this.consistentReads.check(now);
     this.#sessions.check(now);
+    this.#groupIntents.check(now);
   }
 
   tick(now: Instant): void {

@@ -3,6 +3,7 @@ import type { AttachedNodeCommand } from './catalog/attached-nodes.ts';
 import type { CatalogCommand, CatalogOutcome } from './catalog/catalog.ts';
 import type { CollectTombstones, Collected } from './collect-tombstones.ts';
 import type { ConflictCommand, ConflictOutcome } from './zones/conflicts.ts';
+import type { LockIntent } from './sessions/intents.ts';
 import type { GroupCommand } from './groups.ts';
 import type { KvDelete, KvOutcome, KvPut } from './kv/kv.ts';
 import type { LocalCommand, LocalOutcome } from './local-registers.ts';
@@ -31,6 +32,7 @@ export type Command =
   | CollectTombstones
   | ZoneCommand
   | GroupCommand
+  | LockIntent
   | ConflictCommand
   | MigrationCommand
   | AclCommand;

@@ -24,7 +24,7 @@ export const Kind = {
   logRemoval: 11,
   /** A group of servers, its seats and its leader: see `groups.ts`. */
   group: 12,
-  /** As `lockDelay` and `lockIntent`, of a group: its next leader must know them. Keys begin with the group's id. */
+  /** As `lockDelay` and `lockIntent`, of a group: its next leader must know them. */
   groupLockDelay: 13,
   groupLockIntent: 14,
 

@@ -105,6 +105,8 @@ class Fleet {
         leadership: () => undefined,
         leaderOf: () => undefined,
         writers: () => [],
+        hasMajority: () => false,
+        forSessions: () => undefined,
         askHead: () => {},
         fellowServers: () => [],
       },

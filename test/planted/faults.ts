@@ -190,7 +190,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   {
     name: 'the locks of a failed gateway are released at once',
     file: 'src/node/lost-sessions.ts',
-    change: ['sinceMs + renewalMsMax + sessionTtlMultiplier * this.#ttlMsOf(ttl)', 'sinceMs'],
+    change: ['sinceMs + renewalMsMax + sessionTtlMultiplier * this.#ttlMsOf(session.ttl)', 'sinceMs'],
     caughtBy: [scenarios, 'a lock'],
   },
   {

@@ -77,10 +77,24 @@ export function zoneView(prefix: string, owner: string, over: Partial<ZoneView> 
 }
 
 /** The first server leads. */
-export function groupView(name: string, servers: readonly string[], over: Partial<GroupView> = {}): GroupView {
+export function groupView(
+  name: string,
+  servers: readonly string[],
+  over: Partial<GroupView> = {},
+): GroupView {
   const seats = servers.map((each) => ({ nodeId: nodeIdOf(each), name: each, isLive: true, rttMs: 1 }));
   const leaderId = seats[0]?.nodeId;
-  return { id: nodeIdOf(name), name, region: 'eu', size: 3, ballot: 1, leaderId, tolerates: 1, seats, ...over };
+  return {
+    id: nodeIdOf(name),
+    name,
+    region: 'eu',
+    size: 3,
+    ballot: 1,
+    leaderId,
+    tolerates: 1,
+    seats,
+    ...over,
+  };
 }
 
 export function originView(node: string, over: Partial<OriginView> = {}): OriginView {

@@ -69,7 +69,9 @@ Examples:
   $ grapevine group create -name=eu gw-eu-1 gw-eu-2 gw-eu-3`,
     )
     .action(async (servers: readonly string[], flags: CreateFlags) => {
-      process.exitCode = await withGateway(flags, 'Error creating the group', (api) => create(api, servers, flags));
+      process.exitCode = await withGateway(flags, 'Error creating the group', (api) =>
+        create(api, servers, flags),
+      );
     });
 }
 
@@ -83,7 +85,8 @@ async function create(api: Api, servers: readonly string[], flags: CreateFlags):
     const moved = delegate(api, zone.Prefix, `group ${group.Name}`, { externalNodes: zone.ExternalNodes });
     lines.push(await during(failed, moved));
   }
-  if (lines.length === 0) lines.push(`It owns no zone yet: \`grapevine zone delegate PREFIX ${group.Name}\`.`);
+  if (lines.length === 0)
+    lines.push(`It owns no zone yet: \`grapevine zone delegate PREFIX ${group.Name}\`.`);
   return [withWarnings([group]), '', ...lines].join('\n');
 }
 

@@ -20,13 +20,21 @@ export function renderGroups(groups: readonly GroupRow[]): string {
 }
 
 /** What needs an operator. */
-export function groupProblems({ Name, Leader, Size, Servers, FailureTolerance }: GroupRow): readonly string[] {
+export function groupProblems({
+  Name,
+  Leader,
+  Size,
+  Servers,
+  FailureTolerance,
+}: GroupRow): readonly string[] {
   const group = `the group ${printable(Name)}`;
   const failed = Servers.flatMap((server) => (server.Alive ? [] : [server.Name])).join(', ');
   if (FailureTolerance < 0) return [`${group} has no majority: start ${failed}, or see docs/failures.md`];
   if (Leader === '') return [`${group} has no leader: if that lasts, check the links between its servers`];
-  if (failed !== '') return [`${group} tolerates ${count(FailureTolerance, 'more failure')}: start ${failed}`];
-  if (Servers.length < Size) return [`${group} has ${Servers.length} of ${Size} servers: add one to its region`];
+  if (failed !== '')
+    return [`${group} tolerates ${count(FailureTolerance, 'more failure')}: start ${failed}`];
+  if (Servers.length < Size)
+    return [`${group} has ${Servers.length} of ${Size} servers: add one to its region`];
   return [];
 }
 

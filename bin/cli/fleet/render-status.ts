@@ -55,7 +55,11 @@ export function renderStatus(
     ...policies(true),
     ...migrationTroubles,
   ];
-  const notes = [...standbyNote(status.Zones, status.Members), ...groups.flatMap(groupWarnings), ...policies(false)];
+  const notes = [
+    ...standbyNote(status.Zones, status.Members),
+    ...groups.flatMap(groupWarnings),
+    ...policies(false),
+  ];
   const parts = [
     gateway(status),
     regions(status.Members),
@@ -63,9 +67,7 @@ export function renderStatus(
     zones(status.Zones, nowMs),
     origins(status.Origins),
     queues(status),
-    notes
-      .map((text) => `Note: ${text}.`)
-      .join('\n'),
+    notes.map((text) => `Note: ${text}.`).join('\n'),
     problems.length === 0
       ? 'Nothing needs attention.'
       : `Needs attention:\n${problems.map((line) => `  ! ${line}`).join('\n')}`,

@@ -11,7 +11,10 @@ export const fleetTexts: MetricTexts = {
   'grapevine.zones_without_standby': gauge('Zones that accept no writes if one particular gateway fails.'),
   'grapevine.group.has_leader': gauge('1 while this gateway knows a leader of the group; else 0.', 'group'),
   'grapevine.group.is_leader': gauge('1 while this gateway leads the group; else 0.', 'group'),
-  'grapevine.group.failure_tolerance': gauge('Further servers that may fail; -1 without a majority.', 'group'),
+  'grapevine.group.failure_tolerance': gauge(
+    'Further servers that may fail; -1 without a majority.',
+    'group',
+  ),
   'grapevine.group.ballot': gauge('Rises with each election.', 'group'),
   'grapevine.group.rtt_ms': gauge(
     'The longest round trip from this server to another of its group; 0 outside the group.',

@@ -44,7 +44,9 @@ function dissolveRoute(request: ApiRequest, { agent }: RouteContext): RouteResul
   if (gateway === '') return failure(400, 'Missing gateway name: set Gateway to the new owner of the zones');
   const reply = agent.fleet.groups
     .dissolve(name, gateway)
-    .then((outcome) => (outcome.kind === 'done' ? json(true, false) : failure(outcome.status, outcome.message)));
+    .then((outcome) =>
+      outcome.kind === 'done' ? json(true, false) : failure(outcome.status, outcome.message),
+    );
   return { kind: 'deferred', reply };
 }
 

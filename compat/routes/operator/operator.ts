@@ -87,7 +87,11 @@ function autopilotHealth({ query }: ApiRequest, context: RouteContext): RouteRes
     StableSince: stableSince(context),
   }));
   const healthy = leader !== undefined && servers.every((server) => server.Healthy);
-  const health = { Healthy: healthy, FailureTolerance: failureTolerance(context.agent.fleet), Servers: servers };
+  const health = {
+    Healthy: healthy,
+    FailureTolerance: failureTolerance(context.agent.fleet),
+    Servers: servers,
+  };
   const pretty = query.has('pretty');
   // Consul answers 429 when the cluster is not healthy, so that load balancers can ask here.
   return deferredReply({

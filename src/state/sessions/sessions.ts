@@ -2,6 +2,7 @@ import { Kind } from '../kinds.ts';
 import { refused, type Refusal } from '../refusal.ts';
 import { releaseHoldings } from './end.ts';
 import { canonicalSessionId } from './id.ts';
+import { deleteIntents } from './intents.ts';
 import { sessionCheckIds, sessionValue } from './health.ts';
 import { findCheck } from '../catalog/find-check.ts';
 import type { ReadView, Row } from '../store.ts';
@@ -13,6 +14,8 @@ import { prefixEnd } from '../../kernel/utf8-order.ts';
 export interface SessionCreate {
   readonly kind: 'session-create';
   readonly session: SessionValue;
+  /** Id of the group that is to own it. Default: the gateway that is asked. */
+  readonly groupId?: string;
 }
 
 export interface SessionDestroy {
@@ -53,6 +56,7 @@ export function destroySession(scope: WriteScope, id: string): SessionOutcome {
   const session = sessionValue(row);
   releaseHoldings(scope, row.key, session);
   scope.delete(Kind.session, row.key);
+  deleteIntents(scope, row.key);
   updateSessionChecks(scope, session);
   return { kind: 'session', row };
 }
@@ -108,5 +112,30 @@ export function invalidateSessionsOfCheck(scope: WriteScope, node: string, check
 export function invalidateSessionsOfNode(scope: WriteScope, node: string): void {
   for (const row of sessionsOfNode(scope.view, node)) {
     if (scope.isOwn(row) && sessionValue(row).paired !== true) destroySession(scope, row.key);
+  }
+}
+
+/**
+ * Destroys the writer's sessions whose node or check is known to have failed or to be removed. A row that is merely absent may
+ * be on its way, and ends no session.
+ */
+export function invalidateFailedSessions(scope: WriteScope): void {
+  const { view } = scope;
+  for (const row of [...view.range(Kind.session, '', undefined)]) {
+    if (row.value === null || !scope.isOwn(row)) continue;
+    const session = sessionValue(row);
+    const hasFailed = (checkId: string): boolean => {
+      const held = view.get(Kind.check, catalogKey(session.node, checkId));
+      const check = findCheck(view, session.node, checkId);
+      const isLater = held !== undefined && held.modifyIndex > row.modifyIndex;
+      if (check === undefined) return isLater;
+      // A check of type `session` is critical until its owner has heard of the session.
+      return check.status === 'critical' && (check.type !== 'session' || isLater);
+    };
+    if (
+      view.get(Kind.node, catalogKey(session.node))?.value === null ||
+      sessionCheckIds(session).some(hasFailed)
+    )
+      destroySession(scope, row.key);
   }
 }

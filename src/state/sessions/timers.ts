@@ -32,6 +32,7 @@ export class SessionTimers {
   readonly #queue = new TimerQueue<string>();
   /** Sessions whose TTL has not started: see `SessionValue.ttlStoppedBy`. */
   readonly #stopped = new Set<string>();
+  #groupsIndex = 0;
 
   constructor(options: SessionTimersOptions) {
     this.#options = options;
@@ -49,11 +50,15 @@ export class SessionTimers {
   }
 
   restore(view: ReadView, nowMs: number): void {
+    this.#groupsIndex = view.tableIndex(Kind.group);
     for (const row of view.range(Kind.session, '', undefined)) this.#follow(row.key, row, nowMs);
   }
 
   onCommit(touched: Iterable<string>, view: ReadView, nowMs: number): void {
     for (const name of touched) {
+      // The heir of a dissolved group gets its sessions.
+      if (name === topic.groups && view.tableIndex(Kind.group) !== this.#groupsIndex)
+        this.restore(view, nowMs);
       if (!name.startsWith(sessionTopicPrefix)) continue;
       const id = name.slice(sessionTopicPrefix.length);
       this.#follow(id, view.get(Kind.session, id), nowMs);

@@ -47,7 +47,10 @@ export function MembersPage() {
               { title: 'Keys', cell: (zone) => <strong>{nameOf(zone, Zones.length)}</strong> },
               { title: 'Owner', cell: ({ Owner }) => visible(Owner) },
               { title: 'Region', cell: ({ Region }) => visible(Region) },
-              { title: 'Standbys', cell: ({ Standbys }) => (Standbys === 0 ? 'no standby' : String(Standbys)) },
+              {
+                title: 'Standbys',
+                cell: ({ Standbys }) => (Standbys === 0 ? 'no standby' : String(Standbys)),
+              },
               {
                 title: 'Writes',
                 cell: ({ Ready, Reachable, Problem }) =>

@@ -36,6 +36,7 @@ test('zones are sorted by prefix and show their owner, its start and the reason'
       ExternalNodes: false,
       Owner: 'b',
       OwnerID: nodeIdOf('b'),
+      Standbys: 0,
       Region: 'us',
       Term: 3,
       Since: '2023-11-14T22:13:20Z',

@@ -1,0 +1,47 @@
+import { prefixEnd } from '../../kernel/utf8-order.ts';
+import { Kind } from '../kinds.ts';
+import type { ReadView, Row } from '../store.ts';
+import { encodeValue } from '../values.ts';
+import type { WriteScope } from '../write-scope.ts';
+
+// An intent says that a session may hold a lock which its owner has not heard of: see `src/node/lock-intents.ts`.
+// Its key is the session's id, followed by the key of the lock.
+
+/** A lock that a command asks for. */
+export interface Lock {
+  readonly session: string;
+  readonly key: string;
+}
+
+/** Stores the intent for a session of a group. The owner of the key sends it before it grants the lock. */
+export interface LockIntent extends Lock {
+  readonly kind: 'lock-intent';
+}
+
+const sessionIdLength = 36;
+
+export function lockOfIntent({ key }: Pick<Row, 'key'>): Lock {
+  return { session: key.slice(0, sessionIdLength), key: key.slice(sessionIdLength) };
+}
+
+export function putIntent(scope: WriteScope, { session, key }: Lock): void {
+  // The value differs each time, so that the wait for the intent's removal starts again.
+  if (scope.view.get(Kind.session, session)?.value)
+    scope.put(Kind.groupLockIntent, session + key, encodeValue({ stamp: scope.stamp }));
+}
+
+/** Deletes the replicated intents of a session that has ended. */
+export function deleteIntents(scope: WriteScope, session: string): void {
+  for (const row of intentsOf(scope.view, Kind.groupLockIntent, session)) scope.deleteHeld(row);
+}
+
+/** The keys that a session holds, or may hold. */
+export function possibleLocks(view: ReadView, session: string): readonly string[] {
+  const held = [...view.byIndex(Kind.kv, session)].filter(({ value }) => value !== null);
+  const intents = [Kind.lockIntent, Kind.groupLockIntent].flatMap((kind) => intentsOf(view, kind, session));
+  return [...held, ...intents.map(lockOfIntent)].map(({ key }) => key);
+}
+
+function intentsOf(view: ReadView, kind: Kind, session: string): readonly Row[] {
+  return [...view.range(kind, session, prefixEnd(session))].filter(({ value }) => value !== null);
+}

@@ -1,0 +1,102 @@
+import { beforeEach, describe, expect, test } from '@jest/globals';
+import { renderStatus, type StatusView } from '../../../../bin/cli/fleet/render-status.ts';
+import type { GroupView } from '../../../../compat/fleet/fleet-port.ts';
+import { ask } from '../../../support/ask.ts';
+import { FakeFleet, groupView, nodeIdOf, zoneView } from '../../../support/fleet.ts';
+import { fleetAgent, StateFixture } from '../../../support/state.ts';
+
+let fleet: FakeFleet;
+let fixture: StateFixture;
+
+/** b leads a, b and c, which own the root zone. d is in no group. */
+function withGroup(over: Partial<GroupView> = {}, failed: readonly string[] = [], rttMs = 1): void {
+  const { seats, ...facts } = groupView('eu', ['b', 'a', 'c'], { ballot: 7, ...over });
+  const group = {
+    ...facts,
+    seats: seats.map((seat) => ({ ...seat, rttMs, isLive: !failed.includes(seat.name) })),
+  };
+  for (const name of failed) fleet.change(name, { state: 'failed' });
+  fleet.groupList = [group];
+  fleet.zoneList = [zoneView('', 'eu', { group, reachable: group.leaderId !== undefined })];
+}
+
+beforeEach(() => {
+  fleet = new FakeFleet('a', 'b', 'c', 'd');
+  fixture = new StateFixture({ agent: fleetAgent(fleet) });
+  withGroup();
+});
+
+const get = async (path: string): Promise<unknown> =>
+  JSON.parse((await ask(fixture, 'GET', `/v1/${path}`)).body);
+const status = async (): Promise<ReturnType<typeof renderStatus>> =>
+  renderStatus((await get('grapevine/status')) as StatusView, 0);
+
+describe("Consul's endpoints", () => {
+  test("name the leader of the root zone's group, and its servers as the only voters", async () => {
+    withGroup({ tolerates: 0 }, ['c']);
+    expect(await get('status/leader')).toBe('10.0.0.98:8300');
+    expect(await get('status/peers')).toEqual(['10.0.0.97:8300', '10.0.0.98:8300', '10.0.0.99:8300']);
+    expect(await get('operator/raft/configuration')).toMatchObject({
+      Servers: [
+        { Node: 'a', Leader: false, Voter: true },
+        { Node: 'b', Leader: true, Voter: true },
+        { Node: 'c', Leader: false, Voter: true },
+        { Node: 'd', Leader: false, Voter: false },
+      ],
+    });
+  });
+
+  test('show how many failures the group tolerates, and no leader while it has none', async () => {
+    expect(await get('operator/autopilot/health')).toMatchObject({ Healthy: true, FailureTolerance: 1 });
+    expect(await get('operator/autopilot/state')).toMatchObject({
+      Leader: nodeIdOf('b'),
+      Voters: ['a', 'b', 'c'].map(nodeIdOf),
+      Servers: { [nodeIdOf('d')]: { Status: 'non-voter', LastTerm: 7 } },
+    });
+    withGroup({ tolerates: -1, leaderId: undefined }, ['b', 'c']);
+    expect(await get('operator/autopilot/health')).toMatchObject({ Healthy: false, FailureTolerance: 0 });
+    expect(await get('status/leader')).toBe('');
+  });
+});
+
+describe('grapevine status', () => {
+  test('shows a whole group without asking for attention', async () => {
+    const { text, attention } = await status();
+    expect(text).toMatch(/eu +eu +b +b, a, c +1 failure/);
+    expect([attention, text.includes('Note:')]).toEqual([false, false]);
+  });
+
+  test.each<[Partial<GroupView>, string[], string]>([
+    [{ tolerates: 0 }, ['c'], 'the group eu tolerates 0 more failures: start c'],
+    [{ tolerates: -1, leaderId: undefined }, ['b', 'c'], 'the group eu has no majority: start b, c'],
+    [{ leaderId: undefined }, [], 'the group eu has no leader'],
+    [{ size: 5 }, [], 'the group eu has 3 of 5 servers'],
+  ])('asks for attention to a group with %j', async (over, failed, line) => {
+    withGroup(over, failed);
+    expect(await status()).toEqual({ attention: true, text: expect.stringContaining(`! ${line}`) });
+  });
+
+  test('warns about round trips above 10 ms in a group', async () => {
+    withGroup({}, [], 10.5);
+    expect((await status()).text).toContain('Note: round trips in the group eu are above 10 ms');
+  });
+
+  test('names a zone without a standby, and says why its region has no group', async () => {
+    fleet.zoneList.push(zoneView('us/', 'd', { region: 'us' }));
+    fleet.change('d', { facts: { ...fleet.self('lan').facts, id: nodeIdOf('d'), name: 'd', region: 'us' } });
+    expect(await status()).toEqual({
+      attention: false,
+      text: expect.stringMatching(/Note: no standby for us\/: .*three servers in one region, and us has 1/),
+    });
+  });
+});
+
+test.each([
+  ['create', { Servers: [1] }],
+  ['create', { Name: 1 }],
+  ['dissolve', { Gateway: 'a' }],
+  ['dissolve', { Name: 'eu' }],
+])('%s with %j is refused before the fleet is asked', async (verb, body) => {
+  expect((await ask(fixture, 'PUT', `/v1/grapevine/groups/${verb}`, body)).status).toBe(400);
+  expect(fleet.asked).toEqual([]);
+});

@@ -1,0 +1,239 @@
+import { afterEach, describe, expect, test } from '@jest/globals';
+import type { SessionRenewals } from '../../compat/fleet/session-renewals.ts';
+import { must } from '../../src/kernel/assert.ts';
+import type { CommandOutcome } from '../../src/state/command.ts';
+import { Kind } from '../../src/state/kinds.ts';
+import { getKv } from '../../src/state/kv/kv.ts';
+import { possibleLocks } from '../../src/state/sessions/intents.ts';
+import { getSession } from '../../src/state/sessions/sessions.ts';
+import type { SessionValue } from '../../src/state/values.ts';
+import type { SimGateway } from '../sim/lib/gateway.ts';
+import type { QuietFleet } from '../sim/lib/quiet-fleet.ts';
+import { Rng } from '../sim/lib/rng.ts';
+import { VirtualTime } from '../sim/lib/virtual-time.ts';
+import { GroupFleet, groupId } from './group-fleet.ts';
+import { check, put, register } from './machine.ts';
+
+// g0, g1 and g2 are the group, which owns the root zone. g3 is in no group. Sessions expire after 20 s.
+
+const id = '00000000-0000-4000-8000-000000000001';
+const rival = '00000000-0000-4000-8000-000000000002';
+const [granted, denied] = [{ applied: true }, { applied: false }];
+const refusal = { problem: expect.any(String) };
+
+let fleet: GroupFleet;
+let quiet: QuietFleet;
+let outsider: SimGateway;
+let time: VirtualTime;
+let restoreTime: () => void;
+
+async function start(): Promise<void> {
+  fleet = await GroupFleet.start();
+  ({ quiet } = fleet);
+  outsider = quiet.at(3);
+  time = new VirtualTime(quiet.fleet.queue);
+  restoreTime = time.install();
+  for (const gateway of quiet.fleet.up)
+    gateway.process.services.renewSession = (session) =>
+      inProcess(gateway, (its) => its.renewForPeer(session));
+}
+afterEach(() => restoreTime());
+
+/** Runs the real renewals of a gateway on its clock. */
+function inProcess<T>(gateway: SimGateway, work: (renewals: SessionRenewals) => T | Promise<T>): Promise<T> {
+  const life = { gateway, run: gateway.run, rng: new Rng('') };
+  return new Promise((resolve) => time.run(life, () => resolve(work(quiet.renewals(gateway)))));
+}
+
+function renew(gateway: SimGateway): Promise<unknown> {
+  return quiet.result(inProcess(gateway, async (its) => (await its.find(id)) ?? its.renew(id)));
+}
+
+async function create(gateway: SimGateway, fields: Partial<SessionValue> = {}): Promise<void> {
+  const defaults = { id, name: '', node: gateway.name, ttl: '10s', nodeChecks: [], serviceChecks: [] };
+  const session = { ...defaults, lockDelayNs: 0, behavior: 'release', ...fields } as const;
+  expect(await quiet.do(gateway, { kind: 'session-create', session })).toMatchObject({ kind: 'session' });
+}
+
+const acquire = (gateway: SimGateway, key: string, session = id): Promise<CommandOutcome> =>
+  quiet.do(gateway, put(key, 'v', { kind: 'acquire', session }));
+const holder = ({ store }: SimGateway, key: string): string | null | undefined => getKv(store, key)?.ix;
+const exists = ({ store }: SimGateway): boolean => getSession(store, id) !== undefined;
+const liveRows = ({ store }: SimGateway, kind: Kind): number =>
+  [...store.range(kind, '', undefined)].filter(({ value }) => value !== null).length;
+const others = (gateway: SimGateway): readonly SimGateway[] =>
+  quiet.fleet.up.filter((each) => each !== gateway);
+const delegate = (prefix: string, toNodeId: string): Promise<CommandOutcome> =>
+  quiet.do(outsider, { kind: 'zone-delegate', prefix, toNodeId });
+
+async function killLeader(): Promise<void> {
+  fleet.leader.crash('killed');
+  await fleet.elected();
+}
+
+describe('a session of a group', () => {
+  test('is renewed at every gateway as soon as it is created', async () => {
+    await start();
+    await create(must(fleet.standbys[0]));
+    expect(await Promise.all(quiet.fleet.up.map(renew))).toEqual([true, true, true, true]);
+  });
+
+  test('keeps its lock after the death of the leader that created it, and a renewal waits for the election', async () => {
+    await start();
+    await create(fleet.leader);
+    await acquire(fleet.leader, 'lock');
+    fleet.leader.crash('killed');
+    for (let round = 0; round < 6; round++) {
+      expect(await renew(must(quiet.fleet.up[round % 3]))).toBe(true);
+      await quiet.pass(9000);
+    }
+    expect(quiet.fleet.up.map((gateway) => holder(gateway, 'lock'))).toEqual([id, id, id]);
+  });
+
+  test('gets its whole time from a new leader, and then expires', async () => {
+    await start();
+    await create(outsider, { behavior: 'delete' });
+    await acquire(outsider, 'lock');
+    await quiet.pass(15_000);
+    await killLeader();
+    await quiet.pass(19_900);
+    expect(exists(fleet.leader)).toBe(true);
+    await quiet.pass(300);
+    expect([await renew(outsider), holder(outsider, 'lock')]).toEqual([false, undefined]);
+  });
+
+  test('is not renewed by a leader that is cut off', async () => {
+    await start();
+    const { leader } = fleet;
+    await create(leader);
+    quiet.cut(leader, ...others(leader));
+    expect(await renew(leader)).toEqual(refusal);
+  });
+
+  test('is not ended by the timer of a frozen leader, after its successor has renewed it', async () => {
+    await start();
+    const { leader } = fleet;
+    await create(outsider);
+    leader.pausedUntilMs = quiet.fleet.nowMs + 25_000;
+    for (let round = 0; round < 6; round++) {
+      await quiet.pass(5000);
+      expect(await renew(outsider)).toBe(true);
+    }
+    expect(exists(leader)).toBe(true);
+  });
+
+  test('ends with the node that it depends on', async () => {
+    await start();
+    await create(outsider, { ttl: '', nodeChecks: ['serfHealth'] });
+    outsider.crash('killed');
+    await quiet.until(() => !exists(fleet.leader));
+    expect(await renew(fleet.leader)).toBe(false);
+  });
+
+  test('ends with a check that turned critical while the group had no leader', async () => {
+    await start();
+    const withCheck = (status: string): Promise<CommandOutcome> =>
+      quiet.do(outsider, register('g3', [check('g3', 'disk', status)]));
+    await withCheck('passing');
+    await create(outsider, { ttl: '', nodeChecks: ['disk'] });
+    fleet.leader.crash('killed');
+    await withCheck('critical');
+    await quiet.until(() => !exists(outsider), 5000);
+    expect(await renew(outsider)).toBe(false);
+  });
+
+  test('is renewed by the heir once the group is dissolved', async () => {
+    await start();
+    await create(fleet.leader);
+    await quiet.do(outsider, { kind: 'group-dissolve', id: groupId, toNodeId: outsider.nodeId });
+    expect(await Promise.all(quiet.fleet.up.map(renew))).toEqual([true, true, true, true]);
+  });
+});
+
+test('a gateway keeps a new session itself while its group has no majority', async () => {
+  await start();
+  for (const standby of fleet.standbys) standby.crash('killed');
+  await quiet.until(() => !outsider.process.machine.groups.hasMajority(groupId));
+  await create(outsider);
+  expect(await renew(outsider)).toBe(true);
+});
+
+describe('a lock-delay', () => {
+  async function withDelay(key: string): Promise<void> {
+    await create(outsider, { lockDelayNs: 5e9 });
+    await create(outsider, { id: rival, ttl: '' });
+    expect(await acquire(outsider, key)).toMatchObject(granted);
+    await quiet.do(outsider, { kind: 'session-destroy', id });
+    await quiet.until(() => holder(outsider, key) === null);
+  }
+
+  test('runs in full under a new leader, which then deletes it', async () => {
+    await start();
+    await withDelay('lock');
+    await quiet.pass(3000);
+    await killLeader();
+    await quiet.pass(4500);
+    expect(await acquire(outsider, 'lock', rival)).toMatchObject(denied);
+    await quiet.until(() => liveRows(outsider, Kind.groupLockDelay) === 0, 1000);
+    expect(await acquire(outsider, 'lock', rival)).toMatchObject(granted);
+  });
+
+  test.each(['to', 'from'])('goes with a zone that is delegated %s a group', async (direction) => {
+    await start();
+    if (direction === 'to') await delegate('z/', outsider.nodeId);
+    await withDelay('z/lock');
+    await delegate('z/', direction === 'to' ? groupId : outsider.nodeId);
+    await killLeader();
+    expect(await acquire(outsider, 'z/lock', rival)).toMatchObject(denied);
+    await quiet.pass(5000);
+    expect(await acquire(outsider, 'z/lock', rival)).toMatchObject(granted);
+  });
+});
+
+describe("a lock of a group's session in the zone of another owner", () => {
+  async function withForeignZone(): Promise<void> {
+    await start();
+    await delegate('z/', outsider.nodeId);
+    await create(fleet.leader);
+  }
+
+  test('stops the renewals of a new leader that never heard of it, and is released only after they have stopped', async () => {
+    await withForeignZone();
+    const { replica } = outsider.process.machine;
+    const step = replica.step.bind(replica);
+    replica.step = (command, now) => {
+      const done = step(command, now);
+      if (holder(outsider, 'z/lock') === id) quiet.cut(outsider, ...others(outsider));
+      return done;
+    };
+    expect(await acquire(outsider, 'z/lock')).toMatchObject(granted);
+    await killLeader();
+    expect(holder(fleet.leader, 'z/lock')).toBeUndefined();
+    expect(await renew(fleet.leader)).toEqual(refusal);
+    await quiet.until(() => !outsider.process.machine.groups.hasMajority(groupId));
+    expect(await quiet.until(() => holder(outsider, 'z/lock') === null)).toBeGreaterThanOrEqual(29_999);
+  });
+
+  test('stays through a failover, and its intent goes once the group has heard of it', async () => {
+    await withForeignZone();
+    await acquire(must(fleet.standbys[0]), 'z/lock');
+    await killLeader();
+    for (let round = 0; round < 8; round++) {
+      expect(await renew(outsider)).toBe(true);
+      await quiet.pass(9000);
+    }
+    expect([holder(outsider, 'z/lock'), possibleLocks(fleet.leader.store, id)]).toEqual([id, ['z/lock']]);
+  });
+});
+
+test("a new leader waits the whole time again before it releases the lock of a failed gateway's session", async () => {
+  await start();
+  outsider.process.machine.groups.forSessions = () => undefined;
+  await create(outsider, { behavior: 'delete' });
+  await acquire(outsider, 'lock');
+  outsider.crash('killed');
+  await quiet.until(() => !fleet.leader.process.machine.isReachable(outsider.nodeId));
+  await quiet.pass(20_000);
+  await killLeader();
+  expect(await quiet.until(() => holder(fleet.leader, 'lock') === undefined)).toBeGreaterThan(29_900);
+});
