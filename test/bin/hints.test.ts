@@ -179,9 +179,12 @@ describe.each(['assess', 'try', 'migrate copy', 'migrate compare', 'migrate acl'
     test('for no token, a wrong one, and https against http', async () => {
       expect(await from(gateway.url)).toMatch(/no token was sent/);
       expect(await from(gateway.url, unknownToken)).toMatch(/does not know this token/);
-      expect(await from(at(gateway.httpPort, 'https'), `-token=${id}`)).toMatch(
-        /does not speak TLS: use http:\/\/127/,
-      );
+      // `migrate acl` asks the gateway first.
+      const secure = at(gateway.httpPort, 'https');
+      const said = await (name === 'migrate acl'
+        ? from(gateway.url, `-to=${secure}`)
+        : from(secure, `-token=${id}`));
+      expect(said).toMatch(/does not speak TLS: use http:\/\/127/);
     }, 60_000);
   },
 );
