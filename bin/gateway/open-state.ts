@@ -71,7 +71,7 @@ export function ownershipWarning({
   if (root === undefined) {
     return 'this datacenter was not founded: writes are refused. Start the first gateway with -bootstrap (or -dev), or join one';
   }
-  if (root.ownerId === nodeId || !alone) return undefined;
+  if (root.ownerId === nodeId || replica.groups.has(root.ownerId) || !alone) return undefined;
   return (
     `the root zone is owned by node ${root.ownerId}, and this node is ${nodeId}: writes are refused. ` +
     'If this is the gateway that founded the datacenter, set its node_id back'

@@ -298,6 +298,24 @@ export type ForwardedCommand = Extract<Command, { kind: keyof typeof variants }>
 
 export const forwardedCommand: Schema<ForwardedCommand> = union<ForwardedCommand>(variants as never);
 
+/** Which limit of the encoding a command exceeds; undefined: none. Its owner would drop it, and a group could not store it. */
+export function sizeProblem(command: ForwardedCommand): string | undefined {
+  // The most frequent command gets by without a copy of its value.
+  const checked =
+    command.kind === 'kv-put' && command.value.length <= valueBytesMax
+      ? { ...command, value: noBytes }
+      : command;
+  try {
+    forwardedCommand.unpack(forwardedCommand.pack(checked), 'command');
+    return undefined;
+  } catch (error) {
+    if (error instanceof MalformedError) return error.message;
+    throw error;
+  }
+}
+
+const noBytes = new Uint8Array();
+
 export function isForwardable(command: Command): command is ForwardedCommand {
   return Object.hasOwn(variants, command.kind);
 }

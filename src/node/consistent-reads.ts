@@ -146,8 +146,17 @@ export class ConsistentReads {
   groupsChanged(now: Instant): void {
     this.#nowMs = now.monoMs;
     for (const [id, asked] of this.#asked) {
-      if (asked.ballot !== undefined && asked.ballot !== this.#options.owner(asked.owner)?.ballot)
-        this.#askAgain(id, asked);
+      const { read } = asked.round;
+      const owner = this.#options.owner(asked.owner);
+      if (
+        owner?.reachable !== true &&
+        !read.isDone &&
+        !read.zones().some(({ ownerId }) => ownerId === asked.owner)
+      ) {
+        // It has failed or lost its zones since it was asked, and a read that began now would not ask it.
+        this.#asked.delete(id);
+        this.#retry(read, this.#unconfirmed(asked.zones[0] ?? '', asked.owner, ownerProblem(owner) ?? ''));
+      } else if (asked.ballot !== undefined && asked.ballot !== owner?.ballot) this.#askAgain(id, asked);
     }
   }
 

@@ -5,7 +5,7 @@ import { refused as refusedWith, type Refusal } from '../state/refusal.ts';
 import type { ReadView } from '../state/store.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import type { AppliedWaiters } from './applied-waiters.ts';
-import { isForwardable, type ForwardedCommand } from './command-schema.ts';
+import { isForwardable, sizeProblem, type ForwardedCommand } from './command-schema.ts';
 import { unknownIndexes, withLocalRows, withStamps } from './forwarded-indexes.ts';
 import type { GroupIntents } from './group-intents.ts';
 import { noLeaderText } from './group-leader.ts';
@@ -179,6 +179,12 @@ export class Forwarding {
     const dueMs = now.monoMs + holdMs;
     if (refusal.owner === '') return answer(token, refusal);
     if (isForwardable(command)) {
+      const problem = refusal.owner === nodeId ? undefined : sizeProblem(command);
+      if (problem !== undefined)
+        return answer(
+          token,
+          refusedWith(`the request is too large for the owner of its zone (${problem})`, 413),
+        );
       const witnesses = intents.witnesses(command).filter((witness) => witness !== refusal.owner);
       const first = { token, dueMs, asked: [], retries: 0, refusal, witnesses };
       const servers = groups.fellowServers(refusal.owner);

@@ -67,6 +67,8 @@ export class GatewayMachine {
   #touched = new Set<string>();
   /** Own entries up to this seq were handed to replication. */
   #broadcastTo: number;
+  /** The head of the own log when the last transaction ended. */
+  #flushedSeq = 0;
   #now: Instant;
   #foreign = 0;
   readonly #safeStamp: SafeStamp;
@@ -135,7 +137,8 @@ export class GatewayMachine {
         const to = this.swim.memberById(nodeId)?.facts.endpoint;
         if (to === undefined) return;
         const message = { family: 'group', body } as const;
-        const effects = isEarly ? this.#early : this.#effects;
+        // An offer may name entries of this gateway's own log, and nobody may hear of those before they are on disk.
+        const effects = isEarly && replica.headSeq === this.#flushedSeq ? this.#early : this.#effects;
         effects.push({ kind: 'send', pool: 'lan', to, lane: 'stream', bulk: false, message });
       },
       emit: (effect) => this.#effects.push(effect),
@@ -317,6 +320,7 @@ export class GatewayMachine {
     this.#endWithdrawals();
     this.#safeStamp.storeIfDue(this.replication, now);
     this.replica.flush();
+    this.#flushedSeq = this.replica.headSeq;
   }
 
   /** Lets the groups draft and merge. Returns whether other parts have to react. */

@@ -45,6 +45,8 @@ const none: readonly never[] = [];
 const seatMeta = 'seat';
 /** How often a leader looks whether seats have to change. */
 const seatsEveryMs = 100;
+/** A leader warns of a standby whose round trip stays above `nearMsMax` for `farForMs`. */
+const [nearMsMax, farForMs, warnEveryMs] = [10, 120_000, 3_600_000];
 
 /**
  * All groups of the datacenter: who acts for each of them, and this gateway's own seats. Every gateway routes by the group's
@@ -62,6 +64,8 @@ export class Groups {
   #registers: ReadonlyMap<string, GroupValue> | undefined;
   #hasFleetChanged = false;
   #seatsAtMs = 0;
+  /** By node id, for standbys that are far away now. */
+  readonly #warnAtMs = new Map<string, number>();
   /** Who led the groups of this server's seats at the last `advance`. */
   #leaders = '';
 
@@ -256,7 +260,10 @@ export class Groups {
     const { replica, replication } = this.#options;
     if (replica.groups.size === 0 && this.#seats.size === 0) return false;
     for (const seat of this.#seats.values()) {
-      if (now.monoMs >= this.#seatsAtMs) this.#changeSeats(seat);
+      if (now.monoMs >= this.#seatsAtMs) {
+        this.#changeSeats(seat);
+        this.#warnOfDistance(seat, now);
+      }
       seat.advance(now);
     }
     if (now.monoMs >= this.#seatsAtMs) this.#seatsAtMs = now.monoMs + seatsEveryMs;
@@ -333,6 +340,22 @@ export class Groups {
       spares: () => spareServers({ members: swim.members(), groups: replica.groups }, register.region),
     });
     if (next !== undefined) group.changeSeats(next);
+  }
+
+  #warnOfDistance({ group }: GroupSeat, { monoMs }: Instant): void {
+    const { swim, emit } = this.#options;
+    for (const { seat } of group.standbys()) {
+      const rttMs = swim.rttMs(seat.nodeId) ?? 0;
+      if (rttMs <= nearMsMax) this.#warnAtMs.delete(seat.nodeId);
+      else if (!this.#warnAtMs.has(seat.nodeId)) this.#warnAtMs.set(seat.nodeId, monoMs + farForMs);
+      if (monoMs < (this.#warnAtMs.get(seat.nodeId) ?? Infinity)) continue;
+      this.#warnAtMs.set(seat.nodeId, monoMs + warnEveryMs);
+      const text =
+        'a server of this group is far away or overloaded, and writes may wait for it: ' +
+        'keep the servers of a group in one region, and set grapevine.region on each';
+      const server = swim.memberById(seat.nodeId)?.facts.name ?? seat.nodeId;
+      emit({ kind: 'notice', level: 'warn', text, facts: { server, round_trip_ms: Math.round(rttMs) } });
+    }
   }
 
   /** Tells the members under which id this server takes seats, and that it cannot work with gateways that know no groups. */

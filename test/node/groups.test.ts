@@ -2,8 +2,9 @@ import { describe, expect, it } from '@jest/globals';
 import { must } from '../../src/kernel/assert.ts';
 import { isFreshIndex } from '../../src/kernel/stamp.ts';
 import { getKv } from '../../src/state/kv/kv.ts';
+import { keyCharsMax } from '../../src/wire/record.ts';
 import { GroupFleet, groupId, textAt } from './group-fleet.ts';
-import { health, put } from './machine.ts';
+import { health, kvOp, put } from './machine.ts';
 
 const applied = expect.objectContaining({ kind: 'kv', applied: true });
 const create = { kind: 'cas', index: 0n } as const;
@@ -121,6 +122,22 @@ describe('a group', () => {
     const cutUs = other.now.wallUs;
     await quiet.pass(20_000);
     expect(stableStamp()).toBeLessThanOrEqual(cutUs);
+  });
+
+  it('refuses a key that its standbys could not take, and goes on', async () => {
+    const { quiet, leader } = await GroupFleet.start(3);
+    const ops = [kvOp('set', 'k'.repeat(keyCharsMax + 1))];
+    expect(await quiet.do(leader, { kind: 'txn', ops })).toMatchObject({ kind: 'refused', status: 413 });
+    expect(await quiet.do(leader, put('k', '1'))).toEqual(applied);
+  });
+
+  it('confirms a read of the catalog that had asked a server before that was found dead', async () => {
+    const fleet = await GroupFleet.start(3);
+    const { quiet, leader } = fleet;
+    const dead = must(fleet.standbys[0]);
+    dead.crash('killed');
+    await quiet.until(() => leader.machine?.swim.memberById(dead.nodeId)?.state === 'suspect');
+    expect(await quiet.result(fleet.confirm(leader, { kind: 'catalog' }))).toEqual({ kind: 'confirmed' });
   });
 
   it('delegates a part of its zone to a gateway, and takes it back', async () => {
