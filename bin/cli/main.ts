@@ -198,7 +198,7 @@ function kindOf(name: string, command: Command): FlagKind | undefined {
 function explain(error: CommanderError, program: Command, args: readonly string[]): string {
   const { command } = findCommand(args, program);
   const path = command === program ? '' : ` ${commandPath(command)}`;
-  const readOn = `Run \`${programName()} help${path}\` for what there is.`;
+  const readOn = `Run \`${programName()} help${path}\` for usage.`;
   const quoted = /'([^']*)'/.exec(error.message)?.[1] ?? '';
   switch (error.code) {
     case 'commander.unknownCommand':

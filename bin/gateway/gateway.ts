@@ -187,7 +187,8 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     renewMachineAuthorities();
     watches.replace(next.watches);
     const waiting = keysForRestart(options.config.given, loaded.value.given, loaded.value.ignoredKeys);
-    if (waiting.length > 0) log.warn({ keys: waiting.join(', ') }, 'these keys are taken at a restart only');
+    if (waiting.length > 0)
+      log.warn({ keys: waiting.join(', ') }, 'these configuration keys take effect only after a restart');
     log.info('configuration reloaded');
     return outcome;
   };

@@ -44,7 +44,7 @@ export function openPreparedQueries(parts: {
       if (ask !== undefined) return ask(path);
       const others = elsewhere();
       return others === undefined
-        ? Promise.reject(new Error('no gateway there lives'))
+        ? Promise.reject(new Error('no gateway in that datacenter is reachable'))
         : others.ask(datacenter, path, token);
     },
     random: Math.random,

@@ -38,14 +38,14 @@ async function run(config: AgentConfig, start: typeof startByConfig): Promise<nu
   if (config.ignoredKeys.length > 0) {
     log.warn(
       { keys: config.ignoredKeys.join(', ') },
-      'these configuration keys have no meaning here and are ignored',
+      'Grapevine does not use these configuration keys, and ignores them',
     );
   }
   // Before the start, so that a change during it is noticed.
   const filesAtStart = config.autoReloadConfig ? await fingerprint(watchedPaths(config)) : undefined;
   const watching = new AbortController();
   const manager = await openServiceManager(process.env, (why) =>
-    log.warn({ why }, 'NOTIFY_SOCKET cannot be told how the gateway does'),
+    log.warn({ why }, "cannot send the gateway's state to NOTIFY_SOCKET"),
   );
   let finish: (code: number) => void = () => undefined;
   const finished = new Promise<number>((resolve) => {
@@ -84,7 +84,10 @@ async function run(config: AgentConfig, start: typeof startByConfig): Promise<nu
   process.on('SIGHUP', () => void reload());
   process.on('SIGUSR1', () => process.stderr.write(gateway?.metricsText() ?? ''));
   process.on('uncaughtException', (error) => {
-    log.error({ err: error, stack: sourceStack(error) }, 'defect: an error that nobody handled; stopping');
+    log.error(
+      { err: error, stack: sourceStack(error) },
+      'stopping after an unhandled error: please report this bug',
+    );
     finish(1);
   });
   try {
@@ -156,7 +159,7 @@ export function startProblem(error: unknown): string {
   if (syscall === 'listen' || syscall === 'bind') {
     const where = port === undefined ? (address ?? 'its socket') : `${address}:${port}`;
     const advice: Readonly<Record<string, string>> = {
-      EADDRINUSE: 'something listens there already: stop it, or choose another port or address',
+      EADDRINUSE: 'the address is already in use: stop what listens there, or choose another port or address',
       EACCES: 'no permission: ports below 1024 need privileges',
       EADDRNOTAVAIL: 'this machine has no such address: check client_addr, addresses and bind_addr',
     };

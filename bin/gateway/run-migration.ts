@@ -200,7 +200,7 @@ function untilSeen(
       clearInterval(timer);
       stop();
       if (isReached) resolve();
-      else reject(new Error(`the log ${origin} did not get here up to ${seq} within ${waitMs} ms`));
+      else reject(new Error(`the log ${origin} did not reach this gateway up to ${seq} within ${waitMs} ms`));
     };
   });
 }

@@ -6,7 +6,7 @@ import { otherMembers } from './servers.ts';
 // Every gateway of a fleet with ACLs must enforce them, and their secrets must not travel in plain text.
 
 export const disabledProblem =
-  'ACLs cannot be written through a gateway that would not enforce them: set acl { enabled = true } here, and restart it';
+  'ACLs cannot be written through a gateway that would not enforce them: set acl { enabled = true } at this gateway, and restart it';
 
 export const plaintextProblem =
   'ACLs hold secrets, which do not travel over gossip that is not encrypted: give all gateways one key with -encrypt ' +

@@ -27,7 +27,7 @@ export function compileGoRegexp(
   if (budget.expandedLength > regexpExpandedLengthMax) {
     return err({
       kind: 'size',
-      text: 'is too large: its repetitions multiply it beyond what is compiled here',
+      text: 'is too large: its repetitions multiply it beyond what Grapevine compiles',
     });
   }
   let regexp: RE2JS;

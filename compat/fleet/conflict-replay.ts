@@ -91,7 +91,7 @@ async function forEachConflict(
 const unknownConflict: FleetOutcome = {
   kind: 'refused',
   status: 404,
-  message: 'there is no such conflict here',
+  message: 'this gateway has no such conflict',
 };
 
 function named(view: ConflictContext['view'], ids: readonly string[]): readonly SetAside[] {

@@ -106,7 +106,7 @@ export class PeerServices {
         return pack({ renewed: await this.#options.renewSession(sessionForm.parse(unpack(body)).id) });
       case 'http': {
         const { http } = this.#options;
-        if (http === undefined) throw new Error('requests of other datacenters are not served here');
+        if (http === undefined) throw new Error('this gateway does not serve requests of other datacenters');
         return http(body);
       }
       case 'sealing-key': {

@@ -133,7 +133,7 @@ export function createUi(options: UiOptions): RequestHandler {
     const address = req.socket.remoteAddress ?? '';
     const why = options.mayWrite(address)
       ? pageHostProblem(req.headers.host, options.pageHosts)
-      : `${address.replace(/^::ffff:/, '')} may not write here (http_config.allow_write_http_from)`;
+      : `${address.replace(/^::ffff:/, '')} may not write at this gateway (http_config.allow_write_http_from)`;
     const body = {
       node: options.nodeName,
       write: why === undefined,

@@ -14,7 +14,7 @@ export function callerOf(resolution: Resolution): Caller {
       ? { status: 403 as const, message }
       : {
           status: 500 as const,
-          message: `No cluster leader: ${resolution.standsAlone ? message : `the rights of this token are not known (${message})`}`,
+          message: `No cluster leader: ${resolution.standsAlone ? message : `the permissions of this token are not known (${message})`}`,
         };
   return { ...callerWith(authorizerOf([], 'deny'), ''), refusal };
 }

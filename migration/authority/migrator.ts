@@ -299,12 +299,12 @@ export function openMigrator(
 
 /** Why the source cannot be asked; undefined: it can. */
 async function sourceProblem(proxy: SourceProxy | undefined, token: string): Promise<string | undefined> {
-  if (proxy === undefined) return 'this gateway has no source configured';
+  if (proxy === undefined) return 'this gateway has no migration.source';
   const path = `/v1/kv/${gatewayKeys}absent?consistent`;
   const answer = await proxy.ask({ method: 'GET', path, token });
-  if (answer.kind !== 'answer') return `it does not answer: ${answer.why}`;
+  if (answer.kind !== 'answer') return `it does not respond: ${answer.why}`;
   if (answer.status === 200 || answer.status === 404) return undefined;
-  return `it answers ${answer.status} ${answer.body.toString().slice(0, 200)}`;
+  return `it responds ${answer.status} ${answer.body.toString().slice(0, 200)}`;
 }
 
 async function accessFact(proxy: SourceProxy | undefined, token: string): Promise<AccessFact | undefined> {

@@ -345,4 +345,4 @@ export class ConsistentReads {
   }
 }
 
-const lateText = 'its log did not arrive here in time';
+const lateText = 'its log did not reach this gateway in time';

@@ -406,7 +406,7 @@ export class Forwarding {
       if (reached) return answer(pending.token, withLocalRows(this.#options.view, outcome));
       this.counts.expired += 1;
       const owner = this.#name(to);
-      const reason = `${owner} took the write, and it did not arrive here in time: do not repeat it`;
+      const reason = `${owner} applied the write, but it did not reach this gateway in time: do not repeat it`;
       return answer(pending.token, { ...pending.refusal, reason });
     });
   }
@@ -476,5 +476,7 @@ export class Forwarding {
 /** An older gateway would drop the message, and the client would wait for nothing. */
 function versionProblem(owner: Owner | undefined, { kind }: ForwardedCommand): string | undefined {
   const isOlder = owner !== undefined && owner.protocolMax < protocolOf(kind);
-  return isOlder ? `${owner.name} runs an older version, which cannot decide this: upgrade it` : undefined;
+  return isOlder
+    ? `${owner.name} runs an older version, which does not support this request: upgrade it`
+    : undefined;
 }

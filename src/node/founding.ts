@@ -101,8 +101,8 @@ function unready(selfId: string, sees: string, waiting: readonly FoundingMember[
   const away = waiting.find(({ id, state }) => id !== selfId && state === 'failed');
   if (away !== undefined) {
     return (
-      `${away.name} cannot be reached, and may have founded the cluster: start it again, or if it is gone for good ` +
-      `\`grapevine force-leave ${away.name}\``
+      `${away.name} cannot be reached, and may have founded the cluster: start it again, or if it is gone ` +
+      `permanently, run \`grapevine force-leave ${away.name}\``
     );
   }
   const other = waiting.find(({ id, tags }) => id !== selfId && tags[seesTag] !== sees);

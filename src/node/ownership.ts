@@ -70,11 +70,11 @@ function lentText({ zone, what, lent }: Claim): string {
   // The gateway that took the zone over did not know of the cutover.
   if (lent !== undefined && authorityOf(lent) === 'here') {
     return (
-      `${what} is in phase ${lent}, but was taken over as still lent to the source Consul: ` +
-      `give the zone ${quoted(zone)} a rule of its own in phase ${lent}`
+      `${what} is in phase ${lent}, but was taken over as still lent to Consul: give the zone ${quoted(zone)} a ` +
+      `rule of its own in phase ${lent}`
     );
   }
-  return `${what} is migrating, and in phase ${lent}: the source Consul decides it, so it is not written here`;
+  return `${what} is migrating, and in phase ${lent}: Consul owns it, so the gateways do not write it`;
 }
 
 function isMine(core: Writer, claim: Claim): boolean {

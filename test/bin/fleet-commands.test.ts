@@ -263,8 +263,8 @@ describe('status', () => {
     expect(ran.out.split('Needs attention:\n')[1]?.split('\n')).toEqual([
       '  ! nobody takes writes for eu/: b is not reachable',
       '  ! 1 gateway failed: b',
-      '  ! entries of 1 writer are missing here, and being fetched',
-      '  ! 2 writers not heard of for more than 10 s: what is read of them here may be old',
+      '  ! entries of 1 writer are missing at this gateway, and are being fetched',
+      '  ! 2 writers silent for more than 10 s: reads at this gateway may be stale',
       '  ! 2 writes left behind by a takeover: `grapevine zone conflicts`, and -drop once they are dealt with',
       '  ! 1 record quarantined: GET /v1/grapevine/quarantine',
       "  ! state differed from a peer's 1 time, 4 registers repaired",
@@ -309,7 +309,7 @@ describe('why', () => {
     );
     expect(lines.slice(2)).toEqual([
       '  decided   by a (eu), who owns (root) since term 1 (founded by a); it can be reached',
-      '  fresh     all that a had written up to 41 ms ago is here',
+      '  fresh     this gateway has all that a had written up to 41 ms ago',
       '  missing   nothing of the owner; entries of 1 other gateway',
     ]);
   });
@@ -318,9 +318,9 @@ describe('why', () => {
     fleet.zoneList = [];
     fleet.fresh = () => ({ knownLeader: false, lastContactMs: 365 * 86_400_000 });
     expect((await grapevine('why', 'nope')).out.split('\n')).toEqual([
-      'nope: never heard of here',
-      '  written   by nobody that this gateway knows of',
-      '  decided   by nobody: this datacenter was not founded, or this gateway joined nobody',
+      'nope: not found at this gateway',
+      '  written   by an unknown gateway',
+      '  decided   by nobody: this datacenter was not founded, or this gateway has not joined it',
       '  fresh     not proved since this gateway started; the owner cannot be asked now',
       '  missing   nothing that is known',
     ]);
@@ -390,7 +390,9 @@ describe('leave', () => {
     fleet.zoneList.push(zoneView('eu/', 'b'));
     const ran = await grapevine('leave');
     expect(ran.code).toBe(1);
-    expect(ran.err).toMatch(/^Error leaving: it owns 1 zone to which nobody could write then: \(root\)\. /);
+    expect(ran.err).toMatch(
+      /^Error leaving: this gateway owns 1 zone that nobody could write to afterwards: \(root\)\. /,
+    );
     expect(left).toBe(0);
     expect(await grapevine('leave', '-force')).toMatchObject({ code: 0, out: 'Graceful leave complete' });
     fleet.change('b', { state: 'failed' });

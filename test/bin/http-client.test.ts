@@ -145,6 +145,6 @@ describe('requests', () => {
   });
 
   test('answers that are no JSON are shown', () => {
-    expect(() => jsonOf(Buffer.from('<html>'))).toThrow('the answer is not JSON: "<html>"');
+    expect(() => jsonOf(Buffer.from('<html>'))).toThrow('the response is not JSON: "<html>"');
   });
 });

@@ -65,7 +65,7 @@ test('contested keys, and whatever is not copied whole, need a person', () => {
   const reverse = { pending: 0, lagMs: 0, quarantined: 2, lost: true, problem: null };
   expect(migrationTroubles(statusOf({ reverse }))).toEqual([
     '2 keys contested (keys below app/): `grapevine migrate quarantine` lists them',
-    'migration of keys below app/: has no way back at the moment',
+    'migration of keys below app/: cannot be rolled back at the moment',
   ]);
   expect(migrationTroubles(statusOf({ reverse: { ...reverse, quarantined: 0, lost: false } }))).toEqual([]);
 });
@@ -89,7 +89,7 @@ test('of a copied key it is said that the source decides it, and no time when it
     Behind: [],
   };
   const lines = renderWhy(why, Date.now()).split('\n');
-  expect(lines[1]).toBe('  written   by a source Consul, at its index 42; passed on by a');
-  expect(lines[2]).toBe('  decided   by the source Consul: its migration is in phase mirror');
-  expect(lines[3]).toContain('as far as it was copied');
+  expect(lines[1]).toBe('  written   by Consul, at its index 42; relayed by a');
+  expect(lines[2]).toBe('  decided   by Consul: its migration is in phase mirror');
+  expect(lines[3]).toContain('as far as it was replicated');
 });

@@ -23,11 +23,7 @@ test.each([
     { openGateways: ['g2'] },
     'OPEN TO EVERYBODY at g2: registrations, app/*.',
   ],
-  [
-    'says what the source is still needed for',
-    {},
-    'It cannot be switched off before "grapevine migrate acl"',
-  ],
+  ['says what the source is still needed for', {}, 'Do not turn it off before "grapevine migrate finish"'],
   ['says when the ACLs are those of the fleet', { ownAcls: true }, "Access control: the fleet's own ACLs"],
 ])('the status of a migration %s', (_, more, line) => {
   expect(renderStatus({ ...body, ...more }, 0)).toContain(line);

@@ -132,7 +132,7 @@ describe('grapevine agent', () => {
     agent.write({ node_meta: { rack: '2' }, services: [{ name: 'web' }], domain: 'other' });
     agent.signal('SIGHUP');
     await agent.printed('configuration reloaded');
-    expect(agent.output).toContain('these keys are taken at a restart only: keys=domain');
+    expect(agent.output).toContain('these configuration keys take effect only after a restart: keys=domain');
     expect(await (await fetch(url('agent/services'))).json()).toHaveProperty('web');
     expect(await (await fetch(url('agent/self'))).json()).toHaveProperty('Meta.rack', '2');
     agent.write({ services: [{ name: '' }] });
@@ -150,7 +150,7 @@ describe('grapevine agent', () => {
     const pid = readFileSync(pid_file, 'utf8');
     const second = new Agent({ pid_file });
     expect(await second.exited).toBe(1);
-    expect(second.output).toContain('something listens there already');
+    expect(second.output).toContain('the address is already in use');
     expect(second.output).not.toContain('    at ');
     expect(readFileSync(pid_file, 'utf8')).toBe(pid);
     first.signal('SIGTERM');

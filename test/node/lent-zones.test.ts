@@ -88,7 +88,7 @@ describe('a zone that is lent to the source', () => {
         expect(at.do(command)).toMatchObject({
           kind: 'refused',
           status: 500,
-          message: expect.stringContaining('phase dual: the source Consul decides it'),
+          message: expect.stringContaining('phase dual: Consul owns it'),
         });
       }
     }

@@ -207,7 +207,10 @@ test('a prepared query is refused at once where its owner runs an older version'
   expect(fleet.sent).toBe(0);
   expect(fleet.effects).toMatchObject([
     {
-      outcome: { kind: 'not-owned', reason: 'a runs an older version, which cannot decide this: upgrade it' },
+      outcome: {
+        kind: 'not-owned',
+        reason: 'a runs an older version, which does not support this request: upgrade it',
+      },
     },
   ]);
   fleet.older.clear();

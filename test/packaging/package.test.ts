@@ -85,7 +85,7 @@ describe('the program, installed from a package', () => {
       .map((name) => readFileSync(join(installed, 'dist/lib', name), 'utf8'));
     texts.push(readFileSync(join(installed, 'README.md'), 'utf8'));
     const named = new Set(texts.flatMap((text) => text.match(/(?<![\w/])docs\/[\w/.-]+\.\w+/g) ?? []));
-    expect([...named]).toEqual(expect.arrayContaining(['docs/zones.md', 'docs/migration.md']));
+    expect([...named]).toEqual(expect.arrayContaining(['docs/zones.md', 'docs/runbook.md']));
     expect([...named].filter((path) => !existsSync(join(installed, path)))).toEqual([]);
     const licences = readFileSync(join(installed, 'dist/third-party-licences.txt'), 'utf8');
     for (const name of ['better-sqlite3', 'express', 'zod']) expect(licences).toMatch(`\n${name} `);

@@ -164,7 +164,7 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
     await page.locator('#step-reason:focus').waitFor();
     await untilPossible();
     await dialog.getByText(/\d green gates/).waitFor();
-    await dialog.getByText('begin to copy everything from the source').waitFor();
+    await dialog.getByText('start the initial copy from Consul').waitFor();
     expect(await button('Step to mirror').isDisabled()).toBe(true);
     await page.locator('#step-reason').focus();
     await page.keyboard.type(`why ${hostileReason}`);
@@ -223,7 +223,7 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
 
   test('shows what there is to be moved', async () => {
     await button('Plan…').click();
-    const dialog = page.getByRole('dialog', { name: 'What there is to be moved' });
+    const dialog = page.getByRole('dialog', { name: 'What there is to migrate' });
     await dialog.getByText('Biggest prefixes').waitFor();
     expect(await dialog.locator('.bars li').first().textContent()).toBe('largest/130');
     expect(await dialog.locator('.figures').textContent()).toMatch(/Keys\d{3}about .*Services1on 1 node/);
@@ -243,7 +243,7 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
 
   test('shows markup in names and reasons as text', async () => {
     await page.locator('#new-prefix').fill(hostilePrefix);
-    await button('Look at the first step…').click();
+    await button('Check the first step…').click();
     await untilPossible();
     await page.locator('#step-reason').fill(hostileReason);
     await button('Step to mirror').click();
@@ -260,9 +260,9 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
     const question = page.getByRole('alert').filter({ hasText: 'Many deletes, held back' });
     await question.waitFor();
     expect(await question.textContent()).toContain('120');
-    await button('Remove them here too: deleted/').click();
-    await page.getByRole('dialog', { name: 'Remove them here too: deleted/' }).waitFor();
-    await button('Remove them').click();
+    await button('Delete them at the gateways: deleted/').click();
+    await page.getByRole('dialog', { name: 'Delete them at the gateways: deleted/' }).waitFor();
+    await button('Delete them').click();
     await page.getByRole('dialog').getByText('They are removed.').waitFor();
     await button('Close').click();
     await question.waitFor({ state: 'detached' });
@@ -270,17 +270,17 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
 
   test('pauses and resumes copying, and shows the reason, also at the gate that it turns red', async () => {
     await mirror('paused/');
-    await button('Pause copying…').click();
+    await button('Pause replication…').click();
     await page.locator('#pause-reason').fill('<b>lunch');
     await button('Pause').click();
-    await page.getByRole('dialog').getByText('Copying is paused.').waitFor();
+    await page.getByRole('dialog').getByText('Replication is paused.').waitFor();
     await button('Close').click();
     await page.getByText('“<b>lunch”').first().waitFor();
     const stopping = card('paused/').getByRole('list', { name: 'Gates that stop paused/ before dual' });
     const red = stopping.locator('[data-state=red]').filter({ hasText: 'copying-runs' });
     await red.getByText('paused: <b>lunch').waitFor();
     await button('Resume copying').click();
-    await button('Pause copying…').waitFor();
+    await button('Pause replication…').waitFor();
     await red.waitFor({ state: 'detached' });
     expect(await page.locator('#overview').textContent()).not.toContain('lunch');
   });
@@ -290,7 +290,7 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
     const other = await browser.newPage();
     await other.goto(`${relay.url}/ui/migration`);
     const note = other.getByRole('status');
-    await note.getByText('Read-only: 127.0.0.2 may not write here').waitFor();
+    await note.getByText('Read-only: 127.0.0.2 may not write at this gateway').waitFor();
     await other.locator('.rule').first().waitFor();
     const enabled = await other.locator('main button:enabled, #panic:enabled').count();
     expect(enabled).toBe(0);
@@ -369,9 +369,9 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
     await mirror('panic/');
     await button('Panic').click();
     await page.locator('#panic-reason').fill('smoke');
-    expect(await button('Everything to the source').isDisabled()).toBe(true);
+    expect(await button('Everything to Consul').isDisabled()).toBe(true);
     await page.locator('#panic-word').fill('panic');
-    await button('Everything to the source').click();
+    await button('Everything to Consul').click();
     await page.getByRole('dialog').getByText('rules are passthrough now').waitFor();
     await button('Close').click();
     await phaseOf('panic/').getByText('passthrough').waitFor();

@@ -46,7 +46,7 @@ function App() {
   return (
     <RightsProvider value={rights}>
       <a class="skip" href="#main">
-        To the content
+        Skip to the content
       </a>
       <header class="top">
         <div class="inner">

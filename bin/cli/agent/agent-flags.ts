@@ -16,7 +16,7 @@ const flag = (option: Option, key: string): AgentFlag => ({ option, key });
  */
 const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])[] = [
   [
-    'Who this gateway is:',
+    'Identity:',
     [
       flag(
         textFlag('node', 'name', 'Name of this gateway, unique in the cluster. Default: the host name.'),
@@ -26,7 +26,7 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
         textFlag(
           'node-id',
           'uuid',
-          'Identity that stays for life. Default: made once, kept in the data directory.',
+          'Permanent ID of this gateway. Default: generated once, kept in the data directory.',
         ),
         'node_id',
       ),
@@ -36,7 +36,7 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
         'datacenter',
       ),
       flag(
-        textFlag('region', 'name', 'Where it runs, as a hint for gossip. Default: the datacenter.'),
+        textFlag('region', 'name', 'Its region: where it runs. Default: the datacenter.'),
         'grapevine.region',
       ),
       flag(
@@ -55,13 +55,17 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
         'bootstrap',
       ),
       flag(
-        intFlag('bootstrap-expect', 'count', 'As -bootstrap when 1; else wait for this many.'),
+        intFlag(
+          'bootstrap-expect',
+          'count',
+          'With 1, the same as -bootstrap. Otherwise wait for this many servers.',
+        ),
         'bootstrap_expect',
       ),
     ],
   ],
   [
-    'Where it listens:',
+    'Addresses and ports:',
     [
       flag(
         textFlag('client', 'addresses', 'Addresses for HTTP, HTTPS and DNS. Default: 127.0.0.1.'),
@@ -155,18 +159,30 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
     ],
   ],
   [
-    'Moving a Consul over (docs/migration.md):',
+    'Migration from Consul (docs/migration.md):',
     [
       flag(
-        textFlag('migration-source', 'address', 'The Consul that is moved away from; several: with commas.'),
+        textFlag(
+          'migration-source',
+          'address',
+          'HTTP address of the Consul to migrate from. Separate several with commas.',
+        ),
         'migration.source',
       ),
       flag(
-        textFlag('migration-source-id', 'id', 'Its identity. Default: made of its datacenter and servers.'),
+        textFlag(
+          'migration-source-id',
+          'id',
+          'Its identity. Default: derived from its datacenter and servers.',
+        ),
         'migration.source_id',
       ),
       flag(
-        textFlag('migration-token-file', 'path', 'File with the token for what this gateway asks of it.'),
+        textFlag(
+          'migration-token-file',
+          'path',
+          'File with the migration token, which this gateway uses at Consul.',
+        ),
         'migration.token_file',
       ),
       flag(textFlag('migration-ca-file', 'path', 'CA that signed its certificate.'), 'migration.ca_file'),
@@ -175,9 +191,9 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
   [
     'DNS:',
     [
-      flag(textFlag('domain', 'name', 'Domain that is answered for. Default: consul.'), 'domain'),
-      flag(textFlag('alt-domain', 'name', 'A second one.'), 'alt_domain'),
-      flag(listFlag('recursor', 'address', 'DNS server to pass other questions to.'), 'recursors'),
+      flag(textFlag('domain', 'name', 'DNS domain to serve. Default: consul.'), 'domain'),
+      flag(textFlag('alt-domain', 'name', 'A second DNS domain.'), 'alt_domain'),
+      flag(listFlag('recursor', 'address', 'DNS server to forward other queries to.'), 'recursors'),
     ],
   ],
   [
@@ -220,7 +236,7 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
     ],
   ],
   [
-    'Accepted for the sake of Consul command lines, without effect:',
+    'Accepted for compatibility with Consul, without effect:',
     [
       flag(
         boolFlag('disable-host-node-id', 'The node id is never derived from the host.'),
@@ -231,7 +247,7 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
       flag(boolFlag('non-voting-server', 'There are no votes.'), 'non_voting_server'),
       flag(boolFlag('read-replica', 'Every gateway answers reads from its own replica.'), 'read_replica'),
       flag(listFlag('primary-gateway', 'address', 'There is no service mesh.'), 'primary_gateways'),
-      flag(intFlag('protocol', 'version', 'The wire versions itself.'), 'protocol'),
+      flag(intFlag('protocol', 'version', 'The protocol version is negotiated.'), 'protocol'),
       flag(intFlag('raft-protocol', 'version', 'There is no Raft.'), 'raft_protocol'),
       flag(textFlag('segment', 'name', 'Consul Enterprise.'), 'segment'),
       flag(textFlag('ui-dir', 'path', 'The web console is built in.'), 'ui_dir'),

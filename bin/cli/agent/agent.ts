@@ -20,7 +20,7 @@ export function registerAgent(program: Command): void {
     .summary('Run a gateway')
     .description(
       'Runs a gateway until it is stopped. It takes the flags and the configuration files of `consul agent`; a key\n' +
-        'without meaning here is accepted and named once in the log, a wrong one stops the start.\n' +
+        'that Grapevine does not use is accepted and logged once, and an invalid one stops the start.\n' +
         'SIGHUP reloads services and checks, SIGUSR1 prints metrics, SIGINT and SIGTERM stop it.',
     )
     .addOption(
@@ -29,7 +29,7 @@ export function registerAgent(program: Command): void {
       ),
     )
     .addOption(
-      listFlag('config-file', 'path', 'A .json or .hcl file, laid over the ones before.')
+      listFlag('config-file', 'path', 'A .json or .hcl file, which overrides earlier ones.')
         .argParser(collect)
         .helpGroup(configuration),
     )

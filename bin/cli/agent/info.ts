@@ -7,7 +7,7 @@ type Stats = Readonly<Record<string, Readonly<Record<string, unknown>>>>;
 export function registerInfo(program: Command): void {
   addConsulCommand<object>(program, 'info', {
     summary: 'Print facts and counters of a gateway',
-    description: 'Prints what a running gateway says of itself, in groups, for people who look for a fault.',
+    description: 'Prints debugging information and counters of a running gateway.',
     asks: 'agent',
     flagsAnywhere: true,
     run: async ({ api }) => {

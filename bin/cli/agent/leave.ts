@@ -25,8 +25,8 @@ export function registerLeave(program: Command): void {
       const owned = flags.force === true ? [] : await ownedZones(api).catch(() => []);
       if (owned.length > 0) {
         throw new CommandFailure(
-          `Error leaving: it owns ${count(owned.length, 'zone')} to which nobody could write then: ${owned.join(', ')}. ` +
-            'Give them to another gateway (`grapevine help zone delegate`), or add -force',
+          `Error leaving: this gateway owns ${count(owned.length, 'zone')} that nobody could write to afterwards: ` +
+            `${owned.join(', ')}. Delegate them to another gateway (\`grapevine help zone delegate\`), or add -force`,
         );
       }
       await during('Error leaving', api.done('PUT', '/v1/agent/leave'));

@@ -90,7 +90,7 @@ async function runCommand<Flags extends object>(
       flags,
       operands,
       api: () => {
-        if (openApi === undefined) throw new Error('this command asks nobody');
+        if (openApi === undefined) throw new Error('this command contacts no agent');
         return openApi(flags);
       },
       say: (line) => {

@@ -8,7 +8,7 @@ export interface JsonFlag {
   readonly json?: boolean;
 }
 
-export const jsonFlag = () => boolFlag('json', 'Print what the gateway answered, as JSON.');
+export const jsonFlag = () => boolFlag('json', "Print the gateway's response as JSON.");
 
 /** Prints the text that `work` returns, or its failure after `failed`. Returns the exit code. */
 export function withGateway(

@@ -11,8 +11,8 @@ export function registerJoin(program: Command): void {
   addConsulCommand<{ readonly wan?: boolean }>(program, 'join', {
     summary: 'Make a gateway join a cluster',
     description:
-      'Makes a running gateway join the cluster of the gateways at these addresses. One that answers is enough: the ' +
-      'others are learnt from it. A gateway that belongs to another cluster is refused, and refuses.',
+      'Makes a running gateway join the cluster of the gateways at these addresses. One reachable address is ' +
+      'enough. Gateways of different clusters refuse each other.',
     operands: 'ADDRESS...',
     asks: 'agent',
     flagsAnywhere: true,
@@ -52,9 +52,9 @@ export function registerForceLeave(program: Command): void {
   addConsulCommand<{ readonly prune?: boolean; readonly wan?: boolean }>(program, 'force-leave', {
     summary: 'Take a gateway that is gone out of the cluster',
     description:
-      'Says of a failed member that it left: nobody waits for it any more, and its node leaves the catalog. With ' +
-      '-prune it is forgotten as well, so that nothing is kept for its return. A member that lives says so, and ' +
-      'stays. The zones that it owns stay its own: give them a new owner with `grapevine zone takeover`.',
+      'Marks a failed member as left: nothing waits for it any more, and its node leaves the catalog. With -prune ' +
+      'it is also forgotten, so that nothing is kept for its return. A member that is alive refutes this, and ' +
+      'stays. It still owns its zones: give them a new owner with `grapevine zone takeover`.',
     operands: 'NODE',
     asks: 'agent',
     flagsAnywhere: true,

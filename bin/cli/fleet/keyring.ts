@@ -16,9 +16,9 @@ export function registerKeyring(program: Command): void {
     .command('keyring')
     .summary('Show and change the keys that encrypt gossip')
     .description(
-      'Every gateway keeps a ring of keys: it encrypts with the primary one and reads what any of them encrypted. So a\n' +
-        'key is changed while everything runs, in four steps; each asks all live gateways, and says who did not follow.\n' +
-        'One that was away keeps its old ring: bring it back before you remove the key that it knows.',
+      'Every gateway encrypts with the primary key of its keyring, and decrypts with any of its keys. So you can rotate a\n' +
+        'key without downtime, in four steps. Each asks all live gateways, and names those that failed. A gateway that is\n' +
+        'down keeps its old keyring: start it before you remove the old key.',
     )
     .usage('<command> [flags]')
     .addHelpText(

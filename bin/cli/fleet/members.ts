@@ -36,11 +36,11 @@ export function registerMembers(program: Command): void {
       .command('members')
       .summary('List the gateways of the cluster')
       .description(
-        'Lists the members that a running gateway knows, and what it thinks of their health: Status as Consul has\n' +
-          'it, State as the probes have it (a suspect has not answered lately, and still counts as alive), RTT as\n' +
-          'this gateway measured it. Exits with 2 when no member matches.',
+        'Lists the members that a running gateway knows. Status is as in Consul. State is the result of probes: a\n' +
+          'suspect has not responded lately, and still counts as alive. RTT is measured by this gateway. Exits with 2\n' +
+          'when no member matches.',
       )
-      .addOption(boolFlag('detailed', 'Show all that members say of themselves.'))
+      .addOption(boolFlag('detailed', 'Show all tags of each member.'))
       .addOption(textFlag('filter', 'expression', 'Show only members that match this expression.'))
       .addOption(formatFlag())
       .addOption(partitionFlag())

@@ -80,7 +80,7 @@ function gateway({ Gateway: self, ClusterID, Leader, HealthScore }: StatusView):
     self.Region === self.Datacenter ? self.Datacenter : `${self.Datacenter}, region ${self.Region}`;
   const health = HealthScore === 0 ? 'healthy' : `slow (score ${HealthScore})`;
   const cluster = ClusterID === '' ? 'no cluster' : `cluster ${ClusterID}`;
-  const leader = Leader === '' ? 'nobody can be asked to write the root zone' : `root zone at ${Leader}`;
+  const leader = Leader === '' ? 'the owner of the root zone is not reachable' : `root zone at ${Leader}`;
   return `${self.Name} (${self.Addr}, ${where}), Grapevine ${self.Version}, ${health}\n${cluster}; ${leader}`;
 }
 
@@ -176,21 +176,23 @@ function problemsOf(status: StatusView, nowMs: number): readonly string[] {
   return [
     ...(status.Waiting && Zones.length > 0 ? [`${status.Gateway.Name} waits: ${status.Waiting}`] : []),
     ...(Zones.length === 0
-      ? ['no zone is known: this datacenter was not founded, or this gateway joined nobody']
+      ? ['no zone is known: this datacenter was not founded, or this gateway has not joined it']
       : []),
     ...Zones.filter(({ Problem }) => Problem !== '').map(
-      (zone) => `nobody takes writes for ${zoneName(zone)}: ${zone.Problem}`,
+      (zone) => `writes to ${zoneName(zone)} are refused: ${zone.Problem}`,
     ),
     ...(failed.length === 0
       ? []
       : [
           `${count(failed.length, 'gateway')} failed: ${failed.slice(0, 5).join(', ')}${failed.length > 5 ? ', …' : ''}`,
         ]),
-    ...(behind === 0 ? [] : [`entries of ${count(behind, 'writer')} are missing here, and being fetched`]),
+    ...(behind === 0
+      ? []
+      : [`entries of ${count(behind, 'writer')} are missing at this gateway, and are being fetched`]),
     ...(old === 0
       ? []
       : [
-          `${count(old, 'writer')} not heard of for more than ${duration(ageMsWorrying)}: what is read of them here may be old`,
+          `${count(old, 'writer')} silent for more than ${duration(ageMsWorrying)}: reads at this gateway may be stale`,
         ]),
     ...(Conflicts === 0
       ? []

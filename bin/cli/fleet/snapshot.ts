@@ -74,10 +74,10 @@ export function registerSnapshot(program: Command): void {
       'or `kv export`',
   );
   addConsulCommand<object>(snapshot, 'restore', {
-    summary: 'Replace the state of the datacenter by that of an archive',
+    summary: 'Replace the state of the datacenter with an archive',
     description:
-      'Checks the archive, then has the gateway check it completely and replace its state by it, all at once. ' +
-      'What the archive does not hold is deleted. Indexes go on rising, so that watchers see every change.',
+      'Verifies the archive, and replaces the state with it. What the archive does not contain is deleted. Indexes ' +
+      'keep rising, so that watchers see every change.',
     operands: 'FILE',
     asks: 'datacenter',
     flagsAnywhere: true,

@@ -22,7 +22,7 @@ export function registerStatus(program: Command): void {
       .summary('Show the fleet on one screen, as one gateway sees it')
       .description(
         'Shows this gateway, the members by region, the zones with their owners, how far behind each writer this\n' +
-          'gateway is, and what needs a person: zones without a reachable owner, gaps, conflicts, quarantined records,\n' +
+          'gateway is, and what needs attention: zones without a reachable owner, gaps, conflicts, quarantined records,\n' +
           'state that differed between gateways. Ask another gateway (-http-addr) for its own view.',
       )
       .addOption(boolFlag('watch', 'Show it again and again, until interrupted.'))
@@ -36,7 +36,7 @@ Examples:
   $ grapevine status
   $ grapevine status -watch -http-addr=gw-tokyo:8500
 
-Exit codes: 0 all is well; 1 the gateway could not be asked; 3 something needs a person (it is listed last).`,
+Exit codes: 0 all is well; 1 the gateway could not be asked; 3 something needs attention (it is listed last).`,
     )
     .action(async (flags: StatusFlags) => {
       process.exitCode = flags.watch === true ? await watch(flags) : await once(flags);
@@ -65,7 +65,7 @@ async function read(api: Api): Promise<ReturnType<typeof renderStatus>> {
     ? await api
         .own<StatusBody>('GET', '/v1/grapevine/migration/status')
         .then(migrationTroubles, (error: Error) => [
-          `the migration does not tell its state: ${error.message}`,
+          `the state of the migration could not be read: ${error.message}`,
         ])
     : [];
   return renderStatus(value, Date.now(), troubles);

@@ -37,10 +37,10 @@ export function registerWhy(program: Command): void {
   addClientFlags(
     program
       .command('why')
-      .summary('Say where the value of a key comes from, who decides it, and how fresh it is')
+      .summary('Show who wrote a key, who owns it, and how fresh it is')
       .description(
-        'Explains what one gateway shows of KEY: who wrote it and when, which gateway may write it now and why, how old\n' +
-          'the newest proof is that nothing of it is missing here, and what is known to be missing.',
+        'Shows for KEY, as one gateway sees it: who wrote it and when, which gateway owns it and why, how fresh this\n' +
+          "gateway's replica is, and what it is known to lack.",
       )
       .argument('<key>', 'key of the KV store')
       .addOption(jsonFlag()),
@@ -53,7 +53,7 @@ Example:
     )
     .action(async (key: string, flags: ClientFlags & JsonFlag) => {
       const path = `/v1/grapevine/why/kv/${key.split('/').map(encodeURIComponent).join('/')}`;
-      process.exitCode = await withGateway(flags, 'Error asking why', async (api) => {
+      process.exitCode = await withGateway(flags, 'Error explaining the key', async (api) => {
         if (flags.json === true) return api.ownText(path);
         return renderWhy(await api.own<Why>('GET', path), Date.now());
       });
@@ -71,18 +71,17 @@ export function renderWhy(why: Why, nowMs: number): string {
 }
 
 function contents({ Exists, Deleted, Bytes, Session, ModifyIndex }: Why): string {
-  if (!Exists) return Deleted ? `deleted, ModifyIndex ${ModifyIndex}` : 'never heard of here';
+  if (!Exists) return Deleted ? `deleted, ModifyIndex ${ModifyIndex}` : 'not found at this gateway';
   const locked = Session === '' ? '' : `, locked by session ${Session}`;
   return `${count(Bytes ?? 0, 'byte')}, ModifyIndex ${ModifyIndex}${locked}`;
 }
 
 function written({ Version, Writer }: Why, nowMs: number): string {
-  if (Version === null || Writer === null) return 'by nobody that this gateway knows of';
+  if (Version === null || Writer === null) return 'by an unknown gateway';
   const name = Writer.Node || Writer.NodeID || 'a gateway that is not known any more';
   const by = Writer.Region === '' ? name : `${name} (${Writer.Region})`;
   const log = `entry ${Writer.Seq} of its log, term ${Version.Term}`;
-  if (Version.Written === null)
-    return `by a source Consul, at its index ${Version.Stamp}; passed on by ${by}`;
+  if (Version.Written === null) return `by Consul, at its index ${Version.Stamp}; relayed by ${by}`;
   return `${Version.Written} (${ago(Version.Written, nowMs)}) by ${by}: ${log}`;
 }
 
@@ -90,9 +89,9 @@ function decided({ Zone: zone, DecidedBySource, Phase }: Why, nowMs: number): st
   if (DecidedBySource === true) {
     const owner =
       zone === null ? '' : `; from the cutover on by ${ownerName(zone)}, who owns ${zoneName(zone)}`;
-    return `by the source Consul: its migration is in phase ${Phase ?? ''}${owner}`;
+    return `by Consul: its migration is in phase ${Phase ?? ''}${owner}`;
   }
-  if (zone === null) return 'by nobody: this datacenter was not founded, or this gateway joined nobody';
+  if (zone === null) return 'by nobody: this datacenter was not founded, or this gateway has not joined it';
   const since = ago(zone.Since, nowMs);
   const place = zone.Region === '' ? '' : ` (${zone.Region})`;
   const state = zone.Problem === '' ? 'it can be reached' : zone.Problem;
@@ -108,14 +107,14 @@ const neverMs = 30 * 86_400_000;
 function fresh({ KnownLeader, LastContactMs, Zone: zone, DecidedBySource, Phase }: Why): string {
   if (DecidedBySource === true) {
     return Phase === 'passthrough'
-      ? 'not kept up: nothing is copied in this phase, and requests go to the source'
-      : 'as far as it was copied: "grapevine migrate status" shows how far that is behind';
+      ? 'not replicated: nothing is copied in this phase, and requests go to Consul'
+      : 'as far as it was replicated: "grapevine migrate status" shows the lag';
   }
   const owner = zone === null ? 'the owner' : ownerName(zone);
   const leader = KnownLeader ? '' : '; the owner cannot be asked now';
   if (LastContactMs >= neverMs) return `not proved since this gateway started${leader}`;
-  if (LastContactMs === 0 && KnownLeader) return 'the newest there is: this gateway decides it';
-  return `all that ${owner} had written up to ${duration(LastContactMs)} ago is here${leader}`;
+  if (LastContactMs === 0 && KnownLeader) return 'current: this gateway owns it';
+  return `this gateway has all that ${owner} had written up to ${duration(LastContactMs)} ago${leader}`;
 }
 
 function missing({ OwnerLogs, Behind }: Why): string {

@@ -35,10 +35,7 @@ export function registerZone(program: Command): void {
     .command('zone')
     .summary('Show and change which gateway owns which keys')
     .description(
-      'Every key has one gateway that may write it: the owner of the zone (a prefix of keys) that it is in. The\n' +
-        'longest matching prefix decides; the root zone is the empty prefix. Reads are local on every gateway, writes\n' +
-        'are handed to the owner. So put a zone where its writers are.\n\n' +
-        'docs/failures.md says what happens when gateways fail, and what to do then.',
+      'Every key has one gateway that may write it: the owner of the zone (a prefix of keys) that it is in. The\n' + 'longest matching prefix wins; the root zone is the empty prefix. Reads are local on every gateway, writes\n' + 'are forwarded to the owner. So put a zone where its writers are.\n' + '\n' + 'docs/failures.md says what happens when gateways fail, and what to do then.',
     )
     .usage('<command> [flags]');
   registerList(zone);
@@ -79,7 +76,7 @@ function registerDelegate(zone: Command): void {
           'any gateway. No write is lost: the owner stops taking writes, and the new owner takes them as soon as it has\n' +
           'all that came before; clients wait for that, usually one round trip.',
       )
-      .argument('<prefix>', "keys that begin so; '' is the root zone")
+      .argument('<prefix>', "prefix of the keys; '' is the root zone")
       .argument('<gateway>', 'node name of the new owner, or the name of a group')
       .addOption(externalFlag())
       .addOption(textFlag('wait', 'duration', 'How long to wait for the new owner to serve. Default: 30s.'))
@@ -108,15 +105,10 @@ function registerTakeover(zone: Command): void {
       .command('takeover')
       .summary('Make a gateway the owner of a zone whose owner is gone')
       .description(
-        'Makes the gateway that is asked (-http-addr) the owner of PREFIX, without asking the present owner. For an\n' +
-          'owner that is gone for good, or for longer than you can wait.\n\n' +
-          'What the old owner wrote and nobody else had seen is lost to the zone: when the old owner comes back, these\n' +
-          'writes go to the conflicts (`grapevine zone conflicts`), to be looked at and replayed. While the old owner\n' +
-          'still runs somewhere out of reach, its own clients go on writing there until it hears of this: cut it off\n' +
-          'first if you can.',
+        'Makes the gateway that is asked (-http-addr) the owner of PREFIX, without asking the present owner. For an\n' + 'owner that is gone permanently, or for longer than you can wait.\n' + '\n' + 'What the old owner wrote and nobody else had seen is lost to the zone: when the old owner comes back, these\n' + 'writes go to the conflicts (`grapevine zone conflicts`), where you can review and replay them. While the old owner\n' + 'still runs somewhere out of reach, its own clients keep writing there until it learns of this: cut it off\n' + 'first if you can.',
       )
       .argument('<prefix>', "the zone; '' is the root zone")
-      .requiredOption('--reason <text>', 'Why, for whoever asks later. It is kept with the zone.')
+      .requiredOption('--reason <text>', 'The reason, which is stored with the zone.')
       .addOption(externalFlag())
       .addOption(boolFlag('force', 'Also from an owner that can be reached (delegate is better then).'))
       .addOption(jsonFlag()),
@@ -138,8 +130,7 @@ function registerConflicts(zone: Command): void {
       .command('conflicts')
       .summary('List, export and replay writes that a takeover left behind')
       .description(
-        'Lists what old owners wrote under a term that was over: kept by every gateway that saw it, never applied on\n' +
-          'its own. Look at each, then replay what should count, as new writes over what is there now.',
+        'Lists what former owners wrote after their term had ended. Every gateway that received such a write keeps it, and\n' + 'never applies it by itself. Review each, and replay those that should count: they overwrite the present values.',
       )
       .addOption(boolFlag('export', 'Print all as JSON, one a line, values in base64.'))
       .addOption(boolFlag('replay', 'Write them again: those of -id, or all that were not yet.'))
@@ -238,7 +229,7 @@ export async function delegate(
   }
   if (zone?.Ready !== true) {
     throw new CommandFailure(
-      `delegated to ${gateway}, which does not serve it yet: ${zone?.Problem ?? 'its zone is not known here'}`,
+      `delegated to ${gateway}, which does not serve it yet: ${zone?.Problem ?? 'its zone is not known at this gateway'}`,
     );
   }
   if (flags.json === true) return JSON.stringify(zone, null, 2);
@@ -254,8 +245,7 @@ async function takeover(api: Api, prefix: string, flags: TakeoverFlags): Promise
   if (before?.Reachable === true && before.Ready && flags.force !== true) {
     const owner = ownerName(before);
     throw new CommandFailure(
-      `${owner} owns ${zoneName(before)} and can be reached: \`grapevine zone delegate\` loses nothing. ` +
-        'To take over all the same, add -force',
+      `${owner} owns ${zoneName(before)} and can be reached: \`grapevine zone delegate\` loses nothing. To take ` + 'over anyway, add -force',
     );
   }
   const order = { ...named(prefix, flags), Reason: flags.reason };
@@ -280,7 +270,7 @@ async function conflicts(api: Api, flags: ConflictFlags): Promise<string> {
   if (flags.export === true) return exportAll(api);
   if (flags.replay === true || flags.drop === true) {
     if (flags.replay === flags.drop)
-      throw new CommandFailure('-replay and -drop at once: replay first, look, then drop');
+      throw new CommandFailure('-replay and -drop exclude each other: replay first, then drop');
     const verb = flags.replay === true ? 'replay' : 'drop';
     if (flags.all === true && verb === 'replay') throw new CommandFailure('-all goes with -drop');
     const ids = flags.all === true ? await allIds(api) : flags.id;
@@ -312,7 +302,7 @@ async function exportAll(api: Api): Promise<string> {
     for await (const chunk of exported) process.stdout.write(chunk as Buffer);
   } catch (error) {
     throw new CommandFailure(
-      `the export broke off: ${error instanceof Error ? error.message : String(error)}`,
+      `the export was interrupted: ${error instanceof Error ? error.message : String(error)}`,
     );
   }
   return '';

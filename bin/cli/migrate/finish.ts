@@ -54,7 +54,7 @@ export function registerFinish(migrate: Command): void {
       )
       .addOption(boolFlag('yes', 'Do not ask.'))
       .addOption(boolFlag('json', 'Print the steps that were made as JSON, and the progress on stderr.'))
-      .addOption(listFlag('skip', 'gate', 'Go on although this gate is not green. Needs -reason.'))
+      .addOption(listFlag('skip', 'gate', 'Continue although this gate is not green. Needs -reason.'))
       .addOption(textFlag('reason', 'text', 'Why. Kept with each rule.')),
   )
     .addHelpText(

@@ -26,13 +26,13 @@ function registerVerify(migrate: Command): void {
       .summary('Compare every key of both sides, and the catalog')
       .description(
         'Reads every key below PREFIX (all by default) in Consul and in the gateways, and rereads what differs for up to 30 s.\n' +
-          'Without PREFIX the catalog as well, while it is moved: nodes, services and checks as clients see them.',
+          'Without PREFIX the catalog as well, while it is migrated: nodes, services and checks as clients see them.',
       )
-      .argument('[prefix]', 'keys that begin so')
+      .argument('[prefix]', 'prefix of the keys')
       .addOption(textFlag('kind', 'kv|catalog', 'Keys alone, or the catalog alone.'))
       .addOption(jsonFlag()),
   )
-    .addHelpText('after', '\nExit codes: 0 equal; 1 different, or not to be found out.')
+    .addHelpText('after', '\nExit codes: 0 equal; 1 different, or could not be compared.')
     .action(async (prefix: string | undefined, flags: MigrateFlags & { readonly kind?: string }) => {
       const body = { prefix, kind: flags.kind };
       process.exitCode = await sendOrder<Verification>(
@@ -50,10 +50,10 @@ function registerRepair(migrate: Command): void {
   addClientFlags(
     migrate
       .command('repair')
-      .summary('Read the keys of a report again')
+      .summary('Copy the keys that a report names from Consul again')
       .description(
-        'Reads the keys that a report or a verification names once more at the source, and copies what is there. Nothing\n' +
-          'is ever written to the source. Keys that a report shows hashed are no names: make it with -reveal.',
+        'Reads the keys that a report or a verification names from Consul again, and copies them. Nothing is written to\n' +
+          'Consul. Hashed keys cannot be repaired: make the report with -reveal.',
       )
       .requiredOption('--from <file>', 'report.json, the JSON of `verify`, or samples as NDJSON')
       .addOption(jsonFlag()),
@@ -73,7 +73,7 @@ function registerRepair(migrate: Command): void {
         `${queued} keys are read again` +
         (passedOver === 0
           ? ''
-          : `; ${passedOver} are passed over: the source does not decide them, or they are not copied`),
+          : `; ${passedOver} are skipped: Consul does not own them, or they are not replicated`),
     );
   });
 }
@@ -114,14 +114,14 @@ function registerRehearse(migrate: Command): void {
   addClientFlags(
     migrate
       .command('rehearse')
-      .summary('Walk a cutover and the way back on keys of its own')
+      .summary('Test a cutover and a rollback on keys of its own')
       .description(
-        'Walks the prefix _gw/rehearsal/ the whole way to a cutover and back, with the same code, and looks at both ends.\n' +
-          'A cutover needs one since the authority last moved.',
+        'Takes the prefix _gw/rehearsal/ to cutover and back, with the same code, and compares both sides each time.\n' +
+          'Each cutover requires a rehearsal since the last cutover or rollback.',
       )
       .addOption(jsonFlag()),
   )
-    .addHelpText('after', '\nExit codes: 0 it went well; 1 it did not.')
+    .addHelpText('after', '\nExit codes: 0 it succeeded; 1 it failed.')
     .action(async (flags: MigrateFlags) => {
       const isDone = ({ ok: wentWell }: RehearsalReport): boolean => wentWell;
       process.exitCode = await sendOrder(flags, 'Error rehearsing', 'rehearse', {}, renderRehearsal, isDone);
@@ -138,13 +138,13 @@ function registerQuarantine(migrate: Command): void {
   addClientFlags(
     migrate
       .command('quarantine')
-      .summary('List contested keys: written at the source after their cutover')
+      .summary('List contested keys: written at Consul after their cutover')
       .description(
-        'Lists keys below PREFIX that were written at the source, past the gateways, after the cutover. They are left\n' +
-          'alone there, and no longer copied back.',
+        'Lists keys below PREFIX that were written directly at Consul after the cutover. Reverse replication leaves them\n' +
+          'alone until you overwrite them.',
       )
-      .argument('[prefix]', 'keys that begin so')
-      .addOption(listFlag('keep-here', 'key', 'Overwrite this key at the source with what is here.'))
+      .argument('[prefix]', 'prefix of the keys')
+      .addOption(listFlag('keep-here', 'key', 'Overwrite this key at Consul with the value of the gateways.'))
       .addOption(jsonFlag()),
   ).action(
     async (prefix: string | undefined, flags: MigrateFlags & { readonly keepHere?: readonly string[] }) => {
@@ -153,7 +153,13 @@ function registerQuarantine(migrate: Command): void {
       process.exitCode =
         keys === undefined
           ? await showAnswer(flags, 'Error', question, renderContested)
-          : await sendOrder(flags, 'Error', 'quarantine/drop', { keys }, () => 'They are copied back.');
+          : await sendOrder(
+              flags,
+              'Error',
+              'quarantine/drop',
+              { keys },
+              () => 'They are replicated to Consul again.',
+            );
     },
   );
 }

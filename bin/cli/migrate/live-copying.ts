@@ -17,21 +17,31 @@ function registerPause(migrate: Command): void {
   addClientFlags(
     migrate
       .command('pause')
-      .summary('Pause copying from the source')
+      .summary('Pause replication from Consul')
       .description(
-        'Copying pauses until `resume`; clients are answered as before. Gates of further steps are red meanwhile.',
+        'Replication pauses until `resume`; clients are served as before. Gates of further steps are red meanwhile.',
       )
       .requiredOption('--reason <text>', 'Why: shown in the status.')
       .addOption(jsonFlag()),
   ).action(async (flags: MigrateFlags & { readonly reason: string }) => {
     const { reason } = flags;
-    const paused = (): string => 'Copying is paused.';
+    const paused = (): string => 'Replication is paused.';
     process.exitCode = await sendOrder(flags, 'Error pausing', 'pause', { reason }, paused);
   });
   addClientFlags(
-    migrate.command('resume').summary('Go on copying').description('Ends `pause`.').addOption(jsonFlag()),
+    migrate
+      .command('resume')
+      .summary('Resume replication from Consul')
+      .description('Ends `pause`.')
+      .addOption(jsonFlag()),
   ).action(async (flags: MigrateFlags) => {
-    process.exitCode = await sendOrder(flags, 'Error resuming', 'resume', {}, () => 'Copying goes on.');
+    process.exitCode = await sendOrder(
+      flags,
+      'Error resuming',
+      'resume',
+      {},
+      () => 'Replication is resumed.',
+    );
   });
 }
 
@@ -41,7 +51,7 @@ function registerBreaker(migrate: Command): void {
       .command('breaker')
       .summary('Answer the mass-delete breaker')
       .description(
-        'Copying asks before it removes many keys at once (`status` shows the question). ANSWER is allow or refuse.',
+        'Replication asks before it removes many keys at once (`status` shows the question). ANSWER is allow or refuse.',
       )
       .argument('<prefix>', 'the prefix that the question names, or a shorter one')
       .argument('<answer>', 'allow or refuse')
@@ -61,16 +71,16 @@ function registerAcceptSource(migrate: Command): void {
   addClientFlags(
     migrate
       .command('accept-source')
-      .summary("Take another cluster that answers at the source's address as the source")
+      .summary('Accept another Consul cluster at the address of migration.source')
       .description(
-        'Copying stops where another cluster answers at the address of the source (`status` says so). This takes it as\n' +
-          'the source: what it decides is compared anew and copied here, what this fleet decides is copied to it.',
+        "Replication stops when another cluster responds at Consul's address (`status` says so). This accepts that cluster:\n" +
+          'what Consul owns is compared again and copied to the gateways, and what the gateways own is copied to it.',
       )
       .requiredOption('--reason <text>', 'Why: kept in the log.')
       .addOption(jsonFlag()),
   ).action(async (flags: MigrateFlags & { readonly reason: string }) => {
     const { reason } = flags;
-    const accepted = (): string => 'It is the source now: everything is compared with it.';
+    const accepted = (): string => 'The cluster is accepted: everything is compared with it.';
     process.exitCode = await sendOrder(flags, 'Error accepting', 'accept-source', { reason }, accepted);
   });
 }
@@ -86,12 +96,12 @@ function registerPanic(migrate: Command): void {
   addClientFlags(
     migrate
       .command('panic')
-      .summary('Send everything to the source at once')
+      .summary('Send all requests to Consul at once')
       .description(
-        'Puts every rule below PREFIX (all by default) that the source decides into passthrough: at the gateway that is\n' +
-          'asked at once, then on all others. Where this fleet decides already (cutover, final) nothing is changed.',
+        'Puts every rule below PREFIX (all by default) that Consul owns into passthrough: first at the gateway that is\n' +
+          'asked, then at all others. Rules in cutover or final are not changed.',
       )
-      .argument('[prefix]', 'keys that begin so')
+      .argument('[prefix]', 'prefix of the keys')
       .addOption(textFlag('reason', 'text', 'Why. Kept with the rules.'))
       .addOption(jsonFlag()),
   ).action(async (prefix: string | undefined, flags: MigrateFlags & { readonly reason?: string }) => {
@@ -114,7 +124,7 @@ function renderPanic({ passthrough, problems, stillHere, message }: PanicAnswer)
     `${names.length} rules are passthrough now: ${names.join(', ')}`,
     ...problems.map((problem) => `! ${problem}`),
     ...stillHere.map(
-      ({ prefix, phase }) => `! ${JSON.stringify(prefix)} is in phase ${phase}: this fleet decides`,
+      ({ prefix, phase }) => `! ${JSON.stringify(prefix)} is in phase ${phase}: the gateways own it`,
     ),
     message,
   ].join('\n');

@@ -26,7 +26,7 @@ export function registerLiveReport(migrate: Command): void {
   addClientFlags(
     migrate
       .command('report')
-      .summary('May the next step be taken, and what would clients notice')
+      .summary('Show whether the next step is safe, and what clients would notice')
       .description(
         'Fetches the read-consistency report on PREFIX, or on everything. By default it covers the window that the gates\n' +
           'judge: all evidence since the last -restart.',

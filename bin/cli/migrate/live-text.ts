@@ -93,7 +93,7 @@ export function renderStep(report: StepReport): string {
     }),
     ...(report.dryRun ? ['would:', ...report.actions.map((each) => `  - ${each}`)] : []),
     ...report.waitingFor.map(({ gateway, why }) => `  waiting for ${gateway}: ${why}`),
-    ...(report.heldMs === null ? [] : [`  writes were held for ${report.heldMs} ms`]),
+    ...(report.heldMs === null ? [] : [`  writes were paused for ${report.heldMs} ms`]),
     report.message,
     ...nextCommand(report),
   ];
@@ -134,8 +134,8 @@ function gateMark(state: string): string {
 export function renderStatus(body: StatusBody, nowMs: number): string {
   if (body.rules.length === 0) return 'Nothing is migrated: no rules.';
   const head = [
-    `Source: ${body.source === null ? 'not agreed on yet' : `${body.source.id}, timeline ${body.source.timeline}`}`,
-    `Copier: ${body.runner ?? 'none: no gateway that lives has the source configured'}`,
+    `Consul: ${body.source === null ? 'not identified yet' : `${body.source.id}, timeline ${body.source.timeline}`}`,
+    `Copier: ${body.runner ?? 'none: no gateway that lives has Consul configured'}`,
     `Rehearsed: ${rehearsed(body.rehearsal, nowMs)}`,
     ...hostLines(body.hosts),
     ...rightsLines(body),
@@ -149,8 +149,9 @@ export function renderStatus(body: StatusBody, nowMs: number): string {
     const acts = told.filter(({ step, older }) => step >= rule.step && (older ?? 0) === 0).length;
     const progress = told.map(progressOf).filter((each) => each !== '');
     return [
-      `${rule.kind} ${shownPrefix(rule.prefix)}${rule.rehearsal === true ? ' (of a rehearsal)' : ''}  ${rule.phase}, step ${rule.step}, since ${duration(nowMs - rule.sinceMs)}, ` +
-        `${acts} of ${body.gateways.length} gateways act on it${progress.length === 0 ? '' : `; ${progress.join('; ')}`}`,
+      `${rule.kind} ${shownPrefix(rule.prefix)}${rule.rehearsal === true ? ' (of a rehearsal)' : ''}  ` +
+        `${rule.phase}, step ${rule.step}, since ${duration(nowMs - rule.sinceMs)}, ${acts} of ` +
+        `${body.gateways.length} gateways have applied it${progress.length === 0 ? '' : `; ${progress.join('; ')}`}`,
       ...(rule.overridden.length === 0
         ? []
         : [`    skipped: ${rule.overridden.join(', ')} (${printable(rule.reason)})`]),
@@ -162,7 +163,7 @@ export function renderStatus(body: StatusBody, nowMs: number): string {
       printable(name),
       alive ? 'alive' : 'not reachable',
       status === null ? '?' : status.hasSource ? 'yes' : 'no',
-      problem ?? (status?.known === false ? 'has not heard of the newest steps yet' : noteOf(status?.steps)),
+      problem ?? (status?.known === false ? 'has not received the newest steps yet' : noteOf(status?.steps)),
     ]),
   ]);
   return [...head, ...rules, '', gateways].join('\n');
@@ -178,10 +179,10 @@ export function migrationTroubles({ rules, gateways }: StatusBody): readonly str
     const contested = told.reduce((sum, { reverse }) => sum + (reverse?.quarantined ?? 0), 0);
     const problems = told.flatMap(({ tail, reverse }) => [
       ...(isSet(tail?.breaker) ? [`asks whether to delete: ${tail?.breaker ?? ''}`] : []),
-      ...(isSet(tail?.problem) ? [`is not copied whole: ${tail?.problem ?? ''}`] : []),
+      ...(isSet(tail?.problem) ? [`is not fully replicated: ${tail?.problem ?? ''}`] : []),
       ...uncopiedLines(tail, reverse),
-      ...(phase === 'cutover' && reverse?.lost === true ? ['has no way back at the moment'] : []),
-      ...(isSet(reverse?.problem) ? [`is not copied back whole: ${reverse?.problem ?? ''}`] : []),
+      ...(phase === 'cutover' && reverse?.lost === true ? ['cannot be rolled back at the moment'] : []),
+      ...(isSet(reverse?.problem) ? [`is not fully replicated to Consul: ${reverse?.problem ?? ''}`] : []),
     ]);
     return [
       ...(contested === 0
@@ -205,12 +206,12 @@ function rightsLines({ source, rules, ownAcls, openGateways = [] }: StatusBody):
   const open = here.map(({ kind, prefix }) => (kind === 'catalog' ? kind : `${printable(prefix)}*`));
   const names = openGateways.map(printable).join(', ');
   return [
-    'Access control: the source\'s ACLs. It cannot be switched off before "grapevine migrate acl" has taken them over',
+    'Access control: Consul\'s ACLs. Do not turn it off before "grapevine migrate finish" has imported them',
     ...(names === ''
       ? []
       : [
-          `OPEN TO EVERYBODY at ${names}: ${['registrations', ...open].join(', ')}. An earlier release looks at no rights: ` +
-            'upgrade it. Nothing is copied back until then',
+          `OPEN TO EVERYBODY at ${names}: ${['registrations', ...open].join(', ')}. An earlier release checks no ` +
+            'permissions: upgrade it. Reverse replication waits until then',
         ]),
   ];
 }
@@ -232,7 +233,7 @@ function hostLines(hosts: StatusBody['hosts']): readonly string[] {
 function rehearsed(last: StatusBody['rehearsal'], nowMs: number): string {
   if (last === null || last === undefined) return 'never';
   const by = last.by === undefined ? '' : ` by ${printable(last.by)}`;
-  return `${duration(nowMs - last.atMs)} ago${by}, ${last.ok ? 'went well' : 'FAILED'}`;
+  return `${duration(nowMs - last.atMs)} ago${by}, ${last.ok ? 'succeeded' : 'FAILED'}`;
 }
 
 function noteOf(
@@ -240,7 +241,7 @@ function noteOf(
 ): string {
   if (steps === undefined) return '';
   if (steps.busy !== null) return `steps: ${steps.busy}`;
-  return steps.lastMove === null ? '' : `last move: ${steps.lastMove}`;
+  return steps.lastMove === null ? '' : `last cutover or rollback: ${steps.lastMove}`;
 }
 
 function isSet(text: string | null | undefined): boolean {
@@ -279,7 +280,7 @@ function progressOf({ name, tail, repairs, reverse, phase }: RuleStatus & { read
   }
   if ((repairs?.keys ?? 0) > 0) parts.push(`${repairs?.keys ?? 0} keys to repair`);
   if (reverse !== null && reverse !== undefined && showsCopyingBack(reverse, phase)) {
-    parts.push(`${reverse.pending} to copy back`);
+    parts.push(`${reverse.pending} to replicate to Consul`);
     parts.push(reverse.lagMs === null ? 'lag not known' : `lag ${Math.round(reverse.lagMs)} ms`);
     if (reverse.quarantined > 0) parts.push(`${reverse.quarantined} CONTESTED`);
     if (reverse.lost) parts.push('ROLLBACK DISABLED');
@@ -292,12 +293,12 @@ function progressOf({ name, tail, repairs, reverse, phase }: RuleStatus & { read
 export function renderPlan(plan: Plan): string {
   const { source, sample } = plan;
   return [
-    `Source: ${source.address}, datacenter ${source.datacenter}, Consul ${source.version}`,
+    `Consul: ${source.address}, datacenter ${source.datacenter}, Consul ${source.version}`,
     ...plan.access.map((sentence) => `Access control: ${sentence}`),
     `${count(plan.keys, 'key')}, about ${megabytes(plan.bytesEstimated)}; ${count(plan.services, 'service')} on ` +
       `${count(plan.nodes, 'node')}; ${count(plan.sessions, 'session')}; ` +
       count(plan.preparedQueries, 'prepared query', 'prepared queries'),
-    `First copy: about ${Math.ceil(plan.backfillMsEstimated / 1000)} s (${sample.keys} keys took ${sample.tookMs} ms)`,
+    `Initial copy: about ${Math.ceil(plan.backfillMsEstimated / 1000)} s (${sample.keys} keys took ${sample.tookMs} ms)`,
     ...((plan.needs ?? []).length === 0
       ? []
       : [
@@ -318,7 +319,7 @@ export function renderPlan(plan: Plan): string {
     ...(plan.remarks.length === 0
       ? []
       : [
-          'To be looked at:',
+          'Needs attention:',
           ...plan.remarks.map(
             ({ what, count: n, some }) => `  ${what}: ${n}, ${some.map(printable).join(', ')}`,
           ),
@@ -326,10 +327,12 @@ export function renderPlan(plan: Plan): string {
     ...(Object.keys(plan.refusedEndpoints).length === 0
       ? []
       : [
-          'Endpoints that clients use and that are refused here:',
+          'Endpoints that clients use and the gateways refuse:',
           ...Object.entries(plan.refusedEndpoints).map(([path, n]) => `  ${path}: ${n}`),
         ]),
-    ...(plan.blind.length === 0 ? [] : ['Not to be seen:', ...plan.blind.map((each) => `  ${each}`)]),
+    ...(plan.blind.length === 0
+      ? []
+      : ['Hidden from the migration token:', ...plan.blind.map((each) => `  ${each}`)]),
   ].join('\n');
 }
 
@@ -346,7 +349,7 @@ export function renderVerification({ of, catalog, ...found }: Verification): str
   if (catalog !== null) {
     const { compared, equal, tookMs, failure } = catalog;
     lines.push(`${equal} of ${compared} entries of the catalog are equal, in ${Math.round(tookMs)} ms`);
-    if (failure !== '') lines.push(`not to be found out: ${failure}`);
+    if (failure !== '') lines.push(`could not be compared: ${failure}`);
     for (const kind of catalogKinds) {
       const each = catalog.kinds[kind];
       if (each.equal < each.compared) lines.push(`${kind}s: ${differences(each)}`);
@@ -358,7 +361,7 @@ export function renderVerification({ of, catalog, ...found }: Verification): str
 
 function differences({ missing, extra, different, unsettled = 0 }: DifferenceCounts): string {
   const changing = unsettled === 0 ? '' : `, still changing ${unsettled}`;
-  return `missing here ${missing}, not at the source ${extra}, different ${different}${changing}`;
+  return `missing at the gateways ${missing}, missing at Consul ${extra}, different ${different}${changing}`;
 }
 
 function firstOf(names: readonly string[]): readonly string[] {

@@ -65,7 +65,9 @@ async function apply(api: Api, { zones, isComplete, notes }: UsageSummary): Prom
     // oxlint-disable-next-line no-await-in-loop -- a zone is delegated by the owner of the one around it
     const delegated = await delegate(api, prefix, owner, {}).catch((error: Error) => {
       throw new CommandFailure(
-        [`${JSON.stringify(prefix)}: ${error.message}. Run the command again to go on.`, ...done].join('\n'),
+        [`${JSON.stringify(prefix)}: ${error.message}. Run the command again to continue.`, ...done].join(
+          '\n',
+        ),
       );
     });
     done.push(delegated);

@@ -50,10 +50,10 @@ function registerPlan(migrate: Command): void {
   addClientFlags(
     migrate
       .command('plan')
-      .summary('What there is to move, and what stands in the way')
+      .summary('Show what there is to migrate, and what stands in the way')
       .description(
-        'Reads all keys of the source, and says what is there, what cannot move and why, what each step will need, which\n' +
-          'endpoints clients use that are refused here, and how long the first copy takes.',
+        'Reads all keys in Consul, and shows what is there, what cannot be migrated and why, what each step requires, which\n' +
+          'endpoints clients use that the gateways refuse, and how long the initial copy takes.',
       )
       .addOption(jsonFlag()),
   ).action(async (flags: MigrateFlags) => {
@@ -92,12 +92,12 @@ function registerPhase(migrate: Command): void {
   addClientFlags(
     migrate
       .command('phase')
-      .summary('Move a prefix one phase on, or back')
+      .summary('Move a prefix one phase forward or back')
       .description(
         'Moves PREFIX to PHASE: passthrough, mirror, dual, shadow, local-reads, cutover, final; one step at a time,\n' +
-          'either way. Every gate of the step is printed. A step is done when every gateway acts on it.',
+          'either way. Every gate of the step is printed. A step is done when every gateway has applied it.',
       )
-      .argument('<prefix>', "keys that begin so; '' is all keys")
+      .argument('<prefix>', "prefix of the keys; '' is all keys")
       .argument('<phase>', 'the phase to go to')
       .addOption(
         textFlag('kind', 'kv|catalog', 'Move keys, or the catalog, whose prefix is empty. Default: kv.'),
@@ -136,7 +136,7 @@ function registerPhase(migrate: Command): void {
         textFlag(
           'hold',
           'duration',
-          'How long writes may be held while authority moves, 10s at most. Default: limits.hold.',
+          'How long a cutover or rollback may pause writes, 10s at most. Default: limits.hold.',
         ),
       )
       .addOption(jsonFlag()),
@@ -149,10 +149,10 @@ Examples:
   $ grapevine migrate phase app/ cutover -dry-run
   $ grapevine migrate phase app/ cutover -evidence 30m
   $ grapevine migrate phase app/ cutover -skip report-window -reason "staging"
-  $ grapevine migrate phase app/ local-reads -reason "latency"     # the way back
+  $ grapevine migrate phase app/ local-reads -reason "latency"        # roll back
 
-Exit codes: 0 done, or a dry run whose gates are green or named by -skip; 1 refused, gates not green, called off,
-or not every gateway acts on it yet (the output says which); 2 usage.`,
+Exit codes: 0 done, or a dry run whose gates are green or named by -skip; 1 refused, gates not green, aborted,
+or not yet applied by every gateway (the output says which); 2 usage.`,
     )
     .action(async (prefix: string, phase: string, flags: PhaseFlags) => {
       const { kind, dryRun, reason, skip, override, opens, without, hold, evidence } = flags;
@@ -178,7 +178,7 @@ function registerStatus(migrate: Command): void {
   addClientFlags(
     migrate
       .command('status')
-      .summary('Phases, progress, lag, and what every gateway does')
+      .summary('Show phases, progress, lag, and the state of each gateway')
       .description('Asks every gateway of the fleet. One line for each rule, with rate, lag and time left.')
       .addOption(boolFlag('watch', 'Print it again every other second, until interrupted.'))
       .addOption(jsonFlag()),

@@ -11,11 +11,10 @@ import { runOn } from './run-on.ts';
 export function registerMigrate(program: Command): void {
   const migrate = program
     .command('migrate')
-    .summary('Bring an existing Consul across: once, or while its clients live')
+    .summary('Migrate from Consul: once, or live')
     .description(
-      'Brings a running Consul into a gateway. `copy` and `compare` do it once, from anywhere. The others move a Consul\n' +
-        'over whose clients go on working, prefix by prefix and with a way back (docs/migration.md): they are ordered of\n' +
-        'a gateway that has the source in its configuration (migration.source).',
+      'Migrates a running Consul to gateways. `copy` and `compare` do it once, from anywhere. The other commands migrate\n' +
+        'live, prefix by prefix and with a rollback (docs/runbook.md). Send them to a gateway that has migration.source.',
     )
     .usage('<command> [flags]');
   registerCopy(migrate);
@@ -31,18 +30,18 @@ function registerCopy(migrate: Command): void {
       .command('copy')
       .summary("Copy a Consul's KV and catalog into a gateway")
       .description(
-        'Copies keys with their flags, nodes, services and checks. The source is only read. Run again, it copies\n' +
-          'what changed; interrupted, it goes on where it was. What is gone at the source is deleted here only when\n' +
-          'the source proves it. Held locks, sessions, values above 5 MiB and odd keys are listed.',
+        'Copies keys with their flags, nodes, services and checks. Consul is only read. A second run copies what changed,\n' +
+          'and an interrupted run resumes. An entry is deleted at the gateway only when Consul proves that it is gone. Held\n' +
+          'locks, sessions, values above 5 MiB and keys with unusual names are listed.',
       )
-      .addOption(boolFlag('dry-run', 'Read and decide everything, write nothing.'))
+      .addOption(boolFlag('dry-run', 'Read and compare everything, write nothing.'))
       .addOption(
         boolFlag(
           'allow-deletes',
           'Let deletes of more than 50 entries and 5 % of a leaf through without asking.',
         ),
       )
-      .addOption(boolFlag('start-over', 'Forget the place of an interrupted run.'))
+      .addOption(boolFlag('start-over', 'Do not resume an interrupted run.'))
       .addOption(
         textFlag(
           'source-id',
@@ -74,12 +73,12 @@ function registerCompare(migrate: Command): void {
       .command('compare')
       .summary('Compare a Consul and a gateway, both ways')
       .description(
-        'Reads every key and every catalog entry of both sides (source, gateway, source), looks at differences\n' +
+        'Reads every key and every catalog entry of both sides (Consul, gateway, Consul), checks differences\n' +
           'again, prints the verdict and writes a report (docs/report-schema/readconsistency-1.schema.json).',
       )
       .addOption(textFlag('out', 'file', 'Where the report goes. Default: ./report.json.'))
       .addOption(
-        textFlag('recheck', 'delays', 'When differences are looked at again, or `none`. Default: 1s,5s,30s.'),
+        textFlag('recheck', 'delays', 'When differences are checked again, or `none`. Default: 1s,5s,30s.'),
       )
       .addOption(boolFlag('reveal', 'Show keys and values in clear in the report; it is marked so.'))
       .addOption(
@@ -111,15 +110,14 @@ function registerAcl(migrate: Command): void {
   addCommonFlags(
     migrate
       .command('acl')
-      .summary("Take over the Consul's access control lists, as the last step of a move")
+      .summary("Import Consul's ACLs, as the last step of a migration")
       .description(
-        'Copies tokens with their secrets, policies, roles, auth methods and binding rules. From then on the fleet\n' +
-          'decides by its own, and the source is not needed any more. Clients go on with the tokens that they have. The\n' +
-          'token of -token needs acl:write at the source. There is no way back.',
+        'Imports tokens with their secrets, policies, roles, auth methods and binding rules. From then on the gateways use\n' +
+          'their own ACLs, and clients keep their tokens. The token of -token needs acl:write at Consul. It cannot be rolled back.',
       )
-      .addOption(boolFlag('dry-run', 'Say what would be taken over and what could not be, write nothing.'))
-      .addOption(listFlag('skip', 'gate', 'Go on although the gate acl-verdicts is not green.'))
-      .addOption(boolFlag('json', 'Print the numbers, and what could not be taken over, as JSON.')),
+      .addOption(boolFlag('dry-run', 'Show what would and would not be imported, and write nothing.'))
+      .addOption(listFlag('skip', 'gate', 'Continue although the gate acl-verdicts is not green.'))
+      .addOption(boolFlag('json', 'Print the numbers, and what could not be imported, as JSON.')),
   )
     .addHelpText(
       'after',
@@ -127,7 +125,7 @@ function registerAcl(migrate: Command): void {
 Examples:
   $ grapevine migrate acl -from=http://10.0.0.1:8500 -to=http://10.0.0.2:8500 -from-token-file=management -dry-run
 
-Exit codes: 0 taken over; 1 taken over, and something could not be (the output says what); 2 nothing was taken over.`,
+Exit codes: 0 imported; 1 imported in part (the output says what is missing); 2 nothing was imported.`,
     )
     .action(async (flags: AclFlags) => {
       const { aclCommand } = await import('./once/acl-command.ts');

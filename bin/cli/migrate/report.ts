@@ -28,7 +28,7 @@ export function registerReport(program: Command): void {
 function registerShow(report: Command): void {
   report
     .command('show')
-    .summary('The verdict and what it rests on, on one screen')
+    .summary('Print the verdict and its evidence')
     .description(
       'Prints a report: whether the next step may be taken, what clients would notice, which keys, and what to do.',
     )
@@ -47,7 +47,7 @@ function registerShow(report: Command): void {
 function registerHtml(report: Command): void {
   report
     .command('html')
-    .summary('One self-contained page, to open, send or print')
+    .summary('Write a report as one HTML page')
     .description('Writes a report as one HTML file with its plots. It needs no network and no other file.')
     .argument('<file>', 'the report')
     .addOption(textFlag('out', 'file', 'Where the page goes. Default: FILE with .html.'))
@@ -61,7 +61,7 @@ function registerHtml(report: Command): void {
 function registerDiff(report: Command): void {
   report
     .command('diff')
-    .summary('What changed from one report to another')
+    .summary('Show what changed from one report to another')
     .description(
       'Compares two windows; where one report contains the other, the shorter one with the rest of the longer one.\n' +
         'A new lasting difference is always worse. Every other metric is better, same, worse or unknown by its interval.',
@@ -91,9 +91,9 @@ Exit codes: 0 no regression; 1 regression; 2 usage or I/O; 3 not comparable; 4 t
 function registerGate(report: Command): void {
   report
     .command('gate')
-    .summary('Whether a report allows a cutover')
+    .summary('Check whether a report allows a cutover')
     .description(
-      'Holds a report against thresholds, as `migrate phase` does before a cutover. What is unknown does not pass.',
+      'Checks a report against thresholds, as `migrate phase` does before a cutover. What is unknown does not pass.',
     )
     .argument('<file>', 'the report')
     .addOption(thresholdsFlag())

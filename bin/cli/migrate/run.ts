@@ -20,7 +20,7 @@ export function registerRun(migrate: Command): void {
         'Makes one step after the other. It waits for gates that turn green by themselves, rehearses and verifies when a gate\n' +
           'requires that, and stops at any other red gate. You can interrupt it and run it again.',
       )
-      .argument('[prefix...]', 'keys that begin so. Default: all keys and the catalog')
+      .argument('[prefix...]', 'prefixes of the keys. Default: all keys and the catalog')
       .addOption(textFlag('to', 'phase', `The goal: ${phases.join(', ')}. An earlier phase rolls back.`))
       .addOption(textFlag('kind', 'kv|catalog', 'Only keys, or only the catalog.'))
       .addOption(boolFlag('yes', 'Do not ask before a cutover, or before final.'))
@@ -32,7 +32,7 @@ export function registerRun(migrate: Command): void {
           'Gather evidence actively, and accept this much of it for a cutover. Default: report_window.',
         ),
       )
-      .addOption(listFlag('skip', 'gate', 'Go on although this gate is not green. Needs -reason.'))
+      .addOption(listFlag('skip', 'gate', 'Continue although this gate is not green. Needs -reason.'))
       .addOption(textFlag('reason', 'text', 'Why. Kept with each rule.'))
       .addOption(
         textFlag(

@@ -153,7 +153,7 @@ export class StepRunner {
     this.say(
       phase === 'cutover'
         ? `The gateways will become authoritative for ${what}. Type "yes" to cut over:`
-        : `Reverse replication of ${what} will end, and with it the rollback. Type "yes" to go on:`,
+        : `Reverse replication of ${what} will end, and with it the rollback. Type "yes" to continue:`,
     );
     if ((await readLine()) !== 'yes')
       throw new CommandFailure(`Stopped before ${phase}. Confirm it, or give -yes`);

@@ -118,7 +118,7 @@ export class Api {
     const said = bytes.toString().trim();
     if (status === 404 && (said === '' || /not a recognized HTTP API endpoint/.test(said))) {
       throw new CommandFailure(
-        'what answers there is no Grapevine gateway, or an older one: it does not know this request',
+        'the server is not a Grapevine gateway, or is an older one: it does not know this request',
       );
     }
     throw new CommandFailure(said === '' ? `Unexpected response code: ${status}` : said);
@@ -161,7 +161,7 @@ export function jsonOf<T>(body: Buffer): T {
 }
 
 function notJson(body: Buffer): CommandFailure {
-  return new CommandFailure(`the answer is not JSON: ${JSON.stringify(body.toString().slice(0, 80))}`);
+  return new CommandFailure(`the response is not JSON: ${JSON.stringify(body.toString().slice(0, 80))}`);
 }
 
 /** Of a key or a prefix. Slashes stay, since they are part of the path. */

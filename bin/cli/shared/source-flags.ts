@@ -30,7 +30,7 @@ export function addSourceFlags(command: Command): Command {
     textFlag('client-key', 'file', 'Key of that certificate.'),
     textFlag('tls-server-name', 'name', "Name that Consul's certificate must carry."),
     boolFlag('tls-skip-verify', "Do not check Consul's certificate."),
-    textFlag('timeout', 'duration', 'Time for one answer. Default: 30s.'),
+    textFlag('timeout', 'duration', 'Timeout for one response. Default: 30s.'),
     intFlag('rps', 'number', 'Requests per second at Consul, at most. Default: 200.'),
     intFlag('concurrency', 'number', 'Requests in flight, at most. Default: 8.'),
   ];

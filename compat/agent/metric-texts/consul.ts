@@ -16,7 +16,7 @@ export const consulTexts: MetricTexts = {
     'limit_type',
     'mode',
   ),
-  'session_ttl.active': gauge('Sessions with a TTL that runs here.'),
+  'session_ttl.active': gauge('Sessions with a TTL that runs at this gateway.'),
   'catalog.register': sample('Registrations through `/v1/catalog`.'),
   'catalog.deregister': sample('Deregistrations through `/v1/catalog`.'),
   'prepared-query.apply': sample('Prepared queries that were written or deleted.'),

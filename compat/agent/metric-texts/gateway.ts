@@ -48,7 +48,5 @@ export const gatewayTexts: MetricTexts = {
   'grapevine.acl.seal': sample(
     'Writes that sealed secrets which an earlier version had stored as plain text.',
   ),
-  'grapevine.acl.take_over': sample(
-    'Access control lists that were taken over from the source at the end of a move.',
-  ),
+  'grapevine.acl.take_over': sample('ACL entries that were imported from Consul at the end of a migration.'),
 };

@@ -70,12 +70,12 @@ function notYet({ view }: RouteContext, acl: AclPort): string | undefined {
   const undecided = clientRules(phaseRules(view)).find(({ phase }) => authorityOf(phase) === 'source');
   if (undecided !== undefined) {
     const what = undecided.of === 'catalog' ? 'the catalog' : JSON.stringify(undecided.prefix);
-    return `ACLs move last: the source still decides ${what}, which is in ${undecided.phase}`;
+    return `ACLs are migrated last: Consul still owns ${what}, which is in ${undecided.phase}`;
   }
   const policy = migrationSource(view)?.acl;
   return (policy === 'allow' || policy === 'deny') && policy !== acl.defaultPolicy
-    ? `where no rule decides, the source says ${policy} and these gateways would say ${acl.defaultPolicy}: ` +
-        `set acl { default_policy = "${policy}" } at all of them`
+    ? `Consul's default policy is ${policy}, and that of these gateways is ${acl.defaultPolicy}: set acl { ` +
+        `default_policy = "${policy}" } at all of them`
     : undefined;
 }
 

@@ -65,8 +65,8 @@ export const agentSelfRoutes: readonly Route[] = [
     common: 'none',
     state: 'differs',
     note:
-      'Version is that of the Consul that is followed, Revision names Grapevine; DebugConfig has the keys that mean ' +
-      'something here, and Stats `grapevine` in place of `raft`.',
+      'Version is that of the Consul that is followed, Revision names Grapevine; DebugConfig has the keys that ' +
+      'Grapevine uses, and Stats `grapevine` in place of `raft`.',
   },
   { path: '/v1/agent/version', methods: { GET: version }, ignoresToken: true, common: 'none', state: 'same' },
   {

@@ -20,7 +20,7 @@ const datacenter = [parameter('dc', 'Datacenter to ask. Default: that of the gat
 const reads = [
   ...datacenter,
   sign('stale', 'Take the answer of this gateway, however old it is.'),
-  sign('consistent', 'Ask the gateways that decide.'),
+  sign('consistent', 'Ask the gateways that own the data.'),
   sign('cached', "Take an answer of Consul's agent cache."),
   parameter('index', 'Wait for a change after this index (`X-Consul-Index`).'),
   parameter('wait', 'How long to wait for it, as in `30s`.'),

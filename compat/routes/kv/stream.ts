@@ -138,7 +138,7 @@ class KeyStream implements AsyncIterableIterator<Uint8Array> {
       if (follower.isClosed) return { done: true, value: undefined };
       if (now !== this.#request) {
         follower.close();
-        const why = `The rights of this token have changed: ${readAnew}`;
+        const why = `The permissions of this token have changed: ${readAnew}`;
         return { done: false, value: Buffer.from(`{"Error":${renderJsonString(why)}}\n`) };
       }
       const line = new Line();

@@ -167,6 +167,6 @@ export const keyringRoutes: readonly Route[] = [
     },
     common: 'none',
     state: 'differs',
-    note: '`relay-factor` is checked and passed over: answers come straight from each gateway.',
+    note: '`relay-factor` is validated and ignored: responses come straight from each gateway.',
   },
 ];

@@ -60,8 +60,8 @@ export const snapshotRoutes: readonly Route[] = [
     path: '/v1/snapshot',
     ...archives,
     note:
-      'Consul and Grapevine restore only their own archives. While the source of a migration decides everything, its ' +
-      'archive is answered; while it decides a part, the request is refused.',
+      'Consul and Grapevine restore only their own archives. While Consul owns everything in a migration, its ' +
+      'archive is returned; while it owns a part, the request is refused.',
   },
   {
     path: '/v1/grapevine/snapshot',

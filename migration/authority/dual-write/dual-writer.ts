@@ -158,7 +158,7 @@ export class DualWriter {
     const free = this.#mutexes.take(targets);
     if (free === undefined) {
       this.#count.crowded();
-      return failure(429, 'Too many writes of this key are waiting: try again in a while');
+      return failure(429, 'Too many writes of this key are waiting: try again later');
     }
     const release = await free;
     if (targets.some(isTree)) {
@@ -278,7 +278,10 @@ export class DualWriter {
 
   #notStored({ targets }: WritePlan, why: string | undefined): void {
     this.#count.notStored();
-    this.#context.gateway.log.debug({ why }, 'a write that the source has was not stored here');
+    this.#context.gateway.log.debug(
+      { why },
+      'a write that Consul has applied was not stored at this gateway',
+    );
     this.#intents.addRepairs(targets, 'relay');
   }
 

@@ -119,7 +119,7 @@ export class IntentLog {
   /** Resolves once the intents are durable. */
   async begin(targets: readonly WriteTarget[]): Promise<void> {
     const problem = await this.#write(targets);
-    if (problem !== undefined) throw new Error(`the intent of a write could not be noted: ${problem}`);
+    if (problem !== undefined) throw new Error(`the intent of a write could not be stored: ${problem}`);
   }
 
   /** As `begin`, for a write whose client reads at the source: its intents go to disk only if it takes long. */

@@ -123,7 +123,7 @@ export class LeasedWrites {
         return set.denied ? this.#askFleet(rule, set.why) : refused(unreachable(set.why));
       }
     }
-    return refused(unreachable('the term key of its keys changes all the time'));
+    return refused(unreachable('the term key of its keys keeps changing'));
   }
 
   /** Takes a lease by the word of all gateways, where the source refuses the gateway's own token. */
@@ -133,7 +133,7 @@ export class LeasedWrites {
     const told = await fleetTermOf(gateway, rule);
     if (told.kind === 'present') return { kind: 'held', untilMs };
     if (told.kind === 'stale') return { kind: 'refused', reply: refuseMissedStep(rule, told.term) };
-    const why = `the token of this gateway may not use ${gatewayKeys} there (${denied}), and not every gateway can be asked`;
+    const why = `the token of this gateway may not use ${gatewayKeys} at Consul (${denied}), and not every gateway can be asked`;
     return { kind: 'refused', reply: unreachable(`${why}: ${told.why}`) };
   }
 }

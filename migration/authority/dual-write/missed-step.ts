@@ -11,12 +11,12 @@ export function refuseMissedSteps({ log, metrics }: GatewayPort): RefuseMissedSt
     count();
     log.warn(
       { prefix, term, sourceTerm },
-      'the migration moved on, and this gateway has not heard of it: it refuses writes',
+      'this gateway has missed a migration step, and refuses writes until it receives it',
     );
     return failure(
       500,
-      `rpc error making call: the migration of ${JSON.stringify(prefix)} moved on (term ${sourceTerm}), which this ` +
-        `gateway has not heard of yet (term ${term}): try again`,
+      `rpc error making call: the migration of ${JSON.stringify(prefix)} made a step (term ${sourceTerm}) that this ` +
+        `gateway has not received yet (term ${term}): try again`,
     );
   };
 }

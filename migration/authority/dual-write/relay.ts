@@ -24,9 +24,9 @@ export async function relay(
   asked: readonly PhaseRule[],
 ): Promise<string | undefined> {
   const { source } = phases;
-  if (source === undefined) return 'the source is not known yet';
+  if (source === undefined) return 'Consul has not been identified yet';
   if (phases.rules !== asked && records.some(({ key }) => hasMoved(phases.ofKey(key), asked))) {
-    return 'the migration moved on while the source was asked';
+    return 'the migration made a step during the request to Consul';
   }
   if (records.length === 0) return undefined;
   try {
@@ -40,7 +40,7 @@ export async function relay(
     if (outcome.kind === 'refused') return outcome.message;
     if (outcome.kind !== 'mirror') return `unexpected outcome ${outcome.kind}`;
     const [conflict] = outcome.conflicts;
-    return conflict && `${conflict.key} was written here under a higher term`;
+    return conflict && `${conflict.key} was written at the gateways under a higher term`;
   } catch (error) {
     return error instanceof Error ? error.message : String(error);
   }
@@ -79,7 +79,7 @@ export async function deleteInParts(
       }
       // The index means nothing in another history.
       if (phases.source?.timeline !== timeline)
-        return { last: [], problem: 'the source was restored or replaced' };
+        return { last: [], problem: 'Consul was restored or replaced' };
     }
   }
   return { last, problem };

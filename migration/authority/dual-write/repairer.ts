@@ -128,7 +128,7 @@ export class Repairer {
     const { gateway, intents } = this.#options;
     const problem = await this.#lookUpAlone(target);
     if (problem !== undefined && this.#problem === undefined) {
-      gateway.log.warn({ why: problem }, 'a key could not be looked up at the source: tried again');
+      gateway.log.warn({ why: problem }, 'a key could not be looked up at Consul: retrying');
     }
     this.#problem = problem;
     if (problem === undefined) {
@@ -147,7 +147,7 @@ export class Repairer {
   async #lookUpAlone(target: WriteTarget): Promise<string | undefined> {
     const { intents, mutexes } = this.#options;
     const release = await mutexes.take([target]);
-    if (release === undefined) return 'it is being written all the time';
+    if (release === undefined) return 'it keeps being written';
     try {
       return await this.lookUp(target, intents.repairs.get(target)?.cause !== 'asked');
     } catch (error) {

@@ -111,7 +111,7 @@ export class TermCheckedTxns {
       const said = readTxnAnswer(answer.status, text);
       if (said.kind === 'other') {
         if (answer.status === 200)
-          return { kind: 'unknown', reply: unreachable('its answer makes no sense') };
+          return { kind: 'unknown', reply: unreachable('its response is not valid') };
         if (answer.status === 403 || isDenied(text)) this.#noteWithoutRights(token);
         return { kind: 'no-txn' };
       }
@@ -125,7 +125,7 @@ export class TermCheckedTxns {
         }
         const deletedIndex = plan.deletes ? modifyIndexOf(said.results.at(-1)) : 0;
         if (deletedIndex === undefined)
-          return { kind: 'unknown', reply: unreachable('its answer lacks an index') };
+          return { kind: 'unknown', reply: unreachable('its response lacks an index') };
         return { kind: 'done', results, deletedIndex };
       }
       const added = said.errors.filter(
@@ -143,7 +143,7 @@ export class TermCheckedTxns {
       }
       for (const rule of rules) this.#termKeys.forget(rule.prefix);
     }
-    return { kind: 'refused', reply: unreachable('the term keys of its keys change all the time') };
+    return { kind: 'refused', reply: unreachable('the term keys of its keys keep changing') };
   }
 
   /** Term keys that lie in a tree which the transaction deletes: it sets them again. */

@@ -46,8 +46,8 @@ export function openFounding(context: PartContext, source: FoundingSource | unde
       await propose(context, { kind: 'migration-source', source: withAcl({ id, timeline: 0 }, known) });
     } else if (!isAgreed) {
       throw new Error(
-        `the source here is ${id}, and this fleet migrates from ${agreed.id}: name the right one in migration.source, ` +
-          'or carry its identity on with migration.source_id if only servers were replaced',
+        `migration.source names the cluster ${id}, but this fleet migrates from ${agreed.id}: correct ` +
+          'migration.source, or keep the identity with migration.source_id if only servers were replaced',
       );
     } else if (agreed.acl !== known) {
       await propose(context, { kind: 'migration-source', source: withAcl(agreed, known) });

@@ -94,17 +94,17 @@ async function untilEnded(
       const { state } = answer.data;
       run ??= answer.data.run;
       if (run !== answer.data.run)
-        throw new CalleeEnded(`${nodeName} was started again while it was at it${seeStatus}`);
+        throw new CalleeEnded(`${nodeName} was restarted during the command${seeStatus}`);
       unheard = state === 'unheard' ? unheard + 1 : 0;
-      if (unheard >= unheardMax) throw new CalleeEnded(`${nodeName} has not heard of it`);
+      if (unheard >= unheardMax) throw new CalleeEnded(`${nodeName} does not know the command`);
     }
     const isAlive = gateway.gateways().some((member) => member.nodeName === nodeName && member.alive);
     gone = answer.success || isAlive ? 0 : gone + 1;
-    if (gone >= goneMax) throw new CalleeEnded(`${nodeName} ended while it was at it${seeStatus}`);
+    if (gone >= goneMax) throw new CalleeEnded(`${nodeName} stopped during the command${seeStatus}`);
     // oxlint-disable-next-line no-await-in-loop -- as above
     await gateway.clock.sleep(askEveryMs, signal);
   }
   throw new CalleeEnded('nobody waits any more');
 }
 
-const seeStatus = ': what it did of it, the status shows';
+const seeStatus = ': "grapevine migrate status" shows how far it got';

@@ -65,7 +65,7 @@ interface Asked {
   readonly handedOn: boolean;
 }
 
-const noSource: MigrationAnswer = { status: 409, body: 'no gateway that lives has the source configured' };
+const noSource: MigrationAnswer = { status: 409, body: 'no live gateway has migration.source' };
 /** For orders that read all of the source, milliseconds. */
 const orderMsMax = 600_000;
 const answerMsMax = 5000;
@@ -94,7 +94,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
       // Two gateways that each take the other for the right one must not hand an order to and fro. Any gateway with a source
       // may do what only reads.
       if (reader !== undefined && (what === 'plan' || what === 'verify')) return here();
-      return { status: 409, body: `that is ${nodeName}'s to do by now: try again` };
+      return { status: 409, body: `${nodeName} has taken over this task: try again` };
     }
     try {
       return (await callLong(gateway, nodeName, 'order', { what, body }, orderMsMax)) as MigrationAnswer;
@@ -112,7 +112,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     if (copierName === undefined) return noSource;
     const untold = await parts.pause.set(reason);
     return untold.includes(copierName)
-      ? { status: 500, body: `${copierName}, which copies, could not be told: try again` }
+      ? { status: 500, body: `${copierName}, which replicates from Consul, could not be notified: try again` }
       : done();
   };
 
@@ -135,15 +135,15 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     'accept-source': checked(acceptSourceOrder, ({ reason }, asked) =>
       doAt(copier.nodeName, 'accept-source', asked, async () => {
         if (!parts.acceptSource())
-          return { status: 404, body: "no other cluster answers at the source's address" };
-        gateway.log.warn({ reason }, 'another cluster was accepted as the source');
+          return { status: 404, body: "no other cluster responds at Consul's address" };
+        gateway.log.warn({ reason }, 'another cluster was accepted as the Consul to migrate');
         return done();
       }),
     ),
     breaker: checked(breakerOrder, ({ prefix, allow }, asked) =>
       doAt(copier.nodeName, 'breaker', asked, async () =>
         tail?.answerBreaker(prefix, allow) === false
-          ? { status: 404, body: 'nothing waits for an answer there' }
+          ? { status: 404, body: 'no deletes wait for an answer under this prefix' }
           : done(),
       ),
     ),

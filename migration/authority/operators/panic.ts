@@ -38,8 +38,8 @@ export async function panic(
       stillHere: here.map((rule) => ({ kind: rule.of, prefix: rule.prefix, phase: rule.phase })),
       message:
         here.length === 0
-          ? 'everything below the prefix goes to the source'
-          : `where this fleet decides, the way back is a step: "grapevine migrate phase PREFIX ${wayBack(here)}", then panic again`,
+          ? 'everything below the prefix goes to Consul'
+          : `prefixes that the gateways own need a rollback first: "grapevine migrate phase PREFIX ${wayBack(here)}", then panic again`,
     },
   };
 }

@@ -230,7 +230,7 @@ async function needsOf(
   for (const rule of lacking) {
     needs.push({
       phase: 'cutover',
-      what: `the way back needs ${rule} for the migration token, where that moves`,
+      what: `a rollback needs ${rule} for the migration token, if those keys are migrated`,
     });
   }
   return needs;
@@ -282,9 +282,9 @@ async function describeAccess({ proxy, settings }: SourceContext): Promise<reado
   if (proxy === undefined) return [];
   const token = settings.source?.token ?? '';
   const acl = await readSourceAcl(proxy, token);
-  if (acl === 'off') return ['The source has no ACLs: whoever reaches a gateway may read and write.'];
+  if (acl === 'off') return ['Consul has no ACLs: whoever reaches a gateway may read and write.'];
   const enforced =
-    `The source has ACLs, and ${acl === 'deny' ? 'denies' : 'allows'} what no rule names. The gateways enforce them, ` +
+    `Consul has ACLs, and ${acl === 'deny' ? 'denies' : 'allows'} what no rule names. The gateways enforce them, ` +
     'also after a cutover.';
   if (await mayReadPolicies(proxy, token)) {
     const warnings = await readAclWarnings(sharedRequester(proxy, token));
@@ -292,7 +292,7 @@ async function describeAccess({ proxy, settings }: SourceContext): Promise<reado
   }
   return [
     enforced,
-    'The migration token lacks acl:read. Until it has that right, the source answers instead of the gateways, and ' +
-      'services cannot be registered at them.',
+    'The migration token lacks acl:read. Until it has that permission, Consul responds instead of the gateways, ' +
+      'and services cannot be registered at them.',
   ];
 }

@@ -57,7 +57,7 @@ export async function rehearse(context: PartContext, parts: RehearsalParts): Pro
   const finish = async (ok: boolean, text: string): Promise<RehearsalReport> => {
     const by = gateway.nodeName;
     await rehearsals.set({ atMs: gateway.clock.now(), ok, term, text: text.slice(0, 4096), by });
-    context.evidence.mark('rehearsal', ok ? 'a cutover and the way back: went well' : `failed: ${text}`);
+    context.evidence.mark('rehearsal', ok ? 'a cutover and a rollback succeeded' : `failed: ${text}`);
     return { ok, text, steps };
   };
   /** Undefined unless an earlier rehearsal failed. */
@@ -67,7 +67,7 @@ export async function rehearse(context: PartContext, parts: RehearsalParts): Pro
     if (phaseNow() === 'final') await step('cutover');
     if (phaseNow() === 'cutover') await step('local-reads');
     if (phaseNow() !== 'passthrough') await step('passthrough');
-    await timed('keys at the source', async () => {
+    await timed('keys at Consul', async () => {
       await writeAtSource(context, 'DELETE', rehearsalPrefix);
       for (let i = 0; i < keysCount; i += 1) {
         // oxlint-disable-next-line no-await-in-loop -- a few
@@ -75,7 +75,7 @@ export async function rehearse(context: PartContext, parts: RehearsalParts): Pro
       }
     });
     await step('mirror');
-    await equal('everything is here', keysCount);
+    await equal('the gateways have everything', keysCount);
     await step('dual');
     await step('shadow');
     await step('local-reads');
@@ -86,21 +86,18 @@ export async function rehearse(context: PartContext, parts: RehearsalParts): Pro
       await writeHere(context, `${rehearsalPrefix}new`, 'made here');
       await writeHere(context, `${rehearsalPrefix}1/1`, null);
     });
-    await equal('the source has them', keysCount);
+    await equal('Consul has them', keysCount);
     await step('local-reads');
-    await equal('nothing changed with the way back', keysCount);
-    await timed('a write at the source', () =>
-      writeAtSource(context, 'PUT', `${rehearsalPrefix}0/0`, 'changed at the source'),
+    await equal('nothing changed with the rollback', keysCount);
+    await timed('a write at Consul', () =>
+      writeAtSource(context, 'PUT', `${rehearsalPrefix}0/0`, 'changed at Consul'),
     );
-    await equal('it is here', keysCount);
+    await equal('the gateways have it', keysCount);
     await timed('the keys are removed', () => writeAtSource(context, 'DELETE', rehearsalPrefix));
-    await equal('they are gone here', 0);
+    await equal('they are gone at the gateways', 0);
     await step('passthrough');
     await forgetRule(context);
-    return await finish(
-      true,
-      'a cutover and the way back were walked, and both sides were the same at both ends',
-    );
+    return await finish(true, 'a cutover and a rollback were made, and both sides were equal after each');
   } catch (error) {
     return await finish(false, error instanceof Error ? error.message : String(error));
   }
@@ -174,7 +171,7 @@ async function writeAtSource(
   key: string,
   body?: string,
 ): Promise<void> {
-  if (proxy === undefined) throw new Error('this gateway has no source');
+  if (proxy === undefined) throw new Error('this gateway has no migration.source');
   const recurse = method === 'DELETE' && key.endsWith('/') ? '?recurse' : '';
   const path = `/v1/kv/${encodeKeyPath(key)}${recurse}`;
   const token = settings.source?.token ?? '';

@@ -114,7 +114,7 @@ export class CatalogRouter {
     const relayed = this.#relay(request).catch((error: unknown) =>
       gateway.log.warn(
         { why: String(error) },
-        'a change of the catalog was not relayed: the copying will bring it',
+        'a change of the catalog was not relayed: replication will copy it',
       ),
     );
     await inTime(gateway, relayMsMax, relayed);

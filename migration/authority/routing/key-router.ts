@@ -317,8 +317,8 @@ function needsOneSide(request: ApiRequest): boolean {
 
 function notYet(prefix: string): string {
   return (
-    `keys below ${JSON.stringify(prefix)} are still decided by the source Consul, which has neither limit nor stream: ` +
-    'read the whole list, and wait for changes of it with index'
+    `keys below ${JSON.stringify(prefix)} are still owned by Consul, which has neither limit nor stream: read the ` +
+    'whole list, and wait for changes of it with index'
   );
 }
 

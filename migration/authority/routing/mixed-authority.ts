@@ -34,12 +34,12 @@ export function mixedTree(phases: Phases, prefix: string): string {
 
 function mixed(what: string, first: string, other: string): string {
   return (
-    `${what} needs keys that are decided in two places while they move: ${first}, and ${other}; ` +
-    `it can be done again once both are on one side`
+    `${what} needs keys that have two owners during the migration: ${first}, and ${other}; it works again once ` +
+    'both are on the same side'
   );
 }
 
 function decidedBy(name: string, rule: PhaseRule | undefined, side: Side): string {
-  const by = side === 'source' ? 'the source Consul' : 'this fleet';
+  const by = side === 'source' ? 'Consul' : 'this fleet';
   return `${name} by ${by}${rule === undefined ? '' : ` (phase ${rule.phase})`}`;
 }

@@ -38,7 +38,7 @@ export interface PhaseInterceptorParts {
 }
 
 const notHeard =
-  'No cluster leader: this gateway just started, and has not heard yet how far the migration is: try again';
+  'No cluster leader: this gateway just started, and does not know the phases of the migration yet: try again';
 
 /** Says of each request which side answers it, by the phases of the rules. */
 export class PhaseInterceptor implements Interceptor {
@@ -172,8 +172,8 @@ export class PhaseInterceptor implements Interceptor {
     if (authorities.size === 1) return authorities.has('here') ? undefined : this.#source.passUnruled(asked);
     return failure(
       409,
-      'Consul and the gateways each decide a part of this datacenter, so no archive of one side is whole. "consul snapshot" ' +
-        'at the source has its part, "grapevine snapshot" at a gateway all that the gateways hold',
+      'Consul and the gateways each own a part of this datacenter, so neither side\'s snapshot is complete. "consul ' +
+        'snapshot" at Consul saves its part, and "grapevine snapshot" at a gateway all that the gateways hold',
     );
   }
 

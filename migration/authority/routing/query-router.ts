@@ -126,7 +126,7 @@ export class QueryRouter {
     const relayed = this.#relay(canonicalSessionId(given)).catch((error: unknown) =>
       gateway.log.warn(
         { why: String(error) },
-        'a change of a prepared query was not relayed: the copying will bring it',
+        'a change of a prepared query was not relayed: replication will copy it',
       ),
     );
     await inTime(gateway, otherSideMsMax, relayed);

@@ -17,8 +17,7 @@ import { ownReply } from '../../source/proxy/replies.ts';
 export function noSource(what: string): Reply {
   return failure(
     500,
-    `No cluster leader: ${what} is answered by the source Consul in this phase of the migration, and this gateway ` +
-      `has none configured (migration.source)`,
+    `No cluster leader: ${what} is served by Consul in this phase of the migration, and this gateway has no migration.source`,
   );
 }
 

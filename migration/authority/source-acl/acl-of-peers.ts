@@ -66,7 +66,7 @@ export function serveAcl(gateway: Pick<GatewayPort, 'serve'>, origin: AclOrigin)
 export function aclOfPeers(gateway: Pick<GatewayPort, 'call'>, peers: Pick<Peers, 'list'>): AclOrigin {
   const ask = async (question: Question): Promise<unknown> => {
     const able = peers.list().filter(({ member, facts }) => member.alive && facts?.hasSource === true);
-    let why = 'no gateway that lives has the source configured';
+    let why = 'no live gateway has migration.source';
     for (const { member } of able) {
       try {
         // oxlint-disable-next-line no-await-in-loop -- the next one only where this one does not answer

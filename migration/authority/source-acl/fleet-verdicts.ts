@@ -93,7 +93,7 @@ export function openFleetVerdicts(context: PartContext, check: VerdictCheck): As
 
   const ask: AskVerdicts = async (ageMsMax, without = []) => {
     try {
-      if (proxy === undefined) throw new Error('this gateway has no source configured');
+      if (proxy === undefined) throw new Error('this gateway has no migration.source');
       const acl = await readSourceAcl(proxy, token);
       if (acl === 'off') return { kind: 'no-acls' };
       const listed = await answerOf(proxy, { method: 'GET', path: '/v1/acl/tokens', token }, [200]);

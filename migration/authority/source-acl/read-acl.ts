@@ -23,7 +23,7 @@ export async function readSourceAcl(source: SourceAsker, ownToken: string): Prom
     });
     return isOpen ? 'off' : 'deny';
   }
-  if (answer.status >= 500) throw new Error(`the source does not tell its ACLs: ${text.slice(0, 200)}`);
+  if (answer.status >= 500) throw new Error(`Consul does not say whether it has ACLs: ${text.slice(0, 200)}`);
   const shown =
     (await defaultShownBy(source, ownToken, anonymousSecret)) ??
     (ownToken === '' ? undefined : await defaultShownBy(source, ownToken, ownToken));

@@ -132,9 +132,9 @@ export class SourceTokens implements TokenStore {
       if (found !== null || (await this.token(this.#ownToken)) !== null) return found;
     } catch (error) {
       if (!(error instanceof Refused)) throw error;
-      throw new MissingRight('the migration token lacks acl:read at the source Consul');
+      throw new MissingRight('the migration token lacks acl:read at Consul');
     }
-    throw new MissingRight('the source Consul does not know the migration token');
+    throw new MissingRight('Consul does not know the migration token');
   }
 
   /** Null: the source says that there is no such thing. Its versions say so in two ways. */
@@ -146,7 +146,7 @@ export class SourceTokens implements TokenStore {
     if (answer.status === 404 || text.includes('ACL not found')) return null;
     if (answer.status === 401) throw new Error(agentWithoutAcls);
     if (answer.status === 403) throw new Refused(text);
-    throw new Error(`the source answers ${path} with ${answer.status}: ${text.slice(0, 200)}`);
+    throw new Error(`Consul responds to ${path} with ${answer.status}: ${text.slice(0, 200)}`);
   }
 }
 

@@ -120,7 +120,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     const ms = move.holdMsMax - stepMs - heldMs();
     if (ms <= 0)
       throw new CalledOff(
-        `not done within ${move.holdMsMax} ms: order it with a longer -hold, or split the prefix`,
+        `not done within ${move.holdMsMax} ms: repeat it with a longer -hold, or split the prefix`,
       );
     return ms;
   };
@@ -138,21 +138,21 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     const askedMs = actions.monoMs();
     const holds = await Promise.all(participants.map((name) => actions.hold(name, id, forMs)));
     const restarted = participants.find((_, i) => holds[i]?.isNew === true);
-    if (restarted !== undefined) throw new CalledOff(`${restarted} did not hold writes all the time`);
+    if (restarted !== undefined) throw new CalledOff(`${restarted} did not keep writes paused`);
     // Where no term key refuses late writes, the answers must be too fresh for a restart since.
     if ((isBack || move.of === 'catalog') && actions.monoMs() - askedMs > restartMs)
-      throw new CalledOff('gateways took too long to say that they still hold writes');
+      throw new CalledOff('gateways took too long to confirm that writes are still paused');
   };
   const copyBack = async (waitMs: number, isHeld: boolean): Promise<void> => {
     const { drained, contested } = await actions.copyBack(waitMs, isHeld);
-    if (!drained) throw new CalledOff('not everything that was written here could be copied back in time');
+    if (!drained) throw new CalledOff('not all writes of the gateways could be replicated to Consul in time');
     if (contested > 0 && move.acceptsContested !== true)
-      throw new CalledOff(`${contested} keys were written at the source past the gateways`);
+      throw new CalledOff(`${contested} keys were written directly at Consul`);
   };
   try {
     enter('prepare');
     if (!isBack && (copier === undefined || !participants.includes(copier)))
-      throw new CalledOff('no gateway compares with the source');
+      throw new CalledOff('no gateway compares with Consul');
     await (isBack ? copyBack(prepareMs, false) : actions.compare(prepareMs, false));
 
     enter('hold');
@@ -186,8 +186,8 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
       heads.set(compared.head.origin, compared.head);
       if (lowestIndex <= actions.sourceIndex()) {
         throw new CalledOff(
-          `a gateway would show index ${lowestIndex}, and the source has shown ${actions.sourceIndex()}: ` +
-            'clients that wait would start over',
+          `a gateway would show index ${lowestIndex}, and Consul has shown ${actions.sourceIndex()}: clients that wait ` +
+            'would start over',
         );
       }
     };

@@ -242,9 +242,9 @@ function gatewaysGate({ gateways, step }: GateFacts): Verdict {
     .map((one) => {
       if (!one.alive) return `${one.name} is not reachable`;
       if (one.step === undefined)
-        return `${one.name} does not answer${one.problem === undefined ? '' : ` (${one.problem})`}`;
+        return `${one.name} does not respond${one.problem === undefined ? '' : ` (${one.problem})`}`;
       if (one.step < step) return `${one.name} is still at step ${one.step}`;
-      return one.older > 0 ? `${one.name} still answers ${one.older} requests of an older step` : undefined;
+      return one.older > 0 ? `${one.name} still serves ${one.older} requests of an older step` : undefined;
     })
     .filter((each) => each !== undefined);
   if (missing.length > 0) {
@@ -263,24 +263,26 @@ function sourceGate({ sourceProblem }: GateFacts): Verdict {
 
 /** A step must not open what the source denies. */
 function accessGate({ access, gateways, of, prefix }: GateFacts): Verdict {
-  if (access?.acl === 'off') return green('the source has no ACLs');
+  if (access?.acl === 'off') return green('Consul has no ACLs');
   const open = gateways.filter(({ enforcesAcl }) => !enforcesAcl).map((one) => one.name);
   if (open.length > 0) {
     const opens = of === 'catalog' ? of : `${prefix}*`;
     const detail =
-      `${open.join(', ')} would answer everybody: enforcing ACLs needs this release on every gateway. No -skip passes ` +
-      `that, only "-opens '${opens}'"`;
+      `${open.join(', ')} would serve everybody: enforcing ACLs needs this release on every gateway. No -skip ` +
+      `passes that, only "-opens '${opens}'"`;
     return { ...red(detail), opens };
   }
-  if (access === undefined) return unknown("the source's ACLs are not known");
+  if (access === undefined) return unknown("Consul's ACLs are not known");
   if (!access.policiesReadable) {
-    return red('the migration token lacks acl:read at the source, so nobody knows what clients may do');
+    return red(
+      "the migration token lacks acl:read at Consul, so the gateways cannot look up clients' permissions",
+    );
   }
-  return green("the gateways enforce the source's ACLs");
+  return green("the gateways enforce Consul's ACLs");
 }
 
 function mirrorGate({ tail, prefix }: GateFacts): Verdict {
-  if (tail === undefined) return unknown('nobody copies it yet');
+  if (tail === undefined) return unknown('no gateway replicates it yet');
   if (tail.problem !== undefined) return red(tail.problem);
   if (tail.backfilled && tail.items === 0 && prefix !== '') {
     return {
@@ -312,17 +314,18 @@ function repairGate({ repairs }: GateFacts): Verdict {
 
 function indexGate({ indexes }: GateFacts): Verdict {
   const { source, lowestHere } = indexes;
-  if (source === 0) return unknown("the source's index is not known");
-  const text = `the source is at ${source}, the lowest gateway at ${lowestHere}`;
+  if (source === 0) return unknown("Consul's index is not known");
+  const text = `Consul is at ${source}, the lowest gateway at ${lowestHere}`;
   return lowestHere > source
     ? green(text)
     : red(`${text}: clients that wait would see indexes fall, and start over`);
 }
 
 function rightsGate({ missingRights }: GateFacts): Verdict {
-  if (missingRights === undefined) return unknown('the source does not tell what the migration token may do');
-  if (missingRights.length === 0) return green('the migration token may write there what is copied back');
-  return red(`nothing could be copied back: give the migration token ${missingRights.join(' and ')}`);
+  if (missingRights === undefined) return unknown('Consul does not say what the migration token may do');
+  if (missingRights.length === 0)
+    return green('the migration token may write all that reverse replication writes');
+  return red(`reverse replication would fail: give the migration token ${missingRights.join(' and ')}`);
 }
 
 function rehearsalGate({ rehearsal }: GateFacts): Verdict {
@@ -331,7 +334,7 @@ function rehearsalGate({ rehearsal }: GateFacts): Verdict {
   if (!rehearsal.ok) return red(`failed at ${at}`);
   return rehearsal.current
     ? green(`at ${at}`)
-    : red(`at ${at}, before the authority last moved: rehearse again`);
+    : red(`at ${at}, before the last cutover or rollback: rehearse again`);
 }
 
 function evidenceGates({ evidence }: GateFacts): readonly Gate[] {
@@ -339,15 +342,15 @@ function evidenceGates({ evidence }: GateFacts): readonly Gate[] {
 }
 
 function wayBackGate({ reverse }: GateFacts): Verdict {
-  if (reverse === undefined) return unknown('nobody copies back');
-  if (reverse.lost) return red('too many keys wait to be copied back');
+  if (reverse === undefined) return unknown('reverse replication is not running');
+  if (reverse.lost) return red('too many keys wait for reverse replication');
   if (reverse.problem !== undefined) return red(reverse.problem);
-  return green(`${reverse.pending} keys wait to be copied back`);
+  return green(`${reverse.pending} keys wait for reverse replication`);
 }
 
 function bypassGate({ reverse }: GateFacts): Verdict {
   if (reverse === undefined || reverse.quarantined === 0) return green('none');
   return red(
-    `${reverse.quarantined} keys were written at the source past the gateways: see "grapevine migrate quarantine"`,
+    `${reverse.quarantined} keys were written directly at Consul: see "grapevine migrate quarantine"`,
   );
 }

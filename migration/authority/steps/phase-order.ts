@@ -15,7 +15,7 @@ export function orderProblem(what: string, { phase: from, rule }: RuleBefore, to
   const ways = [phases[phases.indexOf(from) + 1], phases[phases.indexOf(from) - 1]].filter(
     (each) => each !== undefined,
   );
-  return `phases are walked one step at a time: ${what} is in phase ${from}, and goes to ${ways.join(' or ')}`;
+  return `phases change one step at a time: ${what} is in phase ${from}, and can go to ${ways.join(' or ')}`;
 }
 
 /** What a step does, in words. */
@@ -23,35 +23,35 @@ export function actionsOf(of: MigrationKind, from: Phase, to: Phase): readonly s
   const actions: string[] = [];
   if (authorityOf(from) === 'source' && authorityOf(to) === 'here') {
     actions.push(
-      'compare everything with the source, and apply what differs',
-      'hold writes on every gateway, for limits.hold at most; end those under way',
+      'compare everything with Consul, and apply what differs',
+      'pause writes at every gateway, for limits.hold at most; finish those in progress',
       'compare once more; every gateway waits until it has what all others have',
       ...(of === 'kv'
-        ? ['raise the term key at the source: gateways that missed the step can write there no more']
+        ? ['raise the term key at Consul: gateways that missed the step can no longer write there']
         : []),
-      'raise the term: this fleet decides from here on; writes go on',
+      'raise the term: the gateways are authoritative from now on; resume writes',
       ...(of === 'kv' ? ['keep held locks closed at Consul, so that no contender takes them there'] : []),
-      'begin to copy back to the source, so that there is a way back',
+      'start reverse replication to Consul, which makes a rollback possible',
     );
   } else if (authorityOf(from) === 'here' && authorityOf(to) === 'source') {
     actions.push(
-      'copy back what the source does not have yet, and compare everything',
-      'hold writes on every gateway, for limits.hold at most; copy back the rest',
-      ...(of === 'kv' ? ['let the source take over the locks that are held here'] : []),
-      'raise the term: the source decides from here on; writes go on, to both sides',
+      'replicate what Consul does not have yet, and compare everything',
+      'pause writes at every gateway, for limits.hold at most; replicate the rest to Consul',
+      ...(of === 'kv' ? ['let Consul take over the locks that are held at the gateways'] : []),
+      'raise the term: Consul is authoritative from now on; resume writes, to both sides',
     );
   }
   if (from === 'passthrough' && to === 'mirror')
-    actions.push('begin to copy everything from the source, and to follow it');
+    actions.push('start the initial copy from Consul, and then replication');
   if (!isDual(from) && isDual(to) && authorityOf(from) === 'source')
-    actions.push('writes go to the source first, then here');
-  if (isDual(from) && !isDual(to) && authorityOf(to) === 'source')
-    actions.push('writes go to the source alone');
-  if (to === 'shadow' && from === 'dual') actions.push('sampled reads are compared with what is here');
-  if (to === 'local-reads' && from === 'shadow') actions.push('reads are answered here');
-  if (to === 'shadow' && from === 'local-reads') actions.push('reads are answered by the source');
-  if (to === 'passthrough') actions.push('everything goes to the source; copying ends');
+    actions.push('writes go to Consul first, then to the gateways');
+  if (isDual(from) && !isDual(to) && authorityOf(to) === 'source') actions.push('writes go to Consul alone');
+  if (to === 'shadow' && from === 'dual')
+    actions.push("sampled reads are compared with the gateways' results");
+  if (to === 'local-reads' && from === 'shadow') actions.push('the gateways serve reads');
+  if (to === 'shadow' && from === 'local-reads') actions.push('Consul serves reads');
+  if (to === 'passthrough') actions.push('everything goes to Consul; replication ends');
   if (to === 'final')
-    actions.push('copying back ends: from here on there is no way back without copying again');
-  return [...actions, 'wait until every gateway acts on the step'];
+    actions.push('reverse replication ends: a rollback is no longer possible without a new copy');
+  return [...actions, 'wait until every gateway has applied the step'];
 }

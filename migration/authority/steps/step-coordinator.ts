@@ -110,13 +110,13 @@ export class StepCoordinator {
     const step = before.rule?.step ?? 0;
     if (order.expectStep !== undefined && order.expectStep !== step) {
       return {
-        refused: `${what} is at step ${step} by now, not at ${order.expectStep}: look again`,
+        refused: `${what} is at step ${step} now, not at ${order.expectStep}: check the status`,
         status: 409,
       };
     }
     if (order.without.length > 0 && order.reason.trim() === '') {
       return {
-        refused: 'leaving a gateway out needs a reason: it may serve old answers until it is back',
+        refused: 'leaving a gateway out needs a reason: it may serve stale data until it is back',
         status: 400,
       };
     }
@@ -196,7 +196,7 @@ export class StepCoordinator {
     const { log } = this.#context.gateway;
     const logged = { of, prefix, from: before.phase, to, reason: order.reason, writePauseMs: change.heldMs };
     if ('calledOff' in change) {
-      log.info({ ...logged, why: change.calledOff }, 'a migration step was called off');
+      log.info({ ...logged, why: change.calledOff }, 'a migration step was aborted');
       return { ...report, result: 'called-off', message: change.calledOff, heldMs: change.heldMs };
     }
     const { rule, heldMs } = change;
@@ -209,9 +209,9 @@ export class StepCoordinator {
     if (to === 'cutover') await untilKept();
     const isDone = waitingFor.length === 0;
     const message = isDone
-      ? `${ruleText(of, prefix)} is in phase ${to}, and every gateway acts on it`
-      : `${ruleText(of, prefix)} is in phase ${to}, but not every gateway acts on it yet: start those again, or remove ` +
-        'them with "grapevine force-leave"; no further step is made before';
+      ? `${ruleText(of, prefix)} is in phase ${to}, and every gateway has applied it`
+      : `${ruleText(of, prefix)} is in phase ${to}, but not every gateway has applied it yet: restart those, or ` +
+        'remove them with "grapevine force-leave"; until then no further step is made';
     return { ...report, rule, heldMs, waitingFor, message, result: isDone ? 'done' : 'waiting' };
   }
 
@@ -241,11 +241,11 @@ export class StepCoordinator {
       return { calledOff: outcome.why, heldMs };
     }
     if (outcome.kind !== 'moved') {
-      this.#lastMove = `called off at ${outcome.at}: ${outcome.why}`;
-      const calledOff = `called off (${outcome.at}): ${outcome.why}. Writes go on in phase ${before.phase} as before`;
+      this.#lastMove = `aborted at ${outcome.at}: ${outcome.why}`;
+      const calledOff = `aborted (${outcome.at}): ${outcome.why}. Writes continue in phase ${before.phase} as before`;
       return { calledOff, heldMs };
     }
-    this.#lastMove = `to ${to}, writes were held for ${heldMs} ms`;
+    this.#lastMove = `to ${to}, writes were paused for ${heldMs} ms`;
     return { rule: outcome.rule, heldMs };
   }
 
@@ -281,7 +281,7 @@ export class StepCoordinator {
     // One gateway for the whole move: what it has of the logs is what it compares.
     const copierNow = copier.nodeName;
     const copierName = (): string => {
-      if (copierNow === undefined) throw new Error('no gateway that lives has the source configured');
+      if (copierNow === undefined) throw new Error('no live gateway has migration.source');
       return copierNow;
     };
     const actions: MoveActions = {
@@ -354,7 +354,7 @@ export class StepCoordinator {
 
   async #raiseTermKey(prefix: string, term: number, waitMs: number): Promise<void> {
     const { dual } = this.#parts.requests;
-    if (dual === undefined) throw new Error('this gateway has no source configured');
+    if (dual === undefined) throw new Error('this gateway has no migration.source');
     const late = new AbortController();
     const outcome = await Promise.race([
       dual.termKeys.set({ prefix, term }),
@@ -409,7 +409,7 @@ export class StepCoordinator {
     if (outcome.kind === 'not-owned')
       return { refused: 'the gateway that owns the zone of the prefix cannot be reached' };
     if (outcome.kind !== 'migration' || outcome.rule === undefined)
-      return { refused: 'no rule was answered' };
+      return { refused: 'the step returned no rule' };
     return { rule: outcome.rule };
   }
 

@@ -65,19 +65,23 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
     if (await until(acts, waitMs)) return {};
     throw new Error(
       stepOf(of, prefix) < step
-        ? `it has not heard of step ${step} yet`
-        : `it still answers ${interceptor.older(of, prefix, step)} older requests`,
+        ? `it has not received step ${step} yet`
+        : `it still serves ${interceptor.older(of, prefix, step)} older requests`,
     );
   });
 
   gateway.serve('hold', async (body): Promise<HoldAnswer> => {
     const { id, of, prefix, step, forMs } = holdCall.parse(body);
     const now = stepOf(of, prefix);
-    if (now !== step) throw new Error(`${ruleText(of, prefix)} is at step ${now} here, not at ${step}`);
+    if (now !== step)
+      throw new Error(`${ruleText(of, prefix)} is at step ${now} at this gateway, not at ${step}`);
     heldRules.set(id, { of, prefix, step });
     const isNew = holds.hold(id, of, prefix, forMs, () => {
       heldRules.delete(id);
-      gateway.log.warn({ prefix, forMs }, 'writes were held, and go on: the step was not made in time');
+      gateway.log.warn(
+        { prefix, forMs },
+        'writes were paused, and are resumed: the step was not made in time',
+      );
     });
     // The end of a twin is a write, too: it frees locks.
     const open = (): number =>
@@ -109,7 +113,7 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
 
   serveLong(gateway, 'compare', async (body) => {
     const { of, prefix, waitMs, isHeld } = compareCall.parse(body);
-    if (tail === undefined) throw new Error('it has no source');
+    if (tail === undefined) throw new Error('it has no migration.source');
     const found = await tail.compareNow(of, prefix, waitMs, isHeld);
     return { ...found, head: gateway.ownHead() };
   });
@@ -119,7 +123,7 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
     const startMs = gateway.monoMs();
     const leftMs = (): number => Math.max(0, waitMs - (gateway.monoMs() - startMs));
     if (of === 'catalog') {
-      if (exported === undefined) throw new Error('it has no source');
+      if (exported === undefined) throw new Error('it has no migration.source');
       await Promise.all(heads.map(({ origin, seq }) => gateway.untilSeen(origin, seq, waitMs)));
       return { drained: await exported.drained(leftMs()), differing: 0, contested: 0 };
     }

@@ -161,7 +161,7 @@ export function openTermKeyRestore(
             restored.push(rule.prefix);
             gateway.log.warn(
               { prefix: rule.prefix },
-              'a cutover had been cut short: its term key at the source was set back, writes go on as before',
+              'a cutover was interrupted: its term key at Consul was reset, and writes continue as before',
             );
           }
           looked.set(rule.prefix, name);

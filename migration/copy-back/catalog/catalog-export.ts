@@ -247,7 +247,7 @@ class CatalogExport implements CatalogExportPart {
     try {
       const open = this.#context.openGateways?.names() ?? [];
       if (phase === 'cutover' && open.length > 0) {
-        throw new Error(`anybody may register services at ${open.join(', ')}: nothing is copied back`);
+        throw new Error(`anybody may register services at ${open.join(', ')}: reverse replication waits`);
       }
       this.#behindMs = undefined;
       await this.#entries.round(() => this.#reconcile(phase));
@@ -260,7 +260,7 @@ class CatalogExport implements CatalogExportPart {
     } catch (error) {
       const why = error instanceof Error ? error.message : String(error);
       if (this.#problem !== why) {
-        this.#context.gateway.log.warn({ why }, 'services of gateways cannot be shown at the source');
+        this.#context.gateway.log.warn({ why }, 'services of gateways cannot be registered at Consul');
       }
       this.#problem = why;
       this.#onlyHosts = false;
@@ -335,7 +335,7 @@ class CatalogExport implements CatalogExportPart {
     });
     if (answer.kind !== 'answer' || answer.status !== 200) throw new Error(describeAnswer(answer));
     const nodes = await decodeInSlices(answer.body, decodeObjects);
-    if (!nodes.ok) throw new Error(`the source's list of nodes cannot be read: ${nodes.error}`);
+    if (!nodes.ok) throw new Error(`Consul's list of nodes cannot be read: ${nodes.error}`);
     return nodes.value.flatMap(({ Node, Meta = null }) =>
       typeof Node === 'string' && isJsonObject(Meta) && typeof Meta[gatewayNodeMeta] === 'string'
         ? [Node]

@@ -82,7 +82,7 @@ export class Refusals {
     const some = [...this.#all.values()].slice(0, shown).map(({ what, why }) => `${what}: ${why}`);
     const rest = this.#all.size > shown ? `; and ${this.#all.size - shown} more` : '';
     const count = this.#all.size === 1 ? 'a registration' : `${this.#all.size} registrations`;
-    return `the source refuses ${count}: ${some.join('; ')}${rest}`;
+    return `Consul refuses ${count}: ${some.join('; ')}${rest}`;
   }
 
   get list(): readonly { readonly what: string; readonly why: string }[] {

@@ -88,7 +88,7 @@ export class SourceEntries {
     const all = entryOf(name, 'ids').name;
     if (this.#acknowledged.get(all) === ids) return true;
     const found = await readSourceNode(this.#proxy, this.#token, name);
-    if (found === undefined) throw new Error(`node ${name} cannot be read at the source`);
+    if (found === undefined) throw new Error(`node ${name} cannot be read at Consul`);
     let isDone = true;
     const remove = async (entry: Entry, body: JsonObject): Promise<void> => {
       if (await this.#deregister(entry, body)) this.#acknowledged.delete(entry.name);
@@ -185,7 +185,7 @@ export class SourceEntries {
       throw new Error(why);
     }
     if (this.refusals.add(name, { what, text, why, isRemoval })) {
-      this.#context.gateway.log.warn({ what, why }, 'the source refuses a registration');
+      this.#context.gateway.log.warn({ what, why }, 'Consul refuses a registration');
     }
     return false;
   }
@@ -209,7 +209,7 @@ function entryOf(node: string, kind = '', id = ''): Entry {
 }
 
 export function describeAnswer(answer: Awaited<ReturnType<SourceProxy['ask']>>): string {
-  if (answer.kind !== 'answer') return `the source did not answer (${answer.why})`;
+  if (answer.kind !== 'answer') return `Consul did not respond (${answer.why})`;
   const text = answer.body.toString('utf8').replaceAll(/\s+/g, ' ').trim();
-  return `the source answered ${answer.status} ${text.slice(0, 200)}`;
+  return `Consul responded ${answer.status} ${text.slice(0, 200)}`;
 }

@@ -120,7 +120,7 @@ export class CopyBackStore {
     const deletes = changes.flatMap((change) => change.deletes);
     if (puts.length + deletes.length === 0) return;
     const outcome = await this.#gateway.propose({ kind: 'local', puts, deletes, catalog: [] });
-    if (outcome.kind !== 'local') throw new Error('registers of copying back could not be written');
+    if (outcome.kind !== 'local') throw new Error('the state of reverse replication could not be stored');
   }
 
   /** Forgets everything about a prefix, and about those keys below it that `isMeant` names. Contested keys stay. */

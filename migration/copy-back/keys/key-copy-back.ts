@@ -110,11 +110,11 @@ export function openKeyCopyBack(
       onContested: (why) => {
         counters.contested();
         const where = JSON.stringify(rule.prefix);
-        evidence.mark('bypass', `a key below ${where} was ${why} at the source, past the gateways`);
+        evidence.mark('bypass', `a key below ${where} was ${why} at Consul, bypassing the gateways`);
       },
       onRestored: (why) => {
         counters.restored();
-        evidence.mark('fork', `copying back ${rule.prefix}: ${why}`);
+        evidence.mark('fork', `reverse replication of ${rule.prefix}: ${why}`);
       },
       count: (what, by) => counters[what](by),
     });
@@ -176,7 +176,7 @@ export function openKeyCopyBack(
 
   const realign = (): void => {
     changing = changing.then(align).catch((error: unknown) => {
-      gateway.log.error({ why: String(error) }, 'copying back could not be begun or ended');
+      gateway.log.error({ why: String(error) }, 'reverse replication could not be started or stopped');
     });
   };
 
@@ -194,7 +194,7 @@ export function openKeyCopyBack(
 
   const runningAt = async (prefix: string): Promise<RuleCopyBack> => {
     const one = running.get(prefix);
-    if (one === undefined) throw new Error('nothing is copied back here');
+    if (one === undefined) throw new Error('this gateway runs no reverse replication');
     return Promise.resolve(one);
   };
 
@@ -271,7 +271,8 @@ export function openKeyCopyBack(
       for (const key of keys) {
         const rule = phases.ofKey(key);
         const one = rule === undefined ? undefined : running.get(rule.prefix);
-        if (one === undefined) throw new Error(`${JSON.stringify(key)} is not copied back by this gateway`);
+        if (one === undefined)
+          throw new Error(`${JSON.stringify(key)} is not replicated to Consul by this gateway`);
         // oxlint-disable-next-line no-await-in-loop -- an operator's list
         await one.keepHere(key);
       }

@@ -77,6 +77,6 @@ async function pairsOf(
 
 function reliableIndex(meta: ReadMeta): number {
   if (meta.filtered) throw new Error('the token may not see all keys below the prefix');
-  if (!meta.knownLeader || meta.index === null) throw new Error('the source has no leader');
+  if (!meta.knownLeader || meta.index === null) throw new Error('Consul has no leader');
   return meta.index;
 }

@@ -84,7 +84,7 @@ export class KeyVerdicts {
     if (signal.aborted) throw new Trouble('stopped');
     gateway.log.warn(
       { key, why, prefix: rule.prefix },
-      'a key was written at the source, past the gateways: it is left alone there, and no longer copied back',
+      'a key was written directly at Consul: reverse replication leaves it alone',
     );
     onContested(why);
     return keepContested({ key, why, index: there?.modifyIndex ?? 0, atMs: gateway.clock.now() });

@@ -30,7 +30,7 @@ export async function resolveInDoubt(
     }
     return changes;
   }
-  if (index < progress.index) throw new Error('the source went back while it was asked');
+  if (index < progress.index) throw new Error("Consul's index went back during the request");
   const written = await writeProgress(source, token, { key: progress.key, index, id: `not ${id}` });
   if (written === undefined) throw new Error('it was being done while it was asked for');
   return [keepProgress(prefix, written)];

@@ -136,7 +136,7 @@ export class RuleCopyBack {
     if (!this.#lost) {
       this.#options.gateway.log.error(
         { prefix: this.rule.prefix, keys: this.#queue.size },
-        'too many keys wait to be copied back: there is no way back to the source before it answers again',
+        'too many keys wait for reverse replication: a rollback is not possible until Consul responds again',
       );
     }
     this.#lost = true;
@@ -177,7 +177,7 @@ export class RuleCopyBack {
       quarantined: store.contestedCount(rule.prefix),
       unnameable: this.#unnameable.size,
       locks: this.locks.status,
-      rollback: this.#lost ? 'disabled: too many keys wait to be copied back' : 'possible',
+      rollback: this.#lost ? 'disabled: too many keys wait for reverse replication' : 'possible',
       problem: this.#problem ?? null,
     };
   }
@@ -233,7 +233,7 @@ export class RuleCopyBack {
         const why = error instanceof Error ? error.message : String(error);
         if (this.#abort.signal.aborted) return;
         if (this.#problem === undefined) {
-          gateway.log.warn({ prefix: rule.prefix, why }, 'copying back to the source waits');
+          gateway.log.warn({ prefix: rule.prefix, why }, 'reverse replication waits');
         }
         this.#problem = why;
         // oxlint-disable-next-line no-await-in-loop -- one round after the other
@@ -402,7 +402,7 @@ export class RuleCopyBack {
     this.#unnameable.add(key);
     this.#options.gateway.log.warn(
       { key },
-      'not copied back: the source takes no request that names this key',
+      'not replicated to Consul: it refuses requests that name this key',
     );
   }
 
@@ -454,20 +454,20 @@ export class RuleCopyBack {
           // oxlint-disable-next-line no-await-in-loop -- rare
           if (change !== undefined) await store.write(change);
         }
-        throw new Trouble('keys had another index at the source: looked at again');
+        throw new Trouble('keys had another index at Consul: checking again');
       case 'lock-refused':
         for (const [key, why] of outcome.reasons) this.locks.refused(key, why);
         return false;
       case 'term-changed':
         termKeys.forget(prefix);
-        throw new Trouble('the term key at the source changed: looked at again');
+        throw new Trouble('the term key at Consul changed: checking again');
       case 'source-changed':
         await this.#continuity.assertUnbroken();
-        throw new Trouble('what was last written at the source is looked at again');
+        throw new Trouble('checking the last write to Consul again');
       case 'unnameable':
         // A URL never could name them, and now no transaction may.
         for (const { key } of writes) if (writes.length === 1 || !isPathSafe(key)) this.#leaveOut(key);
-        throw new Trouble('the source takes no request that names one of the keys: the others go without it');
+        throw new Trouble('Consul refuses the name of one of the keys: the others are sent without it');
       case 'trouble':
         throw new Trouble(outcome.why);
     }

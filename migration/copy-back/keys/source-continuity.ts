@@ -54,8 +54,8 @@ export function ballotOf(leaderships: readonly Leadership[]): number {
   return leaderships.reduce((sum, { ballot }) => sum + ballot, 0);
 }
 
-const restored = 'the source has not got any more what was last written there: it was restored';
-const replaced = 'another cluster is the source now';
+const restored = 'Consul no longer has the last write to it: it was restored';
+const replaced = 'another Consul cluster was accepted';
 
 /**
  * Tells whether the source is still the cluster that the rule was moved away from, and still has what was last written there.
@@ -80,7 +80,7 @@ export class SourceContinuity {
     const { store, rule } = this.#options;
     const held = store.baseline(rule.prefix);
     if (held?.term !== rule.term || held.ballot !== this.#ballot)
-      throw new Trouble('copying back has not begun yet');
+      throw new Trouble('reverse replication has not started yet');
     return held;
   }
 
@@ -94,11 +94,9 @@ export class SourceContinuity {
     const { prefix, term } = rule;
     const servers = termKeys.indexOf({ prefix, term }) === undefined ? await this.#servers() : undefined;
     const outcome = await termKeys.check({ prefix, term });
-    if (outcome.kind === 'trouble') throw new Trouble(`the term key at the source: ${outcome.why}`);
+    if (outcome.kind === 'trouble') throw new Trouble(`the term key at Consul: ${outcome.why}`);
     if (outcome.kind === 'stale') {
-      throw new Trouble(
-        `the source knows term ${outcome.term}, this gateway ${term}: the authority moved on`,
-      );
+      throw new Trouble(`Consul knows term ${outcome.term}, this gateway ${term}: a later step was made`);
     }
     const { check } = outcome;
     const held = store.baseline(prefix);
@@ -114,9 +112,7 @@ export class SourceContinuity {
       if (servers !== undefined) await store.write(keepSource(prefix, now));
       return check;
     }
-    const why = goesOn
-      ? (this.#broken ?? 'the term key at the source is not the one that was set')
-      : undefined;
+    const why = goesOn ? (this.#broken ?? 'the term key at Consul is not the one that was set') : undefined;
     await this.#begin(check.index, now, why);
     return check;
   }
@@ -145,7 +141,7 @@ export class SourceContinuity {
     if (why === undefined) return;
     gateway.log.warn(
       { prefix, why },
-      'the source was restored or replaced: everything is compared, and what is here is copied there',
+      "Consul was restored or replaced: everything is compared, and the gateways' data is copied to it",
     );
     onRestored(why);
   }
@@ -235,7 +231,7 @@ export class SourceContinuity {
   async #currentIndex(): Promise<number> {
     const { source, token } = this.#options;
     const reading = await readKey(source, token, `${gatewayKeys}absent`);
-    if (reading.kind !== 'absent') throw new Trouble('no index of the source could be read');
+    if (reading.kind !== 'absent') throw new Trouble('no index of Consul could be read');
     return reading.index;
   }
 }

@@ -256,7 +256,7 @@ export class SourceLocks {
     const unknown = held.filter(({ session }) => !isAtSource(this.#options.gateway.view, session));
     const [first] = unknown;
     if (first !== undefined && !mayLose)
-      throw notTaken(first.key, `the source does not know session ${first.session}`);
+      throw notTaken(first.key, `Consul does not know session ${first.session}`);
     this.#aim('restore', [...this.#kept, ...this.#miscounted, ...held.map(({ key }) => key)]);
     if (mayLose) this.#lost = new Set(unknown.map(({ key }) => key));
   }
@@ -350,5 +350,5 @@ function isDelay(why: string): boolean {
 }
 
 function notTaken(key: string, why: string): Trouble {
-  return new Trouble(`the lock ${JSON.stringify(key)} cannot be taken at the source: ${why}`);
+  return new Trouble(`the lock ${JSON.stringify(key)} cannot be taken at Consul: ${why}`);
 }

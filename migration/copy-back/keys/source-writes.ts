@@ -117,7 +117,7 @@ export async function writeTogether(
   }
   for (const { key, content } of writes) {
     if (content !== null && indexes.get(key) === 0)
-      return { kind: 'unknown', why: `no index of ${key} was answered` };
+      return { kind: 'unknown', why: `no index of ${key} was returned` };
   }
   return { kind: 'done', indexes, progress: progressIndex };
 }

@@ -132,9 +132,10 @@ class Pairs implements SessionPairs {
     const endMs = gateway.monoMs() + waitMs;
     const askedAt = gateway.view.highestIndex();
     const list = await this.#source.list(0);
-    if (list.kind === 'untrusted') throw new Error(`the sessions of the source cannot be read: ${list.why}`);
+    if (list.kind === 'untrusted') throw new Error(`the sessions of Consul cannot be read: ${list.why}`);
     await this.#makeTwins(list.sessions, askedAt);
-    if (gateway.monoMs() > endMs) throw new Error('the sessions of the source did not get here in time');
+    if (gateway.monoMs() > endMs)
+      throw new Error('the sessions of Consul did not reach this gateway in time');
   }
 
   async pairHolders(prefix: string): Promise<boolean> {
@@ -146,7 +147,7 @@ class Pairs implements SessionPairs {
     if (unpaired().length === 0) return true;
     const askedAt = gateway.view.highestIndex();
     const list = await this.#source.list(0);
-    if (list.kind === 'untrusted') throw new Error(`the sessions of the source cannot be read: ${list.why}`);
+    if (list.kind === 'untrusted') throw new Error(`the sessions of Consul cannot be read: ${list.why}`);
     const wanted = new Set(unpaired());
     // A keeper holds a lock only if a rollback could not take it away. Its twin ends with it like any other.
     await this.#makeTwins(

@@ -53,7 +53,7 @@ export async function passAclGates(
   }
   const blocking = gates.find(({ name, state }) => state !== 'green' && !skip.includes(name));
   if (blocking !== undefined) {
-    const hint = blocking.name === skippableGate ? `. To go on all the same: -skip ${skippableGate}` : '';
+    const hint = blocking.name === skippableGate ? `. To continue anyway: -skip ${skippableGate}` : '';
     throw new Error(`the gate ${blocking.name} is ${blocking.state}: ${blocking.detail}${hint}`);
   }
   return {

@@ -32,7 +32,7 @@ export async function readLists(source: Requester, { datacenter, keyListPolicy }
   if (isJsonObject(replication) && replication['Enabled'] === true) {
     const primary = textOf(replication, 'SourceDatacenter');
     throw new Error(
-      `the source copies its ACLs from datacenter ${primary}: name a Consul of that one with -from`,
+      `this Consul replicates its ACLs from datacenter ${primary}: name a server of that one with -from`,
     );
   }
   // Lists have neither rules nor, before Consul 1.10.1, secrets.
@@ -40,7 +40,7 @@ export async function readLists(source: Requester, { datacenter, keyListPolicy }
   const roles = await readList(source, '/v1/acl/roles');
   const all = await readEach(source, '/v1/acl/tokens', 'AccessorID', '/v1/acl/token/');
   if (all.some((token) => ['', '<hidden>'].includes(textOf(token, 'SecretID')))) {
-    throw new Error('the source hides the secrets of its tokens: name a token with acl:write there');
+    throw new Error('Consul hides the secrets of its tokens: name a token with acl:write there');
   }
   const self = await ask(source, '/v1/agent/self', [403]);
   const datacenters = await ask(source, '/v1/catalog/datacenters');
@@ -52,12 +52,12 @@ export async function readLists(source: Requester, { datacenter, keyListPolicy }
     return !isOfOther;
   });
   if (others.length > 0)
-    left.push(`tokens that are local to ${others.join(', ')}: the source does not have them`);
+    left.push(`tokens that are local to ${others.join(', ')}: Consul does not have them`);
   const config = isJsonObject(self) ? self['DebugConfig'] : undefined;
   if (isJsonObject(config) && config['ACLEnableKeyListPolicy'] === true && !keyListPolicy) {
     throw new Error(
-      'the source wants the right `list` for lists of keys, and these gateways would not: ' +
-        'set acl { enable_key_list_policy = true } at all of them',
+      'Consul requires the permission `list` for lists of keys, and these gateways would not: set acl { ' +
+        'enable_key_list_policy = true } at all of them',
     );
   }
   const methods = (await readEach(source, '/v1/acl/auth-methods', 'Name', '/v1/acl/auth-method/')).filter(

@@ -259,7 +259,7 @@ async function proveAbsences(
     if (verdict.kind === 'fork') return { kind: 'fork', evidence: [verdict.evidence] };
     if (verdict.kind === 'tombstone') outcomes.push({ key, kind: 'tombstone', stamp: verdict.stamp });
     else if (verdict.kind === 'kept') outcomes.push({ key, kind: 'kept' });
-    else if (verdict.kind === 'unproved') unproved('the answer proves nothing');
+    else if (verdict.kind === 'unproved') unproved('the response proves nothing');
     else if (entry !== null)
       outcomes.push({ key, kind: 'present', entry, changed: verdict.kind === 'upsert' });
   }

@@ -27,7 +27,7 @@ export function copyText(
   for (const kind of kinds) lines.push(`  ${kindNames[kind].padEnd(9)} ${countsText(summary.counts[kind])}`);
   if (summary.resumed) {
     const since = new Date(summary.startedAtMs).toISOString();
-    lines.push(`Taken up where an earlier run ended; the counts include what it did since ${since}.`);
+    lines.push(`Resumed where an earlier run ended; the counts include what it did since ${since}.`);
   }
   for (const notice of orderedNotices(summary.notices)) lines.push(...noticeLines(notice));
   return lines.join('\n');
@@ -69,7 +69,10 @@ function countsText(counts: Counts): string {
 function forkLine(summary: CopySummary): string {
   const [first] = summary.fork;
   const where = first === undefined ? '' : ` (first seen at ${shownKey(first.key)})`;
-  return `The source's history was replaced, by a restored snapshot or a rebuilt cluster${where}: everything was taken anew as timeline ${summary.timeline}.`;
+  return (
+    `Consul's history was replaced, by a restored snapshot or a rebuilt cluster${where}: everything was copied ` +
+    `again as timeline ${summary.timeline}.`
+  );
 }
 
 const actionOrder = ['refused', 'withheld', 'skipped', 'kept', 'copied'];

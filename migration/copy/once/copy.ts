@@ -95,5 +95,5 @@ function secondFork(evidence: readonly ForkEvidence[]): string {
     first === undefined
       ? ''
       : ` (${first.key}: held ${first.heldStamp}, source ${first.sourceIndex}, ${first.why})`;
-  return `the source contradicts itself again right after everything was read anew${what}: is it being restored?`;
+  return `Consul contradicts itself again right after everything was read anew${what}: is it being restored?`;
 }

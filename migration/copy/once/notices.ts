@@ -29,8 +29,8 @@ export type Notice = {
 
 /** What each code means, as the summary prints it. */
 export const noticeTexts: Readonly<Record<NoticeCode, string>> = {
-  'held-lock': 'locks that a session holds: a session lives only in the cluster that made it',
-  'semaphore-with-holders': 'semaphores with holders: their sessions live only at the source',
+  'held-lock': 'locks that a session holds: a session exists only in the cluster that made it',
+  'semaphore-with-holders': 'semaphores with holders: their sessions exist only at Consul',
   'free-lock': 'lock keys that nobody holds',
   'free-semaphore': 'semaphore keys without holders',
   'value-too-large': 'values above 5 MiB',
@@ -41,17 +41,17 @@ export const noticeTexts: Readonly<Record<NoticeCode, string>> = {
   'dot-segment': 'keys with . or .. segments: no URL can name them, only /v1/txn',
   'outer-space': 'keys that start or end with a space: newer Consuls refuse them',
   'refused-by-1.21.5': 'keys that Consul 1.21.5 refuses (later versions take most of them again)',
-  session: 'sessions: they expire with the source; clients make new ones here',
+  session: 'sessions: they expire with Consul; clients make new ones at the gateways',
   'sessions-unseen': 'sessions could not be listed',
-  'source-server': "the source servers' own service `consul`",
+  'source-server': "Consul's servers' own service `consul`",
   'gateway-node': "nodes that bear a gateway's name",
   'odd-node-name': 'nodes whose name has a slash, a dot segment or a non-printable character',
   'mesh-service': 'services of the mesh, copied as plain services',
   'delete-withheld': 'deletes held back by the mass-delete breaker: --allow-deletes lets them through',
-  'delete-unproved': 'absent at the source, without proof that it was deleted',
+  'delete-unproved': 'absent at Consul, without proof that it was deleted',
   'filtered-by-acl': 'lists shortened by ACLs: the token does not see everything, nothing was deleted there',
   'written-here': 'entries written at the gateway under its own authority',
-  unnameable: 'keys that the source takes no request for: its own clients cannot use them either',
+  unnameable: 'keys that Consul refuses requests for: its own clients cannot use them either',
   refused: 'entries that the gateway refused',
 };
 

@@ -45,8 +45,8 @@ export class Canary {
     const ms = since === undefined ? 0 : this.#gateway.monoMs() - since;
     if (ms < unseenMax * this.#everyMs) return undefined;
     return (
-      `the source took ${this.#key} ${duration(ms)} ago, and does not show it: does the token of this gateway have the ` +
-      'right to read it?'
+      `Consul accepted ${this.#key} ${duration(ms)} ago, and does not show it: does the token of this gateway have ` +
+      'permission to read it?'
     );
   }
 

@@ -15,11 +15,11 @@ export function pauseAfterFailure(
 /** An error in words for status. The source's address is left out, since status has it beside. */
 export function describe(error: unknown): string {
   const text = error instanceof Error ? error.message : String(error);
-  if (/No cluster leader/i.test(text)) return 'the source has no leader';
+  if (/No cluster leader/i.test(text)) return 'Consul has no leader';
   if (error instanceof ConnectionError && error.kind === 'denied') {
-    return `the source refuses the token of this gateway: ${text.slice(text.indexOf('/v1/')).slice(0, 300)}`;
+    return `Consul refuses the token of this gateway: ${text.slice(text.indexOf('/v1/')).slice(0, 300)}`;
   }
-  if (/\b429\b/.test(text)) return 'the source answers 429 (too many requests)';
+  if (/\b429\b/.test(text)) return 'Consul answers 429 (too many requests)';
   return text.slice(0, 300);
 }
 

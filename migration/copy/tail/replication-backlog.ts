@@ -7,7 +7,7 @@ const bytesMax = 2 * 1024 * 1024;
 /** The longest wait before a batch: one slow gateway must not stop the copying for all. */
 const waitMsMax = 500;
 const lookMs = 10;
-const reason = 'gossip backlog: other gateways do not keep up with what is copied';
+const reason = 'gossip backlog: other gateways do not keep up with replication';
 
 /** Resolves when the other gateways have most of what was written here, or after 500 ms. Undefined: they have it now. */
 export function untilOthersCaughtUp(

@@ -62,7 +62,7 @@ export class SourceAgreement {
   }
 
   get facts(): SourceFacts {
-    if (this.#facts === undefined) throw new Error('the source was not reached yet');
+    if (this.#facts === undefined) throw new Error('Consul was not reached yet');
     return this.#facts;
   }
 
@@ -139,15 +139,12 @@ export class SourceAgreement {
       first === undefined
         ? ''
         : `${first.key}: held ${first.heldStamp}, source ${first.sourceIndex} (${first.why}), ${evidence.length} in all`;
-    gateway.log.warn(
-      { timeline, evidence: evidence.slice(0, 5) },
-      `the source's history was replaced: ${what}`,
-    );
+    gateway.log.warn({ timeline, evidence: evidence.slice(0, 5) }, `Consul's history was replaced: ${what}`);
     sink.mark('fork', `timeline ${timeline}: ${what}`);
     for (let tries = 0; !signal.aborted; tries += 1) {
       const failed = await this.#set({ id: this.facts.id, timeline });
       if (failed === undefined) break;
-      throttles.note(`a fork of the source is to be agreed on: ${failed}`, 5000);
+      throttles.note(`a new timeline of Consul could not be stored: ${failed}`, 5000);
       await gateway.clock.sleep(backoffMs(tries, backoffs.background), signal);
     }
     if (signal.aborted || this.#timeline >= timeline) return;
@@ -166,7 +163,7 @@ export class SourceAgreement {
     if (!isSame && servers.length < listed.length) {
       // A node may lack its id in the catalog for a moment. Then nobody can tell whose server it is.
       if (this.isReached) return;
-      throw new Error('servers of the source are in its catalog without their ids: waiting for them');
+      throw new Error('servers of Consul are in its catalog without their ids: waiting for them');
     }
     if (!isSame && this.#accepted !== id) {
       this.#isOther(agreed.id, id);
@@ -177,7 +174,7 @@ export class SourceAgreement {
     const source = isSame ? (agreed ?? accepted) : accepted;
     if (source !== agreed) {
       const failed = await this.#set(source);
-      if (failed !== undefined) throw new Error(`the source could not be agreed on: ${failed}`);
+      if (failed !== undefined) throw new Error(`Consul could not be identified: ${failed}`);
     }
     const facts = { id: source.id, aclsEnabled: self.aclsEnabled, tokenGiven, version: self.version };
     const isNew = this.#facts?.id !== source.id || this.other !== undefined;
@@ -199,7 +196,7 @@ export class SourceAgreement {
     this.other = { expected, found, sinceMs: gateway.clock.now() };
     gateway.log.error(
       { expected, found },
-      'another cluster answers at the address of the source: copying stopped',
+      'another cluster responds at the address of Consul: replication stopped',
     );
     evidence.mark('other-cluster', `expected ${expected}, found ${found}`);
   }

@@ -124,14 +124,14 @@ class LiveTail implements Tail {
     isHeld = false,
   ): Promise<{ readonly entries: number; readonly changed: number }> {
     const run = this.#run;
-    if (run === undefined) throw new Error('this gateway does not copy from the source');
+    if (run === undefined) throw new Error('this gateway does not replicate from Consul');
     const around = this.#context.phases.ofKey(prefix)?.prefix;
     const tails = run.tails.filter(({ rule }) => {
       if (rule.of !== of) return false;
       return of === 'catalog' || rule.prefix.startsWith(prefix) || rule.prefix === around;
     });
     if (tails.length === 0)
-      throw new Error(`nothing under ${JSON.stringify(prefix)} is copied from the source`);
+      throw new Error(`nothing under ${JSON.stringify(prefix)} is replicated from Consul`);
     const ends = await Promise.all(
       tails.map((tail) =>
         tail instanceof CatalogTail
@@ -325,7 +325,7 @@ function breakerText(
   if (first === undefined) return undefined;
   const { where, deletes, live, examples } = first;
   const more = questions.length === 1 ? '' : `, and ${questions.length - 1} more such places`;
-  return `${count(deletes)} of ${count(live)} under ${where} are gone at the source (${examples.join(', ')})${more}`;
+  return `${count(deletes)} of ${count(live)} under ${where} are gone at Consul (${examples.join(', ')})${more}`;
 }
 
 function keyDetails(tail: KeyTail): object {
@@ -355,8 +355,6 @@ function lineOf(prefix: string, progress: TailProgress): string {
     const left = progress.etaMs === undefined ? '' : `, ${duration(progress.etaMs)} left`;
     return `${name}: ${count(progress.items)}${total}${size}, ${count(progress.itemsPerSecond)}/s${left}`;
   }
-  const lag = Number.isFinite(progress.lagMs)
-    ? `${duration(progress.lagMs)} behind`
-    : 'not known how far behind';
+  const lag = Number.isFinite(progress.lagMs) ? `${duration(progress.lagMs)} behind` : 'lag not known';
   return `${name}: ${count(progress.items)}${size}, ${lag}`;
 }

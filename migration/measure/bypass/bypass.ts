@@ -142,9 +142,9 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
     const where = JSON.stringify(phases.ofKey(key)?.prefix ?? '');
     evidence.mark(
       'bypass',
-      `a key below ${where} was ${deleted ? 'deleted' : 'written'} at the source itself (index ${index})`,
+      `a key below ${where} was ${deleted ? 'deleted' : 'written'} directly at Consul (index ${index})`,
     );
-    gateway.log.warn({ key, index, deleted }, 'a key was written at the source past the gateways');
+    gateway.log.warn({ key, index, deleted }, 'a key was written directly at Consul');
   };
 
   const lookAt = (write: OpenWrite): void => {

@@ -89,9 +89,9 @@ function verdictOf(run: SweepRun, totals: RowCounts): Report['verdict'] {
   const { filtered } = run.result;
   const reasons: string[] = [];
   if (totals.persistent > 0) reasons.push(`${totals.persistent} entries differ`);
-  if (totals.unchecked > 0) reasons.push(`${totals.unchecked} differing entries were not looked at again`);
+  if (totals.unchecked > 0) reasons.push(`${totals.unchecked} differing entries were not checked again`);
   if (totals.indeterminate > 0) reasons.push(`${totals.indeterminate} entries kept changing`);
-  if (filtered.source) reasons.push('ACLs hid entries of the source');
+  if (filtered.source) reasons.push('ACLs hid entries of Consul');
   if (filtered.target) reasons.push('ACLs hid entries of the target');
   if (totals.persistent > 0) return { result: 'different', reasons };
   return { result: reasons.length > 0 ? 'unknown' : 'equal', reasons };
@@ -113,7 +113,7 @@ function notesOf(
   }
   if (run.source.self.aclsEnabled) {
     notes.push(
-      'The source has ACLs on: what the token may not see was not compared, and older Consuls do not say so.',
+      'Consul has ACLs on: what the token may not see was not compared, and older Consuls do not say so.',
     );
   }
   if (totals.unchecked > 0)

@@ -91,12 +91,14 @@ export class Evidence {
       counts.open = 0;
     }
     for (const note of notes) this.note(note);
-    this.note('A gateway was started again: what it saw since it last wrote its counts down is not in here.');
+    this.note('A gateway was restarted: what it saw since it last stored its counts is missing.');
     if (redaction.secretId !== this.#redaction.secretId) {
-      this.note('The secret of redaction changed on the way: keys of before and after do not correlate.');
+      this.note(
+        'The secret of redaction changed during the window: keys of before and after do not correlate.',
+      );
     }
     if (rules.sha256 !== this.#rules.sha256) {
-      this.note('The rules by which differences are passed over changed on the way.');
+      this.note('The rules by which differences are ignored changed during the window.');
     }
   }
 
@@ -234,7 +236,7 @@ export class Evidence {
   busy(at: ScopeKey, by = 1): void {
     this.#scope(at).coverage.busy += by;
     this.note(
-      'Some reads of sampled keys were not compared because the gateway was busy: of what happens under full load less is seen.',
+      'Some reads of sampled keys were not compared because the gateway was busy: full load is covered less.',
     );
   }
 
@@ -361,7 +363,7 @@ export class Evidence {
   setSampling(sampling: Sampling): void {
     if (JSON.stringify(sampling) === JSON.stringify(this.#sampling)) return;
     this.#sampling = sampling;
-    this.note('The sampling was changed on the way; what stands here is how it was last.');
+    this.note('The sampling was changed during the window; the last setting is shown.');
   }
 
   setRedaction(redaction: EvidencePart['redaction']): void {

@@ -125,7 +125,7 @@ const causesByKind: Readonly<Record<string, Cause>> = {
 
 /** States that begin with one mark and end with another, the likeliest cause first. */
 const spans = [
-  { name: 'paused', from: 'pause', to: 'resume', text: (why: string) => `copying was paused (${why})` },
+  { name: 'paused', from: 'pause', to: 'resume', text: (why: string) => `replication was paused (${why})` },
   { name: 'hidden', from: 'hidden', to: 'hidden-over', text: () => 'ACLs hid keys from the migration token' },
   {
     name: 'gateway-down',
@@ -137,7 +137,7 @@ const spans = [
 
 /** Marks of single events, with how long before a difference each may have caused it. */
 const events = [
-  { name: 'other-cluster', beforeMs: 3_600_000, text: "another cluster answered at Consul's address" },
+  { name: 'other-cluster', beforeMs: 3_600_000, text: "another cluster responded at Consul's address" },
   { name: 'mass-delete', beforeMs: 3_600_000, text: 'the mass-delete breaker held deletes back' },
   { name: 'fork', beforeMs: 600_000, text: 'Consul was restored from a snapshot, or rebuilt' },
   { name: 'bypass', beforeMs: 60_000, text: 'a write bypassed the gateways and was not copied in time' },

@@ -154,7 +154,7 @@ function nonTransientGate(report: Report, limits: GateLimits): Gate {
 
 function noiseGate(report: Report, { noiseMax: max }: GateLimits): Gate {
   const limit = max === null ? null : `at most ${rateText(max)}`;
-  return gate('noise', 'Noise floor: the source compared with itself', limit, () => {
+  return gate('noise', 'Noise floor: Consul compared with itself', limit, () => {
     const { noise } = report.totals;
     if (noise === undefined || noise.compared === 0)
       return { state: 'unknown', observed: 'not measured', why: 'The A/A lane compared nothing.' };
@@ -163,7 +163,7 @@ function noiseGate(report: Report, { noiseMax: max }: GateLimits): Gate {
       return {
         state: 'red',
         observed,
-        why: 'The source disagrees with itself: what differs is hard to tell.',
+        why: 'Consul disagrees with itself: what differs is hard to tell.',
       };
     if (noise.rate.upper95 <= (max ?? 1)) return { state: 'green', observed };
     return { state: 'unknown', observed, why: `About ${count(readsForBound(max ?? 1))} are needed.` };

@@ -10,9 +10,9 @@ export function publishedSchemas(): Readonly<Record<string, object>> {
       $id: 'urn:grapevine:readconsistency:1',
       title: `Grapevine read-consistency report, ${reportSchemaName}`,
       description:
-        'Written by `grapevine migrate compare` (run.mode sweep) and by gateways that compare reads (run.mode shadow). ' +
-        'Minors are additive: readers must pass over what they do not know, and blocks that a mode does not have are ' +
-        'absent. docs/report.md says how to read it.',
+        'Written by `grapevine migrate compare` (run.mode sweep) and by gateways that compare reads (run.mode ' +
+        'shadow). Minors are additive: readers must ignore what they do not know, and blocks that a mode does not ' +
+        'have are absent. docs/report.md says how to read it.',
     },
     'readconsistency-thresholds-1.schema.json': {
       ...shape(thresholdsModel),

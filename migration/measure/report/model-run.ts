@@ -65,7 +65,7 @@ export const run = z.object({
   source: side,
   target: side,
   sourceId: z.string().optional(),
-  timeline: count.optional().describe("How often the source's history was replaced by another one."),
+  timeline: count.optional().describe("How often Consul's history was replaced by another one."),
   phases: z.array(rulePhase).optional(),
   scope: z
     .object({ of: z.string(), prefix: z.string() })
@@ -154,7 +154,7 @@ export const operations = z
       .array(z.string())
       .nullable()
       .optional()
-      .describe('What is wrong with copying from the source, rule by rule.'),
+      .describe('What is wrong with replication from Consul, rule by rule.'),
     bypassWrites: count.nullable(),
     heldLocks: count.nullable(),
     unsupportedCalls: count.nullable(),
@@ -165,6 +165,6 @@ export const operations = z
     terms: z
       .array(z.object({ gateway: z.string(), of: z.string(), prefix: z.string(), term: count }))
       .nullable()
-      .describe('What each gateway acts on.'),
+      .describe('What each gateway has applied.'),
   })
   .meta({ id: 'operations', description: 'What the gates ask beside comparisons; null: not known.' });

@@ -34,8 +34,8 @@ const countedShape = {
   byKind: counts.describe(
     'Kinds of all that did not match in the end: missing, extra, value, flags, session, order, status, header, metadata-only, target-newer; access: one side refuses or hides what the other shows.',
   ),
-  ignored: count.optional().describe('Differed only in what the rules pass over.'),
-  open: count.optional().describe('Differed and are still to be looked at again.'),
+  ignored: count.optional().describe('Differed only in what the rules ignore.'),
+  open: count.optional().describe('Differed and are still to be checked again.'),
   dropped: count.optional().describe('Sampled, not compared. Not among `compared`.'),
   errors: bothCounts.optional().describe('Reads that failed. Not among `compared`.'),
   transientByKind: counts.optional(),
@@ -153,7 +153,7 @@ const staleness = z.object({
   low: histogram,
   high: histogram,
   exact: count,
-  bounded: count.describe('Reads for which only bounds are known, of writes that went past the fleet.'),
+  bounded: count.describe('Reads for which only bounds are known, of writes that bypassed the gateways.'),
 });
 
 export const reportModel = z.object({
@@ -201,7 +201,7 @@ export const reportModel = z.object({
         wake: z
           .object({ later: quantiles, earlier: quantiles, missed: count, indexSteps: z.number() })
           .optional()
-          .describe('Blocking reads: how much later, or earlier, than the source a gateway woke.'),
+          .describe('Blocking reads: how much later, or earlier, than Consul a gateway woke.'),
       }),
     )
     .optional(),

@@ -50,10 +50,10 @@ export function nextCommands(report: Report): readonly NextCommand[] {
 }
 
 const remedies: Readonly<Record<string, NextCommand>> = {
-  paused: next('migrate resume', 'lets copying catch up'),
+  paused: next('migrate resume', 'lets replication catch up'),
   'mass-delete': next('migrate status', 'shows which deletes wait for your answer'),
   'gateway-down': next('members', 'shows whether every gateway is back'),
-  'other-cluster': next('migrate status', "shows which cluster answers at Consul's address"),
+  'other-cluster': next('migrate status', "shows which cluster responds at Consul's address"),
   hidden: next('migrate plan', 'names the permissions that the migration token lacks'),
 };
 

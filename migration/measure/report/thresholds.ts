@@ -11,7 +11,7 @@ const gateLimits = z.strictObject({
   persistentMax: limit.default(0).describe('Differences that stayed.'),
   accessMax: limit
     .default(0)
-    .describe('Reads that one side refused, or shortened, for want of a right, and the other did not.'),
+    .describe('Reads that one side refused, or shortened, for lack of a permission, and the other did not.'),
   nonTransientUpperMax: limit
     .default(1e-5)
     .describe('Upper bound, at 95 %, of the share of comparisons whose difference did not clear.'),
@@ -24,9 +24,7 @@ const gateLimits = z.strictObject({
     ),
   noiseMax: limit
     .default(null)
-    .describe(
-      'Share of comparisons of the source with itself that differ: above it, little can be told apart.',
-    ),
+    .describe('Share of comparisons of Consul with itself that differ: above it, little can be told apart.'),
   sweepAgeMsMax: limit
     .default(3_600_000)
     .describe('Age of the newest full comparison of a rule: an older one does not count.'),
@@ -52,8 +50,8 @@ const gateLimits = z.strictObject({
     .nullable()
     .default(null)
     .describe('As -evidence: replaces `windowMsMin`, and the day of `followTraffic`.'),
-  rehearsed: z.boolean().default(true).describe('The way back was rehearsed in this term.'),
-  sameTerm: z.boolean().default(true).describe('All live gateways act on this term.'),
+  rehearsed: z.boolean().default(true).describe('The rollback was rehearsed in this term.'),
+  sameTerm: z.boolean().default(true).describe('All live gateways have applied this term.'),
 });
 
 const diffLimits = z.strictObject({

@@ -85,10 +85,9 @@ export function notesOf(report: Report, parts: readonly EvidencePart[], facts: R
     );
   if ((report.histograms?.staleness.bounded ?? 0) > 0)
     notes.push(
-      'Writes that went past the fleet have no known time of acknowledgement: staleness is then a range.',
+      'Writes that bypassed the gateways have no known time of acknowledgement: staleness is then a range.',
     );
-  if ((totals.noise?.compared ?? 0) === 0)
-    notes.push('No noise floor: the source was not compared with itself.');
+  if ((totals.noise?.compared ?? 0) === 0) notes.push('No noise floor: Consul was not compared with itself.');
   if (run.clockSkewMsMax === null)
     notes.push('How far wall clocks differ is not known: times of different gateways compare roughly.');
   for (const name of coverage.absent ?? []) notes.push(`Gateway ${name} gave no evidence.`);
@@ -97,7 +96,7 @@ export function notesOf(report: Report, parts: readonly EvidencePart[], facts: R
   for (const part of parts) {
     if (part.differences === undefined && facts.window !== undefined)
       notes.push(
-        `Gateway ${part.gateway.name} is of an earlier release, which keeps no windows: all that it ever counted is in here.`,
+        `Gateway ${part.gateway.name} is of an earlier release, which keeps no windows: all that it ever counted is included.`,
       );
     for (const { failure } of part.probes ?? [])
       if (failure !== '') notes.push(`Probes at gateway ${part.gateway.name}: ${failure}.`);
@@ -105,7 +104,7 @@ export function notesOf(report: Report, parts: readonly EvidencePart[], facts: R
     if (ageMs > 60_000) notes.push(`What gateway ${part.gateway.name} counted is ${msText(ageMs)} old.`);
     if (part.restarts > 0)
       notes.push(
-        `Gateway ${part.gateway.name} was restarted ${plural(part.restarts, 'time')}: what it had not written down is not in here.`,
+        `Gateway ${part.gateway.name} was restarted ${plural(part.restarts, 'time')}: what it had not stored is missing.`,
       );
   }
   const distinct = (of: (part: EvidencePart) => string): boolean => new Set(parts.map(of)).size > 1;

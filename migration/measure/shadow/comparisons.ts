@@ -207,7 +207,7 @@ export class Comparisons {
           this.#settle(open, 'persistent', 0);
         } else if (this.#open.size >= shadowLimits.openMax) {
           evidence.note(
-            'More answers differed at once than could be looked at again: the rest is indeterminate.',
+            'More responses differed at once than could be checked again: the rest is indeterminate.',
           );
           this.#settle(open, 'indeterminate', 0);
         } else {

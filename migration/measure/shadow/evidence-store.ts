@@ -52,7 +52,7 @@ export async function loadEvidence(
     };
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    log.warn({ why }, 'the evidence of before could not be read: a new one begins');
+    log.warn({ why }, 'the stored evidence could not be read: starting with none');
     return undefined;
   }
 }
@@ -69,6 +69,6 @@ export async function saveEvidence(
     );
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    log.warn({ why }, 'evidence could not be written down');
+    log.warn({ why }, 'evidence could not be stored');
   }
 }

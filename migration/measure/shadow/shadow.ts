@@ -440,7 +440,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
           throughIndex: 0,
           ...countsOf(undefined),
           ignored: {},
-          failure: 'this gateway has no source configured',
+          failure: 'this gateway has no migration.source',
         };
       }
       const startedMs = clock.now();
@@ -453,7 +453,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
           recheckDelaysMs,
           gatewayNodes: gatewayNodes(),
           token: ownToken,
-          address: settings.source?.addresses[0] ?? 'the source',
+          address: settings.source?.addresses[0] ?? 'Consul',
           onDone: (found) => {
             watch.swept({ of, prefix }, found, startedMs);
             onDone?.(found);

@@ -130,7 +130,7 @@ function affectedOf(rows: readonly Row[], ownerRegion: (prefix: string) => strin
         owner !== region &&
           uses.locks > 0 && {
             reliesOn: 'locks',
-            text: `takes locks in ${region}, which will need the owner in ${owner}: there is no failover without an operator`,
+            text: `takes locks in ${region}, which will need the owner in ${owner}`,
           },
       ];
       return found.flatMap((each) => (each === false ? [] : [{ accessor, address, prefix, ...each }]));

@@ -23,9 +23,9 @@ export function isOtherCluster(known: readonly string[], servers: readonly strin
 
 export function otherClusterText(known: readonly string[], servers: readonly string[]): string {
   return (
-    `another cluster answers at the address of the source (servers ${servers.join(', ')}; known are ` +
-    `${known.join(', ')}): nothing is written there. Bring the right one back, or say ` +
-    '"grapevine migrate accept-source" if this one is meant'
+    `another cluster responds at the address of Consul (servers ${servers.join(', ')}; known are ` +
+    `${known.join(', ')}): nothing is written there. Restore the right one, or run "grapevine migrate ` +
+    'accept-source" if this one is meant'
   );
 }
 

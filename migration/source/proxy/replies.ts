@@ -17,7 +17,7 @@ const hopByHop: ReadonlySet<string> = new Set([
 
 /** What a Consul agent says when it cannot reach a server. Clients retry a 500. */
 export function unreachable(why: string): Reply {
-  return failure(500, `rpc error making call: the source Consul did not answer: ${why}`);
+  return failure(500, `rpc error making call: Consul did not respond: ${why}`);
 }
 
 /** A reply of this gateway in the form of one that was passed on. */

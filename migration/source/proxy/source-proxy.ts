@@ -77,7 +77,7 @@ type Sending =
   | { readonly kind: 'failed'; readonly unsent: boolean; readonly code: string }
   | { readonly kind: 'crowded' };
 
-const tooMany = 'Too many requests to the source Consul are waiting: try again in a while';
+const tooMany = 'Too many requests to Consul are waiting: try again later';
 
 /**
  * Passes the requests of this gateway's clients on to the source, with their tokens, and asks questions of the gateway's own.
@@ -253,8 +253,7 @@ export class SourceProxy {
     // This gateway reads the body, and does not unpack it.
     const headers = { ...request.headers, 'accept-encoding': 'identity' };
     const sent = await this.#send({ ...request, headers }, signal);
-    if (sent.kind === 'crowded')
-      return { kind: 'unsent', why: 'too many requests to the source are waiting' };
+    if (sent.kind === 'crowded') return { kind: 'unsent', why: 'too many requests to Consul are waiting' };
     if (sent.kind === 'failed') return { kind: sent.unsent ? 'unsent' : 'unknown', why: sent.code };
     const { status, stream } = sent.response;
     try {

@@ -19,7 +19,7 @@ const probeBytesMax = 4096;
 
 const aborted = 'ABORT_ERR';
 const tooLate = 'no answer in time';
-const movedOn = 'another address is asked';
+const movedOn = 'trying another address';
 
 /** `unsent`: the source cannot have seen the request. `code`: of Node's error, or a few words. */
 export type Sent =
@@ -197,10 +197,10 @@ export class Transport {
     const { shown, agent } = this.#targets[at] as Target;
     const fields = { address: shown };
     if (!isInTrouble) {
-      this.#gateway.log.info(fields, 'an address of the source answers again');
+      this.#gateway.log.info(fields, 'an address of Consul responds again');
       return;
     }
-    this.#gateway.log.warn(fields, 'an address of the source does not answer: others are asked');
+    this.#gateway.log.warn(fields, 'an address of Consul does not respond: trying the others');
     // A request over one of its kept connections would not be heard.
     for (const sockets of Object.values(agent.freeSockets))
       for (const socket of sockets ?? []) socket.destroy();
@@ -208,7 +208,7 @@ export class Transport {
 
   #answered(at: number): void {
     if (this.#trouble === undefined) return;
-    this.#gateway.log.info({ address: this.#targets[at]?.shown }, 'the source answers again');
+    this.#gateway.log.info({ address: this.#targets[at]?.shown }, 'Consul responds again');
     this.#trouble = undefined;
   }
 
@@ -216,7 +216,7 @@ export class Transport {
     this.#countUnreachable();
     if (this.#trouble === undefined) {
       const addresses = this.#targets.map(({ shown }) => shown).join(', ');
-      this.#gateway.log.warn({ addresses, why: code }, 'the source does not answer');
+      this.#gateway.log.warn({ addresses, why: code }, 'Consul does not respond');
     }
     this.#trouble = code;
   }

@@ -22,7 +22,7 @@ export async function readKey(source: SourceAsker, token: string, key: string): 
     if (read.entry !== null) return { kind: 'entry', entry: read.entry };
     const index = reliableIndex(read.meta);
     if (index !== undefined) return { kind: 'absent', index };
-    return { kind: 'trouble', why: 'no index of the source could be read', denied: false };
+    return { kind: 'trouble', why: 'no index of Consul could be read', denied: false };
   } catch (error) {
     if (!(error instanceof ConnectionError)) throw error;
     if (isUnnameable(error)) return { kind: 'trouble', why: error.message, denied: false, unnameable: true };

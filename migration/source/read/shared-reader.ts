@@ -5,7 +5,7 @@ import { defaultBounds, HttpConsulReader } from './http-consul-reader.ts';
 import { UrlNames } from './url-names.ts';
 
 /** Reads over the client that all parts of a migration share, within its limits. `address` is for messages. */
-export function sharedReader(source: SourceAsker, token: string, address = 'the source'): HttpConsulReader {
+export function sharedReader(source: SourceAsker, token: string, address = 'Consul'): HttpConsulReader {
   let names = urlNames.get(source);
   if (names === undefined) urlNames.set(source, (names = new UrlNames()));
   return new HttpConsulReader(sharedRequester(source, token, address), defaultBounds, names);
@@ -14,7 +14,7 @@ export function sharedReader(source: SourceAsker, token: string, address = 'the 
 /** What each source was found to refuse. Readers are made for single reads. */
 const urlNames = new WeakMap<SourceAsker, UrlNames>();
 
-export function sharedRequester(source: SourceAsker, token: string, address = 'the source'): Requester {
+export function sharedRequester(source: SourceAsker, token: string, address = 'Consul'): Requester {
   return {
     address,
     request: async ({ method, path, body, bytesMax, blocksMs, signal }) => {

@@ -11,12 +11,12 @@ export function queryRemark(entry: JsonObject): string | undefined {
   const { SamenessGroup: group } = isJsonObject(entry['Service']) ? entry['Service'] : {};
   const hasPeer = service.failover.targets?.some(({ peer }) => peer !== '') === true;
   if (service.connect)
-    return 'prepared queries for the service mesh, which gateways do not have: refused after the move';
+    return 'prepared queries for the service mesh, which gateways do not have: refused after the cutover';
   if (hasPeer || (typeof group === 'string' && group !== '')) {
-    return 'prepared queries that fail over to peers, which gateways do not have: these are passed over';
+    return 'prepared queries that fail over to peers, which gateways do not have: these are skipped';
   }
   const compiled = isTemplate(value) ? compileTemplate(value) : undefined;
   return compiled?.ok === false
-    ? `prepared queries with a template that fails here (${compiled.error})`
+    ? `prepared queries with a template that fails at the gateways (${compiled.error})`
     : undefined;
 }

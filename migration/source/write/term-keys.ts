@@ -100,7 +100,7 @@ export class TermKeys {
       const outcome = await this.#write(of, index);
       if (outcome !== undefined) return outcome;
     }
-    return { kind: 'trouble', why: `${key} changes all the time`, denied: false };
+    return { kind: 'trouble', why: `${key} keeps changing`, denied: false };
   }
 
   /** Sets the term key if it still has this index (0: is missing). Undefined: it has another one by now. */

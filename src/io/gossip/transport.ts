@@ -214,9 +214,9 @@ export function isLoopback(address: string): boolean {
 function refuseOpenPlaintext({ keyring, allowPlaintext, bind }: TransportOptions): void {
   if (keyring !== undefined || allowPlaintext === true || isLoopback(bind.address)) return;
   throw new StartupError(
-    `gossip on ${endpointText(bind)} would go unencrypted over the network: set encrypt to a key that all gateways share ` +
-      '(`grapevine keygen` makes one), bind to a loopback address, or, if the network is to be trusted with all that is ' +
-      'stored here, say grapevine.allow_plaintext_gossip = true',
+    `gossip on ${endpointText(bind)} would go unencrypted over the network: set encrypt to a key that all ` +
+      'gateways share (`grapevine keygen` makes one), bind to a loopback address, or, if the network is to be ' +
+      "trusted with all of the gateway's data, set grapevine.allow_plaintext_gossip = true",
   );
 }
 

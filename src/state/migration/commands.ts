@@ -136,7 +136,7 @@ function fenceProblem(
   }
   const missing = context.notArrived(fences, scope.nextSeq);
   if (missing.length === 0) return undefined;
-  return refused(`${what} has to wait: of ${missing.length} logs something has not arrived here yet`, 409);
+  return refused(`${what} has to wait: this gateway still lacks entries of ${missing.length} logs`, 409);
 }
 
 /** The grants that a step makes: one for each zone that the rule covers, except where another rule below it does. */
@@ -240,7 +240,7 @@ function setSource(scope: WriteScope, { source }: MigrationSourceSet): Migration
   // Registers copied from the old source carry its timelines. Those of a new source must be higher to win over
   // them.
   if (held !== undefined && source.timeline < held.timeline + (source.id === held.id ? 0 : 1)) {
-    const what = source.id === held.id ? 'the source' : `another source than ${held.id}`;
+    const what = source.id === held.id ? 'Consul' : `another source than ${held.id}`;
     return refused(`timeline ${source.timeline} is over for ${what}: the last one was ${held.timeline}`, 409);
   }
   // A gateway that only reports a new timeline says nothing of ACLs and servers: what is known of them stands.

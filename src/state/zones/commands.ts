@@ -64,7 +64,7 @@ export function applyZoneCommand(
   const zone = zones.enclosing(prefix);
   if (zone === undefined) return refused('no gateway has founded this datacenter', 409);
   if (!isComplete(zone))
-    return refused('the history of the zone has not all arrived here yet: try again', 409);
+    return refused('the history of the zone has not fully reached this gateway yet: try again', 409);
   const isZone = zone.value.prefix === prefix;
   switch (command.kind) {
     case 'zone-place':

@@ -78,7 +78,7 @@ describe('replaying conflicts', () => {
       ...['99', 'x'].map((id) => ({
         id,
         key: '',
-        outcome: { kind: 'refused', status: 404, message: 'there is no such conflict here' },
+        outcome: { kind: 'refused', status: 404, message: 'this gateway has no such conflict' },
       })),
     ]);
   });

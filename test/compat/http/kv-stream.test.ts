@@ -168,7 +168,7 @@ test('a client sees what its token may see, and is told to begin anew when that 
   expect([...follower.tree.keys()]).toEqual(['app/open']);
   tokens.set('client', withRules('key_prefix "app/secret" { policy = "read" }'));
   await write('app/open');
-  expect((await follower.next())?.Error).toContain('rights');
+  expect((await follower.next())?.Error).toContain('permissions');
   expect(await follower.next()).toBeUndefined();
   expect((await gateway.request('/v1/kv/app/?recurse&stream')).status).toBe(403);
 });

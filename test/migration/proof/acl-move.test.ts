@@ -73,7 +73,7 @@ describeRealConsul('the last step of a move, which takes over the access control
     async () => {
       for (const phase of ['mirror', 'dual', 'shadow', 'local-reads', 'cutover']) await step('kv', phase);
       const early = await takeOver();
-      expect([early.code, early.stderr]).toEqual([2, expect.stringMatching(/ACLs move last/)]);
+      expect([early.code, early.stderr]).toEqual([2, expect.stringMatching(/ACLs are migrated last/)]);
       for (const phase of ['mirror', 'dual', 'shadow', 'local-reads', 'cutover'])
         await step('catalog', phase);
       for (const kind of ['kv', 'catalog']) await step(kind, 'final');
@@ -102,7 +102,7 @@ describeRealConsul('the last step of a move, which takes over the access control
       expect(done.stderr).toMatch(/acl-verdicts: the gateways and Consul agree on 20\d tokens/);
       expect([done.code, done.stdout]).toEqual([
         0,
-        expect.stringMatching(/Took over 20\d policies, .* 20\d tokens/),
+        expect.stringMatching(/Imported 20\d policies, .* 20\d tokens/),
       ]);
       await source.kill();
       for (const { name } of fleet.gateways) expect(await answersAt(name)).toEqual(['200 403']);

@@ -227,7 +227,7 @@ describeRealConsul('operators of a migration with three gateways', () => {
       gate.lead(other.first.agent.httpPort);
       await statusSays(/other-cluster: expected dc1-\w+, found dc1-\w+/);
       await g1.putKey('cut/meanwhile', 'here');
-      await statusSays(new RegExp(`another cluster answers .*${theirs}.*known are ${ours}.*accept-source`));
+      await statusSays(new RegExp(`another cluster responds .*${theirs}.*known are ${ours}.*accept-source`));
       expect(await g1.keys('app/')).toHaveProperty('size', 24);
       expect([...(await foreign.keys('cut/')).keys()]).toHaveLength(5);
       expect(await foreign.key('_gw/term/cut/')).toBeUndefined();
@@ -240,7 +240,7 @@ describeRealConsul('operators of a migration with three gateways', () => {
       await statusSays(/other-cluster|another cluster/, false);
       const none = await g2.cli('migrate', 'accept-source', '-reason', 'there is none');
       expect(none.code).toBe(1);
-      expect(said(none)).toMatch(/no other cluster answers/);
+      expect(said(none)).toMatch(/no other cluster responds/);
       foreign.close();
     },
     testMsMax,

@@ -195,7 +195,7 @@ export class Testbed {
       },
       stepMsMax,
     );
-    const held = /writes were held for \d+ ms/.exec(last)?.[0] ?? '';
+    const held = /writes were paused for \d+ ms/.exec(last)?.[0] ?? '';
     this.log(`step ${JSON.stringify(prefix)} ${before} -> ${phase} ${held}`);
     return last;
   }

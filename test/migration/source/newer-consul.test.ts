@@ -109,7 +109,7 @@ describeRealConsul('a newer Consul', () => {
     expect(await part.drained('', 20_000)).toBe(true);
     const at = (key: string): Promise<string> => ask(consul.url, `/v1/kv/${encodeURIComponent(key)}?raw`);
     expect(await Promise.all(['new#1', 'new 2', 'new/3'].map(at))).toEqual(['ours', 'ours', 'ours']);
-    expect(gateway.complaints.filter((text) => text.includes('no request that names'))).toHaveLength(1);
+    expect(gateway.complaints.filter((text) => text.includes('refuses requests that name'))).toHaveLength(1);
     expect(part.state('')?.uncopied.some).toEqual([{ key: '/x', why: 'unnameable' }]);
     await part.stop();
     proxy.close();

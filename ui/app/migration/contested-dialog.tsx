@@ -29,14 +29,14 @@ export function ContestedDialog(props: DialogProps & { readonly rule: Rule; read
         mayOrder &&
         keys.length > 0 && (
           <button type="button" class="danger" onClick={() => setOverwrite(true)}>
-            Overwrite {keys.length === 1 ? 'it' : `these ${keys.length}`} at the source…
+            Overwrite {keys.length === 1 ? 'it' : `these ${keys.length}`} at Consul…
           </button>
         )
       }
     >
       {busy && <p class="hint">Looking…</p>}
       {problem !== undefined && <Trouble problem={problem} />}
-      <p>These keys were changed at the source after the cutover. They are not copied back.</p>
+      <p>These keys were changed at Consul after the cutover. Reverse replication leaves them alone.</p>
       <ul class="lines">
         {rows.slice(0, keysMax).map((row) => {
           const atMs = number(row['atMs']);
@@ -59,14 +59,14 @@ function OverwriteDialog({ keys, ...props }: DialogProps & { readonly keys: read
   return (
     <Confirm
       {...props}
-      title="Overwrite at the source"
+      title="Overwrite at Consul"
       label="Overwrite"
       isDanger
       what="quarantine/drop"
       body={{ keys }}
-      result={() => ({ said: 'They are copied back.' })}
+      result={() => ({ said: 'They are replicated to Consul again.' })}
     >
-      <p>The changes at the source are lost: the keys of this fleet are copied over them.</p>
+      <p>The changes at Consul are lost: the keys of this fleet are copied over them.</p>
       <ul class="lines">
         {keys.map((key) => (
           <li key={key}>

@@ -11,14 +11,14 @@ export function PauseDialog(props: DialogProps) {
   return (
     <Confirm
       {...props}
-      title="Pause copying"
+      title="Pause replication"
       label="Pause"
       what="pause"
       body={{ reason }}
       isReady={reason.trim() !== ''}
-      result={() => ({ said: 'Copying is paused.' })}
+      result={() => ({ said: 'Replication is paused.' })}
     >
-      <p>Clients are answered as before. Gates of further steps are red until copying goes on.</p>
+      <p>Clients are served as before. Gates of further steps are red until replication is resumed.</p>
       <Field id="pause-reason" label="Reason, shown in the status" value={reason} onChange={setReason} />
     </Confirm>
   );
@@ -31,8 +31,8 @@ export function PanicDialog(props: DialogProps) {
   return (
     <Confirm
       {...props}
-      title="Panic: everything to the source"
-      label="Everything to the source"
+      title="Panic: everything to Consul"
+      label="Everything to Consul"
       isDanger
       what="panic"
       body={{ prefix, reason: reason.trim() || 'panic' }}
@@ -40,8 +40,8 @@ export function PanicDialog(props: DialogProps) {
       result={panicResult}
     >
       <p>
-        Every rule that the source decides becomes passthrough: at this gateway at once, then on all others.
-        Where this fleet decides already (cutover, final) nothing is changed.
+        Every rule that Consul owns goes to passthrough: first at this gateway, then at all others. Rules in
+        cutover or final are not changed.
       </p>
       <Field label="Only below this prefix (empty: everything)" value={prefix} onChange={setPrefix} />
       <Field id="panic-reason" label="Reason" value={reason} onChange={setReason} />
@@ -78,7 +78,7 @@ export function RehearseDialog(props: DialogProps) {
   return (
     <Confirm
       {...props}
-      title="Rehearse the way back"
+      title="Rehearse a rollback"
       label="Rehearse"
       what="rehearse"
       body={{}}
@@ -101,8 +101,8 @@ export function RehearseDialog(props: DialogProps) {
       }}
     >
       <p>
-        Walks the prefix _gw/rehearsal/ to a cutover and back, with the same code, and looks at both ends.
-        That takes some seconds.
+        Takes the prefix _gw/rehearsal/ to cutover and back, with the same code, and compares both sides each
+        time. That takes some seconds.
       </p>
     </Confirm>
   );
@@ -113,15 +113,17 @@ export function AllowDeletesDialog({ rule, ...props }: DialogProps & { readonly 
   return (
     <Confirm
       {...props}
-      title={`Remove them here too: ${ruleName(rule)}`}
-      label="Remove them"
+      title={`Delete them at the gateways: ${ruleName(rule)}`}
+      label="Delete them"
       isDanger
       what="breaker"
       body={{ prefix: rule.prefix, allow: true }}
       result={() => ({ said: 'They are removed.' })}
     >
       <p class="said">{visible(rule.tail?.breaker ?? '')}</p>
-      <p>They are gone at the source. Is the source whole? What is removed here is gone here, too.</p>
+      <p>
+        They are gone at Consul. Check that Consul has not lost data: the gateways may have the last copy.
+      </p>
     </Confirm>
   );
 }

@@ -61,7 +61,7 @@ export function NextSteps({
 }) {
   if (rule.phase === 6) return null;
   if (checks === undefined || checks.step !== rule.step) {
-    return <p class="hint">Gates of the next step: not looked at yet</p>;
+    return <p class="hint">Gates of the next step: not checked yet</p>;
   }
   const name = ruleName(rule);
   return (

@@ -32,9 +32,9 @@ export function Gateways({ view: { gateways, copier } }: { readonly view: View }
 
 function doing(gateway: Gateway): string {
   const { answers, problem, hasSource, known, busy, stage, lastMove, repairProblem } = gateway;
-  if (!answers) return problem ?? 'does not answer';
-  if (!hasSource) return 'has no source configured: it refuses what the source answers';
-  if (!known) return 'has not heard of the newest steps yet';
+  if (!answers) return problem ?? 'does not respond';
+  if (!hasSource) return 'has no migration.source: it refuses the requests that Consul serves';
+  if (!known) return 'has not received the newest steps yet';
   if (busy !== null) return `makes a step: ${busy}${stage === null ? '' : ` (${stage})`}`;
-  return repairProblem ?? (lastMove === null ? '' : `last move: ${lastMove}`);
+  return repairProblem ?? (lastMove === null ? '' : `last cutover or rollback: ${lastMove}`);
 }

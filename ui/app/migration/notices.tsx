@@ -35,26 +35,26 @@ export function noticesOf(
   if (openGateways.length > 0) {
     add(
       `Open to everybody at ${openGateways.join(', ')}`,
-      'An earlier release looks at no rights, though the source has ACLs. Nothing is copied back until it is upgraded.',
+      'An earlier release checks no permissions, although Consul has ACLs. Reverse replication waits until it is upgraded.',
     );
   }
   const gone = gateways.filter(({ alive }) => !alive).map(({ name }) => name);
   if (gone.length > 0)
     add(`${gone.join(', ')} cannot be reached`, 'No step is made until it is back, or left out.');
   for (const { name, problem } of gateways.filter(({ alive, answers }) => alive && !answers)) {
-    add(`${name} does not answer`, problem ?? '');
+    add(`${name} does not respond`, problem ?? '');
   }
   if (copying.otherCluster !== null) {
     add(
-      'Another cluster answers at the address of the source',
-      `${copying.otherCluster}. Nothing is copied until that is settled.`,
+      'Another cluster responds at the address of Consul',
+      `${copying.otherCluster}. Nothing is replicated until that is settled.`,
     );
   }
   const trouble = copying.problem ?? gateways.find((gateway) => gateway.trouble !== null)?.trouble ?? null;
-  if (trouble !== null) add('The source', trouble);
+  if (trouble !== null) add('Consul', trouble);
   if (copier === null && rules.length > 0)
-    add('No gateway copies', 'No live gateway has the source configured.');
-  if (copying.paused !== null) add('Copying is paused', `“${copying.paused}”`);
+    add('No gateway replicates from Consul', 'No live gateway has migration.source.');
+  if (copying.paused !== null) add('Replication is paused', `“${copying.paused}”`);
   for (const rule of rules) {
     addOfRule(rule, trouble, add);
     const ofRule = checks.get(`${rule.kind} ${rule.prefix}`);
@@ -101,18 +101,18 @@ function addOfRule(
   const name = ruleName(rule);
   if (tail?.breaker) add('Many deletes, held back', tail.breaker, { asks: rule });
   // A source that does not answer stops copying of every rule, which is said already.
-  if (tail?.problem && trouble === null) add(`Copying of ${name}`, tail.problem);
-  if (reverse?.problem && trouble === null) add(`Copying back of ${name}`, reverse.problem);
+  if (tail?.problem && trouble === null) add(`Replication of ${name}`, tail.problem);
+  if (reverse?.problem && trouble === null) add(`Reverse replication of ${name}`, reverse.problem);
   if (reverse?.lost === true) {
     add(
-      `No way back for ${name}`,
-      'Too many keys waited to be copied back; a comparison must catch up first.',
+      `No rollback for ${name}`,
+      'Too many keys waited for reverse replication; a comparison must catch up first.',
     );
   }
   if ((reverse?.contested ?? 0) > 0) {
     add(
-      `Changed at the source after the cutover, below ${name}`,
-      `${counted(reverse?.contested ?? 0, 'key is', 'keys are')} contested, and not copied back.`,
+      `Changed at Consul after the cutover, below ${name}`,
+      `${counted(reverse?.contested ?? 0, 'key is', 'keys are')} contested, and not replicated to Consul.`,
     );
   }
 }
@@ -134,19 +134,19 @@ export function NoticeList(props: {
               <button
                 type="button"
                 disabled={!mayOrder}
-                aria-label={`Keep them here: ${ruleName(asks)}`}
+                aria-label={`Keep them: ${ruleName(asks)}`}
                 onClick={() => onKeep(asks)}
               >
-                Keep them here
+                Keep them
               </button>
               <button
                 type="button"
                 class="danger"
                 disabled={!mayOrder}
-                aria-label={`Remove them here too: ${ruleName(asks)}`}
+                aria-label={`Delete them at the gateways: ${ruleName(asks)}`}
                 onClick={() => onAllow(asks)}
               >
-                Remove them here too…
+                Delete them at the gateways…
               </button>
             </div>
           )}

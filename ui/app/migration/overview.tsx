@@ -24,7 +24,7 @@ export function Overview({ view, mayOrder, onOrder }: Props) {
     </button>
   );
   return (
-    <section id="overview" class="facts" aria-label="Source and copying">
+    <section id="overview" class="facts" aria-label="Consul and replication">
       <Card name="Source" button={button('plan', 'Plan…')}>
         <p class="value">
           {copying.otherCluster !== null ? (
@@ -45,10 +45,10 @@ export function Overview({ view, mayOrder, onOrder }: Props) {
         )}
       </Card>
       <Card
-        name="Copying"
+        name="Replication"
         button={
           copying.paused === null
-            ? button('pause', 'Pause copying…')
+            ? button('pause', 'Pause replication…')
             : button('resume', 'Resume copying', mayOrder)
         }
       >
@@ -58,7 +58,7 @@ export function Overview({ view, mayOrder, onOrder }: Props) {
           ) : copier === null ? (
             <Chip tone="bad">no gateway</Chip>
           ) : trouble !== null ? (
-            <Chip tone="unknown">waits for the source</Chip>
+            <Chip tone="unknown">waits for Consul</Chip>
           ) : copying.running ? (
             <Chip tone="good">runs</Chip>
           ) : (
@@ -102,7 +102,7 @@ function Card(props: {
 
 const sessionModes: Readonly<Record<string, string>> = {
   none: 'not asked yet',
-  source: 'the source’s',
+  source: 'Consul’s',
   paired: 'on both sides',
   here: 'this fleet’s',
 };

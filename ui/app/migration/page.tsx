@@ -63,7 +63,7 @@ export function MigrationPage() {
     if (what === 'plan') open((props) => <PlanDialog {...props} />);
     else if (what === 'pause') open((props) => <PauseDialog {...props} />);
     else if (what === 'rehearse') open((props) => <RehearseDialog {...props} />);
-    else void orderNow('resume', {}, 'Copying goes on');
+    else void orderNow('resume', {}, 'Replication is resumed');
   };
 
   return (
@@ -101,7 +101,7 @@ export function MigrationPage() {
                 mayOrder={mayOrder}
                 onAllow={(rule) => open((props) => <AllowDeletesDialog {...props} rule={rule} />)}
                 onKeep={(rule) =>
-                  void orderNow('breaker', { prefix: rule.prefix, allow: false }, 'They are kept here')
+                  void orderNow('breaker', { prefix: rule.prefix, allow: false }, 'They are kept')
                 }
               />
               <Rules rules={rules} />
@@ -148,9 +148,7 @@ function Rules({ rules }: { readonly rules: readonly RuleProps[] }) {
         </div>
       )}
       {rules.length === 0 && (
-        <p class="card">
-          The first gateway that has a source configured (migration.source) writes the first rules.
-        </p>
+        <p class="card">The first gateway that has migration.source writes the first rules.</p>
       )}
     </section>
   );
@@ -193,7 +191,7 @@ function NewRule(props: {
         />
       </label>
       <button type="submit" disabled={!mayOrder}>
-        Look at the first step…
+        Check the first step…
       </button>
     </form>
   );

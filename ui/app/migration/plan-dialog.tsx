@@ -11,8 +11,8 @@ export function PlanDialog({ onClose }: { readonly onClose: () => void }) {
   const { value, problem } = useMigrationAnswer('plan');
   const busy = value === undefined && problem === undefined;
   return (
-    <Dialog title="What there is to be moved" onClose={onClose} closeLabel="Close" busy={busy}>
-      {busy && <p class="hint">Reading the names of all keys at the source…</p>}
+    <Dialog title="What there is to migrate" onClose={onClose} closeLabel="Close" busy={busy}>
+      {busy && <p class="hint">Reading the names of all keys at Consul…</p>}
       {problem !== undefined && <Trouble problem={problem} />}
       {value !== undefined && <Plan plan={fields(value)} />}
     </Dialog>
@@ -35,14 +35,14 @@ function Plan({ plan }: { readonly plan: Fields }) {
         Consul {visible(text(source['version']) ?? '?')}
       </p>
       {blind.length > 0 && (
-        <Section title="Not to be seen with this token">
+        <Section title="Hidden from this token">
           {blind.map((each) => (
             <li key={each}>{visible(each)}</li>
           ))}
         </Section>
       )}
       {remarks.length > 0 && (
-        <Section title="To be looked at">
+        <Section title="Needs attention">
           {remarks.map((remark) => (
             <li key={String(remark['what'])}>
               <strong>{visible(text(remark['what']) ?? '')}</strong>: {count(number(remark['count']))}{' '}
@@ -54,7 +54,7 @@ function Plan({ plan }: { readonly plan: Fields }) {
         </Section>
       )}
       {refused.length > 0 && (
-        <Section title="Endpoints that clients use and that are refused here">
+        <Section title="Endpoints that clients use and the gateways refuse">
           {refused.map(([path, many]) => (
             <li key={path}>
               <code>{visible(path)}</code>: {count(number(many))}

@@ -44,7 +44,7 @@ export function RuleCard(props: RuleProps) {
           {rule.sinceMs > 0 && `for ${duration(Math.max(0, Date.now() - rule.sinceMs))}`}
           {rule.reason !== null && `: “${visible(rule.reason)}”`}
           {allAct &&
-            `; ${rule.acks.length === 1 ? 'the gateway acts' : `all ${rule.acks.length} gateways act`} on it`}
+            `; ${rule.acks.length === 1 ? 'the gateway has' : `all ${rule.acks.length} gateways have`} applied it`}
         </span>
         <Buttons {...props} />
       </div>
@@ -61,7 +61,7 @@ export function RuleCard(props: RuleProps) {
         ))}
       </ol>
       {rule.overridden.length > 0 && (
-        <p class="hint warn">Passed over at the last step: {visible(rule.overridden.join(', '))}</p>
+        <p class="hint warn">Skipped at the last step: {visible(rule.overridden.join(', '))}</p>
       )}
       <Progress rule={rule} />
       <Figures {...props} />
@@ -166,7 +166,7 @@ function Figures({ rule, checks, history }: RuleProps) {
       )}
       {tail !== null && (
         <Fact
-          name="Behind the source"
+          name="Behind Consul"
           value={duration(tail.lagMs)}
           more={<Sparkline series={history.of(`lag ${key}`)} label="Lag over the last minutes" />}
         />
@@ -190,7 +190,7 @@ function Figures({ rule, checks, history }: RuleProps) {
       {reverse !== null && (isHere || reverse.pending > 0) && (
         <>
           <Fact
-            name="To be copied back"
+            name="Reverse replication backlog"
             value={counted(reverse.pending, 'key')}
             more={
               <Sparkline series={history.of(`back ${key}`)} label="Keys that wait, over the last minutes" />
@@ -209,7 +209,7 @@ function Mismatches({ reads }: { readonly reads: NonNullable<RuleChecks['reads']
     ...kinds.map(([kind, many]) => `${visible(kind)} ${count(many)}`),
     `in ${counted(compared, 'compared read')}`,
     transient !== null && transient > 0 && `${count(transient)} cleared`,
-    open > 0 && `${count(open)} looked at again`,
+    open > 0 && `${count(open)} being checked again`,
   ];
   return (
     <Fact
@@ -247,7 +247,7 @@ function LateGateways({ rule: { acks } }: { readonly rule: Rule }) {
   if (late.length === 0) return null;
   return (
     <div class="acks">
-      <ul aria-label="Gateways that do not act on this step">
+      <ul aria-label="Gateways that have not applied this step">
         {late.map(({ name, why }) => (
           <li key={name} class="ack bad">
             ✕ {visible(`${name}: ${why}`)}

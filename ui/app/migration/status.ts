@@ -14,13 +14,13 @@ export const phases: readonly string[] = [
 
 /** What each phase means, as the title of its name. */
 export const meanings: readonly string[] = [
-  'the source answers everything',
-  'the source answers; everything is copied here',
-  'writes go to the source first, then here',
+  'Consul serves everything',
+  'Consul serves everything, and it is replicated to the gateways',
+  'writes go to Consul first, then to the gateways',
   'reads of both sides are compared',
-  'reads are answered here, writes go to both',
-  'this fleet decides; changes are copied back',
-  'this fleet decides alone',
+  'the gateways serve reads, and writes go to both',
+  'the gateways are authoritative, and changes are replicated to Consul',
+  'the gateways are authoritative, without Consul',
 ];
 
 export type View = ReturnType<typeof readStatus>;
@@ -176,10 +176,10 @@ function readRule(rule: Fields, gateways: readonly Gateway[], copier: string | n
 /** Whether a gateway acts on the present step of a rule, and if not, why. */
 function acknowledgement(gateway: Gateway, own: Fields | undefined, step: number) {
   if (!gateway.alive) return { acts: false, why: 'not reachable' };
-  if (!gateway.answers) return { acts: false, why: gateway.problem ?? 'does not answer' };
+  if (!gateway.answers) return { acts: false, why: gateway.problem ?? 'does not respond' };
   const at = number(own?.['step']);
-  if (at === null) return { acts: false, why: 'has not heard of this rule' };
+  if (at === null) return { acts: false, why: 'has not received this rule' };
   if (at < step) return { acts: false, why: `still at step ${at}` };
   const older = number(own?.['older']) ?? 0;
-  return older > 0 ? { acts: false, why: `still answers ${older} older requests` } : { acts: true, why: '' };
+  return older > 0 ? { acts: false, why: `still serves ${older} older requests` } : { acts: true, why: '' };
 }

@@ -109,7 +109,7 @@ export function StepDialog({ target, phase, gateways, onClose, tell }: Props) {
       {!isMade && opening !== undefined && (
         <Field
           id="step-opens"
-          label={`Open to everybody afterwards. Type ${visible(opening.opens ?? '')} to let it be`}
+          label={`Open to everybody afterwards. Type ${visible(opening.opens ?? '')} to accept that`}
           value={opens}
           onChange={setOpens}
         />
@@ -126,7 +126,7 @@ export function StepDialog({ target, phase, gateways, onClose, tell }: Props) {
       )}
       {!isMade && stopping.some(({ name }) => name === 'gateways-act-on-this-step') && (
         <fieldset>
-          <legend>Do not wait for (it may answer by the old step until it is back)</legend>
+          <legend>Do not wait for (it may serve by the old step until it is back)</legend>
           {gateways.map((name) => (
             <label key={name} class="check">
               <input
@@ -148,9 +148,9 @@ export function StepDialog({ target, phase, gateways, onClose, tell }: Props) {
 function sayState(state: State, report: Report | undefined): string {
   switch (state) {
     case 'looking':
-      return 'Dry run: looking at every gate…';
+      return 'Dry run: checking every gate…';
     case 'making':
-      return 'Making the step; it is done when every gateway acts on it…';
+      return 'Making the step; it is done when every gateway has applied it…';
     case 'made':
       return 'The step is made.';
     case 'asking':
@@ -181,7 +181,7 @@ function Outcome({ report }: { readonly report: Report }) {
           </li>
         ))}
       </ul>
-      {report.heldMs !== null && <p class="hint">Writes were held for {duration(report.heldMs)}.</p>}
+      {report.heldMs !== null && <p class="hint">Writes were paused for {duration(report.heldMs)}.</p>}
     </>
   );
 }

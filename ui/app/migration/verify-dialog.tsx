@@ -23,8 +23,8 @@ export function VerifyDialog({ rule, ...props }: DialogProps & { readonly rule: 
         {isCatalog
           ? 'Reads every node, service and check of both sides. '
           : 'Reads every key of both sides below the prefix. '}
-        What differs is looked at again, for up to half a minute; nothing is changed. The report counts it as
-        a sweep.
+        What differs is checked again, for up to half a minute; nothing is changed. The report counts it as a
+        sweep.
       </p>
     </Confirm>
   );
@@ -48,7 +48,7 @@ function comparison(body: unknown, isCatalog: boolean) {
       <>
         <dl class="figures">
           <Fact name="Missing here" value={count(number(result['missing']))} />
-          <Fact name="Not at the source" value={count(number(result['extra']))} />
+          <Fact name="Not at Consul" value={count(number(result['extra']))} />
           <Fact name="Different" value={count(number(result['different']))} />
         </dl>
         <ul class="lines" aria-label="What differs">
@@ -62,7 +62,7 @@ function comparison(body: unknown, isCatalog: boolean) {
         {!isCatalog && (
           <p class="hint">
             “grapevine migrate verify -json” writes a file of them, and “grapevine migrate repair” reads each
-            once more at the source.
+            once more at Consul.
           </p>
         )}
       </>

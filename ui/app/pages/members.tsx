@@ -29,7 +29,7 @@ export function MembersPage() {
                   { title: 'State', cell: ({ State }) => <StateChip state={State} /> },
                   { title: 'Address', cell: ({ Addr }) => <code>{visible(Addr)}</code> },
                   { title: 'Round trip', cell: ({ RTTMs }) => (RTTMs === null ? '' : `${RTTMs} ms`) },
-                  { title: 'Its changes here', cell: ({ Name }) => freshness(Origins, Name) },
+                  { title: 'Its changes at this gateway', cell: ({ Name }) => freshness(Origins, Name) },
                 ]}
               />
             </section>

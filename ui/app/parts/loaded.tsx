@@ -22,7 +22,7 @@ export function Trouble({ problem }: { readonly problem: Problem }) {
   return (
     <p class="notice bad" role="alert">
       {visible(problem.text)}
-      {problem.status === 403 && ' Give a token with this right by the button “Token”.'}
+      {problem.status === 403 && ' Enter a token that has this permission with the button “Token”.'}
     </p>
   );
 }

@@ -23,7 +23,7 @@ export function TokenButton() {
           }}
         >
           <h2 id="token-title">Token</h2>
-          <p class="hint">Its rights decide what is shown. It is kept for this tab alone.</p>
+          <p class="hint">Its permissions determine what is shown. It is kept for this tab alone.</p>
           <label>
             Secret id
             <input ref={field} type="password" autocomplete="off" defaultValue={secret} />

@@ -45,10 +45,10 @@ const settingFlags = () => [
 ];
 
 export function addBindingRule(acl: Command): void {
-  const rule = addGroup(acl, 'binding-rule', 'Manage which rights an identity gets');
+  const rule = addGroup(acl, 'binding-rule', 'Manage which permissions an identity gets');
   addConsulCommand<RuleFlags>(rule, 'create', {
     summary: 'Create a binding rule',
-    description: 'Creates a rule that says which rights a token of an auth method has.',
+    description: 'Creates a rule that says which permissions a token of an auth method has.',
     asks: 'datacenter',
     flags: [textFlag('method', 'name', 'The auth method.'), ...settingFlags()],
     run: async ({ flags, api }) => {
@@ -134,7 +134,7 @@ export function addBindingRule(acl: Command): void {
   });
   addConsulCommand<RuleFlags>(rule, 'delete', {
     summary: 'Delete a binding rule',
-    description: 'Deletes a binding rule. Tokens keep the rights that they got by it.',
+    description: 'Deletes a binding rule. Tokens keep the permissions that they got by it.',
     asks: 'datacenter',
     flags: [idFlag()],
     run: async ({ flags, api: open }) => {

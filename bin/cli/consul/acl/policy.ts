@@ -156,7 +156,7 @@ export function addPolicy(acl: Command): void {
   });
   addConsulCommand<Named>(policy, 'delete', {
     summary: 'Delete a policy',
-    description: 'Deletes a policy. Tokens that have it lose its rights.',
+    description: 'Deletes a policy. Tokens that have it lose its permissions.',
     asks: 'datacenter',
     flags: namedFlags(),
     run: async ({ flags, api: open }) => {

@@ -43,7 +43,7 @@ export function addRole(acl: Command): void {
   const role = addGroup(acl, 'role', 'Manage roles');
   addConsulCommand<RoleFlags & RightsFlags>(role, 'create', {
     summary: 'Create a role',
-    description: 'Creates a role: rights that tokens can have together.',
+    description: 'Creates a role: permissions that tokens can have together.',
     asks: 'datacenter',
     flags: [nameFlag(), descriptionFlag(), metaFlag(), ...rightsFlags(false)],
     run: async ({ flags, api }) => {
@@ -103,7 +103,8 @@ export function addRole(acl: Command): void {
   });
   addConsulCommand<RoleFlags & RightsFlags>(role, 'update', {
     summary: 'Change a role',
-    description: 'Changes what the flags give, and adds rights. With -no-merge everything else is emptied.',
+    description:
+      'Changes what the flags give, and adds permissions. With -no-merge everything else is emptied.',
     asks: 'datacenter',
     flags: [
       idFlag(),
@@ -141,7 +142,7 @@ export function addRole(acl: Command): void {
   });
   addConsulCommand<RoleFlags>(role, 'delete', {
     summary: 'Delete a role',
-    description: 'Deletes a role. Tokens that have it lose its rights.',
+    description: 'Deletes a role. Tokens that have it lose its permissions.',
     asks: 'datacenter',
     flags: [idFlag(), nameFlag()],
     run: async ({ flags: { id = '', name = '' }, api: open }) => {

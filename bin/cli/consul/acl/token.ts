@@ -52,7 +52,7 @@ export function addToken(acl: Command): void {
   const token = addGroup(acl, 'token', 'Manage tokens');
   addConsulCommand<TokenFlags & RightsFlags & CreateFlags>(token, 'create', {
     summary: 'Create a token',
-    description: 'Creates a token with the given rights, and shows its secret.',
+    description: 'Creates a token with the given permissions, and shows its secret.',
     asks: 'datacenter',
     flags: [
       textFlag('accessor', 'id', 'Its accessor id. Default: a random one.'),
@@ -132,8 +132,8 @@ export function addToken(acl: Command): void {
     },
   });
   addConsulCommand<TokenFlags>(token, 'clone', {
-    summary: 'Create a token with the rights of another',
-    description: 'Creates a token with the rights of another one.',
+    summary: 'Create a token with the permissions of another',
+    description: 'Creates a token with the permissions of another one.',
     asks: 'datacenter',
     flags: [...idFlags(), descriptionFlag()],
     run: async ({ flags, api: open }) => {
@@ -168,7 +168,7 @@ export function addToken(acl: Command): void {
       ...rightsFlags(true),
       ...linkFlags('append-', 'Add', true),
       ...templateUpdateFlags(),
-      boolFlag('upgrade-legacy', 'Give a legacy token these rights in place of its rules.'),
+      boolFlag('upgrade-legacy', 'Give a legacy token these permissions in place of its rules.'),
     ],
     run: async ({ flags, api: open }) => {
       const before = await readToken(

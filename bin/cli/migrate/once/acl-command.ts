@@ -58,14 +58,14 @@ export async function aclCommand(flags: AclFlags, host: Host): Promise<ExitCode>
     const { lines, unchecked } = await passAclGates(sides, target, skip);
     for (const line of lines) host.progress.line(line);
     if (flags.dryRun !== true) {
-      for (const each of reading.left) host.progress.line(`Will not take over ${each}`);
+      for (const each of reading.left) host.progress.line(`Will not import ${each}`);
       host.progress.line(noWayBack(reading.lists));
       for (let attempt = 1; ; attempt++) {
         await sendLists(sides.target, reading.lists);
         const again = await readLists(sides.source, target);
         if (again.state === reading.state) break;
         if (attempt === attemptsMax)
-          throw new Error('the ACLs of the source change all the time: stop that, and run it again');
+          throw new Error("Consul's ACLs keep changing: stop what changes them, and run the command again");
         reading = again;
       }
       isLastSent = true;
@@ -80,7 +80,7 @@ export async function aclCommand(flags: AclFlags, host: Host): Promise<ExitCode>
   } catch (error) {
     host.progress.end();
     host.complain(withTokenHint(error instanceof Error ? error.message : String(error), tokens));
-    host.complain(isLastSent ? unknownEnd : 'Nothing was taken over.');
+    host.complain(isLastSent ? unknownEnd : 'Nothing was imported.');
     return 2;
   } finally {
     sides.close();
@@ -88,8 +88,8 @@ export async function aclCommand(flags: AclFlags, host: Host): Promise<ExitCode>
 }
 
 const unknownEnd =
-  'All was sent, but the gateway did not say whether it counts. Run the command again: it takes the lists over, or says that ' +
-  'this fleet has some of its own already, and then it was done.';
+  'Everything was sent, but the gateway did not confirm it. Run the command again: it either imports the ACLs, ' +
+  'or says that this fleet has some of its own already, which means that the import succeeded.';
 
 function reportJson({ lists, left }: Reading, isDryRun: boolean, unchecked: readonly string[]): string {
   const counts = Object.fromEntries(tables.map((name) => [name, lists[name].length]));
@@ -102,17 +102,17 @@ function reportJson({ lists, left }: Reading, isDryRun: boolean, unchecked: read
 function reportText({ lists, left }: Reading, isDryRun: boolean): string {
   const counts = tables.map((name) => `${count(lists[name].length)} ${words[name]}`).join(', ');
   return [
-    isDryRun ? `Would take over ${counts}.` : `Took over ${counts}. The fleet's own ACLs count from now on.`,
-    ...(left.length === 0 ? [] : ['Not taken over:', ...left.map((each) => `  ${each}`)]),
-    isDryRun ? noWayBack(lists) : 'The source Consul is not needed for access control any more.',
+    isDryRun ? `Would import ${counts}.` : `Imported ${counts}. The fleet's own ACLs apply from now on.`,
+    ...(left.length === 0 ? [] : ['Not imported:', ...left.map((each) => `  ${each}`)]),
+    isDryRun ? noWayBack(lists) : 'Consul is not needed for access control any more.',
   ].join('\n');
 }
 
 function noWayBack({ Policies, Tokens }: Lists): string {
   const logins = Tokens.filter((token) => 'AuthMethod' in token).length;
   return (
-    `There is no way back: Consul takes neither policies with a given id (here ${count(Policies.length)}) ` +
-    `nor tokens of auth methods (here ${count(logins)}).`
+    `This cannot be rolled back: Consul accepts neither policies with a given ID (${count(Policies.length)} of ` +
+    `them) nor tokens of auth methods (${count(logins)}).`
   );
 }
 

@@ -64,7 +64,7 @@ export async function compareCommand(flags: CompareFlags, host: Host): Promise<E
       clock: host.clock,
       signal: host.signal,
       onProgress: ({ phase, done, total, differing }) => {
-        const detail = differing === 0 ? '' : `${count(differing)} to look at again`;
+        const detail = differing === 0 ? '' : `${count(differing)} to check again`;
         host.progress.step({ phase: phase === 'recheck' ? 'again' : 'compared', done, total, detail });
       },
     });
@@ -113,11 +113,11 @@ function nextCommand(report: SweepReport, from: string, to: string): string {
   const sides = `-from=${shellWord(from)} -to=${shellWord(to)}`;
   const { totals, verdict } = report;
   if (verdict.result === 'equal')
-    return 'point clients at the gateway, and compare again while the source still changes';
+    return 'point clients at the gateway, and compare again while Consul still changes';
   if (verdict.result === 'unknown')
     return `grapevine migrate compare ${sides}   (with a token that sees all, or when less changes)`;
   if (totals.byKind.session === totals.persistent)
-    return 'release these locks at the source, then copy and compare again';
+    return 'release these locks at Consul, then copy and compare again';
   if (totals.byKind.extra === totals.persistent)
     return `grapevine migrate compare ${sides} -reveal   (shows what only the gateway has)`;
   return `grapevine migrate copy ${sides}   then compare again`;

@@ -69,7 +69,7 @@ export async function copyCommand(flags: CopyFlags, host: Host): Promise<ExitCod
     host.progress.end();
     host.print(flags.json === true ? JSON.stringify(summary, null, 2) : copyText(summary, settings.value));
     if (summary.end === 'interrupted') {
-      host.complain(`Interrupted. To go on from here: ${again}`);
+      host.complain(`Interrupted. To resume: ${again}`);
       return 130;
     }
     if (flags.json !== true)
@@ -78,13 +78,11 @@ export async function copyCommand(flags: CopyFlags, host: Host): Promise<ExitCod
   } catch (error) {
     host.progress.end();
     if (error instanceof ConnectionError && error.kind === 'aborted') {
-      host.complain(`Interrupted. To go on from here: ${again}`);
+      host.complain(`Interrupted. To resume: ${again}`);
       return 130;
     }
     host.complain(withTokenHint(error instanceof Error ? error.message : String(error), settings.value));
-    host.complain(
-      `Whatever was copied before this stays. When that is fixed, run it again and it goes on from there: ${again}`,
-    );
+    host.complain(`What was copied so far stays. Fix the cause, and resume with: ${again}`);
     return 2;
   } finally {
     await new Promise<void>((resolve) => (list === null ? resolve() : list.end(resolve)));
@@ -96,8 +94,8 @@ function deleteQuestion(question: DeleteQuestion): string {
   const examples = question.examples.map(shownKey).join(', ');
   const where = question.where === '' ? 'the whole key space' : shownKey(question.where);
   return (
-    `The source no longer has ${count(question.deletes)} of the ${count(question.live)} entries held under ${where} ` +
-    `(${examples}, …). Delete them here too?`
+    `Consul no longer has ${count(question.deletes)} of the ${count(question.live)} entries held under ${where} ` +
+    `(${examples}, …). Delete them at the gateway too?`
   );
 }
 

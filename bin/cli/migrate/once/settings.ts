@@ -49,8 +49,7 @@ export type Settings = SourceSettings & {
 /** Checks the flags and fills in defaults. An error is one line that names the flag, its value and what is allowed. */
 export function readSourceSettings(flags: SourceFlags, env: Environment): Result<SourceSettings, string> {
   const from = flags.from ?? '';
-  if (from === '')
-    return err('-from is missing: the address of the source Consul, such as http://127.0.0.1:8500');
+  if (from === '') return err('-from is missing: the address of Consul, such as http://127.0.0.1:8500');
   const source = parseAddress(from);
   if (!source.ok) return err(`-from: ${source.error}`);
   const timeout = parseGoDuration(flags.timeout ?? '30s');
@@ -92,7 +91,7 @@ export function readSettings(flags: CommonFlags, env: Environment): Result<Setti
   if (!target.ok) return err(`-to: ${target.error}`);
   if (from.ok && from.value.shown === target.value.shown) {
     const hint = flags.to === undefined ? ': name the gateway with -to or GRAPEVINE_HTTP_ADDR' : '';
-    return err(`source and gateway are the same, ${target.value.shown}${hint}`);
+    return err(`Consul and the gateway are the same, ${target.value.shown}${hint}`);
   }
   if (flags.kvOnly === true && flags.catalogOnly === true)
     return err('-kv-only and -catalog-only exclude each other');

@@ -98,7 +98,7 @@ export class CatalogTail {
   get uncertainty(): string | undefined {
     if (this.withheld === 0) return this.#isFiltered ? filteredText : this.#queries.uncertainty;
     return (
-      `${plural(this.withheld, 'entry', 'entries')} of the catalog are not in the answers of the source any more, and not ` +
+      `${plural(this.withheld, 'entry', 'entries')} of the catalog are no longer in Consul's responses, and not ` +
       "known to be gone: the gateways' token may not read them there (it needs read on all nodes and services)"
     );
   }
@@ -131,9 +131,7 @@ export class CatalogTail {
     this.#interrupt();
     while (this.comparedAtMs < startMs) {
       if (gateway.monoMs() - startMs > waitMs || this.#stop.signal.aborted) {
-        const slow = isHeld
-          ? 'it is large, or the source is slow (-hold 10s gives it longer)'
-          : 'the source is slow';
+        const slow = isHeld ? 'it is large, or Consul is slow (-hold 10s gives it longer)' : 'Consul is slow';
         throw new Error(`the catalog was not compared in time: ${this.problem ?? slow}`);
       }
       await gateway.clock.sleep(20, this.#stop.signal);
@@ -264,7 +262,7 @@ export class CatalogTail {
     const records = await scheduler.run(
       'replicating the catalog',
       catalogRecords(allowed, readings, held, gatewayNodes, (kind, key, why) =>
-        gateway.log.warn({ kind, key, why }, 'left at the source'),
+        gateway.log.warn({ kind, key, why }, 'left at Consul'),
       ),
     );
     if (!mayGoOn()) return;
@@ -316,7 +314,7 @@ export class CatalogTail {
       examples: names.slice(0, 5),
       keys: names,
     };
-    const text = `${names.length} of ${live} entries of the catalog are gone at the source`;
+    const text = `${names.length} of ${live} entries of the catalog are gone at Consul`;
     gateway.log.warn({ deletes: names.length, live }, `mass delete held back: ${text}`);
     evidence.mark('mass-delete', text);
     return undefined;

@@ -43,15 +43,15 @@ export class PreparedQueryCopy {
     if (count > 0) {
       const some = this.#left.slice(0, someShown).join('; ');
       const rest = count > someShown ? `; and ${count - someShown} more` : '';
-      return `${plural(count, 'prepared query', 'prepared queries')} of the source cannot be copied: ${some}${rest}`;
+      return `${plural(count, 'prepared query', 'prepared queries')} of Consul cannot be copied: ${some}${rest}`;
     }
     if (this.#isFiltered) {
-      return "the source hides prepared queries from the gateways' token: it needs query:read there";
+      return "Consul hides prepared queries from the gateways' token: it needs query:read there";
     }
     if (this.#withheld === 0) return undefined;
     return (
-      `the source does not show ${plural(this.#withheld, 'prepared query', 'prepared queries')} any more, and may only hide ` +
-      "them: the gateways' token needs query:read there, and acl:write for those without a name"
+      `Consul does not show ${plural(this.#withheld, 'prepared query', 'prepared queries')} any more, and may only ` +
+      "hide them: the gateways' token needs query:read there, and acl:write for those without a name"
     );
   }
 

@@ -170,7 +170,7 @@ export class Comparer {
   #why(open: readonly LeafState[]): string {
     const stuck = open.find((leaf) => leaf.problem !== undefined || leaf.question !== undefined);
     if (stuck !== undefined) return stuck.problem ?? 'mass delete held back';
-    return this.#rule.problem ?? uncertaintyOf(open) ?? 'the source is slow';
+    return this.#rule.problem ?? uncertaintyOf(open) ?? 'Consul is slow';
   }
 
   /** Undefined: the work failed, or the time is over. Reading all leaves then meets the trouble again, and names it. */

@@ -280,7 +280,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
 
   answered(tookMs: number): void {
     this.#latencyMs = this.#latencyMs * 0.7 + tookMs * 0.3;
-    if (this.slowMs > 0) this.deps.throttles.note('the source answers slowly', 5000);
+    if (this.slowMs > 0) this.deps.throttles.note('Consul responds slowly', 5000);
   }
 
   isBusy(leaf: LeafState): boolean {
@@ -367,7 +367,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
     this.#toldUncertainty = uncertainty;
     const { gateway, evidence } = this.deps;
     const { prefix } = this.rule;
-    if (uncertainty === undefined) gateway.log.info({ prefix }, 'the source shows everything again');
+    if (uncertainty === undefined) gateway.log.info({ prefix }, 'Consul shows everything again');
     else gateway.log.warn({ prefix }, uncertainty);
     evidence.mark(uncertainty === undefined ? 'hidden-over' : 'hidden', uncertainty ?? prefix);
   }
@@ -444,7 +444,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
       .catch((error: unknown) => {
         if (this.signal.aborted || error instanceof Outdated) return;
         this.problem = describe(error);
-        this.deps.gateway.log.error({ err: error, prefix: this.rule.prefix }, 'defect in the tail');
+        this.deps.gateway.log.error({ err: error, prefix: this.rule.prefix }, 'bug in replication');
       })
       .finally(() => this.#running.delete(guarded));
     this.#running.add(guarded);

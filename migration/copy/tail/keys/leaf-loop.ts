@@ -122,7 +122,7 @@ function holdsDeletesBack({ deps }: LeafHost, leaf: LeafState): boolean {
 async function leaveBehind({ deps, coldMs }: LeafHost, leaf: LeafState, signal: AbortSignal): Promise<void> {
   const { gateway } = deps;
   if (!leaf.isUnnameable) {
-    gateway.log.warn({ keys: leaf.name }, 'left at the source: it takes no request that names these keys');
+    gateway.log.warn({ keys: leaf.name }, 'left at Consul: it refuses requests that name these keys');
   }
   const nowMs = gateway.monoMs();
   Object.assign(leaf, {
@@ -362,7 +362,7 @@ function weighed(host: LeafHost, leaf: LeafState, found: LeafDifference): LeafDi
     keys: deletes.map(({ key }) => key),
     sinceMs: gateway.clock.now(),
   };
-  const text = `${deletes.length} of ${found.live} keys under ${leaf.name} are gone at the source`;
+  const text = `${deletes.length} of ${found.live} keys under ${leaf.name} are gone at Consul`;
   gateway.log.warn(
     { leaf: leaf.name, deletes: deletes.length, live: found.live },
     `mass delete held back: ${text}`,

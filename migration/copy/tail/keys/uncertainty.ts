@@ -8,21 +8,21 @@ import type { LeafState } from './leaf-state.ts';
 export function uncertaintyOf(leaves: readonly LeafState[]): string | undefined {
   const unjudged = leaves.find((leaf) => leaf.absenceIgnored !== null);
   if (unjudged?.absenceIgnored === 'filtered-by-acl')
-    return `the source hides keys under ${unjudged.name} from the token of this gateway: give it the right to read them`;
+    return `Consul hides keys under ${unjudged.name} from the token of this gateway: give it permission to read them`;
   if (unjudged !== undefined)
-    return `the source answers about ${unjudged.name} without a leader, or without an index`;
+    return `Consul responds about ${unjudged.name} without a leader, or without an index`;
   const unproved = leaves.filter((leaf) => leaf.unproved > 0);
   if (unproved.length > 0) {
     return (
-      `${plural(sum(unproved, 'unproved'), 'key')} under ${where(unproved)} cannot be read at the source any more, and are ` +
-      'not known to be deleted: does the token of this gateway have the right to read them?'
+      `${plural(sum(unproved, 'unproved'), 'key')} under ${where(unproved)} cannot be read at Consul any more, and ` +
+      'are not known to be deleted: does the token of this gateway have permission to read them?'
     );
   }
   const forbidden = leaves.filter((leaf) => leaf.forbidden > 0);
   if (forbidden.length === 0) return undefined;
   return (
-    `${plural(sum(forbidden, 'forbidden'), 'key')} under ${where(forbidden)} are gone at the source, and were kept ` +
-    'here by order: write them at the source again, or let them go ("grapevine migrate breaker PREFIX allow")'
+    `${plural(sum(forbidden, 'forbidden'), 'key')} under ${where(forbidden)} are gone at Consul, and were kept at ` +
+    'the gateways by an operator: write them at Consul again, or delete them ("grapevine migrate breaker PREFIX allow")'
   );
 }
 

@@ -55,7 +55,7 @@ export class FailoverConnections implements Requester {
       const isLeft =
         error.kind === 'aborted' && watched.signal?.aborted === true && request.signal?.aborted !== true;
       if (!isLeft) throw error;
-      throw new ConnectionError('unreachable', `${short.address}: does not answer: another address is asked`);
+      throw new ConnectionError('unreachable', `${short.address}: does not respond: trying another address`);
     } finally {
       watched.end();
     }
@@ -63,7 +63,7 @@ export class FailoverConnections implements Requester {
 
   #address(at: number): AddressConnections {
     const address = this.#addresses[at];
-    if (address === undefined) throw new ConnectionError('bad-address', 'no address of the source is given');
+    if (address === undefined) throw new ConnectionError('bad-address', 'migration.source has no address');
     return address;
   }
 }

@@ -34,7 +34,7 @@ export function openReader(
       attemptsMax,
       clock: gateway.clock,
       chance: gateway.random,
-      onRetry: ({ reason, waitMs }) => throttles.note(`the source: ${reason}`, waitMs + 2000),
+      onRetry: ({ reason, waitMs }) => throttles.note(`Consul: ${reason}`, waitMs + 2000),
       onThrottle: (waitMs) => {
         if (waitMs >= noticedWaitMs)
           throttles.note(`own bound of ${limits.requestsPerSecondMax} requests/s`, 2000);

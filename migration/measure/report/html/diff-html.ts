@@ -142,7 +142,7 @@ function curves(a: Report, b: Report): Child {
           <h3>Staleness</h3>
           ${cdfPlot(
             'Staleness of both',
-            'behind the source by',
+            'lag behind Consul',
             both((histograms) => histograms.staleness.high),
           )}
         </div>
@@ -150,7 +150,7 @@ function curves(a: Report, b: Report): Child {
           <h3>Latency of gateways</h3>
           ${cdfPlot(
             'Latency of both',
-            'time to the answer',
+            'response time',
             both((histograms) => histograms.latency.target),
           )}
         </div>

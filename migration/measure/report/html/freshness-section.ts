@@ -55,13 +55,13 @@ export function ageOfAnswers(report: Report): Child {
   const behind = versionsBehind
     .map((many, at) => ({ many, at }))
     .filter(({ many, at }) => many > 0 || at === 0);
-  return foldedSection('staleness', 'How far answers are behind', [
+  return foldedSection('staleness', 'How stale responses are', [
     html`<p class="hint">
       Age of what a gateway answers with, per compared read. The scale is one of nines, so that tails can be
       read: p99 is where the curve crosses 99 %.
     </p>`,
     html`<div class="columns">
-      <div>${cdfPlot('Staleness', 'behind the source by', series)}</div>
+      <div>${cdfPlot('Staleness', 'lag behind Consul', series)}</div>
       <div>
         <h3>Versions behind (k-staleness)</h3>
         ${

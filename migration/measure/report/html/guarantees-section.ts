@@ -51,8 +51,8 @@ export function guarantees(report: Report): Child {
           lin !== undefined &&
           html`<h3>Linearizable histories</h3>
             <p>
-              ${lin.operations === 0 && 'Of no key was every operation recorded yet. '}${count(lin.yes)} keys
-              yes, <b>${count(lin.no)} no</b>, ${count(lin.unknown)} unknown (${count(lin.operations)}
+              ${lin.operations === 0 && 'No key has had all its operations recorded yet. '}${count(lin.yes)}
+              keys yes, <b>${count(lin.no)} no</b>, ${count(lin.unknown)} unknown (${count(lin.operations)}
               operations).
               <span class="hint"
                 >Keys of which every operation was recorded; a stronger system would have prevented the
@@ -84,7 +84,7 @@ export function guarantees(report: Report): Child {
             </p>`
         }${
           noise !== undefined &&
-          html`<h3>Noise floor: the source against itself</h3>
+          html`<h3>Noise floor: Consul against itself</h3>
             <p>
               ${noise.compared === 0 ? 'unknown' : rateText(noise.rate.value)}
               <span class="hint">n ${count(noise.compared)}</span>

@@ -13,22 +13,23 @@ export function runSection(report: Report): Markup {
     ['source', sideText(run.source)],
     ['gateway', sideText(run.target)],
     [
-      'identity of the source',
+      'identity of Consul',
       run.sourceId === undefined ? null : `${run.sourceId}, history ${run.timeline ?? 0}`,
     ],
     ['one comparison', run.reads],
-    ['looked at again after', run.recheck.delaysMs.map(msText).join(', ')],
+    ['checked again after', run.recheck.delaysMs.map(msText).join(', ')],
     [
       'sampled',
       run.sampling.percent === undefined
         ? run.sampling.kind
-        : `${run.sampling.percent} % of keys; of these compares ${run.sampling.noisePercent ?? 0} % also against the source itself`,
+        : `${run.sampling.percent} % of keys; of these compares ${run.sampling.noisePercent ?? 0} % also against Consul itself`,
     ],
     [
       'reads and writes',
       coverage.reads === undefined
         ? null
-        : `${count(coverage.reads)} reads (${count(coverage.sampled ?? 0)} sampled, ${count(coverage.busy ?? 0)} passed over while busy), ${count(coverage.writes ?? 0)} writes`,
+        : `${count(coverage.reads)} reads (${count(coverage.sampled ?? 0)} sampled, ${count(coverage.busy ?? 0)} ` +
+          `skipped while busy), ${count(coverage.writes ?? 0)} writes`,
     ],
     [
       'load',
@@ -41,7 +42,7 @@ export function runSection(report: Report): Markup {
       'failed reads',
       totals.errors === undefined
         ? null
-        : `${count(totals.errors.source)} at the source, ${count(totals.errors.target)} here`,
+        : `${count(totals.errors.source)} at Consul, ${count(totals.errors.target)} at the gateways`,
     ],
     [
       'clocks differ by',
@@ -121,7 +122,8 @@ function sideText(side: Report['run']['source']): string {
 const about: readonly (readonly [name: string, what: string])[] = [
   [
     'Lasting difference',
-    'Consul and the gateway gave different answers, and still did after all re-checks while nothing changed. A change in between makes a comparison undecided, never different.',
+    'Consul and the gateway gave different responses, and still did after all re-checks while nothing changed. A ' +
+      'change in between makes a comparison undecided, never different.',
   ],
   [
     'Bounds at 95 %',

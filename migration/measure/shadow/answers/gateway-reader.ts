@@ -91,7 +91,7 @@ export function openGatewayReader({ gateway, routes, context }: GatewayReaderOpt
       address: 'this gateway',
       request: async (asked): Promise<WireAnswer> => {
         const answer = await request(asked, unrestricted);
-        if (answer === undefined) throw new Error(`${asked.path}: this gateway does not answer it`);
+        if (answer === undefined) throw new Error(`${asked.path}: this gateway does not serve it`);
         const body = Buffer.isBuffer(answer.body) ? answer.body : Buffer.from(answer.body);
         if (body.length > asked.bytesMax) return { kind: 'too-large' };
         const headers: Readonly<Record<string, string>> = {

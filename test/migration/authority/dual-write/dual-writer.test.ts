@@ -235,7 +235,7 @@ test('the source refuses a write of a gateway that missed a step, and the client
   source.set('_gw/term/app/', '4');
   const answer = await put('app/a', 'two');
   expect(answer.status).toBe(500);
-  expect(answer.text).toContain('the migration of "app/" moved on (term 4)');
+  expect(answer.text).toContain('the migration of "app/" made a step (term 4)');
   expect(source.entries.get('app/a')?.value).toBe('one');
   expect(open()).toEqual([]);
   phases.set(ruleOf('kv', 'app/', 'dual', { term: 4 }));
@@ -424,7 +424,7 @@ test('a write that is too large for a transaction is sent under a lease, and ref
   source.set('_gw/term/app/', '4');
   await new Promise((resolve) => setTimeout(resolve, leaseMs));
   const refused = await putStored('app/large', `${large}2`);
-  expect([refused.status, refused.text.includes('moved on (term 4)')]).toEqual([500, true]);
+  expect([refused.status, refused.text.includes('made a step (term 4)')]).toEqual([500, true]);
   expect(source.entries.get('app/large')?.value).toBe(large);
   expect(open()).toEqual([]);
 });
@@ -439,7 +439,7 @@ test('a write that outlives its lease because the gateway was paused is not ackn
     return undefined;
   };
   const late = await put('app/large', `${large}2`);
-  expect([late.status, late.text.includes('moved on (term 4)')]).toEqual([500, true]);
+  expect([late.status, late.text.includes('made a step (term 4)')]).toEqual([500, true]);
   expect(stored('app/large')).not.toBe(`${large}2`);
   source.bend = () => undefined;
 });

@@ -32,7 +32,7 @@ test('another cluster that answers at the address of the source gets no write', 
   source.delete('_gw/term/app/');
   source.delete('app/a');
   const refused = await put('app/a', 'lost?');
-  expect([refused.status, refused.text.includes('another cluster answers')]).toEqual([500, true]);
+  expect([refused.status, refused.text.includes('another cluster responds')]).toEqual([500, true]);
   expect([source.entries.has('app/a'), source.entries.has('_gw/term/app/')]).toEqual([false, false]);
   servers = ['three', 'four'];
   expect((await put('app/a', 'again')).text).toBe('true');

@@ -46,7 +46,7 @@ test('a client writes what the source lets it write, though the source refuses t
 
 test('nothing is written where another gateway knows of a later step', async () => {
   another(true, () => ({ term: 4, isHeld: false }));
-  expect(await put()).toEqual([500, expect.stringContaining('moved on (term 4)')]);
+  expect(await put()).toEqual([500, expect.stringContaining('made a step (term 4)')]);
   expect(source.entries.has('app/a')).toBe(false);
 });
 

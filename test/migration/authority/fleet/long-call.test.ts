@@ -91,6 +91,8 @@ describe('a call that may take minutes', () => {
 
   test('ends if the other gateway never hears of it', async () => {
     const look = (): object => ({ state: 'unheard', run: 'a' });
-    await expect(call(callerOf({ look, alive: () => true, work: never }))).rejects.toThrow('not heard');
+    await expect(call(callerOf({ look, alive: () => true, work: never }))).rejects.toThrow(
+      'does not know the command',
+    );
   });
 });

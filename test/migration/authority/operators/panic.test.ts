@@ -68,7 +68,7 @@ test('after a panic writes go to the source, and are not stored here', async () 
 
 test('after a panic a gateway that missed a cutover writes nothing at the source', async () => {
   source.set('_gw/term/app/', '2');
-  expect(await put()).toMatchObject({ status: 500, text: expect.stringContaining('moved on') });
+  expect(await put()).toMatchObject({ status: 500, text: expect.stringContaining('made a step') });
   const ops = [{ KV: { Verb: 'set', Key: 'app/a', Value: 'eA==' } }];
   const txn = await migrating.http.request('/v1/txn', { method: 'PUT', body: JSON.stringify(ops) });
   expect(txn.status).toBe(500);

@@ -119,7 +119,7 @@ test('a comparison of the catalog that ended early is not taken for equal', asyn
   const found = await verify(context, sweep('no answer'), { prefix: '', kind: 'catalog' });
   expect(found.catalog).toMatchObject({ compared: 0, equal: 0, failure: 'no answer' });
   expect(isEqual(found)).toBe(false);
-  expect(renderVerification(found)).toContain('not to be found out: no answer');
+  expect(renderVerification(found)).toContain('could not be compared: no answer');
 });
 
 test('keys are compared by one sweep, whose differences are the result', async () => {

@@ -32,7 +32,7 @@ function holdUntil(end: () => void): void {
 }
 
 test('a gateway that missed a cutover refuses a consistent read', async () => {
-  expect(await read()).toMatchObject({ status: 500, text: expect.stringContaining('moved on') });
+  expect(await read()).toMatchObject({ status: 500, text: expect.stringContaining('made a step') });
 });
 
 test('a consistent read under the hold of a cutover is answered here once the step is made', async () => {
@@ -59,7 +59,7 @@ describe('a consistent transaction that only reads', () => {
     async (how) => {
       if (how === 'fails')
         source.bend = ({ url }) => (url.includes('txn') ? { status: 409, body: '{}' } : undefined);
-      expect(await txn()).toMatchObject({ status: 500, text: expect.stringContaining('moved on') });
+      expect(await txn()).toMatchObject({ status: 500, text: expect.stringContaining('made a step') });
     },
   );
 
@@ -75,7 +75,7 @@ describe('a consistent list over both sides', () => {
   beforeEach(() => migrating.phases.set(...migrating.phases.rules, moved));
 
   test('is refused by a gateway that missed a cutover', async () => {
-    expect(await list()).toMatchObject({ status: 500, text: expect.stringContaining('moved on') });
+    expect(await list()).toMatchObject({ status: 500, text: expect.stringContaining('made a step') });
   });
 
   test('shows what the owners had, and is refused where one cannot be asked', async () => {

@@ -82,7 +82,7 @@ test('a deleted tree is stored in small parts while it is read, without the keys
 });
 
 test.each([
-  ['moved on', (phases: FakePhases) => phases.set(ruleOf('kv', 't/', 'dual', { term: 9 }))],
+  ['made a step', (phases: FakePhases) => phases.set(ruleOf('kv', 't/', 'dual', { term: 9 }))],
   ['restored', (phases: FakePhases) => Object.assign(phases, { source: { ...phases.source, timeline: 1 } })],
 ])('no further part of a deleted tree is stored after "%s"', async (why, happen) => {
   const gateway = new LiveGateway();

@@ -79,7 +79,7 @@ test('a list whose connection to the source breaks is an error, not a shorter li
     return 'handled';
   };
   const { status, text } = await migrating.http.request(all);
-  expect(`${status} ${text}`).toMatch(/^500 .*the source Consul did not answer/);
+  expect(`${status} ${text}`).toMatch(/^500 .*Consul did not respond/);
   await untilEmpty();
 });
 

@@ -127,7 +127,7 @@ test('parts of lists and streams are refused while the source decides any of the
     for (const query of ['keys&limit=1', 'recurse&after=a', 'recurse&stream']) {
       expect(await ask(`/v1/kv/${prefix}?${query}`)).toMatchObject({
         status: 409,
-        text: expect.stringContaining('decided by the source Consul'),
+        text: expect.stringContaining('owned by Consul'),
       });
     }
   }

@@ -180,7 +180,7 @@ describeRealConsul('after a cutover', () => {
     expect(await there('b')).toBe('ours');
     expect(part.contested(prefix, '', 10)).toMatchObject([{ key: `${prefix}a`, why: 'changed' }]);
     // The report has the write without the key's name.
-    expect(bypassed).toEqual([`a key below "${prefix}" was changed at the source, past the gateways`]);
+    expect(bypassed).toEqual([`a key below "${prefix}" was changed at Consul, bypassing the gateways`]);
 
     await part.keepHere([`${prefix}a`]);
     expect(await part.drained(prefix, 10_000)).toBe(true);
@@ -486,7 +486,7 @@ describeRealConsul('after a cutover', () => {
       part.start();
       expect(await part.drained(prefix, 10_000)).toBe(true);
       await expect(part.handOver(prefix, false)).rejects.toThrow(
-        `the lock "${prefix}leader" cannot be taken at the source: the source does not know session 11111111`,
+        `the lock "${prefix}leader" cannot be taken at Consul: Consul does not know session 11111111`,
       );
       await part.handOver(prefix, true);
       expect(await holder('leader')).toBeUndefined();

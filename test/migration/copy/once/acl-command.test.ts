@@ -38,10 +38,10 @@ async function complaintsWhenLost(word: string): Promise<string> {
 }
 
 test('the end of the command says that nothing was taken over only where that is sure', async () => {
-  expect(await complaintsWhenLost('"First"')).toMatch(/Nothing was taken over\.$/);
+  expect(await complaintsWhenLost('"First"')).toMatch(/Nothing was imported\.$/);
   const unsure = await complaintsWhenLost('"Last"');
-  expect(unsure).not.toMatch(/Nothing was taken over/);
-  expect(unsure).toMatch(/did not say whether it counts\. Run the command again/);
+  expect(unsure).not.toMatch(/Nothing was imported/);
+  expect(unsure).toMatch(/did not confirm it\. Run the command again/);
 }, 20_000);
 
 /** Runs the command against a source with these answers, by path, and a gateway in datacenter `eu`. */
@@ -76,12 +76,12 @@ test('a dry run names what cannot be taken over and what could not return, and s
   const { code, said, sent } = await takeOver(federated, true);
   expect([code, sent]).toEqual([1, '{"DryRun":true}']);
   expect(said.split('\n').slice(1)).toEqual([
-    'Not taken over:',
+    'Not imported:',
     '  token a: it is local to datacenter us',
-    '  tokens that are local to eu: the source does not have them',
+    '  tokens that are local to eu: Consul does not have them',
     '  auth method cloud: gateways have no aws-iam',
     '  auth method sso: gateways have no oidc',
-    'There is no way back: Consul takes neither policies with a given id (here 0) nor tokens of auth methods (here 1).',
+    'This cannot be rolled back: Consul accepts neither policies with a given ID (0 of them) nor tokens of auth methods (1).',
   ]);
 });
 

@@ -92,7 +92,7 @@ describeRealConsul('grapevine migrate copy, over the mirror API', () => {
     });
     const { code, complaints } = await run({}, host);
     expect(code).toBe(130);
-    expect(complaints).toBe("Interrupted. To go on from here: grapevine migrate copy -from=x '-prefix=a b'");
+    expect(complaints).toBe("Interrupted. To resume: grapevine migrate copy -from=x '-prefix=a b'");
     const resumed = await run();
     expect(resumed.code).toBe(0);
     expect(resumed.text).toContain('Copied 2,404, deleted 0, 0 unchanged');

@@ -150,7 +150,7 @@ describeRealConsul('a real Consul copied into a real gateway, and compared', () 
     expect((await copy()).code).toBe(0);
     expect((await consul.cli(['snapshot', 'restore', snapshot])).code).toBe(0);
     const { text } = await copy();
-    expect(text).toContain("The source's history was replaced");
+    expect(text).toContain("Consul's history was replaced");
     expect(text).toContain('timeline 2');
     const after = await compare();
     expect(differences(after.report)).toEqual([]);

@@ -72,11 +72,11 @@ describeRealConsul('grapevine migrate as a process', () => {
 
     const interrupted = await run(copy, (pid) => process.kill(pid, 'SIGINT'));
     expect(interrupted.code).toBe(130);
-    expect(interrupted.stderr).toContain('Interrupted. To go on from here: grapevine migrate copy -kv-only');
+    expect(interrupted.stderr).toContain('Interrupted. To resume: grapevine migrate copy -kv-only');
 
     const ended = await run(['copy', '-kv-only', '-rps=5000']);
     expect(ended.stdout).toContain('keys      6,000 copied, 0 deleted, 0 unchanged');
-    expect(ended.stdout).toContain('Taken up where an earlier run ended');
+    expect(ended.stdout).toContain('Resumed where an earlier run ended');
     expect(ended.code).toBe(0);
     expect(await held()).toBe(keys);
   });

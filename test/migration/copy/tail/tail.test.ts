@@ -23,7 +23,7 @@ describe('the tail', () => {
     const fixture = await mirrored({ a: '1' });
     source.failing = 'fake: 500 No cluster leader';
     source.wake();
-    await until(() => fixture.tail.progress('kv', '')?.problem === 'the source has no leader');
+    await until(() => fixture.tail.progress('kv', '')?.problem === 'Consul has no leader');
     expect(fixture.tail.progress('kv', '')?.throttledBy).toEqual([]);
     expect(fixture.tail.progress('kv', '')?.lagMs).toBeGreaterThan(0);
     source.failing = undefined;

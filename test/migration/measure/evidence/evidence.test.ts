@@ -112,7 +112,7 @@ describe('gathering evidence', () => {
     expect(part).toMatchObject({ sinceMs: 1_000_000, restarts: 1, epoch: 1_000_001 });
     expect(part.cells[0]?.counts).toMatchObject({ compared: 3, matched: 2, open: 0, indeterminate: 1 });
     expect(mergeSnapshots(snapshotOf(part), snapshotOf(written))).toEqual(snapshotOf(part));
-    expect(part.notes.join()).toContain('started again');
+    expect(part.notes.join()).toContain('was restarted');
   });
 });
 

@@ -215,7 +215,7 @@ describe('a gateway that is started again', () => {
     const rig = await new Rig({ disk: store }).start();
     expect(rig.shadow.ownEvidence().restarts).toBe(0);
     expect(rig.gateway.base.complaints).toEqual([
-      'the evidence of before could not be read: a new one begins',
+      'the stored evidence could not be read: starting with none',
     ]);
     await rig.stop();
   });

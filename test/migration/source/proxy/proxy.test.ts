@@ -130,7 +130,7 @@ test('while the source does not answer, clients get Consul’s error, and the lo
   }
   const put = await migrating.http.request('/v1/kv/a', { method: 'PUT', body: 'x' });
   expect(put.status).toBe(500);
-  expect(migrating.gateway.base.complaints).toEqual(['the source does not answer']);
+  expect(migrating.gateway.base.complaints).toEqual(['Consul does not respond']);
   expect(migrating.gateway.counts.get('proxy.unreachable')).toBe(4);
   source = await new FakeSource().open();
 });

@@ -26,6 +26,6 @@ test('others are named with what is different', () => {
   expect(remark({ Service: { ...web, Failover: { Targets: [{ Peer: 'other' }] } } })).toContain('peers');
   const template = { Type: 'name_prefix_match' };
   expect(remark({ Template: template, Service: { Service: '${nope(1)}' } })).toContain(
-    'a template that fails here',
+    'a template that fails at the gateways',
   );
 });

@@ -67,7 +67,7 @@ describe('the copy of prepared queries', () => {
     fixture.step('catalog', '', 'mirror');
     await until(() => held().join() === 'db db', shown);
     expect(problem()).toBe(
-      '1 prepared query of the source cannot be copied: secret: its token is hidden from the token of the gateways',
+      '1 prepared query of Consul cannot be copied: secret: its token is hidden from the token of the gateways',
     );
     put(ids[0], 'secret', 'web', { Token: 'told' });
     await until(() => held().length === 2 && problem() === undefined, shown);
@@ -85,7 +85,7 @@ describe('the copy of prepared queries', () => {
     drop(ids[0]);
     drop(ids[1]);
     await until(() => held().join() === ' db', shown);
-    expect(problem()).toMatch(/^the source does not show 1 prepared query any more, and may only hide/);
+    expect(problem()).toMatch(/^Consul does not show 1 prepared query any more, and may only hide/);
     source.mayReadResource = () => true;
     source.touchCatalog();
     await until(() => held().length === 0 && problem() === undefined, shown);

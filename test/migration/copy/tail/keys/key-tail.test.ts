@@ -240,7 +240,7 @@ describe('a key that the source’s answer lacks', () => {
     expect(Object.keys(fixture.keys())).toHaveLength(100);
     const { rules } = fixture.tail.status() as { rules: { withheld: number }[] };
     expect(rules[0]?.withheld).toBe(80);
-    expect(fixture.tail.progress('kv', '')?.problem).toContain('kept here by order');
+    expect(fixture.tail.progress('kv', '')?.problem).toContain('kept at the gateways by an operator');
     expect(fixture.tail.answerBreaker('', true)).toBe(true);
     await until(() => Object.keys(fixture.keys()).length === 20);
     await until(() => fixture.tail.progress('kv', '')?.problem === undefined);
