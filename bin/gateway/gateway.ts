@@ -106,7 +106,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     nowMs: monoMs,
     longMs: longHoldMs,
     onLong: ({ what, ms }) =>
-      log.warn({ ms: Math.round(ms) }, `nobody was served while the gateway was ${what}`),
+      log.warn({ ms: Math.round(ms), while: what }, 'the event loop stalled, and no client was served'),
   });
   const fleet = await openFleet({
     config,

@@ -4,6 +4,7 @@ import { pino, type Logger } from 'pino';
 import type { RotatingFileStream } from 'rotating-file-stream';
 import { StartupError } from '../../kernel/startup-error.ts';
 import { renderLogJson, renderLogText, type LogLevel, type LogLine } from '../../kernel/log-line.ts';
+import { RepeatedWarnings } from './repeated-warnings.ts';
 
 /**
  * A structured logger: `log.info({ key: 'value' }, 'what happened')`. Each part of the gateway has a child with its
@@ -45,6 +46,7 @@ export class Logging {
   readonly #stream: NodeJS.WritableStream;
   #level: LogLevel;
   readonly #subscribers = new Set<Subscriber>();
+  readonly #warnings = new RepeatedWarnings((line) => this.#output(line));
   #file: RotatingFileStream | undefined;
   #syslog: ((line: LogLine) => void) | undefined;
 
@@ -73,6 +75,7 @@ export class Logging {
 
   /** Resolves when all lines are in the file. */
   async close(): Promise<void> {
+    this.#warnings.flush();
     const file = this.#file;
     if (file === undefined) return;
     this.#file = undefined;
@@ -108,14 +111,20 @@ export class Logging {
   #write(text: string): void {
     const line = parseLine(text);
     if (isAtLeast(line.level, this.#level)) {
-      const rendered = `${this.#json ? renderLogJson(line) : renderLogText(line)}\n`;
-      this.#stream.write(rendered);
-      this.#file?.write(rendered);
-      this.#syslog?.(line);
+      // Who asks for `debug` gets every line, as clients of the monitor do.
+      if (line.level === 'warn' && isAtLeast(this.#level, 'info')) this.#warnings.add(line);
+      else this.#output(line);
     }
     for (const subscriber of this.#subscribers) {
       if (isAtLeast(line.level, subscriber.level)) subscriber.line(line);
     }
+  }
+
+  #output(line: LogLine): void {
+    const rendered = `${this.#json ? renderLogJson(line) : renderLogText(line)}\n`;
+    this.#stream.write(rendered);
+    this.#file?.write(rendered);
+    this.#syslog?.(line);
   }
 }
 
