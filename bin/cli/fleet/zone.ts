@@ -35,7 +35,11 @@ export function registerZone(program: Command): void {
     .command('zone')
     .summary('Show and change which gateway owns which keys')
     .description(
-      'Every key has one gateway that may write it: the owner of the zone (a prefix of keys) that it is in. The\n' + 'longest matching prefix wins; the root zone is the empty prefix. Reads are local on every gateway, writes\n' + 'are forwarded to the owner. So put a zone where its writers are.\n' + '\n' + 'docs/failures.md says what happens when gateways fail, and what to do then.',
+      'Every key has one gateway that may write it: the owner of the zone (a prefix of keys) that it is in. The\n' +
+        'longest matching prefix wins; the root zone is the empty prefix. Reads are local on every gateway, writes\n' +
+        'are forwarded to the owner. So put a zone where its writers are.\n' +
+        '\n' +
+        'docs/failures.md says what happens when gateways fail, and what to do then.',
     )
     .usage('<command> [flags]');
   registerList(zone);
@@ -105,7 +109,13 @@ function registerTakeover(zone: Command): void {
       .command('takeover')
       .summary('Make a gateway the owner of a zone whose owner is gone')
       .description(
-        'Makes the gateway that is asked (-http-addr) the owner of PREFIX, without asking the present owner. For an\n' + 'owner that is gone permanently, or for longer than you can wait.\n' + '\n' + 'What the old owner wrote and nobody else had seen is lost to the zone: when the old owner comes back, these\n' + 'writes go to the conflicts (`grapevine zone conflicts`), where you can review and replay them. While the old owner\n' + 'still runs somewhere out of reach, its own clients keep writing there until it learns of this: cut it off\n' + 'first if you can.',
+        'Makes the gateway that is asked (-http-addr) the owner of PREFIX, without asking the present owner. For an\n' +
+          'owner that is gone permanently, or for longer than you can wait.\n' +
+          '\n' +
+          'What the old owner wrote and nobody else had seen is lost to the zone: when the old owner comes back, these\n' +
+          'writes go to the conflicts (`grapevine zone conflicts`), where you can review and replay them. While the old owner\n' +
+          'still runs somewhere out of reach, its own clients keep writing there until it learns of this: cut it off\n' +
+          'first if you can.',
       )
       .argument('<prefix>', "the zone; '' is the root zone")
       .requiredOption('--reason <text>', 'The reason, which is stored with the zone.')
@@ -130,7 +140,8 @@ function registerConflicts(zone: Command): void {
       .command('conflicts')
       .summary('List, export and replay writes that a takeover left behind')
       .description(
-        'Lists what former owners wrote after their term had ended. Every gateway that received such a write keeps it, and\n' + 'never applies it by itself. Review each, and replay those that should count: they overwrite the present values.',
+        'Lists what former owners wrote after their term had ended. Every gateway that received such a write keeps it, and\n' +
+          'never applies it by itself. Review each, and replay those that should count: they overwrite the present values.',
       )
       .addOption(boolFlag('export', 'Print all as JSON, one a line, values in base64.'))
       .addOption(boolFlag('replay', 'Write them again: those of -id, or all that were not yet.'))
@@ -245,7 +256,8 @@ async function takeover(api: Api, prefix: string, flags: TakeoverFlags): Promise
   if (before?.Reachable === true && before.Ready && flags.force !== true) {
     const owner = ownerName(before);
     throw new CommandFailure(
-      `${owner} owns ${zoneName(before)} and can be reached: \`grapevine zone delegate\` loses nothing. To take ` + 'over anyway, add -force',
+      `${owner} owns ${zoneName(before)} and can be reached: \`grapevine zone delegate\` loses nothing. To take ` +
+        'over anyway, add -force',
     );
   }
   const order = { ...named(prefix, flags), Reason: flags.reason };

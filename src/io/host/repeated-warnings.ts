@@ -28,7 +28,8 @@ export class RepeatedWarnings {
     clearTimeout(this.#timer);
     this.#timer = undefined;
     for (const { count, line } of this.#seen.values()) {
-      if (count > linesMax) this.#write({ ...line, fields: { ...line.fields, suppressed: count - linesMax - 1 } });
+      if (count > linesMax)
+        this.#write({ ...line, fields: { ...line.fields, suppressed: count - linesMax - 1 } });
     }
     this.#seen.clear();
   }
