@@ -369,10 +369,13 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'telemetry.filter_default': ['Show metrics that no rule of the filter names.', '`true`'],
   'telemetry.prefix_filter': ['Rules such as `+consul.kvs`, `-consul.api`: the longest prefix counts.', ''],
   'acl.enabled': [
-    'This gateway enforces the access control lists of its fleet (docs/acl.md). Those of `migration.source` count without it.',
+    'This gateway enforces the access control lists of its fleet (docs/acl.md). Those of `migration.source` count without it, also once they are imported.',
     '`false`',
   ],
-  'acl.default_policy': ['What counts where no rule decides: `allow` or `deny`.', '`allow`'],
+  'acl.default_policy': [
+    'What counts where no rule decides: `allow` or `deny`.',
+    "`allow`; after a migration, Consul's",
+  ],
   'acl.enable_token_persistence': [
     'Tokens that were set with `consul acl set-agent-token` survive a restart, in `acl-tokens.json` of the data directory.',
     '`false`',

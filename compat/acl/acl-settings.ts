@@ -23,8 +23,12 @@ export interface AclSettings {
 /** What the fleet's own access control lists need beside that. */
 export interface FleetAclSettings {
   readonly enabled: boolean;
+  /** `acl.enabled` is not set, and `migration.source` is: the gateway enforces the ACLs that a migration imports. */
+  readonly followsSource?: boolean;
   /** Decides where no rule does. */
   readonly defaultPolicy: DefaultPolicy;
+  /** `acl.default_policy` is not set. Imported ACLs then keep that of their Consul. */
+  readonly isPolicyUnset?: boolean;
   /** Secret of a token with all rights, made at the start where there is none; '': none. */
   readonly initialManagementToken: string;
   /** Held for Consul's clients that set and read them; a gateway needs none of them. */

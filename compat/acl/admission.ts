@@ -42,3 +42,13 @@ export function writeProblem(fleet: FleetPort, isEncrypted: boolean): string | u
   }
   return others.length > 0 && !isEncrypted ? plaintextProblem : undefined;
 }
+
+/** Why imported ACLs cannot count on Consul's default policy: earlier releases go by their configuration alone. */
+export function adoptionProblem(fleet: FleetPort): string | undefined {
+  const older = otherMembers(fleet).filter(({ facts }) => facts.protocolMax < 3);
+  if (older.length === 0) return undefined;
+  return (
+    `${older.map(({ facts }) => facts.name).join(', ')} run an earlier release, which does not take over Consul's default ` +
+    'policy: upgrade them, or set acl { default_policy = "deny" } at all gateways'
+  );
+}

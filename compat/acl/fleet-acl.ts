@@ -1,7 +1,8 @@
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { AccessControl } from './access-control.ts';
-import { disabledProblem, plaintextProblem, writeProblem } from './admission.ts';
+import { adoptionProblem, disabledProblem, plaintextProblem, writeProblem } from './admission.ts';
 import type { AgentTokens } from './agent-tokens.ts';
+import type { DefaultPolicy } from './authorizer.ts';
 import { bootstrapProblem, makeInitialToken, resetFile } from './bootstrap.ts';
 import { CatchUp } from './catch-up.ts';
 import { FleetAccess } from './fleet-access.ts';
@@ -72,9 +73,12 @@ const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 /** The fleet's own access control lists: who may do what at this gateway, and the endpoints that change them. */
 export function openAcl(parts: AclParts): Acl {
   const { config, gateway, store, loop, fleet, tokens, source, log } = parts;
-  const { defaultPolicy, enabled, staleMsMax } = config.fleetAcl;
+  const { enabled, followsSource = false, staleMsMax } = config.fleetAcl;
+  let defaultPolicy = defaultPolicyOf(parts);
+  /** Beside a Consul without ACLs anybody could otherwise bring ACLs in, and lock all others out. */
+  const isEnabled = (): boolean => enabled || (followsSource && (isOn || sourcePolicy(store) !== undefined));
   let isOn = countsHere(parts);
-  if (isOn && !enabled) {
+  if (isOn && !isEnabled()) {
     throw new StartupError(
       'acl.enabled: this fleet has access control lists, and without them this gateway would open what they protect. ' +
         'Set acl { enabled = true }; to let everybody in, set default_policy = "allow" as well',
@@ -104,7 +108,9 @@ export function openAcl(parts: AclParts): Acl {
     nodeName: gateway.nodeName,
     tokens,
     catchUp,
-    defaultPolicy,
+    get defaultPolicy() {
+      return defaultPolicy;
+    },
     downPolicy: config.acl.downPolicy,
     keyListPolicy: config.acl.keyListPolicy,
     nowMs: Date.now,
@@ -112,6 +118,7 @@ export function openAcl(parts: AclParts): Acl {
   });
   const stopHearing = loop.onCommit((touched) => {
     if (touched.has(topic.acl) || touched.has(topic.migration)) isOn = countsHere(parts);
+    if (touched.has(topic.migration)) defaultPolicy = defaultPolicyOf(parts);
     own.touch(touched);
     sealing?.touch(touched);
   });
@@ -127,7 +134,9 @@ export function openAcl(parts: AclParts): Acl {
     get isAlone() {
       return catchUp.isAlone;
     },
-    defaultPolicy,
+    get defaultPolicy() {
+      return defaultPolicy;
+    },
     downPolicy: config.acl.downPolicy,
     agentTokens: tokens,
     keyListPolicy: config.acl.keyListPolicy,
@@ -135,7 +144,7 @@ export function openAcl(parts: AclParts): Acl {
       return own.isComplete;
     },
     get needsServer() {
-      return enabled && sealing === undefined && allReadSealed(fleet);
+      return isEnabled() && sealing === undefined && allReadSealed(fleet);
     },
     get fetchingKeys() {
       return sealing?.fetching;
@@ -160,7 +169,11 @@ export function openAcl(parts: AclParts): Acl {
     },
     policyWarnings: () => (isOn ? own : source).policyWarnings?.() ?? [],
     bootstrapProblem: () => bootstrapProblem(store, fleet),
-    writeProblem: () => (enabled ? writeProblem(fleet, isEncrypted) : disabledProblem),
+    writeProblem: () => {
+      if (!isEnabled()) return disabledProblem;
+      const isAdopted = !isOn && defaultPolicy !== config.fleetAcl.defaultPolicy;
+      return writeProblem(fleet, isEncrypted) ?? (isAdopted ? adoptionProblem(fleet) : undefined);
+    },
     loginMethods: () => (loginMethods ??= openLoginMethods(store)),
     ...resetFile(config),
   };
@@ -210,7 +223,7 @@ export function openAcl(parts: AclParts): Acl {
       return sealing.keyFor(body, from);
     },
     start: () => {
-      if (!enabled) return;
+      if (!enabled && !followsSource) return;
       run().catch(defect);
       every(expiryMs, expire);
       if (sealing !== undefined) every(repairMs, () => sealing.repair());
@@ -237,6 +250,21 @@ function countsHere({ store, config }: AclParts): boolean {
   if (getAcl(store, 'bootstrap', '') !== undefined) return true;
   if (!config.fleetAcl.enabled || config.migration.sources.length > 0) return false;
   return phaseRules(store).length === 0 || migrationSource(store)?.acl === 'off';
+}
+
+/** The default policy of the Consul that the fleet migrates from. Undefined: there is none, or it has no ACLs. */
+function sourcePolicy(store: Store): DefaultPolicy | undefined {
+  const acl = migrationSource(store)?.acl;
+  return acl === 'off' ? undefined : acl;
+}
+
+/** A gateway whose configuration says nothing about ACLs denies what it cannot take from Consul. */
+function defaultPolicyOf({ store, config: { fleetAcl } }: AclParts): DefaultPolicy {
+  if (fleetAcl.isPolicyUnset !== true) return fleetAcl.defaultPolicy;
+  return (
+    sourcePolicy(store) ??
+    (fleetAcl.followsSource === true && !fleetAcl.enabled ? 'deny' : fleetAcl.defaultPolicy)
+  );
 }
 
 /** Resolves if this gateway founds the datacenter after its start: no ACL can be missing then, whoever else answers. */

@@ -77,8 +77,8 @@ export async function loadAgentConfig(
   const agent = resolveAgent(settings);
   const light = resolveLight(settings, identity.server);
   const acl = resolveAcl(settings);
-  const fleetAcl = resolveFleetAcl(settings);
   const migration = resolveMigration(settings);
+  const fleetAcl = resolveFleetAcl(settings, migration.sources.length > 0);
   checkAutoSetup(settings, { ...network, server: identity.server, fleetAcl });
   await refuseFileAsDataDir(settings, identity.dataDir);
   const warnings = [...found.warnings, ...settings.warnings];

@@ -32,7 +32,7 @@ export function resolveAcl(settings: Settings): AclSettings {
 }
 
 /** The settings of the fleet's own access control lists. */
-export function resolveFleetAcl(settings: Settings): FleetAclSettings {
+export function resolveFleetAcl(settings: Settings, hasSource: boolean): FleetAclSettings {
   const { set } = settings;
   const { tokens = {}, ...acl } = set.acl ?? {};
   const given = (acl.default_policy ?? set.acl_default_policy ?? 'allow').toLowerCase();
@@ -51,6 +51,8 @@ export function resolveFleetAcl(settings: Settings): FleetAclSettings {
   return {
     staleMsMax,
     enabled: acl.enabled ?? (set.acl_datacenter ?? '') !== '',
+    followsSource: hasSource && acl.enabled === undefined,
+    isPolicyUnset: (acl.default_policy ?? set.acl_default_policy) === undefined,
     defaultPolicy: given === 'deny' ? 'deny' : 'allow',
     initialManagementToken,
     agentToken: tokens.agent ?? set.acl_agent_token ?? '',

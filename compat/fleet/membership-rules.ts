@@ -17,6 +17,7 @@ export function selfFacts(
 ): Omit<MemberFacts, 'origin'> {
   const bootstrap = config.bootstrap || config.devMode;
   const wanPort = config.ports.serfWan < 0 ? {} : { serfWanPort: config.ports.serfWan };
+  const acls = config.fleetAcl.enabled || config.fleetAcl.followsSource === true;
   return {
     name: gateway.nodeName,
     id: gateway.nodeId,
@@ -24,8 +25,8 @@ export function selfFacts(
     datacenter: gateway.datacenter,
     region: config.region,
     tags: {
-      ...serverTags({ gateway, bootstrap, acls: config.fleetAcl.enabled, ...wanPort }),
-      ...(config.fleetAcl.enabled ? { [serverTag]: config.server ? '1' : '0' } : {}),
+      ...serverTags({ gateway, bootstrap, acls, ...wanPort }),
+      ...(acls ? { [serverTag]: config.server ? '1' : '0' } : {}),
       ...(config.server || config.devMode ? {} : { [seatTag]: noSeat }),
     },
     protocolMin,

@@ -6,7 +6,10 @@ import type { RouteContext } from './context.ts';
  * The node of the agent that a client has asked: that of a light agent which forwarded the request, else this gateway's. It only
  * fills in a name that the client could have given itself, so it needs no proof.
  */
-export function askingNode(request: ApiRequest, { gateway }: Pick<RouteContext, 'gateway'>): string {
+export function askingNode(
+  request: ApiRequest,
+  { gateway }: { readonly gateway: Pick<RouteContext['gateway'], 'nodeName'> },
+): string {
   try {
     return decodeURIComponent(request.header(nodeHeader) ?? '') || gateway.nodeName;
   } catch {

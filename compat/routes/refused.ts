@@ -1,3 +1,4 @@
+import { migrationSource } from '../../src/state/migration/rules.ts';
 import { uuidProblem } from '../../src/state/sessions/id.ts';
 import {
   failure,
@@ -10,6 +11,7 @@ import {
   type RouteResult,
 } from '../wire/http.ts';
 import { decodeJsonBody } from '../wire/json-body.ts';
+import type { RouteContext } from './context.ts';
 import { deferredReply, failedRead } from './deferred-reply.ts';
 import { denied, lacks, needs, type Guard } from './rights.ts';
 import type { Handler, Route, RouteState } from './route.ts';
@@ -151,12 +153,17 @@ function readIntention({ rest: id }: ApiRequest): RouteResult {
   return deferredReply(failure(400, `Bad request: failed intention lookup: index error: ${problem}`));
 }
 
-/** A Consul with no intentions and ACLs off allows every connection. */
-function checkIntention({ query }: ApiRequest): RouteResult {
+/** Without intentions the default policy of the ACLs decides, as in Consul. A migrated Consul may have had one that denies. */
+function checkIntention({ query }: ApiRequest, { view, acl }: RouteContext): RouteResult {
   for (const name of ['source', 'destination']) {
     if (query.get(name) === '') return failure(500, `required query parameter '${name}' not set`);
   }
-  return deferredReply(json({ Allowed: true }, query.has('pretty')));
+  if (migrationSource(view) !== undefined)
+    return deferredReply(
+      failure(501, `Consul's intentions were not migrated, so none can be checked: ${noMesh}`),
+    );
+  const isDenied = acl?.isOn === true && acl.defaultPolicy === 'deny';
+  return deferredReply(json({ Allowed: !isDenied }, query.has('pretty')));
 }
 
 function matchIntentions(request: ApiRequest): RouteResult {
@@ -193,7 +200,7 @@ const meshRoutes: readonly Route[] = [
     'refused',
     '/v1/connect/intentions/check',
     { GET: checkIntention },
-    'There are no intentions: every connection is allowed, as with ACLs off.',
+    'There are no intentions: the default policy of the ACLs decides. After a migration: 501.',
   ),
   route(
     'refused',

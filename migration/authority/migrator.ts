@@ -2,7 +2,7 @@ import type { AccessControl } from '../../compat/acl/access-control.ts';
 import type { Interceptor } from '../../compat/http/interceptor.ts';
 import type { MigrationPort } from '../../compat/routes/grapevine/migration-port.ts';
 import { callerOf } from '../../compat/routes/rights.ts';
-import { jsonType, type Reply } from '../../compat/wire/http.ts';
+import type { Reply } from '../../compat/wire/http.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { topic } from '../../src/state/topics.ts';
 import { sourceIndexOf } from '../../src/state/migration/source-index.ts';
@@ -46,6 +46,7 @@ import { SourceAccess } from './source-acl/source-access.ts';
 import { openFleetVerdicts } from './source-acl/fleet-verdicts.ts';
 import { checkTakeOver } from './source-acl/take-over-check.ts';
 import { VerdictCheck } from './source-acl/verdict-check.ts';
+import { askSourceForDns } from './routing/dns-at-source.ts';
 import { WriteHolds } from './routing/write-holds.ts';
 import type { AccessFact } from './steps/gates.ts';
 import { readSourceFit } from './steps/source-gates.ts';
@@ -182,7 +183,10 @@ export function openMigrator(
     origin,
     hasSource: () => hasSource || someoneHasSource(peers),
   });
-  const askVerdicts = openFleetVerdicts(context, new VerdictCheck(access, origin, gateway.monoMs));
+  const askVerdicts = openFleetVerdicts(
+    context,
+    new VerdictCheck(access, origin, gateway.monoMs, () => requests.interceptor.hasTokenlessClients),
+  );
   const coordinatorParts: StepCoordinatorParts = {
     peers,
     requests,
@@ -226,12 +230,7 @@ export function openMigrator(
       const rule = phases.catalog;
       if (datacenter !== gateway.datacenter) return federated()?.catalogOf(datacenter, settings.acl.dnsToken);
       if (proxy === undefined || rule === undefined || readerOf(rule.phase) === 'here') return undefined;
-      return async (path, clientIp) => {
-        const client = clientIp === undefined ? {} : { clientIp };
-        const answer = await proxy.ask({ method: 'GET', path, token: settings.acl.dnsToken, ...client });
-        if (answer.kind !== 'answer') throw new Error(answer.why);
-        return { kind: 'reply', status: answer.status, body: answer.body.toString(), contentType: jsonType };
-      };
+      return (path, clientIp) => askSourceForDns(context, proxy, path, clientIp);
     },
     datacentersElsewhere: federated,
     tombstonesNeededFrom: () => {

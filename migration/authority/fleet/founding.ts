@@ -1,6 +1,8 @@
 import type { MigrationSource, SourceAcl } from '../../../src/state/migration/phases.ts';
+import { getAcl } from '../../../src/state/acl/values.ts';
 import type { Command } from '../../../src/state/command.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
+import { isOver } from '../../ports/is-over.ts';
 import { isKnownCluster, serverIds } from '../../source/cluster/same-cluster.ts';
 import { sourceIdentity } from '../../source/cluster/cluster-id.ts';
 import { storedDatacenter } from '../../source/cluster/source-fit.ts';
@@ -28,6 +30,9 @@ export function openFounding(context: PartContext, source: FoundingSource | unde
   let problem: string | undefined;
   let seenId: string | undefined;
 
+  const hasOwnAcls = (): boolean => getAcl(gateway.view, 'bootstrap', '') !== undefined;
+  const isFinished = (): boolean => isOver(phases) && (phases.source?.acl === 'off' || hasOwnAcls());
+
   const found = async ({ reader, acl }: FoundingSource): Promise<void> => {
     const id = settings.sourceId ?? (await sourceIdentity(reader, await reader.self()));
     const datacenter = storedDatacenter({ id, timeline: 0 }) ?? gateway.datacenter;
@@ -41,7 +46,8 @@ export function openFounding(context: PartContext, source: FoundingSource | unde
     const agreed = phases.source;
     const isAgreed =
       agreed?.id === id || isKnownCluster(agreed?.servers ?? [], serverIds(await reader.servers()));
-    const known = isAgreed || agreed === undefined ? await acl() : agreed.acl;
+    // Imported ACLs keep the default policy that they had.
+    const known = agreed === undefined || (isAgreed && !hasOwnAcls()) ? await acl() : agreed.acl;
     if (agreed === undefined) {
       await propose(context, { kind: 'migration-source', source: withAcl({ id, timeline: 0 }, known) });
     } else if (!isAgreed) {
@@ -72,7 +78,7 @@ export function openFounding(context: PartContext, source: FoundingSource | unde
     while (!abort.signal.aborted) {
       try {
         // oxlint-disable-next-line no-await-in-loop -- one round after the other
-        if (copier.isHere) await found(from);
+        if (copier.isHere && !isFinished()) await found(from);
         problem = undefined;
       } catch (error) {
         const text = error instanceof Error ? error.message : String(error);

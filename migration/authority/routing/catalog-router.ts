@@ -10,7 +10,12 @@ import { readSourceNode } from '../../source/read/read-node.ts';
 import { ownNodes } from '../../source/rules/gateway-nodes.ts';
 import { catalogTarget } from '../dual-write/write-target.ts';
 import { answerHere, type Asked } from '../../../compat/routes/answer-here.ts';
-import { aboutGatewayEntry, readsGatewayNode, type GatewayEntryRequest } from './gateway-node-requests.ts';
+import {
+  aboutGatewayEntry,
+  movesGatewayNode,
+  readsGatewayNode,
+  type GatewayEntryRequest,
+} from './gateway-node-requests.ts';
 import { hasKnownRights, type Routed } from './asked.ts';
 import { recordsOf, removalsOf } from './node-records.ts';
 import type { SourcePass } from './source-pass.ts';
@@ -51,6 +56,7 @@ export class CatalogRouter {
       const isHere = (): boolean => this.#isHere(request);
       return isHere() ? undefined : this.#source.pass(asked, [catalog], isHere);
     }
+    if (movesGatewayNode(asked, this.#context.gateway)) return undefined;
     const own = registration.test(request.path)
       ? aboutGatewayEntry(request, this.#context.gateway)
       : undefined;

@@ -9,6 +9,8 @@ import type { Asked } from '../../../compat/routes/answer-here.ts';
 import type { ApiRequest } from '../../../compat/wire/http.ts';
 import { decodeJsonBody } from '../../../compat/wire/json-body.ts';
 import { getCheck, getService } from '../../../src/state/catalog/catalog.ts';
+import { findCheck } from '../../../src/state/catalog/find-check.ts';
+import type { TxnOp } from '../../../src/state/kv/txn.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { gatewayNodePrefix, ownNodeName, ownNodes } from '../../source/rules/gateway-nodes.ts';
 
@@ -65,6 +67,30 @@ const nodeReads: ReadonlySet<string> = new Set([
 /** Whether a request reads the node of a gateway or light agent by the name that `/v1/agent/self` gives, which the source does not know. */
 export function readsGatewayNode({ request, route }: Asked, gateway: Gateway): boolean {
   return nodeReads.has(route.path) && ownNodes(gateway).has(request.rest.toLowerCase());
+}
+
+/** Whether a request sets the coordinate of such a node. */
+export function movesGatewayNode({ request, route }: Asked, gateway: Gateway): boolean {
+  const parsed = route.path === '/v1/coordinate/update' && decodeJsonBody(request.body);
+  if (parsed === false || !parsed.ok) return false;
+  return ownNodes(gateway).has(new GoFields(parsed.value, 'Request').string('Node').toLowerCase());
+}
+
+/** Whether an operation of a transaction reads such a node, or is about a service or check that it has. */
+export function isOfGatewayNode(op: TxnOp, gateway: Gateway): boolean {
+  const isOwn = (node: string): boolean => ownNodes(gateway).has(node.toLowerCase());
+  switch (op.kind) {
+    case 'node':
+      return op.verb === 'get' && isOwn(op.node.node);
+    case 'service': {
+      const { node, id, service } = op.service;
+      return isOwn(node) && getService(gateway.view, node, id || service) !== undefined;
+    }
+    case 'check':
+      return isOwn(op.check.node) && findCheck(gateway.view, op.check.node, op.check.checkId) !== undefined;
+    default:
+      return false;
+  }
 }
 
 /** A registration with another node's name, which its checks may repeat. */

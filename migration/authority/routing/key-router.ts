@@ -12,7 +12,7 @@ import { isReadOnly, type TxnOp } from '../../../src/state/kv/txn.ts';
 import type { SessionStrategy } from '../../copy-back/sessions/session-pairs.ts';
 import { countKeyRequest, countTxn } from '../../measure/usage/count-request.ts';
 import type { UsageCounts } from '../../measure/usage/usage-counts.ts';
-import type { PartContext } from '../../ports/parts.ts';
+import { isTrial, type PartContext } from '../../ports/parts.ts';
 import { ownReply } from '../../source/proxy/replies.ts';
 import { isGatewayKey } from '../../source/rules/gateway-keys.ts';
 import { changesOf } from '../dual-write/client-txn.ts';
@@ -28,6 +28,7 @@ import {
   whileSourceDecides,
   type StepCheck,
 } from './consistent-read.ts';
+import { isOfGatewayNode } from './gateway-node-requests.ts';
 import { joinRoutings, routingBelow, routingOfKey, type KeyRouting } from './key-routing.ts';
 import { LentLockDelays } from './lent-lock-delays.ts';
 import { delayRefusal, wantedLocks } from './lock-refusal.ts';
@@ -210,6 +211,8 @@ export class KeyRouter {
       const isTree = op.verb === 'get-tree' || op.verb === 'delete-tree';
       return isTree ? routingBelow(phases, op.key) : routingOfKey(phases, op.key);
     }
+    if (!isTrial(this.#context) && isOfGatewayNode(op, this.#context.gateway))
+      return { rules: [], authority: 'here', reader: 'here' };
     const { catalog } = phases;
     if (catalog !== undefined) {
       return { rules: [], authority: authorityOf(catalog.phase), reader: readerOf(catalog.phase) };

@@ -51,6 +51,8 @@ export class PhaseInterceptor implements Interceptor {
   readonly #catalog: CatalogRouter;
   readonly #queries: QueryRouter;
   readonly #datacenters: DatacenterRouter;
+  /** Whether a client has asked for data without a token, since this process started. */
+  hasTokenlessClients = false;
   #stopSource = (): void => undefined;
 
   constructor(context: PartContext, parts: PhaseInterceptorParts) {
@@ -116,6 +118,7 @@ export class PhaseInterceptor implements Interceptor {
       return this.#source.pass({ request, route, context }, this.#rulesOfRead(request, route));
     if (family === 'own') return undefined;
     if (!phases.known) return failure(500, notHeard);
+    if (request.token === '' && family !== 'rest') this.hasTokenlessClients = true;
     const asked: Asked = { request, route, context };
     if (route.path === '/v1/catalog/datacenters') return this.#datacenters.list(asked);
     if (isOtherDatacenter(request, context)) return this.#datacenters.route(asked);

@@ -2,12 +2,13 @@ import { readScopes } from '../../../compat/http/consistency.ts';
 import type { ProxiedRequest, ProxiedReply } from '../../../compat/http/interceptor.ts';
 import type { Reply } from '../../../compat/wire/http.ts';
 import { authorityOf, clientRules, isCompared, type PhaseRule } from '../../../src/state/migration/phases.ts';
-import type { PartContext } from '../../ports/parts.ts';
+import { isTrial, type PartContext } from '../../ports/parts.ts';
 import { upstreamRequest } from '../../source/proxy/upstream-request.ts';
 import { answerHere, type Asked } from '../../../compat/routes/answer-here.ts';
 import { renewed } from '../../../compat/routes/rights.ts';
 import { type Routed } from './asked.ts';
 import { askOwners } from './consistent-read.ts';
+import { askedNear, nearOwnNode, withNodeFirst } from './near-own-node.ts';
 import { noSource, ownReplyOf } from './replies.ts';
 import { SourceReplyObserver } from './source-reply-observer.ts';
 import type { RequestsUnderWay } from './under-way.ts';
@@ -68,7 +69,11 @@ export class SourcePass {
     const cancel = (): void => gone.abort();
     const upstream = upstreamRequest(request, proxy.highWater);
     const startedMs = gateway.monoMs();
-    const passed = proxy.pass(upstream, gone.signal);
+    const near = isTrial(this.#context) ? undefined : nearOwnNode(request, gateway);
+    const passed =
+      near === undefined
+        ? proxy.pass(upstream, gone.signal)
+        : proxy.pass(askedNear(upstream, near), gone.signal).then((reply) => withNodeFirst(reply, near));
     if (request.method === 'GET' && rules.some(({ phase }) => isCompared(phase))) {
       this.#observer.follow(request, rules, startedMs, passed);
     }

@@ -10,6 +10,7 @@ import type { PolicyWarning } from '../../../compat/acl/rules.ts';
 import { TokenCache, type TokenStore } from '../../../compat/acl/token-cache.ts';
 import type { SourceAcl } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
+import { isOver } from '../../ports/is-over.ts';
 import type { Phases } from '../../ports/parts.ts';
 import { storedDatacenter } from '../../source/cluster/source-fit.ts';
 import type { AclOrigin } from './acl-origin.ts';
@@ -124,7 +125,9 @@ export class SourceAccess implements AccessControl {
     const { gateway, hasSource } = this.#options;
     const stored = this.#stored;
     if (stored === undefined || stored === 'deny' || stored === this.#found) return undefined;
-    if (gateway.monoMs() - this.#askedAtMs >= askEveryMs && hasSource() !== false) {
+    // After the migration Consul gets one chance for each start.
+    const everyMs = this.#askedAtMs > -Infinity && isOver(this.#options.phases) ? Infinity : askEveryMs;
+    if (gateway.monoMs() - this.#askedAtMs >= everyMs && hasSource() !== false) {
       const done = new AbortController();
       const asked = this.#ask().catch(() => {});
       if (this.#confirming === undefined) {

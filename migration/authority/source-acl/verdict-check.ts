@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import type { Resolution } from '../../../compat/acl/access-control.ts';
 import type { Authorizer } from '../../../compat/acl/authorizer.ts';
+import { anonymousTokenId } from '../../../src/state/acl/values.ts';
 import type { SourceAcl } from '../../../src/state/migration/phases.ts';
 import type { AclOrigin } from './acl-origin.ts';
 import type { Verdict } from './consul-verdicts.ts';
@@ -10,6 +11,8 @@ const disagreementForm = z.object({
   accessorId: z.string(),
   /** It is about requests that carry no token. */
   isTokenless: z.boolean(),
+  /** Only the default token of Consul's agent allows it, and no HTTP client of this gateway has relied on that token. */
+  isHarmless: z.boolean().default(false),
   resource: z.string(),
   name: z.string(),
   access: z.string(),
@@ -54,10 +57,17 @@ export class VerdictCheck {
   readonly #access: SourceAccess;
   readonly #origin: AclOrigin;
   readonly #monoMs: () => number;
+  readonly #hasTokenlessClients: () => boolean;
   /** By secret. */
   readonly #results = new Map<string, Result>();
 
-  constructor(access: SourceAccess, origin: AclOrigin, monoMs: () => number) {
+  constructor(
+    access: SourceAccess,
+    origin: AclOrigin,
+    monoMs: () => number,
+    hasTokenlessClients = (): boolean => true,
+  ) {
+    this.#hasTokenlessClients = hasTokenlessClients;
     this.#access = access;
     this.#origin = origin;
     this.#monoMs = monoMs;
@@ -133,12 +143,14 @@ export class VerdictCheck {
     }
     const { accessorId, verdicts, isPartial } = consul;
     const own = await resolve(secret);
+    const isUnusedDefault = secret === '' && accessorId !== anonymousTokenId && !this.#hasTokenlessClients();
     const disagreements = verdicts
       .filter((each) => each.allowed !== (own.kind === 'caller' && allows(own.caller.rights, each)))
       .map(({ allowed, ...question }) => ({
         ...question,
         accessorId,
         isTokenless: secret === '',
+        isHarmless: isUnusedDefault && allowed,
         consulAllows: allowed,
         refusal: own.kind === 'caller' ? '' : own.message,
       }));
@@ -147,7 +159,8 @@ export class VerdictCheck {
 }
 
 export function openingFirst<T extends Disagreement>(all: readonly T[]): T[] {
-  return all.toSorted((a, b) => Number(a.consulAllows) - Number(b.consulAllows)).slice(0, disagreementsMax);
+  const rank = ({ consulAllows, isHarmless }: T): number => Number(consulAllows) + Number(isHarmless);
+  return all.toSorted((a, b) => rank(a) - rank(b)).slice(0, disagreementsMax);
 }
 
 function allows(rights: Authorizer, { resource, name, access }: Verdict): boolean {

@@ -11,7 +11,8 @@ export function judgeVerdicts(fact: VerdictsFact | undefined): Verdict {
   if (fact === undefined) return { state: 'unknown', detail: 'Consul was not asked' };
   if (fact.kind === 'no-acls') return { state: 'green', detail: 'Consul has no ACLs' };
   if (fact.kind === 'unknown') return { state: 'unknown', detail: `Consul could not be asked: ${fact.why}` };
-  const { disagreements, failures, unchecked } = fact;
+  const { failures, unchecked } = fact;
+  const disagreements = fact.disagreements.filter(({ isHarmless }) => !isHarmless);
   if (disagreements.length > 0) {
     const shown = onePerToken(disagreements).slice(0, shownMax);
     const remedies = [
@@ -30,6 +31,12 @@ export function judgeVerdicts(fact: VerdictsFact | undefined): Verdict {
   }
   if (failures.length > 0)
     return { state: 'unknown', detail: `not compared: ${some(failures, '; ')}`, unchecked };
+  if (fact.disagreements.length > 0) {
+    const warning =
+      "Consul's agent has acl.tokens.default, and the gateways have none. No HTTP client has relied on it so far, but DNS and " +
+      'requests without a token get only what the anonymous token allows. Give the gateways the same token, or one for DNS';
+    return { state: 'green', warns: true, detail: [warning, ...notes(fact)].join('. '), unchecked };
+  }
   const agreed = `the gateways and Consul agree on ${plural(fact.checked, 'token')}, anonymous requests included`;
   return { state: 'green', detail: [agreed, ...notes(fact)].join('. '), unchecked };
 }

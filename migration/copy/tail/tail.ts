@@ -6,6 +6,7 @@ import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 import type { TailReader } from './reader/tail-reader.ts';
 import type { SourceSettings } from '../../ports/gateway-port.ts';
 import type { MigrationPart, PartContext, TailControl, TailProgress } from '../../ports/parts.ts';
+import { isOver } from '../../ports/is-over.ts';
 import { CatalogTail } from './catalog/catalog-tail.ts';
 import type { KeyTail } from './keys/key-tail.ts';
 import { LagMeter } from './lag-meter.ts';
@@ -278,7 +279,8 @@ class LiveTail implements Tail {
   #reconsider(): void {
     this.#changing = this.#changing.then(async () => {
       const { copier, settings, phases } = this.#context;
-      const isWanted = !this.#isStopped && copier.isHere && settings.source !== undefined && phases.known;
+      const hasWork = phases.known && !isOver(phases);
+      const isWanted = !this.#isStopped && copier.isHere && settings.source !== undefined && hasWork;
       if (isWanted === (this.#run !== undefined)) return;
       if (settings.source !== undefined && isWanted) this.#begin(settings.source);
       else {

@@ -22,6 +22,15 @@ describe('refused endpoints', () => {
     expect(await ask(new StateFixture(), method, url)).toMatchObject({ status, body });
   });
 
+  test('no connection is reported as allowed where an intention of a migrated Consul, or the default policy, may deny it', async () => {
+    const url = '/v1/connect/intentions/check?source=a&destination=b';
+    const denying = new StateFixture({ acl: { isOn: true, defaultPolicy: 'deny' } as never });
+    expect(await ask(denying, 'GET', url)).toMatchObject({ status: 200, body: '{"Allowed":false}' });
+    const migrated = new StateFixture();
+    migrated.step({ kind: 'migration-source', source: { id: 'dc1-0123456789abcdef', timeline: 0 } });
+    expect(await ask(migrated, 'GET', url)).toMatchObject({ status: 501 });
+  });
+
   test('every write to a refused endpoint gets an error of one line', async () => {
     const fixture = new StateFixture();
     for (const route of refusedRoutes) {

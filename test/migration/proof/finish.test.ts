@@ -36,7 +36,7 @@ describeRealConsul('migrate finish', () => {
     fleet = await FleetProcess.start({
       regions: ['eu'],
       config: {
-        acl: { ...acl, tokens: { default: root } },
+        acl: { tokens: { default: root } },
         migration: { source: consul.url, token: root, limits: { lag: '30s' } },
       },
     });
@@ -73,6 +73,13 @@ describeRealConsul('migrate finish', () => {
     expect(await ask('PUT', `session/renew/${ID}`)).toContain('"Node":"g1"');
     expect(await ask('GET', 'kv/leader')).toContain(ID);
     expect(await ask('GET', 'catalog/nodes')).not.toContain(consul.nodeName);
-    expect(await ask('PUT', 'acl/token', '{}')).toContain('SecretID');
+    expect(await ask('GET', 'grapevine/migration/status')).not.toMatch(/"problem":"|"running":true/);
+
+    // The configuration has neither `acl.enabled` nor a default policy. Consul's stays, also after a restart.
+    const { SecretID } = JSON.parse(await ask('PUT', 'acl/token', '{}')) as { SecretID: string };
+    const g1 = fleet.gateway('g1');
+    expect((await g1.get(`/v1/kv/leader?token=${SecretID}`)).status).toBe(403);
+    await g1.restart();
+    expect((await g1.get(`/v1/kv/leader?token=${SecretID}`)).status).toBe(403);
   });
 });

@@ -57,3 +57,43 @@ test.each(['catalog/node', 'catalog/node-services', 'health/node', 'internal/ui/
     expect(source.seen).toHaveLength(1);
   },
 );
+
+const txn = (...ops: readonly object[]) =>
+  migrating.http.request('/v1/txn', { method: 'PUT', body: JSON.stringify(ops) });
+
+test.each([
+  ['node', { Node: { Verb: 'get', Node: { Node: 'gateway' } } }],
+  ['service', { Service: { Verb: 'get', Node: 'gateway', Service: { ID: 's' } } }],
+  ['check', { Check: { Verb: 'get', Check: { Node: 'gateway', CheckID: 'alive' } } }],
+])("a transaction reads the gateway's own %s, and no other at the gateway", async (_, op) => {
+  expect([(await txn(op)).status, source.seen]).toEqual([200, []]);
+  await txn(JSON.parse(JSON.stringify(op).replace('gateway', 'other')) as object);
+  expect(source.seen).toHaveLength(1);
+});
+
+test("a transaction changes the gateway's own service, and is refused if it also needs the source", async () => {
+  const retagging = (tag: string) => ({
+    Service: { Verb: 'set', Node: 'gateway', Service: { ID: 's', Service: 's', Tags: [tag] } },
+  });
+  expect((await txn(retagging('master'))).status).toBe(200);
+  expect((await txn(retagging('replica'), { Node: { Verb: 'get', Node: { Node: 'other' } } })).status).toBe(
+    409,
+  );
+  expect([tags(), source.seen]).toEqual([['master'], []]);
+});
+
+test.each<[string, (node: string) => object]>([
+  ['catalog/service/s?near=_agent', (Node: string) => ({ Node })],
+  ['catalog/nodes?near=gateway', (Node: string) => ({ Node })],
+  ['health/service/s?near=_agent', (Node: string) => ({ Node: { Node } })],
+])("/v1/%s has the gateway's own entry first", async (path, entry) => {
+  source.bend = () => ({ status: 200, body: JSON.stringify(['a', 'grapevine-gateway', 'z'].map(entry)) });
+  expect(JSON.parse((await migrating.http.request(`/v1/${path}`)).text)).toEqual(
+    ['grapevine-gateway', 'a', 'z'].map(entry),
+  );
+});
+
+test("a prepared query near the agent names the gateway's node at the source", async () => {
+  await migrating.http.request('/v1/query/q/execute?near=_agent&limit=1');
+  expect(JSON.stringify(source.seen)).toContain('limit=1&near=grapevine-gateway');
+});

@@ -66,7 +66,8 @@ test('endpoints of the agent and of the fleet are never passed on', () => {
   for (const route of routeTable) {
     const own =
       /^\/v1\/(agent|grapevine)\//.test(route.path) || route.path.startsWith('/v1/operator/keyring');
-    expect([route.path, familyOf(route) === 'own']).toEqual([route.path, own]);
+    // The list of locks shows keys, and so follows their phases.
+    expect([route.path, ['own', 'locks'].includes(familyOf(route))]).toEqual([route.path, own]);
   }
 });
 

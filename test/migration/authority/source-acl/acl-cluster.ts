@@ -80,7 +80,10 @@ export class AclCluster {
   }
 
   /** The access control of a gateway in `dc1` whose source is this agent. `stored`: what its data directory says of the ACLs. */
-  gateway(agent: string, { stored, token = root, acl, viaPeer }: GatewayOptions = {}): AclGateway {
+  gateway(
+    agent: string,
+    { stored, token = root, acl, viaPeer, hasTokenlessClients = true }: GatewayOptions = {},
+  ): AclGateway {
     const gateway = new LiveGateway();
     const settings = sourceSettings(this.url(agent), { token });
     const proxy = new SourceProxy(gateway, settings);
@@ -110,7 +113,10 @@ export class AclCluster {
       hasSource: () => true,
       acl: { ...defaultAclSettings, ...acl },
     });
-    const askVerdicts = openFleetVerdicts(context, new VerdictCheck(access, origin, gateway.monoMs));
+    const askVerdicts = openFleetVerdicts(
+      context,
+      new VerdictCheck(access, origin, gateway.monoMs, () => hasTokenlessClients),
+    );
     return {
       context,
       proxy,
@@ -133,6 +139,7 @@ interface GatewayOptions {
   readonly token?: string;
   /** It has no source of its own, and asks a gateway that has. */
   readonly viaPeer?: boolean;
+  readonly hasTokenlessClients?: boolean;
   readonly acl?: Partial<AclSettings>;
 }
 

@@ -150,6 +150,17 @@ describeRealConsul('servers that deny by default and have enable_key_list_policy
       expect(await cluster.gateway(agent, { acl: { defaultToken: root } }).gate()).toMatchObject(green);
     });
 
+    test('only warns of that default token while no HTTP client relies on it', async () => {
+      const gateway = cluster.gateway('a client that allows, with a default token', {
+        hasTokenlessClients: false,
+      });
+      expect(await gateway.gate()).toMatchObject({
+        ...green,
+        warns: true,
+        detail: expect.stringContaining('DNS'),
+      });
+    });
+
     test('is unknown if the migration token may not read policies', async () => {
       const { secret } = await cluster.token(readsKeys);
       expect((await cluster.gateway('server', { token: secret }).gate(secret)).state).toBe('unknown');
