@@ -28,9 +28,11 @@ const commands: Readonly<Record<string, (stage: Stage, ...words: string[]) => vo
     fleet.gateway(name).pausedUntilMs = fleet.queue.nowMs + Number(ms);
   },
   'crash {}': ({ fleet }, name = '') => fleet.gateway(name).crash('by the scenario'),
+  'create group {} of {}': ({ fleet }, name = '', servers = '') => fleet.createGroup(name, servers.split(' ')),
   'back up {}': ({ fleet }, name = '') => fleet.backUp(name),
   'restore {}': ({ fleet }, name = '') => fleet.restore(name),
   'cut {} from {}': ({ fleet }, a = '', b = '') => fleet.cut(a, b),
+  'lose messages from {} to {}': ({ fleet }, from = '', to = '') => fleet.cutOneWay(from, to),
   heal: ({ fleet }) => fleet.heal(),
   'put {} = {} at {}': ({ fleet, migration }, key = '', value = '', name = '') => {
     const answered = (answer: string): void => fleet.note(`${name} answers its client: ${answer}`);
@@ -49,7 +51,7 @@ const commands: Readonly<Record<string, (stage: Stage, ...words: string[]) => vo
     );
   },
   'delegate {} to {} at {}': ({ fleet }, prefix = '', to = '', name = '') => {
-    const toNodeId = fleet.gateway(to).nodeId;
+    const toNodeId = fleet.ownerId(to);
     fleet.command(fleet.gateway(name), { kind: 'zone-delegate', prefix, toNodeId }, () => {});
   },
   'create {} = {} at {}': ({ fleet }, key = '', value = '', name = '') => {

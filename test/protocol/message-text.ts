@@ -1,4 +1,5 @@
 import { decode } from '@msgpack/msgpack';
+import type { GroupMessage } from '../../src/group/messages.ts';
 import type { Message } from '../../src/node/message.ts';
 import type { RpcMessage } from '../../src/node/rpc-messages.ts';
 import type { ReplicationMessage } from '../../src/replication/messages.ts';
@@ -18,7 +19,7 @@ function detailsOf(names: Names, message: Message): string {
     case 'replication':
       return ofReplication(names, message.body);
     case 'group':
-      return '';
+      return ofGroup(names, message.body);
     case 'rpc':
       return ofRpc(names, message.body);
   }
@@ -66,6 +67,26 @@ function ofReplication(names: Names, message: ReplicationMessage): string {
   if (message.kind === 'log-ask') return `I have ${names.dot(message.origin, message.head)}`;
   if (message.kind === 'log-tell') return `I know of ${names.dot(message.origin, message.head)}`;
   return message.kind === 'want' ? names.dots(message.origin, message.ranges) : '';
+}
+
+function ofGroup(names: Names, message: GroupMessage): string {
+  const ballot = `in ballot ${message.ballot}:`;
+  switch (message.kind) {
+    case 'offer': {
+      const { slot, chosen } = message;
+      const records = slot?.entries.flat().map((record) => names.register(record));
+      const parts = [chosen > 0 && `slot ${chosen} is chosen`, slot && `slot ${slot.number} [${records?.join(', ')}]`];
+      return `${ballot} ${parts.filter(Boolean).join(', take ') || 'nothing'}`;
+    }
+    case 'held':
+      return `${ballot} slot ${message.taken}`;
+    case 'candidacy':
+      return `${ballot} ${message.isTrial ? 'on trial, ' : ''}with slot ${message.slot.number} of ballot ${message.slot.ballot}`;
+    case 'vote':
+      return `${ballot} yes${message.isTrial ? ', on trial' : ''}`;
+    default:
+      return ballot.slice(0, -1);
+  }
 }
 
 function ofRpc(names: Names, message: RpcMessage): string {

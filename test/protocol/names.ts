@@ -1,4 +1,5 @@
 import { headOf, parseRanges, rangesText, type SeqRanges } from '../../src/crdt/seq-ranges.ts';
+import type { GroupValue } from '../../src/state/groups.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { PhaseRule } from '../../src/state/migration/phases.ts';
 import { decodeKv, decodeValue, type ZoneValue } from '../../src/state/values.ts';
@@ -57,6 +58,10 @@ export class Names {
       case Kind.migration: {
         const { prefix, phase, term } = decodeValue<PhaseRule>(value);
         return `rule ${prefix} in phase ${phase}, term ${term}`;
+      }
+      case Kind.group: {
+        const { name, leaderId, ballot } = decodeValue<GroupValue>(value);
+        return ballot === 0 ? `group ${name}` : `group ${name} led by ${this.of(leaderId)}`;
       }
       default:
         return `${kindName} ${key}`;

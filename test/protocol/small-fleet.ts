@@ -1,8 +1,11 @@
 import type { OriginId } from '../../src/crdt/log-entry.ts';
+import type { GroupMessage } from '../../src/group/messages.ts';
 import { must } from '../../src/kernel/assert.ts';
+import { planGroup } from '../../src/node/group-forming.ts';
 import type { Effect, Input } from '../../src/node/machine-port.ts';
 import type { Message } from '../../src/node/message.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
+import { groupOrigin } from '../../src/state/groups.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { bootMachine, firstOrigin, ownNode } from '../sim/lib/boot.ts';
 import { cities, type City } from '../sim/lib/cities.ts';
@@ -37,6 +40,7 @@ const topics = {
   replication: { messages: ['dots', 'ack', 'want'], registers: [Kind.kv, Kind.zone] },
   starts: { messages: ['log-ask', 'log-tell'], registers: [] },
   forwarding: { messages: ['forward', 'forward-reply'], registers: [] },
+  group: { messages: ['offer', 'held', 'candidacy', 'vote', 'outdated', 'handover'], registers: [Kind.kv, Kind.group] },
   migration: { messages: ['call', 'call-reply'], registers: [Kind.migration] },
 } as const;
 
@@ -75,6 +79,7 @@ export class SmallFleet {
   /** How many conflicts each gateway had when it was last looked at. */
   readonly #conflicts = new Map<SimGateway, number>();
   readonly #backups = new Map<SimGateway, Disk>();
+  readonly #groupNews = new Map<string, string>();
   #lines: Line[] = [];
   #linesFromMs = 0;
   #token = 0;
@@ -140,6 +145,23 @@ export class SmallFleet {
     );
   }
 
+  /** Makes a group of these servers. */
+  createGroup(name: string, servers: readonly string[]): void {
+    const id = '99999999-9999-4999-8999-999999999999';
+    const first = this.gateway(must(servers[0]));
+    const { swim, replica } = first.process.machine;
+    const command = planGroup({ id, name, servers, region: '', members: swim.members(), groups: replica.groups });
+    if (command.kind !== 'group-create') throw new Error(JSON.stringify(command));
+    this.names.add(name, id, groupOrigin(id));
+    this.command(first, command, () => {});
+  }
+
+  /** The id of a gateway or a group. */
+  ownerId(name: string): string {
+    const groups = this.all.flatMap(({ machine }) => [...(machine?.replica.groups.values() ?? [])]);
+    return groups.find((group) => group.name === name)?.id ?? this.gateway(name).nodeId;
+  }
+
   backUp(name: string): void {
     const gateway = this.gateway(name);
     this.#backups.set(gateway, gateway.store.restoredTo(gateway.store.mark));
@@ -181,6 +203,10 @@ export class SmallFleet {
   /** From now on nothing passes between two gateways, in either direction. */
   cut(a: string, b: string): void {
     this.#cuts.add(linkOf(this.gateway(a).index, this.gateway(b).index));
+  }
+
+  cutOneWay(from: string, to: string): void {
+    this.#cuts.add(`${this.gateway(from).index} to ${this.gateway(to).index}`);
   }
 
   heal(): void {
@@ -234,7 +260,7 @@ export class SmallFleet {
   }
 
   #isCut(a: number, b: number): boolean {
-    return this.#cuts.has(linkOf(a, b));
+    return this.#cuts.has(linkOf(a, b)) || this.#cuts.has(`${a} to ${b}`);
   }
 
   #sent(from: SimGateway, to: SimGateway, message: Message): void {
@@ -254,6 +280,7 @@ export class SmallFleet {
       if (body.updates.length === 0) return;
     }
     if (![...this.#shown].some((topic) => isOf(topic, message))) return;
+    if (family === 'group' && this.#isHeartbeat(`${from.name} ${to.name}`, body)) return;
     const lost = this.#isCut(from.index, to.index) ? ', lost' : '';
     const isIdlePing = family === 'swim' && body.kind === 'ping' && body.updates.length === 0;
     this.#lines.push({
@@ -262,6 +289,15 @@ export class SmallFleet {
       ...(isIdlePing && { probe: body.seq }),
       repeats: family === 'swim',
     });
+  }
+
+  /** Whether a message of a group says only what the last one on its link said. */
+  #isHeartbeat(link: string, message: GroupMessage): boolean {
+    if (message.kind !== 'offer' && message.kind !== 'held') return false;
+    const news = `${message.kind} ${message.ballot} ${message.kind === 'offer' ? message.chosen : message.taken}`;
+    const isSame = this.#groupNews.get(link) === news;
+    this.#groupNews.set(link, news);
+    return isSame && (message.kind === 'held' || message.slot === null);
   }
 
   #effect(gateway: SimGateway, effect: Exclude<Effect, { kind: 'send' }>): void {
@@ -281,7 +317,7 @@ export class SmallFleet {
       this.#conflicts.set(gateway, conflict.id);
       this.noteOf('replication', `${gateway.name}: conflict ${this.names.register(conflict)}`);
     }
-    for (const kind of [Kind.kv, Kind.zone, Kind.migration]) {
+    for (const kind of [Kind.kv, Kind.zone, Kind.migration, Kind.group]) {
       for (const row of gateway.store.range(kind, '', undefined)) {
         const place = `${gateway.name} ${kind} ${row.key}`;
         const text = this.names.countTerms(this.names.register(row));
@@ -299,6 +335,7 @@ function linkOf(a: number, b: number): string {
 }
 
 function isOf(topic: Topic, { family, body }: Message): boolean {
+  if (topic === 'group') return family === 'group';
   const isFamily =
     family ===
     (topic === 'membership' ? 'swim' : topic === 'replication' || topic === 'starts' ? 'replication' : 'rpc');

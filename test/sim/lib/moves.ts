@@ -38,6 +38,7 @@ export class Moves {
       if (rng.chance(0.2)) queue.after(afterMs, () => this.#stallWrite(victim, prefix));
       else if (to === 'cutover') queue.after(afterMs, () => this.#writeBriefly(victim, prefix));
     }
+    if (plan.groupSize > 0 && stage !== 'called-off' && rng.chance(stage === 'step' ? 0.3 : 0.05)) this.#depose(coordinator);
     if (plan.faults.includes('crash')) {
       if (stage === 'fence' && victim !== coordinator && rng.chance(0.3)) {
         // The victim is back, and gets writes, before the term key has risen.
@@ -83,6 +84,15 @@ export class Moves {
     const { migration } = this.#fleet;
     migration.links.cut(gateway, this.#rng.range(0, 500));
     migration.clients.writeOnce(gateway, prefix);
+  }
+
+  /** Causes a failover, often while the step is in the open batch. */
+  #depose(leader: SimGateway): void {
+    const { migration, queue } = this.#fleet;
+    const [afterMs, awayMs] = [this.#rng.exponential(2), this.#rng.range(1000, 3000)];
+    migration.count('failover in a move');
+    if (this.#rng.chance(0.5)) this.#kill(leader, afterMs, awayMs);
+    else queue.after(afterMs, () => (leader.pausedUntilMs = queue.nowMs + awayMs));
   }
 
   #kill(victim: SimGateway, afterMs: number, awayMs: number): void {

@@ -20,12 +20,13 @@ export interface Scene {
 /** Plays a script with three gateways and a prefix in `local-reads`. Answers how often each kind of thing happened. */
 export async function play(
   script: (scene: Scene) => Promise<void>,
+  groupSize = 0,
 ): Promise<Readonly<Record<string, number>>> {
   const { problems, migration } = await runSeed('1', {
     limits: { moves: true, gatewaysMax: 3, faults: ['restore-backup'] },
     mutation: {
       name: 'one region, and sessions with a TTL',
-      plan: { regions: 1, skewMs: 0, settleMs: 60_000 },
+      plan: { regions: 1, skewMs: 0, settleMs: 60_000, groupSize },
       options: (options) => ({ ...options, ttlMsOf: () => ttlMs }),
     },
     script: async (fleet, pass) => {

@@ -1,0 +1,117 @@
+import { expect, test } from '@jest/globals';
+import { termKey } from '../../migration/source/write/term-keys.ts';
+import { must } from '../../src/kernel/assert.ts';
+import { Kind } from '../../src/state/kinds.ts';
+import type { SimGateway } from './lib/gateway.ts';
+import { play, prefix, type Scene } from './lib/scene.ts';
+
+// A migration whose zones belong to a group of three, through failovers. The simulator's final checks judge each, too.
+
+const key = `${prefix}reg/0`;
+
+const leaderOf = ({ fleet }: Scene): SimGateway => must(fleet.group.leader);
+
+/** Writes as a client does. Returns the status, or 0 without an answer. */
+async function put({ fleet, pass }: Scene, at: SimGateway, value: string): Promise<number> {
+  let status = 0;
+  const id = fleet.clients.registers.invoke(at.name, key, { kind: 'write', value }, fleet.nowMs);
+  fleet.migration.process(at)?.request('PUT', `/v1/kv/${key}`, value, (answer) => {
+    status = answer.status;
+    if (status === 200) fleet.clients.registers.complete(id, { applied: true }, fleet.nowMs);
+  });
+  await pass(1000);
+  return status;
+}
+
+/** Begins the next step, and calls `strike` with its coordinator when a stage begins. */
+async function stepWith(scene: Scene, stage: string, strike: (leader: SimGateway) => void): Promise<SimGateway> {
+  const { migration } = scene.fleet;
+  const leader = leaderOf(scene);
+  migration.onStage = (_, begun) => begun.stage === stage && strike(leader);
+  migration.step(leader, prefix, () => {});
+  await scene.pass(7000);
+  migration.onStage = () => {};
+  return leader;
+}
+
+async function restart({ fleet, pass }: Scene, gateway: SimGateway): Promise<void> {
+  fleet.restart(gateway);
+  await pass(3000);
+}
+
+test('the next leader sets back the term key of a cutover that died with its predecessor, and the cutover can be repeated', async () => {
+  await play(async (scene) => {
+    const { migration } = scene.fleet;
+    await put(scene, leaderOf(scene), 'before');
+    const term = migration.source.get(termKey(prefix));
+    const dead = await stepWith(scene, 'step', (leader) => {
+      expect(migration.source.get(termKey(prefix))).not.toBe(term);
+      leader.crash('killed');
+    });
+    const leader = leaderOf(scene);
+    expect([migration.phaseOf(leader, prefix), await put(scene, leader, 'after')]).toEqual(['local-reads', 200]);
+    await restart(scene, dead);
+    await scene.cutOver();
+  }, 3);
+});
+
+test('a step in the open batch of a deposed leader is made by the next one, and the deposed one undoes nothing', async () => {
+  await play(async (scene) => {
+    const { migration, network } = scene.fleet;
+    await put(scene, leaderOf(scene), 'before');
+    const before = migration.source.get(termKey(prefix));
+    const terms = new Set<unknown>();
+    let heal = (): void => {};
+    await stepWith(scene, 'step', (leader) => {
+      heal = network.cut((_, to) => to === leader);
+      const look = (): unknown => terms.add(migration.source.get(termKey(prefix)));
+      for (let ms = 0; ms < 5000; ms += 5) scene.fleet.queue.after(ms, look);
+    });
+    heal();
+    const leader = leaderOf(scene);
+    expect([migration.phaseOf(leader, prefix), terms.has(before)]).toEqual(['cutover', false]);
+    expect([await put(scene, leader, 'after'), migration.source.get(key)]).toEqual([200, 'after']);
+  }, 3);
+});
+
+test('reverse replication follows the leader, also to one that returns, and the rollback works afterwards', async () => {
+  await play(async (scene) => {
+    const { fleet, pass } = scene;
+    const { migration } = fleet;
+    await scene.cutOver();
+    const leaders: SimGateway[] = [];
+    while (new Set(leaders).size === leaders.length) {
+      const leader = leaderOf(scene);
+      leaders.push(leader);
+      const value = `by leader ${leaders.length}`;
+      expect([await put(scene, leader, value), migration.source.get(key)]).toEqual([200, value]);
+      leader.crash('killed');
+      await pass(2000);
+      await restart(scene, leader);
+    }
+    migration.step(leaderOf(scene), prefix, () => {});
+    await pass(5000);
+    expect(migration.phaseOf(leaderOf(scene), prefix)).toBe('local-reads');
+  }, 3);
+});
+
+test('what a frozen leader has on its way to Consul does not make a key contested', async () => {
+  await play(async (scene) => {
+    const { fleet, pass } = scene;
+    const { migration } = fleet;
+    await scene.cutOver();
+    const frozen = leaderOf(scene);
+    await put(scene, frozen, 'copied');
+    migration.links.cut(frozen, 5000);
+    await put(scene, frozen, 'on its way');
+    frozen.pausedUntilMs = fleet.nowMs + 6000;
+    await pass(2000);
+    // The next leader has begun, but is slow to replicate its first write.
+    const leader = leaderOf(scene);
+    migration.links.cut(leader, 6000);
+    await put(scene, leader, 'newest');
+    await pass(15_000);
+    const contested = fleet.up.flatMap(({ store }) => [...store.range(Kind.copiedBack, 'q/', 'q0')]);
+    expect([migration.source.get(key), contested]).toEqual(['newest', []]);
+  }, 3);
+});
