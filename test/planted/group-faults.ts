@@ -7,6 +7,10 @@ const server = 'src/group/server.ts';
 const model = ['group/model', 'random histories'] as const;
 const scripted = (title: string): PlantedFault['caughtBy'] => ['group/group', title];
 const rule = (number: number): PlantedFault['caughtBy'] => ['group/rules', `rule ${number}:`];
+const inGateway = (title: string): PlantedFault['caughtBy'] => ['sim/group-rules', title];
+const migrating = (title: string): PlantedFault['caughtBy'] => ['sim/group-migration', title];
+const writer = 'src/node/group-writer.ts';
+const continuity = 'migration/copy-back/keys/source-continuity.ts';
 
 function fault(
   name: string,
@@ -18,7 +22,7 @@ function fault(
   return { name: `group: ${name}`, file, change: [text, faulty], caughtBy };
 }
 
-/** Each rule of src/group/group.ts, removed. */
+/** Each rule of src/group/group.ts removed, and what a migration and large commands need in a group. */
 export const groupFaults: readonly PlantedFault[] = [
   fault(
     'rule 1: a server votes twice in one ballot',
@@ -166,5 +170,83 @@ export const groupFaults: readonly PlantedFault[] = [
     'return 2 **',
     'return 1 **',
     scripted('slow'),
+  ),
+
+  fault(
+    'rule 5: a slot does not rest on the sessions of its locks',
+    writer,
+    'basis.push(core.store.get(Kind.session, row.ix))',
+    'basis.push()',
+    inGateway('its session'),
+  ),
+  fault(
+    'rule 5: a slot does not rest on its grants',
+    writer,
+    'basis = this.#basisOfZones()',
+    'basis = this.#basisOfZones().slice(0, 1)',
+    inGateway('its grant'),
+  ),
+  fault(
+    'rule 5: a slot does not rest on what its fences count',
+    'src/node/group-seat.ts',
+    '!this.#lacksEarlierLogs(slot.restsOn)',
+    'true',
+    inGateway('earlier owner'),
+  ),
+  fault(
+    'rule 11: a repeated write is not looked up',
+    'src/node/group-leader.ts',
+    'route.isRepeat ?',
+    'false ?',
+    ['node/groups', 'exactly once'],
+  ),
+  fault(
+    'rule 11: a leader takes writes that were meant for another ballot',
+    'src/node/forwarding.ts',
+    'leadership?.ballot !== ballot',
+    'leadership === undefined',
+    inGateway('rule 11'),
+  ),
+  fault(
+    "rule 12: a leader's command is forwarded to its successor",
+    'src/node/gateway-machine.ts',
+    'if (as !== undefined) return this.#propose(token, command, as);',
+    '',
+    inGateway('rule 12'),
+  ),
+  fault(
+    'job: the next leader does not finish a deletion',
+    'src/node/group-leader.ts',
+    'if (job !== null) this.#running',
+    'if (false) this.#running',
+    ['node/group-jobs', 'nobody repeats'],
+  ),
+  fault(
+    'migration: a deposed leader sets the term key back',
+    'migration/authority/steps/authority-move.ts',
+    "if (isInDoubt) return { ...outcome, kind: 'in-doubt' };",
+    '',
+    migrating('open batch'),
+  ),
+  fault(
+    'migration: the next leader leaves the term key raised',
+    'migration/authority/steps/term-key-restore.ts',
+    '!actsFor(gateway, zone.ownerId)',
+    'zone.ownerId !== gateway.nodeId',
+    migrating('sets back'),
+  ),
+  fault(
+    'migration: a returning leader goes on where it had stopped',
+    continuity,
+    'sum + ballot, 0)',
+    'sum + 0 * ballot, 0)',
+    migrating('returns'),
+  ),
+  fault(
+    'migration: a new leader does not stop the other servers',
+    'migration/copy-back/keys/earlier-owners.ts',
+    'gateway.serversOf?.(ownerId) ?? ',
+    '',
+    migrating('frozen'),
   ),
 ];

@@ -28,7 +28,8 @@ const commands: Readonly<Record<string, (stage: Stage, ...words: string[]) => vo
     fleet.gateway(name).pausedUntilMs = fleet.queue.nowMs + Number(ms);
   },
   'crash {}': ({ fleet }, name = '') => fleet.gateway(name).crash('by the scenario'),
-  'create group {} of {}': ({ fleet }, name = '', servers = '') => fleet.createGroup(name, servers.split(' ')),
+  'create group {} of {}': ({ fleet }, name = '', servers = '') =>
+    fleet.createGroup(name, servers.split(' ')),
   'back up {}': ({ fleet }, name = '') => fleet.backUp(name),
   'restore {}': ({ fleet }, name = '') => fleet.restore(name),
   'cut {} from {}': ({ fleet }, a = '', b = '') => fleet.cut(a, b),

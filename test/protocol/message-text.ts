@@ -75,7 +75,10 @@ function ofGroup(names: Names, message: GroupMessage): string {
     case 'offer': {
       const { slot, chosen } = message;
       const records = slot?.entries.flat().map((record) => names.register(record));
-      const parts = [chosen > 0 && `slot ${chosen} is chosen`, slot && `slot ${slot.number} [${records?.join(', ')}]`];
+      const parts = [
+        chosen > 0 && `slot ${chosen} is chosen`,
+        slot && `slot ${slot.number} [${records?.join(', ')}]`,
+      ];
       return `${ballot} ${parts.filter(Boolean).join(', take ') || 'nothing'}`;
     }
     case 'held':

@@ -40,7 +40,10 @@ const topics = {
   replication: { messages: ['dots', 'ack', 'want'], registers: [Kind.kv, Kind.zone] },
   starts: { messages: ['log-ask', 'log-tell'], registers: [] },
   forwarding: { messages: ['forward', 'forward-reply'], registers: [] },
-  group: { messages: ['offer', 'held', 'candidacy', 'vote', 'outdated', 'handover'], registers: [Kind.kv, Kind.group] },
+  group: {
+    messages: ['offer', 'held', 'candidacy', 'vote', 'outdated', 'handover'],
+    registers: [Kind.kv, Kind.group],
+  },
   migration: { messages: ['call', 'call-reply'], registers: [Kind.migration] },
 } as const;
 
@@ -150,7 +153,14 @@ export class SmallFleet {
     const id = '99999999-9999-4999-8999-999999999999';
     const first = this.gateway(must(servers[0]));
     const { swim, replica } = first.process.machine;
-    const command = planGroup({ id, name, servers, region: '', members: swim.members(), groups: replica.groups });
+    const command = planGroup({
+      id,
+      name,
+      servers,
+      region: '',
+      members: swim.members(),
+      groups: replica.groups,
+    });
     if (command.kind !== 'group-create') throw new Error(JSON.stringify(command));
     this.names.add(name, id, groupOrigin(id));
     this.command(first, command, () => {});

@@ -24,7 +24,11 @@ async function put({ fleet, pass }: Scene, at: SimGateway, value: string): Promi
 }
 
 /** Begins the next step, and calls `strike` with its coordinator when a stage begins. */
-async function stepWith(scene: Scene, stage: string, strike: (leader: SimGateway) => void): Promise<SimGateway> {
+async function stepWith(
+  scene: Scene,
+  stage: string,
+  strike: (leader: SimGateway) => void,
+): Promise<SimGateway> {
   const { migration } = scene.fleet;
   const leader = leaderOf(scene);
   migration.onStage = (_, begun) => begun.stage === stage && strike(leader);
@@ -49,7 +53,10 @@ test('the next leader sets back the term key of a cutover that died with its pre
       leader.crash('killed');
     });
     const leader = leaderOf(scene);
-    expect([migration.phaseOf(leader, prefix), await put(scene, leader, 'after')]).toEqual(['local-reads', 200]);
+    expect([migration.phaseOf(leader, prefix), await put(scene, leader, 'after')]).toEqual([
+      'local-reads',
+      200,
+    ]);
     await restart(scene, dead);
     await scene.cutOver();
   }, 3);

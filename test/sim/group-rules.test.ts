@@ -19,18 +19,25 @@ function lose(gateway: SimGateway, isLost: (message: Message) => boolean): () =>
   return () => Object.assign(gateway, { receive });
 }
 
-/** The standbys do not get the log entries that contain a text: until they do, the leader must not acknowledge a write. */
-async function expectWaitsFor(fleet: GroupFleet, text: string, prepare: () => Promise<Command>): Promise<void> {
+const waitedAndApplied = { waited: true, outcome: { kind: 'kv', applied: true } };
+
+/** Makes a write while, for a second, the standbys do not get the log entries that contain a text. */
+async function writeWithout(
+  fleet: GroupFleet,
+  text: string,
+  prepare: () => Promise<Command>,
+): Promise<object> {
   const { quiet, leader, standbys } = fleet;
-  const hasText = ({ family, body }: Message): boolean => family === 'replication' && JSON.stringify(body).includes(text);
+  const hasText = ({ family, body }: Message): boolean =>
+    family === 'replication' && JSON.stringify(body).includes(text);
   const repairs = standbys.map((standby) => lose(standby, hasText));
   const written = quiet.send(leader, await prepare());
   let isAnswered = false;
   void written.then(() => (isAnswered = true));
   await quiet.pass(1000);
-  expect(isAnswered).toBe(false);
+  const waited = !isAnswered;
   for (const repair of repairs) repair();
-  expect(await quiet.result(written)).toMatchObject({ kind: 'kv', applied: true });
+  return { waited, outcome: await quiet.result(written) };
 }
 
 test('rule 5: a lock is not granted before a majority has its session', async () => {
@@ -38,12 +45,22 @@ test('rule 5: a lock is not granted before a majority has its session', async ()
   const id = '11111111-1111-4111-8111-111111111111';
   const checks = { nodeChecks: [], serviceChecks: [] };
   // The twin of a session of Consul stays in the log of its gateway.
-  const session = { id, name: '', node: 'g3', lockDelayNs: 0, behavior: 'release', ttl: '', ...checks, paired: true } as const;
-  await expectWaitsFor(fleet, id, async () => {
+  const session = {
+    id,
+    name: '',
+    node: 'g3',
+    lockDelayNs: 0,
+    behavior: 'release',
+    ttl: '',
+    ...checks,
+    paired: true,
+  } as const;
+  const result = await writeWithout(fleet, id, async () => {
     await fleet.quiet.do(fleet.quiet.at(3), { kind: 'session-create', session });
     await fleet.quiet.until(() => fleet.leader.store.get(Kind.session, id) !== undefined);
     return put('lock', 'held', { kind: 'acquire', session: id });
   });
+  expect(result).toMatchObject(waitedAndApplied);
 });
 
 test.each([
@@ -55,12 +72,13 @@ test.each([
   const earlier = quiet.at(3);
   await quiet.do(earlier, { kind: 'zone-delegate', prefix: 'far/', toNodeId: earlier.nodeId });
   await quiet.pass(100);
-  await expectWaitsFor(fleet, text, async () => {
+  const result = await writeWithout(fleet, text, async () => {
     await quiet.do(earlier, put('far/old', 'kept'));
     await quiet.do(earlier, { kind: 'zone-delegate', prefix: 'far/', toNodeId: groupId });
     await quiet.pass(100);
     return put('far/new', 'written');
   });
+  expect(result).toMatchObject(waitedAndApplied);
 });
 
 test('rule 11: a forwarded write that arrives in a later ballot of the same server is not carried out', async () => {
@@ -93,7 +111,9 @@ test('rule 12: a command of a deposed leader does not reach its successor', asyn
   const leadership = must(leader.process.machine.groups.leadership(groupId));
   leader.pausedUntilMs = quiet.fleet.nowMs + 2000;
   await quiet.pass(2100);
-  const outcome = new Promise((resolve) => leader.process.loop.proposeAs(leadership, put('k', 'late'), resolve));
+  const outcome = new Promise((resolve) =>
+    leader.process.loop.proposeAs(leadership, put('k', 'late'), resolve),
+  );
   expect(await quiet.result(outcome)).toMatchObject({ kind: 'not-owned' });
   await quiet.pass(1000);
   expect(textAt(fleet.leader, 'k')).toBeUndefined();

@@ -38,7 +38,8 @@ export class Moves {
       if (rng.chance(0.2)) queue.after(afterMs, () => this.#stallWrite(victim, prefix));
       else if (to === 'cutover') queue.after(afterMs, () => this.#writeBriefly(victim, prefix));
     }
-    if (plan.groupSize > 0 && stage !== 'called-off' && rng.chance(stage === 'step' ? 0.3 : 0.05)) this.#depose(coordinator);
+    if (plan.groupSize > 0 && stage !== 'called-off' && rng.chance(stage === 'step' ? 0.3 : 0.05))
+      this.#depose(coordinator);
     if (plan.faults.includes('crash')) {
       if (stage === 'fence' && victim !== coordinator && rng.chance(0.3)) {
         // The victim is back, and gets writes, before the term key has risen.
