@@ -48,6 +48,7 @@ const commands: Readonly<Record<string, () => Promise<Register>>> = {
   services: async () => (await import('./consul/services.ts')).registerServices,
   snapshot: async () => (await import('./fleet/snapshot.ts')).registerSnapshot,
   status: async () => (await import('./fleet/status.ts')).registerStatus,
+  swap: async () => (await import('./agent/swap.ts')).registerSwap,
   tls: async () => (await import('./consul/tls/register.ts')).registerTls,
   troubleshoot: async () => (await import('./consul/refused.ts')).registerTroubleshoot,
   try: async () => (await import('./first-look/try.ts')).registerTry,

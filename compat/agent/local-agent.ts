@@ -18,6 +18,7 @@ import {
   type CheckRunnerOptions,
   type CheckUpdate,
 } from '../checks/check-runner.ts';
+import type { CheckResult } from '../checks/output-throttle.ts';
 import type { CheckStatus } from '../checks/thresholds.ts';
 import type { GatewayFacts } from '../routes/context.ts';
 import { notOwnedText } from '../wire/refusal-reply.ts';
@@ -269,6 +270,16 @@ export class LocalAgent implements LocalPort {
     const beat = this.#runner.beat(id, status, output);
     if (!beat.ok) return refuse(500, beat.error);
     return this.#publishing ?? Promise.resolve(done);
+  }
+
+  /** For a swap: see `CheckRunner.adopt`. */
+  adoptResult(id: string, result: CheckResult): void {
+    this.#runner.adopt(id, result);
+  }
+
+  /** For a swap: see `CheckRunner.adoptTtl`. */
+  adoptTtl(id: string, result: CheckResult, leftMs: number): boolean {
+    return this.#runner.adoptTtl(id, result, leftMs);
   }
 
   setMaintenance(serviceId: string | undefined, reason: string): Promise<AgentOutcome> {

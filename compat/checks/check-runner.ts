@@ -119,7 +119,7 @@ const nothing = (): void => undefined;
 /**
  * Runs the checks of an agent. Each check has one schedule and at most one run at a time, also after it was
  * replaced. All methods return at once. Results are reported through `onUpdate`, never during a call of `start`,
- * `replace` or `stop`; only `beat` reports before it returns.
+ * `replace` or `stop`; only `beat` and the `adopt` methods report before they return.
  */
 export class CheckRunner {
   readonly #options: CheckRunnerOptions;
@@ -236,6 +236,25 @@ export class CheckRunner {
     this.#armTtl(running);
     this.#report(running, { status, output: beat.output });
     return ok(running.throttle.local);
+  }
+
+  /** Takes the result that another agent has for this check. It counts until the next one. Unknown ids are ignored. */
+  adopt(checkId: string, result: CheckResult): void {
+    const running = this.#checks.get(checkId);
+    if (running !== undefined) this.#report(running, result);
+  }
+
+  /** Takes an update that a client sent to another agent, with what is left of its TTL. False: there is no such TTL check. */
+  adoptTtl(checkId: string, result: CheckResult, leftMs: number): boolean {
+    const running = this.#checks.get(checkId);
+    if (running?.kind !== 'ttl') return false;
+    const nowMs = this.#ports.nowMs();
+    const { state, output } = beatTtl(nowMs, leftMs, result.output, running.outputBytesMax);
+    const expired = expireTtl(state, nowMs);
+    running.ttl = expired?.state ?? state;
+    this.#armTtl(running);
+    this.#report(running, expired ?? { status: result.status, output });
+    return true;
   }
 
   /** The services that were critical for longer than one of their checks allows. */

@@ -44,6 +44,12 @@ groups:
         annotations:
           summary: 'Gateways in {{ $labels.region }} are gone'
           description: 'Start them again, or let what will not be back leave: `grapevine force-leave`.'
+      - alert: GrapevineHostsLost
+        expr: grapevine_light_agents_mass_failure > 0
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} has lost many light agents at once'
+          description: 'Check the firewall between hosts and gateways. Their last state is kept for five minutes at most.'
       - alert: GrapevineEntriesMissing
         expr: grapevine_origin_missing > 0
         for: 1m

@@ -105,6 +105,7 @@ describe('all commands', () => {
       'intention',
       'peering',
       'resource',
+      'swap',
       'troubleshoot',
     ]);
   });

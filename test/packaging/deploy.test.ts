@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import type { ConfigMap, Service } from 'kubernetes-types/core/v1.d.ts';
-import type { StatefulSet } from 'kubernetes-types/apps/v1.d.ts';
+import type { DaemonSet, StatefulSet } from 'kubernetes-types/apps/v1.d.ts';
 import { parse, parseAllDocuments } from 'yaml';
 import { buildProgram } from '../../bin/cli/main.ts';
 import { metricNames } from '../../compat/agent/metric-texts/all.ts';
@@ -25,7 +25,9 @@ beforeAll(() => {
 afterAll(() => rmSync(directory, { recursive: true }));
 
 describe('the manifests for Kubernetes', () => {
-  const documents = parseAllDocuments(textOf('kubernetes/grapevine.yaml')).map(
+  const documents = parseAllDocuments(
+    `${textOf('kubernetes/grapevine.yaml')}---\n${textOf('kubernetes/grapevine-agent.yaml')}`,
+  ).map(
     (each) =>
       each.toJS() as {
         readonly apiVersion: string;
@@ -76,6 +78,17 @@ describe('the manifests for Kubernetes', () => {
     );
   });
 
+  test('start light agents with flags that exist, and with each gateway by its own name', async () => {
+    const swap = (await buildProgram('swap')).commands.find((command) => command.name() === 'swap');
+    const known = new Set(swap?.options.map((option) => `-${option.name()}`));
+    const [command, ...flags] =
+      find<DaemonSet>('DaemonSet', 'grapevine-agent').spec?.template.spec?.containers[0]?.args ?? [];
+    expect([command, ...flags.filter((flag) => !known.has(flag.replace(/=.*/, '')))]).toEqual(['swap']);
+    expect(flags.filter((flag) => flag.includes(`.${gateways?.serviceName}.`))).toHaveLength(
+      gateways?.replicas ?? 0,
+    );
+  });
+
   test('name only ports, volumes and labels that are there', () => {
     const ports = new Set(container?.ports?.map(({ name }) => name));
     for (const name of ['grapevine', 'grapevine-gossip']) {
@@ -96,16 +109,19 @@ describe('the manifests for Kubernetes', () => {
 });
 
 describeWithTool('systemd-analyze', 'the unit of systemd', () => {
-  test('is one that systemd understands', () => {
-    const unit = join(directory, 'grapevine.service');
-    // The program and its user need not be on this machine.
-    const text = textOf('systemd/grapevine.service')
-      .replace(/^ExecStart=\S+/m, 'ExecStart=/bin/true')
-      .replaceAll(/^(User|Group)=.*/gm, '$1=root');
-    writeFileSync(unit, text);
-    const checked = spawnSync('systemd-analyze', ['verify', '--man=no', unit], { encoding: 'utf8' });
-    expect(checked.stderr.split('\n').filter((line) => line.includes('grapevine.service'))).toEqual([]);
-  });
+  test.each(['grapevine.service', 'grapevine-agent.service'])(
+    '%s is one that systemd understands',
+    (name) => {
+      const unit = join(directory, name);
+      // The program and its user need not be on this machine.
+      const text = textOf(`systemd/${name}`)
+        .replace(/^ExecStart=\S+/m, 'ExecStart=/bin/true')
+        .replaceAll(/^(User|Group)=.*/gm, '$1=root');
+      writeFileSync(unit, text);
+      const checked = spawnSync('systemd-analyze', ['verify', '--man=no', unit], { encoding: 'utf8' });
+      expect(checked.stderr.split('\n').filter((line) => line.includes(name))).toEqual([]);
+    },
+  );
 });
 
 interface Panel {

@@ -118,6 +118,14 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
   [
     'Joining and leaving:',
     [
+      flag(
+        listFlag(
+          'gateway',
+          'address',
+          'HTTP API of a gateway. Makes this a light agent, which joins nothing.',
+        ),
+        'grapevine.gateways',
+      ),
       flag(listFlag('join', 'address', 'Gateway to join at start; failing is fatal.'), 'start_join'),
       flag(
         listFlag('retry-join', 'address', 'Gateway to join at start, tried until it works.'),

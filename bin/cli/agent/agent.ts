@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import type { AgentConfig } from '../../../compat/config/agent-config.ts';
 import type { ConfigFormat } from '../../../compat/config/config-sources.ts';
 import type { LoadOptions } from '../../../compat/config/load-options.ts';
 import { agentOptions, flagsToFragment } from './agent-flags.ts';
@@ -9,12 +10,6 @@ import { configFormatFlag } from './validate.ts';
 const configuration = 'Configuration:';
 
 export function registerAgent(program: Command): void {
-  // One list for both flags: their order among each other decides which file wins.
-  const paths: string[] = [];
-  const collect = (path: string): readonly string[] => {
-    paths.push(path);
-    return paths;
-  };
   const command = program
     .command('agent')
     .summary('Run a gateway')
@@ -22,7 +17,37 @@ export function registerAgent(program: Command): void {
       'Runs a gateway until it is stopped. It takes the flags and the configuration files of `consul agent`; a key\n' +
         'that Grapevine does not use is accepted and logged once, and an invalid one stops the start.\n' +
         'SIGHUP reloads services and checks, SIGUSR1 prints metrics, SIGINT and SIGTERM stop it.',
+    );
+  const loadConfig = addAgentFlags(command);
+  command
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ grapevine agent -dev
+  $ grapevine agent -bootstrap -server -data-dir=/var/lib/grapevine -bind=10.0.0.1
+  $ grapevine agent -data-dir=/var/lib/grapevine -retry-join=10.0.0.1 -encrypt="$(cat gossip.key)"
+  $ grapevine agent -config-dir=/etc/consul.d     # the files of a Consul agent, as they are
+
+Flags may be written with one dash or two, with a space or =. \`grapevine validate\` checks configuration files
+without starting anything.`,
     )
+    .action(async () => {
+      const config = await loadConfig();
+      process.exitCode =
+        config === undefined ? 1 : await (await import('../../gateway/run-agent.ts')).runAgent(config);
+    });
+}
+
+/** Adds the flags of `consul agent`. Returns how to load the configuration that they give; undefined after errors, which it prints. */
+export function addAgentFlags(command: Command): () => Promise<AgentConfig | undefined> {
+  // One list for both flags: their order among each other decides which file wins.
+  const paths: string[] = [];
+  const collect = (path: string): readonly string[] => {
+    paths.push(path);
+    return paths;
+  };
+  command
     .addOption(
       boolFlag('dev', 'Try things out: on 127.0.0.1, everything in memory, verbose.').helpGroup(
         configuration,
@@ -47,25 +72,13 @@ export function registerAgent(program: Command): void {
       listFlag('hcl', 'text', 'Configuration in HCL; wins over files and flags.').helpGroup(configuration),
     );
   for (const option of agentOptions()) command.addOption(option);
-  command
-    .addHelpText(
-      'after',
-      `
-Examples:
-  $ grapevine agent -dev
-  $ grapevine agent -bootstrap -server -data-dir=/var/lib/grapevine -bind=10.0.0.1
-  $ grapevine agent -data-dir=/var/lib/grapevine -retry-join=10.0.0.1 -encrypt="$(cat gossip.key)"
-  $ grapevine agent -config-dir=/etc/consul.d     # the files of a Consul agent, as they are
-
-Flags may be written with one dash or two, with a space or =. \`grapevine validate\` checks configuration files
-without starting anything.`,
-    )
-    .action(async (options: Readonly<Record<string, unknown>>) => {
-      process.exitCode = await start(options, paths);
-    });
+  return () => load(command.opts(), paths);
 }
 
-async function start(options: Readonly<Record<string, unknown>>, paths: readonly string[]): Promise<number> {
+async function load(
+  options: Readonly<Record<string, unknown>>,
+  paths: readonly string[],
+): Promise<AgentConfig | undefined> {
   allowSlowAddresses();
   const { loadAgentConfig } = await import('../../../compat/config/load-config.ts');
   const given = loadOptions(options, paths);
@@ -80,10 +93,9 @@ async function start(options: Readonly<Record<string, unknown>>, paths: readonly
     const { renderProblems } = await import('../../../compat/config/problems.ts');
     for (const warning of loaded.error.warnings) console.error(`==> ${warning}`);
     console.error(`==> ${renderProblems(loaded.error.problems)}`);
-    return 1;
+    return undefined;
   }
-  const { runAgent } = await import('../../gateway/run-agent.ts');
-  return runAgent(loaded.value);
+  return loaded.value;
 }
 
 function loadOptions(options: Readonly<Record<string, unknown>>, paths: readonly string[]): LoadOptions {

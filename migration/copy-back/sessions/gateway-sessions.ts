@@ -1,4 +1,5 @@
 import type { ProxiedReply } from '../../../compat/http/interceptor.ts';
+import { askingNode } from '../../../compat/routes/asking-node.ts';
 import { decodeSession } from '../../../compat/routes/session/decode.ts';
 import { isJsonObject, renderJson } from '../../../compat/wire/go-json.ts';
 import type { ApiRequest } from '../../../compat/wire/http.ts';
@@ -118,7 +119,7 @@ export class GatewaySessions {
     const { body } = request;
     const decoded = decodeSession(body, {
       id: '',
-      node: request.header('x-grapevine-node') ?? gateway.nodeName,
+      node: askingNode(request, { gateway }),
       ttlMsMin: 1,
     });
     const nodeName = decoded.ok ? ownNodeName(decoded.value.node, gateway) : undefined;

@@ -267,6 +267,21 @@ describe('a TTL check', () => {
     expect(updates.at(-1)).toMatchObject({ status: 'critical', output: 'TTL expired' });
   });
 
+  test('an update that another agent got keeps its deadline, and is critical if that is over', async () => {
+    const { ports, runner } = rig();
+    runner.start('t', ttl, { status: 'critical', output: '' });
+    runner.adoptTtl('t', { status: 'passing', output: 'fine' }, 3000);
+    await ports.advance(2999);
+    expect(runner.shown('t')).toEqual({ status: 'passing', output: 'fine' });
+    await ports.advance(1);
+    expect(runner.shown('t')?.status).toBe('critical');
+    runner.adoptTtl('t', { status: 'passing', output: 'old' }, -1);
+    expect(runner.shown('t')).toEqual({
+      status: 'critical',
+      output: expect.stringMatching(/^TTL expired.*old$/),
+    });
+  });
+
   test('updates that change nothing are not reported', () => {
     const { updates, runner } = rig();
     runner.start('t', ttl, { status: 'passing', output: '' });

@@ -1,0 +1,200 @@
+import { accessSync, constants, existsSync, readFileSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { join } from 'node:path';
+import type { AgentTokens } from '../../compat/acl/agent-tokens.ts';
+import { checkValueOf } from '../../compat/agent/local-entries.ts';
+import type { AgentConfig } from '../../compat/config/agent-config.ts';
+import { hostState } from '../../compat/light/host-state.ts';
+import type { HostFacts } from '../../migration/authority/operators/host-facts.ts';
+import { missingFile, startProblem } from '../gateway/start-problem.ts';
+import { readConsulFiles, type Registrations } from './consul-files.ts';
+import {
+  blocks,
+  checkFindings,
+  consulFindings,
+  identityFindings,
+  loses,
+  note,
+  runningFindings,
+  unmovableFindings,
+  type Finding,
+} from './findings.ts';
+import type { Gateways, Write } from './gateways.ts';
+import { hostRegistrations, probeOnce, type Results } from './host.ts';
+import type { RunningAgent, Self } from './running-agent.ts';
+
+/** The two sides of a swap. */
+export interface Sides {
+  readonly config: AgentConfig;
+  readonly tokens: AgentTokens;
+  readonly agent: RunningAgent;
+  readonly gateways: Gateways;
+}
+
+export interface Inspection {
+  readonly findings: readonly Finding[];
+  readonly host: Registrations;
+  /** What the checks start with: Consul's result, else that of a run here. */
+  readonly results: Results;
+  /** Undefined: the gateways do not tell, or migrate nothing. */
+  readonly facts: HostFacts | undefined;
+}
+
+export const nodeToken = (tokens: AgentTokens): string => tokens.get('agent') || tokens.get('default');
+
+/** Looks at everything that a swap depends on, and changes nothing. `self`: undefined if Consul's agent does not run. */
+export async function inspect(sides: Sides, self: Self | undefined): Promise<Inspection> {
+  const { config, tokens, agent } = sides;
+  const files = readConsulFiles(config);
+  const host = hostRegistrations(config, files);
+  const ofHost = [
+    ...(self ? identityFindings(config, nodeIdOf(config), self) : []),
+    ...(await startFindings(config)),
+  ];
+  // Nothing else can be trusted, and the checks may be those of another host.
+  if (ofHost.length > 0) return { findings: ofHost, host, results: new Map(), facts: undefined };
+
+  const writes = writesByToken(config, tokens, host);
+  const running = self && (await agent.running([...writes.keys()]));
+  const [probed, { facts, findings: ofGateways }] = await Promise.all([
+    probeOnce(config, host.checks),
+    askGateways(sides, host, writes),
+  ]);
+  const results = new Map([...probed, ...(running?.results ?? [])]);
+  if (self === undefined || running === undefined) {
+    // There is nothing to lose by starting, unless the configuration only misses an agent that does run.
+    const findings = [...unmovableFindings(files, host), ...ofGateways].map(({ text }) => note(text));
+    const missed = loses(
+      `Consul counts its agent of this name as alive, but nothing listens at ${agent.address}: pass the flags that it was ` +
+        'started with, or wait until Consul has noticed its end',
+    );
+    return {
+      findings: facts?.consul?.isAgentAlive === true ? [missed, ...findings] : findings,
+      host,
+      results,
+      facts,
+    };
+  }
+  const findings = [
+    ...ofGateways,
+    ...(ofGateways.some(({ level }) => level === 'blocks') ? [] : consulFindings(facts)),
+    ...unmovableFindings(files, host),
+    ...runningFindings(self, running, host, files),
+    ...checkFindings(running.results, probed),
+  ];
+  return { findings, host, results, facts };
+}
+
+function nodeIdOf({ nodeId, dataDir = '' }: AgentConfig): string {
+  const file = join(dataDir, 'node-id');
+  return nodeId ?? (existsSync(file) ? readFileSync(file, 'utf8').trim().toLowerCase() : '');
+}
+
+/** What would keep the light agent from starting, or from listening once Consul's agent is gone. */
+async function startFindings(config: AgentConfig): Promise<readonly Finding[]> {
+  const { httpListeners, httpsListeners, dnsListeners, dataDir = '' } = config;
+  const tcp = [...httpListeners, ...httpsListeners, ...dnsListeners].filter((each) => each.kind === 'tcp');
+  const problems = [
+    startProblem(config),
+    await missingFile(config),
+    ...(await Promise.all(tcp.map(listenProblem))),
+  ];
+  try {
+    if (existsSync(dataDir)) accessSync(dataDir, constants.W_OK);
+  } catch {
+    problems.push(`cannot write to ${dataDir}: run the swap as the user that runs Consul's agent`);
+  }
+  return problems.flatMap((problem) => (problem === undefined ? [] : blocks(problem)));
+}
+
+/** The system reports a missing permission or address before it reports that Consul's agent has the port. */
+function listenProblem({
+  host,
+  port,
+}: {
+  readonly host: string;
+  readonly port: number;
+}): Promise<string | undefined> {
+  return new Promise((resolve) => {
+    const server = createServer((socket) => socket.destroy());
+    server.once('error', ({ code }: NodeJS.ErrnoException) => {
+      const hint =
+        code === 'EACCES' ? 'ports below 1024 need CAP_NET_BIND_SERVICE' : 'check client_addr and addresses';
+      resolve(code === 'EADDRINUSE' ? undefined : `cannot listen on ${host}:${port} (${code}): ${hint}`);
+    });
+    server.listen({ host, port }, () => server.close(() => resolve(undefined)));
+  });
+}
+
+/** What each token must be allowed to write, and for which entry. */
+type Writes = ReadonlyMap<string, ReadonlyMap<string, { readonly write: Write; readonly owner: string }>>;
+
+function writesByToken(
+  { nodeName }: AgentConfig,
+  tokens: AgentTokens,
+  { services, checks }: Registrations,
+): Writes {
+  const serviceOf = (id: string) => services.find(({ value }) => value.id === id)?.value;
+  const state = hostState(
+    {
+      node: { node: nodeName, id: '', address: '', taggedAddresses: null, meta: null },
+      services,
+      checks: checks.map((held) => ({
+        held,
+        value: checkValueOf(nodeName, held, serviceOf(held.definition.serviceId)),
+      })),
+    },
+    (name) => tokens.get(name),
+  );
+  const writes = new Map<string, Map<string, { write: Write; owner: string }>>();
+  const add = (token: string, write: Write, owner: string): void => {
+    const own = writes.get(token) ?? new Map();
+    writes.set(token, own.has(write.join()) ? own : own.set(write.join(), { write, owner }));
+  };
+  add(nodeToken(tokens), ['node', nodeName], 'the agent');
+  for (const { value, token } of state.services)
+    add(token, ['service', value.service], `service ${JSON.stringify(value.id)}`);
+  for (const { value, token } of state.checks) {
+    const write: Write = value.serviceId === '' ? ['node', nodeName] : ['service', value.serviceName];
+    add(token, write, `check ${JSON.stringify(value.checkId)}`);
+  }
+  return writes;
+}
+
+async function askGateways(
+  { gateways, tokens }: Sides,
+  host: Registrations,
+  writes: Writes,
+): Promise<Pick<Inspection, 'facts' | 'findings'>> {
+  const { isFound, problems } = await gateways.choose();
+  if (!isFound)
+    return { facts: undefined, findings: [blocks(`no gateway takes light agents: ${problems.join('; ')}`)] };
+  const findings = problems.map((problem) => note(`a gateway is not ready: ${problem}`));
+  for (const [token, needed] of writes) {
+    const denied = await gateways.denied(
+      token,
+      [...needed.values()].map(({ write }) => write),
+    );
+    if (!denied.ok)
+      return { facts: undefined, findings: [blocks(`permissions cannot be checked: ${denied.error}`)] };
+    for (const [resource, name] of denied.value) {
+      const { owner } = needed.get([resource, name].join()) ?? {};
+      const text = `the token of ${owner} lacks ${resource}:write on ${JSON.stringify(name)}`;
+      const unkept = 'Tokens that were set by API are kept only with acl.enable_token_persistence';
+      findings.push(
+        owner === 'the agent'
+          ? blocks(`${text}: set acl.tokens.agent. ${unkept}`)
+          : loses(`${text}, so it would not be published`),
+      );
+    }
+  }
+  if (findings.some(({ level }) => level === 'blocks')) return { facts: undefined, findings };
+  const facts = await gateways.hostFacts(nodeToken(tokens), [
+    ...new Set(host.services.map(({ value }) => value.service)),
+  ]);
+  if (facts.ok) return { facts: facts.value, findings };
+  return {
+    facts: undefined,
+    findings: [...findings, blocks(`the gateways do not tell what Consul has of this host: ${facts.error}`)],
+  };
+}

@@ -1,0 +1,83 @@
+import { agentTokens } from '../../compat/acl/agent-tokens.ts';
+import type { AgentConfig } from '../../compat/config/agent-config.ts';
+import { plural, terminalText } from '../../migration/terminal/format.ts';
+import { StartupError } from '../../src/kernel/startup-error.ts';
+import { runAgent } from '../gateway/run-agent.ts';
+import { note, stops, type Finding } from './findings.ts';
+import { Gateways } from './gateways.ts';
+import { inspect, type Sides } from './inspect.ts';
+import { RunningAgent, type TokenFlags } from './running-agent.ts';
+import { isSwapped, takeOver } from './take-over.ts';
+import { undo, undoFindings } from './undo.ts';
+
+export interface SwapOptions extends TokenFlags {
+  readonly dryRun?: boolean;
+  readonly force?: boolean;
+  readonly undo?: boolean;
+  readonly timeoutMs: number;
+}
+
+/** Consul's agent keeps running, so a service manager need not try again. */
+const refusedCode = 3;
+
+const say = (line: string): void => console.log(terminalText(line));
+
+/** Returns the exit code, unless this process becomes the light agent. */
+export async function runSwap(config: AgentConfig, options: SwapOptions): Promise<number> {
+  try {
+    return await swap(config, options);
+  } catch (error) {
+    if (!(error instanceof StartupError)) throw error;
+    console.error(terminalText(`==> ${error.message}`));
+    return 1;
+  }
+}
+
+async function swap(config: AgentConfig, options: SwapOptions): Promise<number> {
+  const { dryRun = false, force: isForced = false, timeoutMs } = options;
+  if (config.gateways.length === 0)
+    throw new StartupError('name the gateways with -gateway or grapevine.gateways');
+  const tokens = agentTokens(config);
+  const agent = new RunningAgent(config, options, tokens);
+  const sides: Sides = { config, tokens, agent, gateways: new Gateways(config) };
+  const isListening = await agent.isListening();
+  const isLight = isListening && (await agent.isGrapevine());
+  const isConsulRunning = isListening && !isLight;
+
+  if (options.undo === true) {
+    if (isConsulRunning) return done("Consul's agent runs on this host: there is nothing to undo.");
+    if (!passes(await undoFindings(sides), isForced)) return 1;
+    return done(dryRun ? 'The swap can be undone.' : (await undo(sides, isLight, timeoutMs)).join('\n'));
+  }
+  if (isLight) return done(`This host is swapped already: Grapevine listens at ${agent.address}.`);
+  if (!isConsulRunning && isSwapped(config))
+    return dryRun ? done('This host is swapped already. Its light agent does not run.') : runAgent(config);
+
+  const inspection = await inspect(sides, isConsulRunning ? await agent.identify() : undefined);
+  const replaced = note(
+    "this host was swapped before. The registrations of Consul's agent replace those of that light agent",
+  );
+  if (!passes([...inspection.findings, ...(isSwapped(config) ? [replaced] : [])], isForced))
+    return isConsulRunning ? refusedCode : 1;
+  const { services, checks } = inspection.host;
+  const moving = `${plural(services.length, 'service')} and ${plural(checks.length, 'check')}`;
+  if (dryRun) return done(`${config.nodeName} can be swapped, with ${moving}.`);
+  if (!config.log.json) say(`==> Swapping ${config.nodeName}, with ${moving}`);
+  return runAgent(config, (started) =>
+    takeOver(started, { ...sides, inspection, isConsulRunning, isForced, timeoutMs }),
+  );
+}
+
+function done(text: string): number {
+  for (const line of text.split('\n')) say(line);
+  return 0;
+}
+
+/** Prints the findings, and returns whether the command may go on. */
+function passes(findings: readonly Finding[], isForced: boolean): boolean {
+  const labels = { blocks: 'Error', loses: isForced ? 'Forced' : 'Loss', note: 'Warning' };
+  for (const { level, text } of findings) console.error(terminalText(`${labels[level]}: ${text}`));
+  if (!stops(findings, isForced)) return true;
+  console.error(`Nothing was changed.${stops(findings, true) ? '' : ' To accept the losses, add -force.'}`);
+  return false;
+}

@@ -1,0 +1,187 @@
+import { existsSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { AgentConfig } from '../../compat/config/agent-config.ts';
+import type { HostFacts } from '../../migration/authority/operators/host-facts.ts';
+import { gatewayHealthCheck } from '../../migration/source/rules/gateway-nodes.ts';
+import { agentDatabaseFile } from '../../src/io/host/data-dir.ts';
+import type { Log } from '../../src/io/host/logging.ts';
+import { replaceFile } from '../../src/io/host/replace-file.ts';
+import { StartupError } from '../../src/kernel/startup-error.ts';
+import { authorityOf } from '../../src/state/migration/phases.ts';
+import type { GatewayOptions } from '../gateway/gateway.ts';
+import { openLightAgent, type LightAgent } from '../light/light-agent.ts';
+import { sessionFindings } from './findings.ts';
+import { Follower } from './follower.ts';
+import { nodeToken, type Inspection, type Sides } from './inspect.ts';
+
+// The steps of a swap. Until step 3 Consul's agent is untouched, and a failure withdraws the light agent.
+//
+//   1. The light agent takes over the registrations and the results of the checks. It opens no port.
+//   2. It publishes them, and waits until Consul shows them under grapevine-NAME.
+//   3. Consul's agent leaves. Consul removes NAME.
+//   4. Once its port is closed, its files are read a last time, and the light agent listens.
+//
+// During 2 and 3 programs still use Consul's agent, so its files are followed.
+
+export interface TakeOverOptions extends Sides {
+  readonly inspection: Inspection;
+  readonly isConsulRunning: boolean;
+  readonly isForced: boolean;
+  /** For step 2, and again for the ports. */
+  readonly timeoutMs: number;
+}
+
+const followMs = 200;
+/** Programs on this host find the ports closed for about this long, and then for as long as listening takes. */
+const portMs = 5;
+
+/** While this file exists, Consul's files are newer than the light agent's database. */
+export const progressFile = ({ dataDir = '' }: AgentConfig): string => join(dataDir, 'swap-in-progress');
+
+/** Whether the light agent's own database has the host's registrations. */
+export function isSwapped(config: AgentConfig): boolean {
+  return existsSync(join(config.dataDir ?? '', agentDatabaseFile)) && !existsSync(progressFile(config));
+}
+
+/** Starts a light agent in the place of Consul's. @throws StartupError */
+export async function takeOver(
+  gatewayOptions: GatewayOptions,
+  options: TakeOverOptions,
+): Promise<LightAgent> {
+  const { config, inspection, isConsulRunning } = options;
+  const log = gatewayOptions.logging.log.child({ name: 'agent.swap' });
+  // Before the database exists, or a crash would leave an empty one that counts as swapped.
+  replaceFile(progressFile(config), '');
+  const light = await openLightAgent(gatewayOptions);
+  const follower = new Follower(config, light.local);
+  try {
+    await follower.begin(inspection.results);
+    light.attach();
+    if (isConsulRunning) {
+      await untilPublished(light, follower, options, log);
+      await dismissConsul(follower, options, log);
+    }
+  } catch (error) {
+    await light.stop(true);
+    if (!(error instanceof StartupError) || !isConsulRunning) throw error;
+    throw new StartupError(`the swap was withdrawn, and Consul's agent keeps running: ${error.message}`);
+  }
+  try {
+    await follower.follow();
+    rmSync(progressFile(config));
+    await listen(light, options.timeoutMs);
+  } catch (error) {
+    await light.stop(false);
+    throw error;
+  }
+  log.info('this host is swapped');
+  return light;
+}
+
+async function untilPublished(
+  light: LightAgent,
+  follower: Follower,
+  options: TakeOverOptions,
+  log: Log,
+): Promise<void> {
+  const { gateways, tokens, inspection, isForced, timeoutMs } = options;
+  const { phase = null, consul = null } = inspection.facts ?? {};
+  // Otherwise the operator has accepted that Consul will not show the host.
+  const awaitsConsul = phase !== 'final' && consul?.missingRights.length === 0;
+  const obstacle = async (): Promise<string | undefined> => {
+    const publication = await light.published();
+    if (publication.kind === 'failed') return publication.problem;
+    const [blocked] = publication.blocked;
+    if (blocked !== undefined && !isForced)
+      return `${blocked.what} ${JSON.stringify(blocked.id)}: ${blocked.why}`;
+    if (!awaitsConsul) return undefined;
+    const facts = await gateways.hostFacts(nodeToken(tokens));
+    if (!facts.ok) return facts.error;
+    const [session] = isForced || !facts.value ? [] : sessionFindings(facts.value);
+    return session?.text ?? unshown(light, publication.blocked, facts.value);
+  };
+
+  let signal: string | undefined;
+  const interrupt = (name: string): void => void (signal = name);
+  process.on('SIGINT', interrupt).on('SIGTERM', interrupt);
+  try {
+    for (let last = '', dueMs = performance.now() + timeoutMs; ; await delay(followMs)) {
+      await follower.follow();
+      const why = await obstacle();
+      if (signal !== undefined) throw new StartupError(`it was interrupted by ${signal}`);
+      if (why === undefined) return;
+      if (why !== last) log.info({ for: why }, 'waiting');
+      last = why;
+      if (performance.now() < dueMs) continue;
+      // After the cutover, withdrawing would remove the host from the catalog that counts.
+      const counts =
+        phase !== null && authorityOf(phase) === 'here' && (await light.published()).kind === 'published';
+      if (!counts) throw new StartupError(`after ${timeoutMs / 1000} s, ${why}`);
+      return log.warn({ why }, 'going on, because the gateways own the catalog');
+    }
+  } finally {
+    process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
+  }
+}
+
+/** What Consul's clients would miss if Consul's agent left now. */
+function unshown(
+  { local }: LightAgent,
+  blocked: readonly { readonly id: string }[],
+  facts: HostFacts | undefined,
+): string | undefined {
+  const hint = '("grapevine migrate status" may say why)';
+  if (!facts?.consul) return `Consul's servers do not respond to the gateways ${hint}`;
+  const { services, checks } = facts.consul;
+  if (checks[gatewayHealthCheck] !== 'passing') return `Consul does not show the light agent's node ${hint}`;
+  const own = local.published();
+  const isPublished = (id: string): boolean => blocked.every((each) => each.id !== id);
+  const service = own.services.find(({ value: { id } }) => isPublished(id) && !services.includes(id));
+  if (service !== undefined)
+    return `Consul does not show service ${JSON.stringify(service.value.id)} ${hint}`;
+  const check = own.checks.find(
+    ({ value: { checkId, serviceId, status } }) =>
+      isPublished(checkId) && isPublished(serviceId) && checks[checkId] !== status,
+  );
+  return (
+    check &&
+    `Consul does not show check ${JSON.stringify(check.value.checkId)} as ${check.value.status} ${hint}`
+  );
+}
+
+/** Resolves when Consul's agent has closed its port. It serves for some seconds after it has left. */
+async function dismissConsul(
+  follower: Follower,
+  { agent, timeoutMs }: TakeOverOptions,
+  log: Log,
+): Promise<void> {
+  log.info("telling Consul's agent to leave");
+  let refusal: string | undefined;
+  void agent.leave().then((why) => (refusal = why));
+  let warnAtMs = performance.now() + timeoutMs;
+  for (let followAtMs = 0; await agent.isListening(); await delay(portMs)) {
+    if (refusal !== undefined) throw new StartupError(`it refuses to leave: ${refusal}`);
+    if (performance.now() < followAtMs) continue;
+    // It may have left Consul already, so nothing withdraws the light agent any more. The last pass reports errors.
+    await follower.follow().catch(() => undefined);
+    followAtMs = performance.now() + followMs;
+    if (performance.now() < warnAtMs) continue;
+    log.warn(
+      { address: agent.address },
+      "Consul's agent was told to leave and still listens: stop it, and the swap goes on",
+    );
+    warnAtMs += timeoutMs;
+  }
+}
+
+/** Consul's agent closes its ports one after the other. */
+async function listen(light: LightAgent, timeoutMs: number): Promise<void> {
+  for (const dueMs = performance.now() + timeoutMs; ; await delay(portMs)) {
+    try {
+      return await light.listen();
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE' || performance.now() > dueMs) throw error;
+    }
+  }
+}

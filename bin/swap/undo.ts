@@ -1,0 +1,99 @@
+import { existsSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { readDefinitions } from '../../compat/agent/configured-definitions.ts';
+import { LocalState } from '../../compat/agent/local-state.ts';
+import type { AgentConfig } from '../../compat/config/agent-config.ts';
+import { plural } from '../../migration/terminal/format.ts';
+import { agentDatabaseFile } from '../../src/io/host/data-dir.ts';
+import { replaceFile } from '../../src/io/host/replace-file.ts';
+import { UnusableDatabaseError } from '../../src/io/store/sqlite/open.ts';
+import { StartupError } from '../../src/kernel/startup-error.ts';
+import { authorityOf } from '../../src/state/migration/phases.ts';
+import { HostStore } from '../light/host-store.ts';
+import { writeConsulFiles, type Registrations } from './consul-files.ts';
+import { loses, note, type Finding } from './findings.ts';
+import { nodeToken, type Sides } from './inspect.ts';
+import { isSwapped, progressFile } from './take-over.ts';
+
+const retryMs = 50;
+
+/** What speaks against giving the host back to Consul's agent. */
+export async function undoFindings({ gateways, tokens }: Sides): Promise<readonly Finding[]> {
+  const facts = await gateways.hostFacts(nodeToken(tokens));
+  if (!facts.ok) return [note(`the phase of the catalog is not known: ${facts.error}`)];
+  const phase = facts.value === undefined ? 'final' : facts.value.phase;
+  return phase !== null && authorityOf(phase) === 'here'
+    ? [
+        loses(
+          "the gateways own the catalog, and would not see Consul's agent: roll the catalog back to local-reads first",
+        ),
+      ]
+    : [];
+}
+
+/** Ends the light agent, and gives its registrations to Consul's. Returns lines for the operator. @throws StartupError */
+export async function undo(
+  { config, tokens, agent }: Sides,
+  isRunning: boolean,
+  timeoutMs: number,
+): Promise<readonly string[]> {
+  const database = join(config.dataDir ?? '', agentDatabaseFile);
+  if (!existsSync(database)) throw new StartupError(`there is nothing to undo: ${database} does not exist`);
+  const refusal = isRunning ? await agent.leave() : undefined;
+  if (refusal !== undefined) throw new StartupError(`the light agent refuses to leave: ${refusal}`);
+  const store = await openStore(config, isRunning ? timeoutMs : 0);
+  const lines: string[] = [];
+  try {
+    if (isSwapped(config)) {
+      const held = registrationsIn(store, config, nodeToken(tokens));
+      writeConsulFiles(config, held, Date.now());
+      const count = (all: Registrations[keyof Registrations]): number =>
+        all.filter(({ source }) => source === 'api').length;
+      lines.push(
+        `Wrote ${plural(count(held.services), 'service')} and ${plural(count(held.checks), 'check')} for Consul's agent.`,
+      );
+      replaceFile(progressFile(config), '');
+    }
+  } finally {
+    store.close();
+  }
+  for (const file of [`${database}-wal`, `${database}-shm`, database, progressFile(config)])
+    rmSync(file, { force: true });
+  if (!isRunning)
+    lines.push(
+      `If "grapevine members" still lists ${config.nodeName}, run "grapevine force-leave ${config.nodeName}".`,
+    );
+  return [...lines, "The swap is undone. Start Consul's agent now."];
+}
+
+/** A light agent that leaves keeps its database locked until it has ended. */
+async function openStore(config: AgentConfig, waitMs: number): Promise<HostStore> {
+  for (const dueMs = performance.now() + waitMs; ; await delay(retryMs)) {
+    try {
+      return new HostStore(config);
+    } catch (error) {
+      if (!(error instanceof UnusableDatabaseError)) throw error;
+      if (performance.now() >= dueMs) throw new StartupError(error.message);
+    }
+  }
+}
+
+/**
+ * A check without a token gets the one that published it. Consul's agent would try its default token, and a service in
+ * maintenance might show as passing.
+ */
+function registrationsIn({ view }: HostStore, config: AgentConfig, ofNode: string): Registrations {
+  const definitions = readDefinitions(config);
+  if (!definitions.ok) throw new StartupError(definitions.error);
+  const state = new LocalState(view, config.nodeName, () => undefined);
+  state.load(definitions.value);
+  state.applyDefinitions(definitions.value);
+  return {
+    services: state.services.sorted().map(([, service]) => service),
+    checks: state.checks.sorted().map(([, check]) => ({
+      ...check,
+      token: check.token || (state.services.get(check.definition.serviceId)?.token ?? ofNode),
+    })),
+  };
+}
