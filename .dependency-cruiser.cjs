@@ -1,6 +1,6 @@
 // The layering of docs/ARCHITECTURE.md, checked. Arrows point one way; the core does no I/O.
 const pure =
-  '^(src/(kernel|crdt|state|wire|swim|replication|group|node)|compat/(wire|filter|prepared-query|routes|watch)|migration/(source/rules|copy/rules|copy-back/rules|measure/(evidence|rules)))/';
+  '^(src/(kernel|crdt|state|wire|swim|replication|group|node|sharing)|compat/(wire|filter|prepared-query|routes|watch)|migration/(source/rules|copy/rules|copy-back/rules|measure/(evidence|rules)))/';
 
 /** Belongs to the process, as the event loop does, and not to a gateway. */
 const scheduler = '^src/runtime/scheduler';
@@ -83,6 +83,12 @@ module.exports = {
       severity: 'error',
       from: { path: '^src/node/' },
       to: { pathNot: '^src/(kernel|crdt|state|wire|swim|replication|group|node)/' },
+    },
+    {
+      name: 'sharing-on-node',
+      severity: 'error',
+      from: { path: '^src/sharing/' },
+      to: { pathNot: '^src/(kernel|state|wire|node|sharing)/|^(node:)?crypto$' },
     },
     {
       name: 'src-knows-no-upper-layer',

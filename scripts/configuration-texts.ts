@@ -50,7 +50,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'locality.zone': ["The availability zone, shown in the node's `Locality`.", ''],
   datacenter: ['The datacenter that this gateway serves.', '`dc1`'],
   primary_datacenter: [
-    'Shown in `agent/self`. If it names another datacenter, `/v1/acl/bootstrap` is refused.',
+    'Shown in `agent/self`. If it names another datacenter, `/v1/acl/bootstrap` is refused. To replicate ACLs, [follow it](datacenters.md#acls).',
     'the datacenter',
   ],
   acl_agent_master_token: ['Older spelling of `acl.tokens.agent_recovery`.', ''],
@@ -150,6 +150,39 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'migration.shadow.percent': ['Share of keys whose reads are compared.', '`10`'],
   'migration.shadow.requests_per_second': ['Most reads at the source for comparing.', '`100`'],
   'migration.report_window': ['How long reads must have been compared before a cutover.', '`24h`'],
+  'sharing.per_home.max_rows': [
+    'Most rows of the copied keys and services of one [home datacenter](datacenters.md#budgets).',
+    '`50000`',
+  ],
+  'sharing.per_home.max_bytes': ['Most bytes of the copied keys and services of one home.', '`33554432`'],
+  'sharing.per_home.rows_per_second': [
+    'Most rows written per second to the copied keys and services of one home.',
+    '`200`',
+  ],
+  'sharing.per_home.bytes_per_second': [
+    'Most bytes written per second to the copied keys and services of one home.',
+    '`1048576`',
+  ],
+  'sharing.all_homes.max_rows': [
+    'Most rows of the copied keys and services of all homes together.',
+    '`250000`',
+  ],
+  'sharing.all_homes.max_bytes': [
+    'Most bytes of the copied keys and services of all homes together.',
+    '`134217728`',
+  ],
+  'sharing.all_homes.rows_per_second': [
+    'Most rows written per second to the copied keys and services of all homes together.',
+    '`1000`',
+  ],
+  'sharing.all_homes.bytes_per_second': [
+    'Most bytes written per second to the copied keys and services of all homes together.',
+    '`5242880`',
+  ],
+  'sharing.acl.max_rows': ['Most rows of copied ACLs.', '`100000`'],
+  'sharing.acl.max_bytes': ['Most bytes of copied ACLs.', '`67108864`'],
+  'sharing.acl.rows_per_second': ['Most rows written per second to copied ACLs.', '`1000`'],
+  'sharing.acl.bytes_per_second': ['Most bytes written per second to copied ACLs.', '`5242880`'],
   'migration.page_hosts': [
     'Public host names, or `host:port`, under which the live page may be opened and take orders. Addresses, `localhost` and ' +
       'names that cannot be registered publicly are always allowed.',
@@ -182,7 +215,10 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     'Gossip inside the datacenter, over UDP and TCP. -1: the gateway is alone in its datacenter.',
     '`8301`',
   ],
-  'ports.serf_wan': ['Gossip between datacenters, over UDP and TCP. -1: no other datacenters.', '`8302`'],
+  'ports.serf_wan': [
+    'Gossip between datacenters, over UDP and TCP. -1: other datacenters are reached through a gateway that has it, if there is one.',
+    '`8302`',
+  ],
   'ports.server': ['Shown by `status/leader`, and as the port of the service `consul`.', '`8300`'],
   'unix_sockets.user': ['Owner of the sockets, a name or a number.', 'that of the process'],
   'unix_sockets.group': ['Group of the sockets, a name or a number.', 'that of the process'],

@@ -37,7 +37,7 @@ import { startMetrics } from './gateway-metrics.ts';
 import { ownApi } from './own-api.ts';
 import { joinFleet } from './join-fleet.ts';
 import { agentTokens } from '../../compat/acl/agent-tokens.ts';
-import { openAcl } from '../../compat/acl/fleet-acl.ts';
+import { openAcl, type Acl } from '../../compat/acl/fleet-acl.ts';
 import { listen, tlsOnReload } from './listeners.ts';
 import { openHttp } from './open-http.ts';
 import { openLightAgents } from './open-light-agents.ts';
@@ -50,6 +50,8 @@ import { openFleet, type Fleet } from './open-fleet.ts';
 import { migrationSettings, openMigration, type Migration } from './open-migration.ts';
 import { logDefect } from './log-defect.ts';
 import { SessionRenewals } from '../../compat/fleet/session-renewals.ts';
+import { openSharing } from '../../compat/sharing/open-sharing.ts';
+import { addSharingMetrics } from '../../compat/sharing/sharing-metrics.ts';
 
 export interface GatewayOptions {
   readonly config: AgentConfig;
@@ -245,7 +247,19 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     dataDir: config.stateInMemory ? undefined : config.dataDir,
     onFatal: options.onFatal,
   });
-  const acl = openAcl({
+  const sharing = openSharing({
+    fleet,
+    acl: () => acl,
+    propose: agent.propose,
+    budgets: config.sharing,
+    valueBytesMax: config.limits.kvValueBytesMax,
+    translateWanAddrs: config.translateWanAddrs,
+    log,
+    onDefect: (error) => logDefect(log, 'in a copy from another datacenter', error),
+  });
+  addSharingMetrics(agent.metrics, store, sharing.port);
+  const acl: Acl = openAcl({
+    home: sharing.aclHome,
     config,
     gateway,
     store,
@@ -277,6 +291,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     access: acl.access,
     fleet: fleet.port,
     translateWanAddrs: config.translateWanAddrs,
+    sharing,
     elsewhere: () => migration.datacentersElsewhere(),
   });
   const context: RouteContext = {
@@ -319,10 +334,12 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     agent: agent.port,
     lightAgents,
     migration: migration.port,
+    sharing: sharing.port,
     acl: acl.port,
   };
   const http = openHttp({
     config,
+    sharing,
     requestLimits: () => config.limits.requests,
     holds,
     context,
@@ -354,6 +371,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     await lightAgents.start();
     await migration.start();
     acl.start();
+    sharing.start();
     await listen(http, config, log);
     dns = await openDns({
       config,
@@ -363,8 +381,10 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       remote: (datacenter) =>
         datacenter === config.datacenter
           ? migration.catalogElsewhere(datacenter)
-          : (askDatacenter(fleet.port, datacenter, { token: config.acl.dnsToken }) ??
-            migration.catalogElsewhere(datacenter)),
+          : (askDatacenter(fleet.port, datacenter, {
+              token: sharing.rights.tokenAbroad(config.acl.dnsToken),
+            }) ?? migration.catalogElsewhere(datacenter)),
+      sharing,
       access: acl.access,
       preparedQueries,
       metrics: agent.metrics,
@@ -373,6 +393,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   } catch (error) {
     stopMetrics();
     lightAgents.stop();
+    sharing.stop();
     acl.stop();
     await agent.stop();
     await http.close(0);
@@ -388,6 +409,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     http: async (body) =>
       (await import('../../compat/http/datacenter-forwarding.ts')).serveForwarded(body, http.serveForwarded),
     sealingKey: acl.sealingKey,
+    share: sharing.serve,
     migration: (body, from) => migration.serve(body, from),
   });
   const stopJoining = joinFleet({ config, fleet, store, log, onExhausted: options.onFatal });
@@ -435,6 +457,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       stopHousekeeping();
       lightAgents.stop();
       sessionExpiry.stop();
+      sharing.stop();
       acl.stop();
       await dns?.close();
       await agent.stop();

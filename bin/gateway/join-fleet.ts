@@ -68,6 +68,7 @@ export function joinFleet(parts: JoinParts): () => void {
   stops.push(
     placeZones(fleet, config.zones, log),
     floodWan(fleet),
+    fleet.port.wanNeighbour?.start() ?? (() => undefined),
     foundWithOthers(fleet, parts.store, config, log),
   );
   return () => {

@@ -12,6 +12,8 @@ import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { logDefect } from './log-defect.ts';
+import type { Sharing } from '../../compat/sharing/open-sharing.ts';
+import { followOfServices } from '../../src/state/sharing/settings.ts';
 
 export interface DnsParts {
   readonly config: AgentConfig;
@@ -20,6 +22,7 @@ export interface DnsParts {
   readonly freshness: (scope: ReadScope) => Freshness;
   /** Who holds a datacenter's catalog, where it is not this gateway. */
   readonly remote: (datacenter: string) => AskRemote | undefined;
+  readonly sharing: Sharing;
   readonly access: AccessControl;
   readonly preparedQueries: PreparedQueries;
   readonly metrics: Metrics;
@@ -44,7 +47,10 @@ export async function openDns(parts: DnsParts): Promise<DnsServer | undefined> {
       const resolution = access.resolve(config.acl.dnsToken);
       return resolution instanceof Promise ? resolution.then(callerOf) : callerOf(resolution);
     },
-    remote,
+    // A home whose gateways are all away still exists: what its copy lacks is a failure, not an unknown name.
+    remote: (datacenter) =>
+      remote(datacenter) ?? (followOfServices(view, datacenter) && (() => Promise.resolve(undefined))),
+    copyOf: (datacenter, service) => parts.sharing.reads.service(datacenter, service, config.acl.dnsToken),
     execute: (idOrName, caller, clientIp) =>
       preparedQueries.execute({
         idOrName,

@@ -25,6 +25,7 @@ import type { Store } from '../../src/state/store.ts';
 import { lanProfile, wanProfile, type SwimProfile } from '../../src/swim/profile.ts';
 import { endpointText, type Endpoint } from '../../src/wire/endpoint.ts';
 import { MalformedError } from '../../src/wire/schema.ts';
+import { wanRelay } from '../../compat/fleet/wan-neighbour.ts';
 
 export interface FleetParts {
   readonly config: AgentConfig;
@@ -42,7 +43,7 @@ export interface FleetParts {
 /** What other gateways ask of this one's process; to be had once its other parts are there. */
 export type Services = Pick<
   ConstructorParameters<typeof PeerServices>[0],
-  'onEvent' | 'renewSession' | 'http' | 'migration' | 'sealingKey'
+  'onEvent' | 'renewSession' | 'http' | 'migration' | 'sealingKey' | 'share'
 >;
 
 export interface Fleet extends RunningFleet {
@@ -61,12 +62,15 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
   const { config, gateway, store, replica, log } = parts;
   const keyring = openKeyring(config, log);
   let late: Services | undefined;
+  let relay: ReturnType<typeof wanRelay> | undefined;
   const services = new PeerServices({
     nodeName: gateway.nodeName,
     keyring,
     onEvent: (event) => late?.onEvent(event),
     renewSession: (id) => late?.renewSession(id) ?? false,
     sealingKey: (body, from) => late?.sealingKey?.(body, from),
+    share: (body, pool) => late?.share?.(body, pool) ?? Promise.reject(new Error('not ready yet')),
+    wanRelay: (body) => relay?.(body),
     http: (body) => {
       const http = late?.http;
       return http === undefined ? Promise.reject(new Error('not ready yet')) : http(body);
@@ -199,6 +203,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     transport: () => ({ ...transportCounts('lan', lan), ...transportCounts('wan', wan), ...counts }),
     now: instant,
   });
+  if (wan !== undefined) relay = wanRelay(port);
   return {
     machine: running,
     loop,

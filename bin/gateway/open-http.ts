@@ -21,6 +21,7 @@ import type { Replica } from '../../src/node/replica.ts';
 import { openUi } from './open-ui.ts';
 import { otherDatacenter } from '../../compat/fleet/other-datacenter.ts';
 import { logDefect } from './log-defect.ts';
+import type { Sharing } from '../../compat/sharing/open-sharing.ts';
 
 export interface HttpParts {
   readonly config: AgentConfig;
@@ -31,6 +32,7 @@ export interface HttpParts {
   readonly log: Log;
   readonly logging: Logging;
   readonly fleet: GossipFleet;
+  readonly sharing: Sharing;
   readonly interceptor: Interceptor;
   readonly access: AccessControl;
   readonly holds: LoopHolds;
@@ -50,6 +52,7 @@ export function openHttp(parts: HttpParts): HttpServer {
     limits: context.limits,
     onExceeded: countedExcess(agent.metrics),
   });
+  const { reads, rights } = parts.sharing;
   const router = new Router(routeTable);
   let hasPeers = fleet.members('lan').length > 1;
   fleet.onMembersChanged(() => (hasPeers = fleet.members('lan').length > 1));
@@ -63,14 +66,16 @@ export function openHttp(parts: HttpParts): HttpServer {
     onRequest: countedRequests(agent.metrics, routeTable),
     highestIndex: () => replica.highestIndex,
     hasPeers: () => hasPeers,
-    freshness: (scope) => fleet.freshness(scope),
-    confirm: (scope) => fleet.confirm(scope),
+    freshness: (scope) => reads.freshness(scope),
+    confirm: (scope) => reads.confirm(scope),
     catchUp: (scopes) => fleet.catchUp(scopes),
+    fromCopy: (asked, options) => reads.answer(asked, options),
     datacenterForwarder: (datacenter) => {
       const forward = otherDatacenter(fleet, datacenter);
       return (
         forward &&
-        (async (request) => forOwnClients(await forward(request), request, config.translateWanAddrs))
+        (async (request) =>
+          forOwnClients(await forward(rights.requestAbroad(request)), request, config.translateWanAddrs))
       );
     },
     access,

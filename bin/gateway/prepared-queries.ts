@@ -9,6 +9,7 @@ import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { DatacentersElsewhere } from './open-migration.ts';
 import { askDatacenter } from '../../compat/fleet/other-datacenter.ts';
+import type { Sharing } from '../../compat/sharing/open-sharing.ts';
 
 /** How long another datacenter has for its answer: resolvers wait five seconds for the whole. Guess. */
 const answerMsMax = 4000;
@@ -20,6 +21,7 @@ export function openPreparedQueries(parts: {
   readonly loop: DriveLoop;
   readonly fleet: GossipFleet;
   readonly access: AccessControl;
+  readonly sharing: Sharing;
   readonly translateWanAddrs: boolean;
   /** Other datacenters that have no gateways yet; undefined: all have. */
   readonly elsewhere: () => DatacentersElsewhere | undefined;
@@ -35,12 +37,16 @@ export function openPreparedQueries(parts: {
       return resolution instanceof Promise ? resolution.then(callerOf) : callerOf(resolution);
     },
     otherDatacenters: () => {
-      const met = knownDatacenters(gateway.datacenter, fleet).slice(1);
+      const met = knownDatacenters(gateway.datacenter, fleet, view).slice(1);
       const others = elsewhere();
       return others === undefined ? met : others.names().then((names) => [...new Set([...met, ...names])]);
     },
+    copyOf: (datacenter, service, token) => parts.sharing.reads.service(datacenter, service, token),
     askOther: (datacenter, path, token) => {
-      const ask = askDatacenter(fleet, datacenter, { token, answerMsMax });
+      const ask = askDatacenter(fleet, datacenter, {
+        token: parts.sharing.rights.tokenAbroad(token),
+        answerMsMax,
+      });
       if (ask !== undefined) return ask(path);
       const others = elsewhere();
       return others === undefined

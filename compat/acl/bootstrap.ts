@@ -9,6 +9,7 @@ import { isLive } from '../fleet/member-status.ts';
 import type { AclPort } from '../routes/acl/acl-port.ts';
 import { goTimeMs } from '../wire/go-time.ts';
 import { otherMembers } from './servers.ts';
+import { followOfAcls } from '../../src/state/sharing/settings.ts';
 
 // How a fleet gets its first management token.
 
@@ -42,7 +43,9 @@ export async function makeInitialToken(
   stopped: AbortSignal,
 ): Promise<void> {
   const secretId = config.fleetAcl.initialManagementToken;
-  const isMissing = (): boolean => secretId !== '' && findAcl(store, 'token', secretId) === undefined;
+  // As in Consul, the setting has no effect in a secondary datacenter.
+  const isMissing = (): boolean =>
+    secretId !== '' && followOfAcls(store) === undefined && findAcl(store, 'token', secretId) === undefined;
   let told = '';
   while (isMissing()) {
     let problem = port.writeProblem();

@@ -17,8 +17,8 @@ export interface FleetAccessOptions extends Scene {
   readonly view: ReadView;
   readonly nodeName: string;
   readonly downPolicy: DownPolicy;
-  readonly tokens: AgentTokens;
-  readonly catchUp: CatchUp;
+  readonly tokens: Pick<AgentTokens, 'get'>;
+  readonly catchUp: Pick<CatchUp, 'isAlone' | 'round'>;
   /** Undefined: the lists count however long this gateway is cut off. */
   readonly staleLimit?: StaleLimit | undefined;
   /** Wall clock, for the expiry of tokens. */

@@ -25,8 +25,21 @@ import type { Store } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
 import { handOn } from '../fleet/other-datacenter.ts';
 import { rootLeaderId } from '../fleet/root-zone.ts';
+import { followOfAcls, type StoredFollow } from '../../src/state/sharing/settings.ts';
+import type { ApiRequest, Reply } from '../wire/http.ts';
+
+/** The datacenter whose ACLs this one follows. */
+export interface AclHome {
+  /** Rejects if none of its gateways responds. */
+  readonly ask: (datacenter: string, request: ApiRequest) => Promise<Reply>;
+  /** Resolves once this gateway has all that the home had before the call, or with the reason why it has not. */
+  readonly catchUp: (follow: StoredFollow) => Promise<string | undefined>;
+  /** Undefined until the copy has been complete. */
+  readonly ageMs: (follow: StoredFollow) => number | undefined;
+}
 
 export interface AclParts {
+  readonly home?: AclHome;
   readonly config: Pick<AgentConfig, 'acl' | 'fleetAcl' | 'server' | 'dataDir' | 'stateInMemory'> & {
     readonly migration: Pick<AgentConfig['migration'], 'sources'>;
     readonly gossip: Pick<AgentConfig['gossip'], 'encryptVerifyOutgoing'>;
@@ -90,7 +103,7 @@ export function openAcl(parts: AclParts): Acl {
     throw new StartupError(plaintextProblem);
   }
   const confirmRoot = (): ReturnType<FleetPort['confirm']> => fleet.confirm({ kind: 'key', key: '' });
-  const catchUp = new CatchUp({
+  const catchUpHere = new CatchUp({
     // Any gateway may have made a token at a login. The owner of the root zone made all others, and may be away.
     confirm: async () => {
       const answers = await Promise.all([fleet.confirm({ kind: 'sessions' }), confirmRoot()]);
@@ -100,8 +113,13 @@ export function openAcl(parts: AclParts): Acl {
     monoMs,
     sleep,
   });
+  const catchUp = catchUpWithHome(parts, catchUpHere);
+  const copyAgeMs = (): number | undefined => {
+    const follow = followOfAcls(store);
+    return follow && parts.home?.ageMs(follow);
+  };
   const staleLimit =
-    staleMsMax > 0 ? new StaleLimit({ staleMsMax, confirm: confirmRoot, monoMs }) : undefined;
+    staleMsMax > 0 ? new StaleLimit({ staleMsMax, confirm: confirmRoot, copyAgeMs, monoMs }) : undefined;
   const own = new FleetAccess({
     view: store,
     datacenter: gateway.datacenter,
@@ -149,6 +167,12 @@ export function openAcl(parts: AclParts): Acl {
     get fetchingKeys() {
       return sealing?.fetching;
     },
+    askHome: (request) => {
+      const follow = followOfAcls(store);
+      if (follow === undefined || parts.home === undefined)
+        return Promise.reject(new Error('it is no longer followed'));
+      return isEncrypted ? parts.home.ask(follow.home, request) : Promise.reject(new Error(plaintextProblem));
+    },
     askServer: (request) => {
       const [server] = otherServers(fleet);
       // Nothing is sent in plain text: the request may hold a secret.
@@ -178,7 +202,7 @@ export function openAcl(parts: AclParts): Acl {
     ...resetFile(config),
   };
   const run = async (): Promise<void> => {
-    await untilComplete(store, catchUp, untilFounded(parts), stopped.signal);
+    await untilComplete(store, catchUpHere, untilFounded(parts), stopped.signal);
     await staleLimit?.renew();
     own.becameComplete();
     // As in Consul, only servers take this setting.
@@ -233,6 +257,28 @@ export function openAcl(parts: AclParts): Acl {
       stopped.abort();
       stopHearing();
     },
+  };
+}
+
+/** Where the ACLs are a copy, what is missing here may exist at their home: catching up includes one comparison with it. */
+function catchUpWithHome({ store, home }: AclParts, here: CatchUp): Pick<CatchUp, 'isAlone' | 'round'> {
+  const there = new CatchUp({
+    confirm: async () => {
+      const follow = followOfAcls(store);
+      const reason = follow && (await home?.catchUp(follow));
+      if (follow === undefined || reason === undefined) return { kind: 'confirmed' };
+      return { kind: 'unconfirmed', zone: '', owner: `datacenter ${follow.home}`, reason };
+    },
+    isAlone: () => followOfAcls(store) === undefined,
+    monoMs,
+    sleep,
+  });
+  return {
+    get isAlone() {
+      return here.isAlone && there.isAlone;
+    },
+    round: () =>
+      there.isAlone ? here.round() : Promise.all([here.round(), there.round()]).then(([a, b]) => a ?? b),
   };
 }
 

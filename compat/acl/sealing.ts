@@ -1,6 +1,6 @@
 import { shuffled } from '../../src/kernel/shuffle.ts';
 import type { AclCommand, AclSeal } from '../../src/state/acl/commands.ts';
-import { seal, sealedBy, sealingKeys, type SealingKey } from '../../src/state/acl/secrets.ts';
+import { seal, sealedBy, sealingKeys, type SealingKey, isDigestOnly } from '../../src/state/acl/secrets.ts';
 import { anonymousSecret, getAcl, listAcl, type AclAuthMethod } from '../../src/state/acl/values.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
@@ -218,9 +218,9 @@ export class Sealing {
   }
 }
 
-/** An update leaves the secret out, and that of the anonymous token is known to all. */
+/** An update leaves the secret out, and that of the anonymous token is known to all. A copied token has only a digest. */
 function isSecret(secretId: string): boolean {
-  return secretId !== '' && secretId !== anonymousSecret;
+  return secretId !== '' && secretId !== anonymousSecret && !isDigestOnly(secretId);
 }
 
 /** The configuration for Kubernetes has a service account's token. That for JWTs has public keys only. */

@@ -6,6 +6,8 @@ export interface StaleLimitOptions {
   readonly staleMsMax: number;
   /** Resolves once this replica has all that the owner of the root zone had logged, or with the reason why that is not known. */
   readonly confirm: () => Promise<Confirmation>;
+  /** The age of the ACLs where they are a copy from another datacenter. */
+  readonly copyAgeMs?: () => number | undefined;
   readonly monoMs: () => number;
 }
 
@@ -30,8 +32,11 @@ export class StaleLimit {
   /** Why no token counts now; undefined: the lists are recent enough. */
   problem(): string | undefined {
     const { staleMsMax, monoMs } = this.#options;
-    if (monoMs() - this.#confirmedMs <= staleMsMax) return undefined;
+    const isCopyOld = (this.#options.copyAgeMs?.() ?? 0) > staleMsMax;
+    if (monoMs() - this.#confirmedMs <= staleMsMax && !isCopyOld) return undefined;
     const limit = formatGoDuration(staleMsMax * nsPerMs);
+    if (isCopyOld)
+      return `the copy of the ACLs from their home datacenter is older than ${limit} (acl.max_stale)`;
     return `the owner of the root zone has not confirmed this gateway's access control lists within ${limit} (acl.max_stale)`;
   }
 

@@ -6,6 +6,7 @@ import type { ZoneRule } from '../fleet/zone-placement.ts';
 import type { JsonObject } from '../wire/go-json.ts';
 import type { Fragment } from './config-schema.ts';
 import type { LoadOptions } from './load-options.ts';
+import type { BudgetSettings } from '../../src/sharing/budgets.ts';
 
 /** Where a server listens: a TCP address, or the path of a Unix socket. */
 export type Listener =
@@ -284,6 +285,7 @@ export interface AgentConfig {
   readonly acl: AclSettings;
   readonly fleetAcl: FleetAclSettings;
   readonly migration: MigrationConfig;
+  readonly sharing: BudgetSettings;
   readonly leave: {
     /** For SIGTERM; `skipOnInterrupt` is for SIGINT. */
     readonly onTerminate: boolean;

@@ -20,6 +20,9 @@ import { aclSchema, ignoredKeys, ignoredTelemetry } from './schema-ignored.ts';
 import { checkSchema, gossipTiming, requestLimits, serviceSchema } from './schema-service.ts';
 import type * as z from 'zod/mini';
 
+const budget = () =>
+  block({ max_rows: int(), max_bytes: int(), rows_per_second: int(), bytes_per_second: int() });
+
 const address = () => text('an IP address, or a template such as {{ GetPrivateIP }}');
 const addresses = () =>
   text('IP addresses separated by spaces, or a template such as {{ GetInterfaceIP "eth0" }}');
@@ -99,6 +102,7 @@ export const fragmentSchema = block({
     report_window: duration(),
     page_hosts: texts(),
   }),
+  sharing: block({ per_home: budget(), all_homes: budget(), acl: budget() }),
 
   // Addresses and ports.
   bind_addr: address(),

@@ -19,6 +19,7 @@ import { resolveMigration } from './resolve-migration.ts';
 import { resolveNetwork } from './resolve-network.ts';
 import { resolveServing } from './resolve-serving.ts';
 import { commandLine, Settings } from './settings.ts';
+import { resolveSharing } from './resolve-sharing.ts';
 
 export interface ConfigFailure {
   /** At least one. `renderProblems` renders them. */
@@ -79,6 +80,7 @@ export async function loadAgentConfig(
   const acl = resolveAcl(settings);
   const migration = resolveMigration(settings);
   const fleetAcl = resolveFleetAcl(settings, migration.sources.length > 0);
+  const sharing = resolveSharing(settings);
   checkAutoSetup(settings, { ...network, server: identity.server, fleetAcl });
   await refuseFileAsDataDir(settings, identity.dataDir);
   const warnings = [...found.warnings, ...settings.warnings];
@@ -93,6 +95,7 @@ export async function loadAgentConfig(
     acl,
     fleetAcl,
     migration,
+    sharing,
     ignoredKeys: [...ignoredKeys].flatMap((key) => partsWithoutEffect(key, merged)),
     warnings,
     sources: found.sources.map((source) => source.name),

@@ -3,7 +3,7 @@ import type { ReadView } from '../../src/state/store.ts';
 import type { Caller } from '../acl/access-control.ts';
 import type { Freshness } from '../fleet/fleet-port.ts';
 import type { DnsConfig } from '../config/agent-config.ts';
-import { dnsCatalog, visibleCatalog } from './dns-catalog.ts';
+import { dnsCatalog, visibleCatalog, endpointOf, isUsable, type Endpoint } from './dns-catalog.ts';
 import type { DnsCounters } from './counters.ts';
 import { answersUseful, followedUseful, renderFitting, type Transport } from './fit-reply.ts';
 import { readQuery, renderReply, subnetAddress, type Query, type Reply } from './dns-message.ts';
@@ -14,6 +14,7 @@ import { executeRemote, resultOf } from './query-results.ts';
 import { resolve, type QueryResult, type Resolution } from './resolver.ts';
 import type { Executed } from '../prepared-query/execution.ts';
 import { TopicMemo } from '../watch/topic-memo.ts';
+import type { CopiedService } from '../prepared-query/instances.ts';
 
 export interface QueryHandlerOptions {
   readonly config: DnsConfig;
@@ -41,6 +42,8 @@ export interface QueryHandlerOptions {
    * migration. Undefined if the catalog is this gateway's or unknown.
    */
   readonly remote?: (datacenter: string) => AskRemote | undefined;
+  /** The local copy of a service in another datacenter, as the token of DNS sees it. */
+  readonly copyOf?: (datacenter: string, service: string) => CopiedService | undefined;
 }
 
 /** Highest number of decoded catalog rows kept in memory. Guess. */
@@ -196,7 +199,12 @@ export class QueryHandler {
             ? visibleCatalog(dnsCatalog(view, this.#memo, reading), caller)
             : undefined;
         isRemote = true;
-        return reading.catalog(place, ask);
+        const there = reading.catalog(place, ask);
+        return {
+          ...there,
+          instances: (service, onlyPassing) =>
+            this.#copied(asked, place, service, onlyPassing) ?? there.instances(service, onlyPassing),
+        };
       },
       executed: (name, place) => {
         const ask = remote?.(place);
@@ -214,6 +222,21 @@ export class QueryHandler {
     return ours && !isRemote && (isUnknown || !this.#mayAnswer())
       ? { kind: 'answer', ...failed(ResponseCode.servFail) }
       : resolution;
+  }
+
+  /** The usable instances in a copy that is recent enough; undefined if the datacenter must be asked. */
+  #copied(
+    { caller, reading }: Asked,
+    place: string,
+    service: string,
+    onlyPassing: boolean,
+  ): readonly Endpoint[] | undefined {
+    const { allowStale, staleMsMax } = this.#config;
+    const copy =
+      allowStale && caller.refusal === undefined ? this.#options.copyOf?.(place, service) : undefined;
+    if (copy === undefined || copy.ageMs > staleMsMax) return undefined;
+    const all = reading.result(`copy ${place} ${service}`, () => copy.instances()) ?? [];
+    return all.filter(({ checks }) => isUsable(checks, onlyPassing)).map(endpointOf);
   }
 
   #executed(

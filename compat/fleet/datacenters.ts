@@ -1,11 +1,17 @@
 import type { FleetPort } from './fleet-port.ts';
+import { followsOf } from '../../src/state/sharing/settings.ts';
+import type { ReadView } from '../../src/state/store.ts';
 
 /**
  * All known datacenters: this one first, the others by the median round trip to their gateways, and by name where it
- * was not measured. This is Consul's order.
+ * was not measured. This is Consul's order. With `view`, the homes of copies count even if the WAN pool has forgotten them.
  */
-export function knownDatacenters(own: string, fleet: Pick<FleetPort, 'members'>): readonly string[] {
-  const roundTrips = new Map<string, number[]>();
+export function knownDatacenters(
+  own: string,
+  fleet: Pick<FleetPort, 'members'>,
+  view?: ReadView,
+): readonly string[] {
+  const roundTrips = new Map<string, number[]>((view ? followsOf(view) : []).map(({ home }) => [home, []]));
   for (const { facts, state, rttMs } of fleet.members('wan')) {
     if (facts.datacenter === own || state === 'left') continue;
     const held = roundTrips.get(facts.datacenter) ?? [];

@@ -45,6 +45,7 @@ import {
 import { GossipGroups } from './gossip-groups.ts';
 import { isOfEveryGateway, zonesInScope } from './zones-in-scope.ts';
 import { neverProvedMs, ZoneFreshness } from './zone-freshness.ts';
+import { WanNeighbour } from './wan-neighbour.ts';
 
 export interface GossipFleetOptions {
   readonly machine: GatewayMachine;
@@ -83,6 +84,8 @@ export class GossipFleet implements FleetPort {
   #leaving = false;
   #isComplete = false;
   readonly #awaitingData = new Set<() => void>();
+  /** Set if this gateway is not in the WAN pool. */
+  readonly wanNeighbour: WanNeighbour | undefined;
   readonly zone: ZonePort;
   readonly groups: GossipGroups;
   readonly keyring: FleetPort['keyring'];
@@ -92,6 +95,7 @@ export class GossipFleet implements FleetPort {
     const { machine } = options;
     this.#startedMs = wallMs(options);
     this.#leaderCatchUp = new LeaderCatchUp(machine, options.loop);
+    this.wanNeighbour = machine.wan === undefined ? new WanNeighbour(this) : undefined;
     this.#freshness = new ZoneFreshness({
       nodeId: machine.nodeId,
       leads: (ownerId) => machine.groups.leadership(ownerId) !== undefined,
@@ -169,9 +173,10 @@ export class GossipFleet implements FleetPort {
   }
 
   members(pool: Pool): readonly MemberView[] {
-    return this.#swim(pool)
+    const members = this.#swim(pool)
       .members()
       .map((member) => this.#view(pool, member));
+    return pool === 'wan' && this.wanNeighbour ? [...members, ...this.wanNeighbour.members] : members;
   }
 
   onMembersChanged(listener: () => void): () => void {
@@ -344,6 +349,7 @@ export class GossipFleet implements FleetPort {
     waitMs: number,
     pool: Pool = 'lan',
   ): Promise<CallResult> {
+    if (pool === 'wan' && this.wanNeighbour) return this.wanNeighbour.call(nodeId, service, body, waitMs);
     return new Promise((resolve) => {
       this.#options.loop.ask({ kind: 'call', pool, to: nodeId, service, body, waitMs }, (answer) => {
         if (answer.kind === 'call-result') resolve(answer.result);

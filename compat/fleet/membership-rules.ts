@@ -1,5 +1,5 @@
 import { noSeat, seatTag } from '../../src/node/group-forming.ts';
-import { protocolMax, protocolMin } from '../../src/node/protocol.ts';
+import { protocolMax, protocolMin, sharingProtocol } from '../../src/node/protocol.ts';
 import type { Store } from '../../src/state/store.ts';
 import type { MemberFacts } from '../../src/swim/member.ts';
 import type { Endpoint } from '../../src/wire/endpoint.ts';
@@ -8,6 +8,7 @@ import { serverTag } from '../acl/servers.ts';
 import { serverTags } from '../agent/server-tags.ts';
 import type { AgentConfig } from '../config/agent-config.ts';
 import type { GatewayFacts } from '../routes/context.ts';
+import { followsOf } from '../../src/state/sharing/settings.ts';
 
 /** What this gateway tells the other members about itself. */
 export function selfFacts(
@@ -36,9 +37,16 @@ export function selfFacts(
 
 /** Why a gateway may not join the pool of this datacenter; undefined when it may. */
 export function joinProblem(
-  { datacenter, tags }: MemberFacts,
+  { datacenter, tags, ...facts }: MemberFacts,
   here: { readonly datacenter: string; readonly store: Store; readonly isEncrypted: boolean },
 ): string | undefined {
+  if (
+    datacenter === here.datacenter &&
+    facts.protocolMax < sharingProtocol &&
+    followsOf(here.store).length > 0
+  ) {
+    return 'this datacenter has read-only copies from others, and its version would accept writes to them: upgrade it';
+  }
   if (datacenter === here.datacenter) return aclJoinProblem(here.store, tags, here.isEncrypted);
   return `it is of datacenter ${JSON.stringify(datacenter)}, this is ${JSON.stringify(here.datacenter)}: datacenters meet with "join -wan"`;
 }

@@ -28,6 +28,10 @@ export interface PeerServicesOptions {
   readonly http?: (body: Uint8Array) => Promise<Uint8Array>;
   /** Answers the migration part of another gateway, whose node id is `from`. */
   readonly migration?: (body: Uint8Array, from: string) => Promise<Uint8Array>;
+  /** Answers a follower in another datacenter, or a gateway of this one that needs a copy to catch up. */
+  readonly share?: (body: Uint8Array, pool: Called['pool']) => Promise<Uint8Array>;
+  /** Answers a gateway that is not in the WAN pool. */
+  readonly wanRelay?: (body: Uint8Array) => Promise<Uint8Array> | undefined;
   /** Answers a server that asks for a key to the secrets of access control lists. */
   readonly sealingKey?: (body: Uint8Array, from: string) => Promise<Uint8Array> | undefined;
 }
@@ -108,6 +112,12 @@ export class PeerServices {
         const { http } = this.#options;
         if (http === undefined) throw new Error('this gateway does not serve requests of other datacenters');
         return http(body);
+      }
+      case 'share':
+        return this.#options.share?.(body, pool) ?? Promise.reject(new Error('it shares nothing'));
+      case 'wan-relay': {
+        const reply = pool === 'lan' ? this.#options.wanRelay?.(body) : undefined;
+        return reply ?? Promise.reject(new Error('it is not in the WAN pool'));
       }
       case 'sealing-key': {
         const key = pool === 'lan' ? this.#options.sealingKey?.(body, from) : undefined;

@@ -55,7 +55,7 @@ export function leadersWord(
 }
 
 export function readScopes(read: Read): readonly ReadScope[] {
-  return read.agentLocal === true ? noScopes : [read.scope ?? catalogScope];
+  return read.agentLocal === true || read.copyFreshness ? noScopes : [read.scope ?? catalogScope];
 }
 
 /** Whether a read may need a confirmation. False for reads with default consistency, which thus skip the rest. */
@@ -90,7 +90,7 @@ export function pushConsistency(
 ): void {
   const { knownLeader, lastContactMs, remote }: Freshness = confirmed
     ? confirmedFreshness
-    : freshness(read.scope ?? catalogScope);
+    : (read.copyFreshness?.() ?? freshness(read.scope ?? catalogScope));
   if (read.agentLocal !== true) {
     headers.push('X-Consul-Knownleader', knownLeader ? 'true' : 'false');
     headers.push('X-Consul-Lastcontact', String(lastContactMs), ...backend);

@@ -14,6 +14,7 @@ import {
   type Method,
   type Read,
   type Reply,
+  withQuery,
 } from '../wire/http.ts';
 import { Query } from '../wire/query.ts';
 import { enterpriseRefusal, parseReadOptions, type ReadOptions } from '../wire/read-options.ts';
@@ -201,6 +202,8 @@ export class Dispatcher {
     const { context, interceptor, overLimit } = this.#options;
     const limited = overLimit?.(request);
     if (limited !== undefined) return this.#sender.reply(exchange, limited);
+    const copied = options && this.#options.fromCopy?.({ request, route, context }, options);
+    if (options && copied) return this.#sendCopied(exchange, route, request, copied, options);
     const forward = this.#forwarderOf(route, request);
     if (interceptor !== undefined && forward === undefined) {
       const intercepted = interceptor.intercept(request, route, context);
@@ -228,21 +231,38 @@ export class Dispatcher {
     }
     const result = answerHere({ request, route, context });
     if (result.kind === 'read' && options !== undefined && options.index > 0) {
-      return this.#sendBlocking(exchange, route, request, result, options);
+      return this.#sendBlocking(
+        exchange,
+        result,
+        options,
+        this.#afterWait(exchange, route, request, options),
+      );
     }
     if (result.kind === 'stream') this.#endWithRights(exchange, route, request);
     limitWaitOnHalfClose(exchange, request, result);
     return this.#sender.send(exchange, result, options);
   }
 
-  #sendBlocking(
+  /** While a query waits, its token may lose rights, and the copy may age or end. It is then dispatched anew. */
+  #sendCopied(
     exchange: Exchange,
     route: Route,
     request: ApiRequest,
-    read: Read,
+    copied: Read | Reply,
     options: ReadOptions,
   ): void {
-    const afterWait = this.#afterWait(exchange, route, request, options);
+    if (copied.kind === 'reply' || options.index <= 0) return this.#sender.send(exchange, copied, options);
+    const { fromCopy, context } = this.#options;
+    return this.#sendBlocking(exchange, copied, options, (answer) =>
+      this.#with(exchange, renewed(request), (now) => {
+        const again = fromCopy?.({ request: now, route, context }, options);
+        if (again?.kind === 'read' && again.key === copied.key) return answer();
+        return this.#answer(exchange, route, withQuery(now, 'index', undefined));
+      }),
+    );
+  }
+
+  #sendBlocking(exchange: Exchange, read: Read, options: ReadOptions, afterWait: AfterWait): void {
     onHalfClose(exchange, () => {
       if (!exchange.res.headersSent)
         afterWait(() => this.#sender.send(exchange, read, { ...options, index: 0 }));

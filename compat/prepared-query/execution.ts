@@ -13,7 +13,13 @@ import { TopicMemo } from '../watch/topic-memo.ts';
 import { isJsonObject } from '../wire/go-json.ts';
 import { decodeJsonBody } from '../wire/json-body.ts';
 import { askInOrder, failoverOrder, mayFailOver, type After } from './failover.ts';
-import { instanceOf, instancesHere, isWanted, type CheckedInstance } from './instances.ts';
+import {
+  instanceOf,
+  instancesHere,
+  isWanted,
+  type CheckedInstance,
+  type CopiedService,
+} from './instances.ts';
 import { lookUp } from './lookup.ts';
 import { withWanAddresses } from './wan-addresses.ts';
 
@@ -32,6 +38,8 @@ export interface ExecutionPorts {
     path: string,
     token: string,
   ) => Promise<{ readonly status: number; readonly body: string | Uint8Array }>;
+  /** The local copy of a service in another datacenter; undefined if there is none that can answer this token. */
+  readonly copyOf?: (datacenter: string, service: string, token: string) => CopiedService | undefined;
   /** Whether instances of other datacenters are shown with their `wan` addresses. */
   readonly translateWanAddrs: boolean;
   /** From 0 up to 1, exclusive. */
@@ -75,6 +83,9 @@ export type Executed =
 const memoRowsMax = 100_000;
 /** The node that a distance is measured from is among the first so many, if distances are known at all. */
 const nearestLooked = 10;
+
+/** In the copy of a dead datacenter all checks stay passing. So a failover trusts only a younger one without asking. */
+const copyAgeMsMax = 5000;
 
 /** Executes prepared queries: here, and in other datacenters where this one has no healthy instance. */
 export class PreparedQueries {
@@ -172,19 +183,40 @@ export class PreparedQueries {
     const mode = consistency === 'default' ? '' : `?${consistency}`;
     // As in Consul, an answer without instances names the datacenter that answered last.
     let empty = nothing;
-    const ask = async (datacenter: string): Promise<typeof nothing | undefined> => {
-      const path = `/v1/health/service/${encodeURIComponent(query.service.service)}${mode}`;
-      const { status, body } = await askOther(datacenter, path, query.token || token);
-      if (status !== 200) return undefined;
-      const instances = instancesOf(body, translateWanAddrs).filter((each) => isWanted(each, query.service));
+    const choose = (datacenter: string, all: readonly CheckedInstance[]): typeof nothing | undefined => {
+      const instances = all.filter((each) => isWanted(each, query.service));
       if (instances.length > 0) {
         return { ...nothing, datacenter, instances: limited(shuffled(instances, random), limit) };
       }
       empty = { ...nothing, datacenter };
       return undefined;
     };
-    const { found, asked } = await askInOrder(order, ask, after);
-    return { ...(found ?? empty), failovers: asked };
+    const fromCopy = async (datacenter: string, copy: CopiedService): Promise<typeof nothing | undefined> => {
+      const all = await copy.instances();
+      return choose(
+        datacenter,
+        translateWanAddrs ? instancesOf(`[${all.map((each) => each.json()).join(',')}]`, true) : all,
+      );
+    };
+    /** The older copies of datacenters that have not responded. */
+    const lastResorts = new Map<string, CopiedService>();
+    const ask = async (datacenter: string): Promise<typeof nothing | undefined> => {
+      const { service } = query.service;
+      const copy =
+        consistency === 'consistent'
+          ? undefined
+          : this.#ports.copyOf?.(datacenter, service, query.token || token);
+      if (copy !== undefined && copy.ageMs < copyAgeMsMax) return fromCopy(datacenter, copy);
+      if (copy !== undefined) lastResorts.set(datacenter, copy);
+      const path = `/v1/health/service/${encodeURIComponent(service)}${mode}`;
+      const { status, body } = await askOther(datacenter, path, query.token || token);
+      if (status < 500) lastResorts.delete(datacenter);
+      return status === 200 ? choose(datacenter, instancesOf(body, translateWanAddrs)) : undefined;
+    };
+    const result = await askInOrder(order, ask, after);
+    let { found } = result;
+    for (const [datacenter, copy] of lastResorts) found ??= await fromCopy(datacenter, copy);
+    return { ...(found ?? empty), failovers: result.asked };
   }
 }
 

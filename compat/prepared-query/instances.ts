@@ -1,5 +1,5 @@
 import type { Steps } from '../../src/kernel/steps.ts';
-import { IndexMax, instancesOf, withChecks } from '../../src/state/catalog/reads.ts';
+import { IndexMax, instancesOf, withChecks, type InstanceWithChecks } from '../../src/state/catalog/reads.ts';
 import type { RowView } from '../../src/state/store.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import type { CheckValue, NodeValue, ServiceQuery, ServiceValue } from '../../src/state/values.ts';
@@ -25,6 +25,19 @@ export function* instancesHere(
 ): Steps<readonly CheckedInstance[]> {
   const index = new IndexMax();
   const instances = yield* withChecks(view, index, yield* instancesOf(view, dependencies, index, service));
+  return checkedInstances(instances, datacenter);
+}
+
+/** A service of another datacenter in the local copy, as one token sees it. */
+export interface CopiedService {
+  readonly ageMs: number;
+  instances(): readonly CheckedInstance[] | Promise<readonly CheckedInstance[]>;
+}
+
+export function checkedInstances(
+  instances: readonly InstanceWithChecks[],
+  datacenter: string,
+): readonly CheckedInstance[] {
   return instances.map(({ row, value, node, checks }) => {
     return {
       node: node.value,

@@ -13,6 +13,7 @@ import type { AclPort } from './acl/acl-port.ts';
 import type { MigrationPort } from './grapevine/migration-port.ts';
 import type { MirrorDigest } from './grapevine/mirror-digest.ts';
 import type { SessionRenewals, SessionSearch } from './session/renewals.ts';
+import type { SharingPort } from './grapevine/sharing-port.ts';
 
 /** Names and addresses of this gateway, as answers show them. */
 export interface GatewayFacts {
@@ -78,6 +79,9 @@ export interface RouteContext {
   readonly agent: AgentPort;
   readonly lightAgents?: LightAgentsPort;
   readonly migration?: MigrationPort;
+  readonly sharing?: SharingPort;
+  /** Set while a read of a service is answered from the copy of this other datacenter. */
+  readonly servicesOf?: string;
   /** Undefined: ACLs are off. */
   readonly acl?: AclPort;
 }

@@ -38,6 +38,7 @@ import { groupRoutes } from './grapevine/groups.ts';
 import { zoneRoutes } from './grapevine/zones.ts';
 import { readinessRoutes } from './readiness.ts';
 import type { Route } from './route.ts';
+import { sharingRoutes } from './grapevine/sharing.ts';
 
 /** Every endpoint, once: the router serves it, and docs/compatibility.md is generated from it. */
 export const routeTable: readonly Route[] = [
@@ -74,6 +75,7 @@ export const routeTable: readonly Route[] = [
   ...preparedQueryRoutes,
   ...refusedRoutes,
   ...sessionRoutes,
+  ...sharingRoutes,
   ...snapshotRoutes,
   ...statusRoutes,
   ...txnRoutes,

@@ -3,7 +3,7 @@ import type { Dependencies } from '../../src/state/topics.ts';
 import type { Caller } from '../acl/access-control.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { PageCache } from './list-pages.ts';
-import type { Query } from './query.ts';
+import { Query } from './query.ts';
 import { renderJson } from './go-json.ts';
 import type { ReadScope } from './read-scope.ts';
 
@@ -29,6 +29,27 @@ export interface ApiRequest {
   readonly caller: Caller;
   /** The same by now, for a request that has waited: rights end with their token. Left out: they are as they were. */
   callerNow?(): Caller | Promise<Caller>;
+}
+
+/** A plain copy of a request, in which a query parameter has this value, or is left out. */
+export function withQuery(request: ApiRequest, name: string, value: string | undefined): ApiRequest {
+  const { method, path, rest, body, remoteAddress, token, caller } = request;
+  const kept = request.query.raw
+    .split('&')
+    .filter((pair) => pair !== '' && Query.parse(pair)?.has(name) !== true);
+  const pairs = value === undefined ? kept : [...kept, `${name}=${encodeURIComponent(value)}`];
+  const query = Query.parse(pairs.join('&')) ?? Query.empty;
+  return {
+    method,
+    path,
+    rest,
+    query,
+    body,
+    remoteAddress,
+    token,
+    caller,
+    header: (each) => request.header(each),
+  };
 }
 
 /** A complete answer. */
@@ -60,6 +81,8 @@ export interface Read {
    * show. Default: the catalog.
    */
   readonly scope?: ReadScope;
+  /** Set if a copy from another datacenter answers. It replaces the freshness of `scope`, and no owner is asked. */
+  readonly copyFreshness?: () => { readonly knownLeader: boolean; readonly lastContactMs: number };
   /** Whether Consul sends X-Consul-Effective-Consistency here (catalog, health and query endpoints). */
   readonly effectiveConsistency?: boolean;
   /**

@@ -22,10 +22,10 @@ export class TokenBucket {
     return true;
   }
 
-  /** Takes one token, going into debt if need be. Returns how long the caller must wait before it uses the token. */
-  reserve(nowMs: number): number {
-    const waitMs = this.waitMs(nowMs);
-    this.#tokens -= 1;
+  /** Takes tokens, going into debt if need be. Returns how long the caller must wait before it uses them. */
+  reserve(nowMs: number, tokens = 1): number {
+    const waitMs = this.#msToEarn(tokens - this.balance(nowMs));
+    this.#tokens -= tokens;
     return waitMs;
   }
 

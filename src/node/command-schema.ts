@@ -30,6 +30,7 @@ import {
 } from '../wire/schema.ts';
 import { nodeIdForm } from '../swim/member.ts';
 import { aclVariants } from './acl-schema.ts';
+import { sharingVariants } from './sharing-schema.ts';
 
 // The encoding of commands that a gateway forwards to the owner of their zone. The limits are above those of the HTTP
 // API, so that an operator who raises a limit on one gateway does not meet another one at the owner.
@@ -248,6 +249,7 @@ const remark = text(4096);
 /** The number and fields of each command that can be forwarded. */
 const variants = {
   ...aclVariants,
+  ...sharingVariants,
   'kv-put': [1, struct({ key, flags: uint64, value: bytes(valueBytesMax), mode: putMode })],
   'kv-delete': [2, dense(struct({ key, cas: absent(uint64) }))],
   'kv-delete-tree': [3, struct({ prefix: key })],

@@ -23,6 +23,8 @@ import { applyZoneCommand } from '../state/zones/commands.ts';
 import { grantContext } from './grants.ts';
 import type { ReplicaCore } from './replica-core.ts';
 import type { Writer } from './writer.ts';
+import { applySharingCommand } from '../state/sharing/commands.ts';
+import { copyRefusal } from '../state/sharing/read-only.ts';
 
 /** How many logs are looked at each time that tombstones are collected: a millisecond or so. */
 const logsPerCollection = 200;
@@ -34,6 +36,8 @@ export function decide(
   command: Command,
   writer: Writer = core,
 ): CommandOutcome {
+  const refusal = copyRefusal(scope.view, core.zones, command);
+  if (refusal !== undefined) return refusal;
   switch (command.kind) {
     case 'kv-put':
       return putKv(scope, command);
@@ -97,6 +101,13 @@ export function decide(
     case 'acl-expire':
     case 'acl-seal':
       return applyAclCommand(scope, command);
+    case 'share':
+    case 'follow':
+    case 'unfollow':
+    case 'copy-write':
+    case 'copy-ages':
+    case 'copy-sweep':
+      return applySharingCommand(scope, core.zones, command);
     case 'conflict-replay':
     case 'conflict-mark':
     case 'conflict-drop':
@@ -112,6 +123,8 @@ export function* decideInSteps(
   scope: WriteScope,
   command: Command,
 ): Steps<CommandOutcome> {
+  const refusal = copyRefusal(scope.view, core.zones, command);
+  if (refusal !== undefined) return refusal;
   if (command.kind === 'txn') return yield* applyTxn(scope, command);
   if (command.kind === 'restore') return yield* applyRestore(scope, command);
   if (command.kind === 'kv-delete-tree') return yield* deleteTree(scope, command.prefix);

@@ -115,6 +115,13 @@ function claimsOf(core: Writer, command: Exclude<Command, Txn>): readonly Claim[
     case 'acl-expire':
     case 'acl-seal':
       return [aclClaim(core)];
+    case 'share':
+    case 'follow':
+    case 'unfollow':
+    case 'copy-write':
+    case 'copy-ages':
+    case 'copy-sweep':
+      return [owned(claimOf(core, zones.get(''), 'sharing between datacenters'))];
     case 'migration-source':
       return [owned(claimOf(core, zones.get(''), 'the source of the migration'))];
     case 'catalog-register':

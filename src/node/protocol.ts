@@ -7,7 +7,11 @@ export const protocolMax = 3;
 /** The first version with groups. Once a fleet has one, it refuses gateways of earlier versions. */
 export const groupsProtocol = 3;
 
+/** From this version on gateways share between datacenters, and relay calls into the WAN pool. */
+export const sharingProtocol = 3;
+
 /** The first version in which an owner takes a command. */
 export function protocolOf(command: ForwardedCommand['kind']): number {
+  if (command === 'share' || command === 'follow' || command === 'unfollow') return sharingProtocol;
   return command === 'prepared-query-put' || command === 'prepared-query-delete' ? 2 : 1;
 }

@@ -121,7 +121,15 @@ export interface StampsTell {
   readonly stamps: readonly number[];
 }
 
-export type CallService = 'keyring' | 'event' | 'session' | 'http' | 'migration' | 'sealing-key';
+export type CallService =
+  | 'keyring'
+  | 'event'
+  | 'session'
+  | 'http'
+  | 'migration'
+  | 'sealing-key'
+  | 'share'
+  | 'wan-relay';
 
 export type RpcMessage =
   | Forward
@@ -189,7 +197,7 @@ export const rpcVariants = {
     struct<Omit<Call, 'kind'>>({
       id,
       from,
-      service: oneOf('keyring', 'event', 'session', 'http', 'migration', 'sealing-key'),
+      service: oneOf('keyring', 'event', 'session', 'http', 'migration', 'sealing-key', 'share', 'wan-relay'),
       body,
     }),
   ],

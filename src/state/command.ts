@@ -15,6 +15,7 @@ import type { Restore, RestoreOutcome } from './restore/restore.ts';
 import type { SessionCreate, SessionDestroy, SessionOutcome } from './sessions/sessions.ts';
 import type { Txn, TxnOutcome } from './kv/txn.ts';
 import type { ZoneCommand, ZoneOutcome } from './zones/commands.ts';
+import type { SharingCommand } from './sharing/commands.ts';
 
 /** Everything that changes state. Commands are data, so that a gateway can send one to the owner of the key. */
 export type Command =
@@ -35,6 +36,7 @@ export type Command =
   | LockIntent
   | ConflictCommand
   | MigrationCommand
+  | SharingCommand
   | AclCommand;
 
 export type CommandOutcome =

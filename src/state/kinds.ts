@@ -27,6 +27,11 @@ export const Kind = {
   /** As `lockDelay` and `lockIntent`, of a group: its next leader must know them. */
   groupLockDelay: 13,
   groupLockIntent: 14,
+  /** What this datacenter shares with others and follows of theirs, and how old its copies are: see `sharing/settings.ts`. */
+  sharing: 20,
+  copyAges: 21,
+  /** An instance of a service in another datacenter: see `sharing/copied-services.ts`. */
+  copiedService: 22,
 
   /** serfHealth of a member, derived from this gateway's view of the membership. */
   memberHealth: 64,

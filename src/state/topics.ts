@@ -42,6 +42,11 @@ export const topic = {
   /** One token; and what several tokens share: policies, roles, and that ACLs are on. */
   aclToken: (accessorId: string) => `acl-token/${accessorId}`,
   aclShared: 'acl-shared',
+  /** What this datacenter shares and follows. */
+  sharing: 'sharing',
+  /** The copy of a service in another datacenter, and of one instance. Both names begin with that datacenter's. */
+  copiedService: (name: string) => `copied-service/${name}`,
+  copiedInstance: (key: string) => `copied-instance/${key}`,
   zones: 'zones',
   /** The register of a group, who leads it, or whether this server does. */
   groups: 'groups',
@@ -119,6 +124,14 @@ export function touchedTopics(before: Row | undefined, after: Row, into: Set<str
     case Kind.group:
       into.add(topic.groups);
       return;
+    case Kind.sharing:
+      into.add(topic.sharing);
+      return;
+    case Kind.copiedService:
+      into.add(topic.copiedInstance(after.key));
+      into.add(topic.copiedService(after.key.split(keySeparator, 2).join(keySeparator)));
+      return;
+    case Kind.copyAges:
     case Kind.seat:
     case Kind.logRemoval:
     case Kind.lockDelay:

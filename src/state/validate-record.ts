@@ -177,6 +177,16 @@ const aclForms: Readonly<Partial<Record<string, Form>>> = {
   bootstrap: fields({ accessorId: isText }),
 };
 
+const feed = fields({ of: isText, prefix: isText });
+const homeFacts = fields({ services: isTexts, acls: isText, defaultPolicy: isText, keyListPolicy: isFlag });
+const shares = fields({ keys: isTexts, services: isTexts, acl: isFlag });
+const follow = fields({
+  home: isText,
+  cluster: isText,
+  feed: (value) => feed(value) === undefined,
+  facts: orNull((value) => homeFacts(value) === undefined),
+});
+
 const forms: Readonly<Record<number, Form>> = {
   [Kind.kv]: (value) => {
     if (!Array.isArray(value)) return 'the value is not a list';
@@ -267,6 +277,9 @@ const forms: Readonly<Record<number, Form>> = {
     leaderId: isText,
     heirId: orLeftOut(isText),
   }),
+  [Kind.sharing]: (value, key) => (key === 'shares' ? shares(value) : follow(value)),
+  [Kind.copyAges]: fields({ writtenMs: isNumber, copies: isMap }),
+  [Kind.copiedService]: fields({ node: isMap, service: isMap, checks: isMaps }),
   [Kind.logRemoval]: fields({ id: isUint, after: isUint, logs: isFences }),
   [Kind.acl]: (value, key = '') => aclForms[tableOfKey(key)]?.(value),
   // The register of the source, or of a rule.

@@ -102,7 +102,21 @@ export interface Log {
   readonly AgeMs: number | null;
 }
 
+/** A copy from another datacenter. */
+export interface Copy {
+  readonly Home: string;
+  readonly Of: 'acl' | 'keys' | 'services';
+  readonly Prefix: string;
+  readonly AgeMs: number | null;
+  readonly Rows: number;
+  readonly BudgetUse: number;
+  readonly Skipped: number;
+  readonly SkippedExample: string;
+  readonly Problem: string;
+}
+
 export interface FleetStatus {
+  readonly Copies?: readonly Copy[];
   readonly Members: readonly Member[];
   readonly Zones: readonly Zone[];
   readonly Groups: readonly Group[];

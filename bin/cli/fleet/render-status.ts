@@ -3,6 +3,8 @@ import { duration } from '../../../migration/terminal/format.ts';
 import { ago, columns, count, roundTrip } from '../shared/table.ts';
 import { groupProblems, groupWarnings, renderGroups, standbyNote } from './render-groups.ts';
 import { causeText, ownerName, zoneName } from './zone.ts';
+import { copiesTable, copyProblems } from './render-copies.ts';
+import type { CopyRow } from '../../../compat/routes/grapevine/sharing-port.ts';
 
 /** `/v1/grapevine/status`. */
 export interface StatusView {
@@ -28,7 +30,8 @@ export interface StatusView {
   readonly Quarantined: number;
   readonly Divergence: { readonly Found: number; readonly Repaired: number; readonly Last: string | null };
   readonly Totals: Readonly<Record<string, number>>;
-  /** Gateways of earlier releases do not send it. */
+  /** Gateways of earlier releases do not send these. */
+  readonly Copies?: readonly CopyRow[];
   readonly PolicyWarnings?: readonly { readonly Text: string; readonly Invalid: boolean }[];
 }
 
@@ -53,6 +56,7 @@ export function renderStatus(
     ...groups.flatMap(groupProblems),
     ...problemsOf(status, nowMs),
     ...policies(true),
+    ...copyProblems(status.Copies ?? []),
     ...migrationTroubles,
   ];
   const notes = [
@@ -66,6 +70,7 @@ export function renderStatus(
     groups.length === 0 ? '' : renderGroups(groups),
     zones(status.Zones, nowMs),
     origins(status.Origins),
+    copiesTable(status.Copies ?? []),
     queues(status),
     notes.map((text) => `Note: ${text}.`).join('\n'),
     problems.length === 0

@@ -33,7 +33,12 @@ const sessionsMsMax = 30_000;
 const pollMs = 250;
 
 /** The gates of `final` that name something which goes on depending on Consul. */
-const dependents: ReadonlySet<string> = new Set(['all-keys-copied', 'no-client-agents', 'no-service-mesh']);
+const dependents: ReadonlySet<string> = new Set([
+  'all-keys-copied',
+  'no-client-agents',
+  'no-service-mesh',
+  'no-other-datacenters',
+]);
 
 export function registerFinish(migrate: Command): void {
   addClientFlags(
@@ -107,6 +112,7 @@ async function importAcls(runner: StepRunner, flags: FinishFlags, dryRun: boolea
   if (from === undefined)
     throw new CommandFailure('Consul has ACLs, which must be imported: name one of its servers with -from');
   const { aclCommand } = await import('./once/acl-command.ts');
+  const { skippableGates } = await import('../../../migration/copy/once/acl-gates.ts');
   const given = {
     from,
     to: httpAddr,
@@ -118,7 +124,7 @@ async function importAcls(runner: StepRunner, flags: FinishFlags, dryRun: boolea
   const set = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
   await runOn((host) =>
     aclCommand(
-      { ...set, dryRun, skip: skip.filter((name) => name === 'acl-verdicts') },
+      { ...set, dryRun, skip: skip.filter((name) => skippableGates.includes(name)) },
       { ...host, print: (text) => runner.say(text) },
     ),
   );

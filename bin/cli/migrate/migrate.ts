@@ -116,7 +116,13 @@ function registerAcl(migrate: Command): void {
           'their own ACLs, and clients keep their tokens. The token of -token needs acl:write at Consul. It cannot be rolled back.',
       )
       .addOption(boolFlag('dry-run', 'Show what would and would not be imported, and write nothing.'))
-      .addOption(listFlag('skip', 'gate', 'Continue although the gate acl-verdicts is not green.'))
+      .addOption(
+        listFlag(
+          'skip',
+          'gate',
+          'Continue although the gate acl-verdicts or no-other-datacenters is not green.',
+        ),
+      )
       .addOption(boolFlag('json', 'Print the numbers, and what could not be imported, as JSON.')),
   )
     .addHelpText(

@@ -1,5 +1,7 @@
 import { counter, gauge, type MetricText, type MetricTexts } from './text.ts';
 
+const copy = ['home', 'of', 'prefix'];
+
 /** Metrics of the fleet, as one gateway sees it. */
 export const fleetTexts: MetricTexts = {
   'grapevine.members': gauge(
@@ -29,6 +31,15 @@ export const fleetTexts: MetricTexts = {
     'So long ago this gateway had all that the other had written. Absent while that was never proved.',
     'node',
   ),
+  'grapevine.copy.age_ms': gauge(
+    'Age of a copy from another datacenter. Absent until it is complete. Alert on it.',
+    ...copy,
+  ),
+  'grapevine.copy.failing': gauge('1 while the copy does not advance: `grapevine status` says why.', ...copy),
+  'grapevine.copy.rows': gauge('Its rows.', ...copy),
+  'grapevine.copy.bytes': gauge('Its size.', ...copy),
+  'grapevine.copy.skipped': gauge('Invalid rows of its home that it lacks.', ...copy),
+  'grapevine.copy.budget_use': gauge('The fullest of its size budgets, from 0 to 1.', ...copy),
   'grapevine.conflicts': gauge('Writes that a takeover left behind.'),
   'grapevine.quarantined': counter('Records that were refused.'),
   'grapevine.divergence.found': counter('Registers that differed from those of a peer.'),

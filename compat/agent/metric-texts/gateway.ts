@@ -40,6 +40,9 @@ export const gatewayTexts: MetricTexts = {
   'grapevine.coordinate.apply': sample('Coordinates of nodes.'),
   'grapevine.tombstones.apply': sample('Removals of old tombstones.'),
   'grapevine.zone.apply': sample('Delegations and takeovers of zones.'),
+  'grapevine.sharing.apply': sample(
+    'Writes to copies from other datacenters, and changes of what is shared.',
+  ),
   'grapevine.conflict.apply': sample('Replayed and dropped conflicts.'),
   'grapevine.migration.apply': sample('Steps of a migration.'),
   'grapevine.acl.delete': sample('Deleted tokens, policies, roles, auth methods and binding rules.'),

@@ -31,6 +31,8 @@ export interface AclPort {
   readonly needsServer: boolean;
   /** The answer of the nearest server. Rejects where there is none. */
   askServer(request: ApiRequest): Promise<Reply>;
+  /** The response of the datacenter whose ACLs this one follows. Rejects if there is none. */
+  askHome(request: ApiRequest): Promise<Reply>;
   /** Set while this server asks others for keys that open secrets. */
   readonly fetchingKeys: Promise<void> | undefined;
   /** What clients log in with; loaded when somebody asks. */

@@ -24,6 +24,8 @@ import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
 import { deferredReply, failedRead, unansweredHeaders } from '../deferred-reply.ts';
 import { denied, type Guard } from '../rights.ts';
 import type { Handler } from '../route.ts';
+import { followOfAcls } from '../../../src/state/sharing/settings.ts';
+import { writtenAtHome } from './at-home.ts';
 
 export const aclDisabled = failure(401, 'ACL support disabled');
 
@@ -58,7 +60,12 @@ export function changing(
     const { acl } = context;
     if (acl === undefined) return aclDisabled;
     if (isOtherDatacenter(request, context)) return deferredReply(noPathToDatacenter);
-    return { kind: 'deferred', reply: work(request, context, acl) };
+    if (followOfAcls(context.view) === undefined)
+      return { kind: 'deferred', reply: work(request, context, acl) };
+    const reply = writtenAtHome(request, context.view, acl).then(
+      (there) => there ?? work(request, context, acl),
+    );
+    return { kind: 'deferred', reply };
   };
 }
 

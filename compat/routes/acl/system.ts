@@ -16,6 +16,8 @@ import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter } from '../datacenter.ts';
 import type { Route } from '../route.ts';
 import { uuidProblem } from '../../../src/state/sessions/id.ts';
+import { followOfAcls, progressOf } from '../../../src/state/sharing/settings.ts';
+import { Kind } from '../../../src/state/kinds.ts';
 
 /** PUT /v1/acl/bootstrap — makes the first token, once for the fleet; it takes no token. */
 async function bootstrapRoute(request: ApiRequest, context: RouteContext, acl: AclPort): Promise<Reply> {
@@ -54,13 +56,13 @@ function refusalInSecondary(request: ApiRequest, context: RouteContext): Reply |
   if (getAcl(context.view, 'bootstrap', '') !== undefined) return undefined;
   return failure(
     500,
-    `ACLs cannot be bootstrapped in ${datacenter}, because primary_datacenter is ${primaryDatacenter}. Gateways do not ` +
-      'replicate ACLs between datacenters: set acl.tokens.initial_management to give this one its own',
+    `ACLs cannot be bootstrapped in ${datacenter}, because primary_datacenter is ${primaryDatacenter}. Run ` +
+      `"grapevine follow ${primaryDatacenter} -acl", or set acl.tokens.initial_management to give this datacenter its own`,
   );
 }
 
-/** GET /v1/acl/replication — Consul's secondary datacenters copy ACLs; here a fleet has one replicated state. */
-function replicationRoute({ query }: ApiRequest): RouteResult {
+/** GET /v1/acl/replication — the copy of `grapevine follow -acl`. Its indexes are this gateway's. */
+function replicationRoute({ query }: ApiRequest, { view }: RouteContext): RouteResult {
   const never = '0001-01-01T00:00:00Z';
   const status = {
     Enabled: false,
@@ -74,7 +76,25 @@ function replicationRoute({ query }: ApiRequest): RouteResult {
     LastError: never,
     LastErrorMessage: '',
   };
-  return json(status, query.has('pretty'));
+  const follow = followOfAcls(view);
+  if (follow === undefined) return json(status, query.has('pretty'));
+  const { writtenMs, copies } = progressOf(view);
+  const { asOfMs = 0, problem = '' } = copies[follow.id] ?? {};
+  const index = view.tableIndex(Kind.acl);
+  const following = {
+    ...status,
+    Enabled: true,
+    Running: true,
+    SourceDatacenter: follow.home,
+    ReplicationType: 'tokens',
+    ReplicatedIndex: index,
+    ReplicatedRoleIndex: index,
+    ReplicatedTokenIndex: index,
+    LastSuccess: asOfMs === 0 ? never : goTimeMs(asOfMs),
+    LastError: problem === '' ? never : goTimeMs(writtenMs),
+    LastErrorMessage: problem,
+  };
+  return json(following, query.has('pretty'));
 }
 
 const questionsMax = 64;

@@ -51,8 +51,8 @@ const missingNode = failure(400, 'Missing node name');
  * GET /v1/catalog/datacenters — never blocks, as in Consul. With `?cached` the answer has X-Cache, though it is
  * never cached.
  */
-function datacentersRoute({ query }: ApiRequest, { gateway, agent }: RouteContext): RouteResult {
-  const reply = json(knownDatacenters(gateway.datacenter, agent.fleet), query.has('pretty'));
+function datacentersRoute({ query }: ApiRequest, { gateway, agent, view }: RouteContext): RouteResult {
+  const reply = json(knownDatacenters(gateway.datacenter, agent.fleet, view), query.has('pretty'));
   return query.has('cached') ? { ...reply, headers: { 'X-Cache': 'MISS' } } : reply;
 }
 
@@ -152,7 +152,7 @@ function serviceRoute(request: ApiRequest, context: RouteContext, lookup: Lookup
   return catalogRead(key, selection.pretty, function* (view, dependencies) {
     const index = new IndexMax();
     const visible = new Visible(caller);
-    const instances = yield* finderOf(lookup, context.view)(view, dependencies, index, name);
+    const instances = yield* finderOf(lookup, context)(view, dependencies, index, name);
     const rows = each(instances, (instance) => {
       const { node, value, row } = instance;
       if (lookup === 'connect' && !visible.sees('service', name)) return undefined;

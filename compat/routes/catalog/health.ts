@@ -156,7 +156,7 @@ function serviceRoute(request: ApiRequest, context: RouteContext, lookup: Lookup
   return catalogRead(key, selection.pretty, function* (view, dependencies) {
     const index = new IndexMax();
     const visible = new Visible(caller);
-    const all = yield* finderOf(lookup, context.view)(view, dependencies, index, service);
+    const all = yield* finderOf(lookup, context)(view, dependencies, index, service);
     const seen = each(all, (instance) => {
       const { value, node } = instance;
       // An instance that was not asked for does not make the answer a filtered one.

@@ -7,9 +7,11 @@ import {
   type ServiceTags,
 } from '../../../src/state/catalog/reads.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import type { ReadView, Snapshot } from '../../../src/state/store.ts';
+import type { Snapshot } from '../../../src/state/store.ts';
 import { topic, type Dependencies } from '../../../src/state/topics.ts';
 import { each } from '../../wire/stepped-answer.ts';
+import { copiedInstances } from '../../../src/state/sharing/copied-services.ts';
+import type { RouteContext } from '../context.ts';
 
 interface MeshFields {
   readonly Kind?: string;
@@ -36,7 +38,14 @@ type Finder = (
 ) => ReturnType<typeof instancesOf>;
 
 /** How a read finds instances. A Consul without a mesh finds registered proxies, too. */
-export function finderOf(lookup: Lookup, store: ReadView): Finder {
+export function finderOf(
+  lookup: Lookup,
+  { view: store, servicesOf }: Pick<RouteContext, 'view' | 'servicesOf'>,
+): Finder {
+  if (servicesOf !== undefined) {
+    return (view, dependencies, index, service) =>
+      copiedInstances(view, dependencies, index, servicesOf, service);
+  }
   if (lookup === 'service') return instancesOf;
   return function* (view, dependencies, index, service) {
     // Any service may become a proxy of this one.

@@ -12,6 +12,7 @@ import type { RouteContext } from '../context.ts';
 import { sortedZones } from './zones.ts';
 import { lacks, needsOperator } from '../rights.ts';
 import type { Route } from '../route.ts';
+import { copyRows } from './sharing-port.ts';
 
 /** GET /v1/grapevine/members — the gateways of the LAN pool; with `?wan` those of all datacenters. */
 function membersRoute({ query }: ApiRequest, { agent }: RouteContext): RouteResult {
@@ -56,6 +57,7 @@ function statusRoute({ query, caller }: ApiRequest, context: RouteContext): Rout
       Last: divergence.lastMs === 0 ? null : goTimeMs(divergence.lastMs),
     },
     Totals: totals,
+    Copies: copyRows(view, context.sharing),
     PolicyWarnings: (context.acl?.policyWarnings() ?? []).map(({ text, isInvalid }) => ({
       Text: caller.rights.allowsPlain('acl', 'read')
         ? text

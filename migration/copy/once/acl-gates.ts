@@ -3,8 +3,8 @@ import { enterpriseProblem } from '../../source/cluster/source-fit.ts';
 import type { Requester } from '../../source/http/connection.ts';
 import { answerBytesMax, answerTo, type Target } from './acl-lists.ts';
 
-/** The one gate of `migrate acl` that `-skip` takes. */
-export const skippableGate = 'acl-verdicts';
+/** The gates of `migrate acl` that `-skip` takes. */
+export const skippableGates: readonly string[] = ['acl-verdicts', 'no-other-datacenters'];
 
 const checkPath = '/v1/grapevine/migration/acl-check';
 /** The gateways ask Consul about every token that they have seen. */
@@ -53,7 +53,7 @@ export async function passAclGates(
   }
   const blocking = gates.find(({ name, state }) => state !== 'green' && !skip.includes(name));
   if (blocking !== undefined) {
-    const hint = blocking.name === skippableGate ? `. To continue anyway: -skip ${skippableGate}` : '';
+    const hint = skippableGates.includes(blocking.name) ? `. To continue anyway: -skip ${blocking.name}` : '';
     throw new Error(`the gate ${blocking.name} is ${blocking.state}: ${blocking.detail}${hint}`);
   }
   return {

@@ -22,6 +22,10 @@ export interface Reading {
   readonly lists: Lists;
   /** What cannot be taken over, for the operator; without secrets. */
   readonly left: readonly string[];
+  /** Set in a secondary datacenter. The lists then have only what is local, and the rest is the primary's. */
+  readonly primary: string | undefined;
+  /** The other datacenters, in the primary. */
+  readonly others: readonly string[];
   /** Changes with every change of the lists. */
   readonly state: string;
 }
@@ -29,16 +33,15 @@ export interface Reading {
 export async function readLists(source: Requester, { datacenter, keyListPolicy }: Target): Promise<Reading> {
   const left: string[] = [];
   const replication = await ask(source, '/v1/acl/replication');
-  if (isJsonObject(replication) && replication['Enabled'] === true) {
-    const primary = textOf(replication, 'SourceDatacenter');
-    throw new Error(
-      `this Consul replicates its ACLs from datacenter ${primary}: name a server of that one with -from`,
-    );
-  }
+  const status = isJsonObject(replication) && replication['Enabled'] === true ? replication : undefined;
+  const primary = status && textOf(status, 'SourceDatacenter');
+  // Without replication of tokens a secondary has nothing local, and would list what is local to the primary.
+  const hasOwn = status === undefined || textOf(status, 'ReplicationType') === 'tokens';
   // Lists have neither rules nor, before Consul 1.10.1, secrets.
-  const policies = await readEach(source, '/v1/acl/policies', 'ID', '/v1/acl/policy/');
-  const roles = await readList(source, '/v1/acl/roles');
-  const all = await readEach(source, '/v1/acl/tokens', 'AccessorID', '/v1/acl/token/');
+  const policies = status ? [] : await readEach(source, '/v1/acl/policies', 'ID', '/v1/acl/policy/');
+  const roles = status ? [] : await readList(source, '/v1/acl/roles');
+  const isOwn = (token: JsonObject): boolean => status === undefined || token['Local'] === true;
+  const all = hasOwn ? await readEach(source, '/v1/acl/tokens', 'AccessorID', '/v1/acl/token/', isOwn) : [];
   if (all.some((token) => ['', '<hidden>'].includes(textOf(token, 'SecretID')))) {
     throw new Error('Consul hides the secrets of its tokens: name a token with acl:write there');
   }
@@ -46,12 +49,17 @@ export async function readLists(source: Requester, { datacenter, keyListPolicy }
   const datacenters = await ask(source, '/v1/catalog/datacenters');
   // The list is sorted by distance, so it begins with the source's own.
   const [own = datacenter, ...others] = Array.isArray(datacenters) ? (datacenters as readonly string[]) : [];
+  if (primary !== undefined && own !== datacenter) {
+    throw new Error(
+      `-from names a Consul of datacenter ${own}, and these gateways are ${datacenter}: name one of theirs`,
+    );
+  }
   const tokens = all.filter((token) => {
     const isOfOther = token['Local'] === true && own !== datacenter;
     if (isOfOther) left.push(`token ${textOf(token, 'AccessorID')}: it is local to datacenter ${own}`);
     return !isOfOther;
   });
-  if (others.length > 0)
+  if (own !== datacenter && others.length > 0)
     left.push(`tokens that are local to ${others.join(', ')}: Consul does not have them`);
   const config = isJsonObject(self) ? self['DebugConfig'] : undefined;
   if (isJsonObject(config) && config['ACLEnableKeyListPolicy'] === true && !keyListPolicy) {
@@ -60,16 +68,17 @@ export async function readLists(source: Requester, { datacenter, keyListPolicy }
         'enable_key_list_policy = true } at all of them',
     );
   }
-  const methods = (await readEach(source, '/v1/acl/auth-methods', 'Name', '/v1/acl/auth-method/')).filter(
-    (method) => {
-      const isKnown = methodTypes.includes(textOf(method, 'Type'));
-      if (!isKnown)
-        left.push(`auth method ${textOf(method, 'Name')}: gateways have no ${textOf(method, 'Type')}`);
-      return isKnown;
-    },
-  );
+  const allMethods = hasOwn
+    ? await readEach(source, '/v1/acl/auth-methods', 'Name', '/v1/acl/auth-method/')
+    : [];
+  const methods = allMethods.filter((method) => {
+    const isKnown = methodTypes.includes(textOf(method, 'Type'));
+    if (!isKnown)
+      left.push(`auth method ${textOf(method, 'Name')}: gateways have no ${textOf(method, 'Type')}`);
+    return isKnown;
+  });
   const names = new Set(methods.map((method) => textOf(method, 'Name')));
-  const rules = listOf(await ask(source, '/v1/acl/binding-rules')).filter((rule) =>
+  const rules = (hasOwn ? await readList(source, '/v1/acl/binding-rules') : []).filter((rule) =>
     names.has(textOf(rule, 'AuthMethod')),
   );
   const lists = {
@@ -85,7 +94,13 @@ export async function readLists(source: Requester, { datacenter, keyListPolicy }
         `${name} ${textOf(entry, 'ID', 'AccessorID', 'Name')} ${String(entry['ModifyIndex'] as number)}`,
     ),
   );
-  return { lists, left, state: state.toSorted().join('\n') };
+  return {
+    lists,
+    left,
+    primary,
+    others: status === undefined && own === datacenter ? others : [],
+    state: state.toSorted().join('\n'),
+  };
 }
 
 /** The entries of a list, each read by itself. One that was deleted meanwhile is left out. */
@@ -94,8 +109,9 @@ export async function readEach(
   list: string,
   id: string,
   one: string,
+  isWanted: (entry: JsonObject) => boolean = () => true,
 ): Promise<readonly JsonObject[]> {
-  const entries = await readList(source, list);
+  const entries = (await readList(source, list)).filter(isWanted);
   const read = await Promise.all(
     entries.map((entry) => ask(source, `${one}${encodeURIComponent(textOf(entry, id))}`, missing)),
   );

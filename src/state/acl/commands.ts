@@ -27,6 +27,8 @@ import {
   type AclTables,
   type AclToken,
 } from './values.ts';
+import { isInCopy } from '../sharing/read-only.ts';
+import { followOfAcls } from '../sharing/settings.ts';
 
 // One gateway decides all of these, the owner of the root zone, so that names and secrets stay unique and a fleet is
 // bootstrapped once. Tokens from a login are made by the gateway that the client asked. Refusals have Consul's words.
@@ -290,7 +292,9 @@ function remove(scope: WriteScope, { table, id }: AclDelete): AclOutcome {
     const isOfMethod = ({ value }: { readonly value: { readonly authMethod: string } }): boolean =>
       value.authMethod.toLowerCase() === id.toLowerCase();
     for (const { row } of listAcl(view, 'binding-rule').filter(isOfMethod)) scope.delete(Kind.acl, row.key);
-    for (const { row } of listAcl(view, 'token').filter(isOfMethod)) scope.delete(Kind.acl, row.key);
+    for (const { row } of listAcl(view, 'token').filter(isOfMethod)) {
+      if (!isInCopy(view, row)) scope.delete(Kind.acl, row.key);
+    }
   }
   scope.delete(Kind.acl, aclKey(table, id));
   return done;
@@ -371,8 +375,14 @@ function takeOver(scope: WriteScope, part: AclTakeOver): AclOutcome {
   if (getAcl(view, 'bootstrap', '') !== undefined) {
     return refused('this fleet has access control lists of its own already', 409);
   }
+  const copy = followOfAcls(view);
+  if (part.isLast && copy?.facts === null) {
+    return refused(`the copy of the ACLs from datacenter ${copy.home} is not complete yet`, 409);
+  }
   if (part.isFirst) {
-    const left = [...view.range(Kind.acl, '', undefined)].filter((row) => row.value !== null);
+    const left = [...view.range(Kind.acl, '', undefined)].filter(
+      (row) => row.value !== null && !isInCopy(view, row),
+    );
     for (const { key } of left) scope.delete(Kind.acl, key);
   }
   for (const policy of part.policies) {
@@ -388,7 +398,7 @@ function takeOver(scope: WriteScope, part: AclTakeOver): AclOutcome {
   for (const method of part.methods) write(scope, 'auth-method', method.name, method);
   for (const rule of part.rules) write(scope, 'binding-rule', rule.id, rule);
   if (!part.isLast) return done;
-  writeBuiltIn(scope, '');
+  if (copy === undefined) writeBuiltIn(scope, '');
   write(scope, 'bootstrap', '', { accessorId: '' });
   return done;
 }
@@ -396,7 +406,8 @@ function takeOver(scope: WriteScope, part: AclTakeOver): AclOutcome {
 function expire(scope: WriteScope, ids: readonly string[] | undefined): AclOutcome {
   const tokens = ids?.flatMap((id) => getAcl(scope.view, 'token', id) ?? []) ?? listAcl(scope.view, 'token');
   for (const { row, value } of tokens) {
-    if (isOver(scope.view, value, scope.nowMs)) scope.delete(Kind.acl, row.key);
+    // The home deletes a copied token. Deleted here first, it would be fetched again.
+    if (isOver(scope.view, value, scope.nowMs) && !isInCopy(scope.view, row)) scope.delete(Kind.acl, row.key);
   }
   return done;
 }

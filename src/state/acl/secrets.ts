@@ -31,6 +31,18 @@ export function sealedBy(stored: string): string | undefined {
   return sealedForm.exec(stored)?.[2];
 }
 
+/** Stands for the id of a key where nothing is encrypted. */
+const noKey = 'none';
+
+/** A stored secret as other datacenters get it: they can check the token, and nobody there can read it. */
+export function digestOnly(stored: string): string {
+  return `sealed:${digestOfStored(stored)}:${noKey}:${'A'.repeat(22)}`;
+}
+
+export function isDigestOnly(stored: string): boolean {
+  return sealedBy(stored) === noKey;
+}
+
 /** Equal secrets give equal texts, so a write that changes nothing still leaves no trace. */
 export function seal({ id, bytes }: SealingKey, secret: string): string {
   const digest = digestOf(secret);

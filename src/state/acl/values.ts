@@ -5,7 +5,7 @@ import { canonicalSessionId } from '../sessions/id.ts';
 import { rowsOf, scanRows } from '../scan-rows.ts';
 import type { ReadView, Row } from '../store.ts';
 import { decodeValue } from '../values.ts';
-import { digestOf, digestOfStored, sealedBy, unseal } from './secrets.ts';
+import { digestOf, digestOfStored, sealedBy, unseal, isDigestOnly } from './secrets.ts';
 
 // The fleet's own access control lists. All of it is in registers of one kind, with a table's name before each key.
 
@@ -168,11 +168,12 @@ export function entryOf<T extends AclTable>(row: Row | undefined): AclEntry<T> |
  */
 export function isOver(
   view: ReadView,
-  token: Pick<AclToken, 'expiresMs' | 'authMethod' | 'authMethodTerm'>,
+  token: Pick<AclToken, 'expiresMs' | 'authMethod' | 'authMethodTerm' | 'secretId'>,
   nowMs: number,
 ): boolean {
   if (isExpired(token, nowMs)) return true;
-  if (token.authMethod === '') return false;
+  // The auth method of a copied token is its home's, even if one here has the same name.
+  if (token.authMethod === '' || isDigestOnly(token.secretId)) return false;
   const method = view.get(Kind.acl, aclKey('auth-method', token.authMethod));
   // One that never was here is not deleted: a fleet may have taken over its tokens alone.
   if (method === undefined) return false;

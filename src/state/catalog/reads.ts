@@ -102,12 +102,18 @@ export interface InstanceWithChecks extends Instance {
 export function* withChecks(
   view: RowView,
   index: IndexMax,
-  instances: readonly Instance[],
+  instances: readonly (Instance | InstanceWithChecks)[],
 ): Steps<readonly InstanceWithChecks[]> {
   const byNode = new Map<FoundNode, NodeChecks>();
   const checked: InstanceWithChecks[] = [];
-  for (const { row, value, node } of instances) {
+  for (const instance of instances) {
     yield;
+    // A copy from another datacenter has brought its checks.
+    if ('checks' in instance) {
+      checked.push(instance);
+      continue;
+    }
+    const { row, value, node } = instance;
     const ofNode = byNode.get(node) ?? (yield* checksForService(view, index, node.value.node, value.service));
     byNode.set(node, ofNode);
     const checks = [...ofNode.ownChecks, ...(ofNode.byService.get(value.id.toLowerCase()) ?? [])];

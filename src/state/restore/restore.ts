@@ -17,6 +17,8 @@ import type { ReadView, Row } from '../store.ts';
 import { keySeparator } from '../catalog/key.ts';
 import { decodeKv, encodeKv } from '../values.ts';
 import type { WriteScope } from '../write-scope.ts';
+import { isInCopy } from '../sharing/read-only.ts';
+import { followOfKey } from '../sharing/settings.ts';
 
 /**
  * Replaces the state of the datacenter with that of an archive, in one commit. It is an ordinary, large write of the
@@ -24,7 +26,7 @@ import type { WriteScope } from '../write-scope.ts';
  * the archive does not have gets a tombstone. So no index falls, watchers see every change, and the archive wins
  * over what other gateways hold.
  *
- * Zones, the gateway's own node with its services and checks, and its agent's definitions are not touched. This
+ * Zones, copies from other datacenters, the gateway's own node with its services and checks, and its agent's definitions are not touched. This
  * command cannot be sent to another gateway: `archive` is an open database.
  */
 export interface Restore {
@@ -106,6 +108,7 @@ function* restoreKeys(
   counts.unchanged += same;
   for (const key of keys) {
     yield;
+    if (followOfKey(scopeNow().view, key) !== undefined) continue;
     const archived = archive.get(Kind.kv, key);
     const restored = archived && restorable(scopeNow(), archived);
     if (restored !== undefined) writeRow(scopeNow(), restored, counts);
@@ -123,6 +126,7 @@ function keptRows(scope: WriteScope, { archive, ownNode, archiveNode }: Restore)
     for (const row of rowsInPages(view, Kind.node)) if (isGatewayVersion(row)) nodes.add(row.key);
   }
   return (row) => {
+    if (isInCopy(scope.view, row)) return true;
     if (row.kind === Kind.kv || row.kind === Kind.preparedQuery || row.kind === Kind.acl) return false;
     if (row.kind !== Kind.session) return nodes.has(row.key.split(keySeparator, 1)[0] as string);
     const held = scope.view.get(Kind.session, row.key);

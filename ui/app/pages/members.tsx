@@ -5,12 +5,13 @@ import { Chip } from '../parts/chip.tsx';
 import { List } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
 import { plural, visible } from '../parts/text.ts';
+import { Copies } from '../parts/copies.tsx';
 
 export function MembersPage() {
   const status = useLive<FleetStatus>('/v1/grapevine/status');
   return (
     <Loaded of={status}>
-      {({ Members, Groups, Zones, Origins }) => (
+      {({ Members, Groups, Zones, Origins, Copies: copies }) => (
         <>
           <h2>Gateways</h2>
           {regionsOf(Members).map((region) => (
@@ -64,6 +65,7 @@ export function MembersPage() {
               },
             ]}
           />
+          <Copies copies={copies} />
         </>
       )}
     </Loaded>

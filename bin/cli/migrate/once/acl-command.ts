@@ -3,7 +3,7 @@ import type { Requester } from '../../../../migration/source/http/connection.ts'
 import { count } from '../../../../migration/terminal/format.ts';
 import type { ExitCode, Host } from '../host.ts';
 import { openSides, readSettings, withTokenHint, type CommonFlags } from './settings.ts';
-import { passAclGates, skippableGate } from '../../../../migration/copy/once/acl-gates.ts';
+import { passAclGates, skippableGates } from '../../../../migration/copy/once/acl-gates.ts';
 import {
   answerBytesMax,
   answerTo,
@@ -13,6 +13,7 @@ import {
   type Reading,
 } from '../../../../migration/copy/once/acl-lists.ts';
 import { aclWarnings } from '../../../../migration/copy/once/acl-warnings.ts';
+import { followPrimary, untilPrimaryMigrated } from '../../../../migration/copy/once/acl-primary.ts';
 
 export type AclFlags = CommonFlags & {
   readonly dryRun?: boolean;
@@ -34,10 +35,10 @@ export async function aclCommand(flags: AclFlags, host: Host): Promise<ExitCode>
     return 2;
   }
   const { skip = [] } = flags;
-  const mistyped = skip.find((name) => name !== skippableGate);
+  const mistyped = skip.find((name) => !skippableGates.includes(name));
   if (mistyped !== undefined) {
     host.complain(
-      `cannot skip ${JSON.stringify(mistyped)}: the only gate that this command can skip is ${skippableGate}`,
+      `cannot skip ${JSON.stringify(mistyped)}: this command can skip only ${skippableGates.join(' and ')}`,
     );
     return 2;
   }
@@ -53,6 +54,16 @@ export async function aclCommand(flags: AclFlags, host: Host): Promise<ExitCode>
     };
     const target = { datacenter: said.Datacenter ?? '', keyListPolicy: said.KeyListPolicy === true };
     let reading = await readLists(sides.source, target);
+    const following =
+      reading.primary === undefined
+        ? undefined
+        : {
+            gateway: sides.target,
+            primary: reading.primary,
+            sleep: (ms: number) => host.clock.sleep(ms, host.signal),
+            say: (line: string) => host.progress.line(line),
+          };
+    if (following !== undefined) await untilPrimaryMigrated(following);
     // Before the gates, because such a policy may be why one of them is red.
     for (const line of aclWarnings(reading.lists)) host.complain(`Warning: ${line}.`);
     const { lines, unchecked } = await passAclGates(sides, target, skip);
@@ -60,6 +71,7 @@ export async function aclCommand(flags: AclFlags, host: Host): Promise<ExitCode>
     if (flags.dryRun !== true) {
       for (const each of reading.left) host.progress.line(`Will not import ${each}`);
       host.progress.line(noWayBack(reading.lists));
+      if (following !== undefined) await followPrimary(following);
       for (let attempt = 1; ; attempt++) {
         await sendLists(sides.target, reading.lists);
         const again = await readLists(sides.source, target);
@@ -91,20 +103,37 @@ const unknownEnd =
   'Everything was sent, but the gateway did not confirm it. Run the command again: it either imports the ACLs, ' +
   'or says that this fleet has some of its own already, which means that the import succeeded.';
 
-function reportJson({ lists, left }: Reading, isDryRun: boolean, unchecked: readonly string[]): string {
+function reportJson(
+  { lists, left, primary }: Reading,
+  isDryRun: boolean,
+  unchecked: readonly string[],
+): string {
   const counts = Object.fromEntries(tables.map((name) => [name, lists[name].length]));
   return renderJson(
-    { DryRun: isDryRun, ...counts, NotTakenOver: left, NotCompared: unchecked, Warnings: aclWarnings(lists) },
+    {
+      DryRun: isDryRun,
+      ...counts,
+      NotTakenOver: left,
+      NotCompared: unchecked,
+      Warnings: aclWarnings(lists),
+      ...(primary && { Follows: primary }),
+    },
     2,
   );
 }
 
-function reportText({ lists, left }: Reading, isDryRun: boolean): string {
+function reportText({ lists, left, primary, others }: Reading, isDryRun: boolean): string {
   const counts = tables.map((name) => `${count(lists[name].length)} ${words[name]}`).join(', ');
   return [
     isDryRun ? `Would import ${counts}.` : `Imported ${counts}. The fleet's own ACLs apply from now on.`,
     ...(left.length === 0 ? [] : ['Not imported:', ...left.map((each) => `  ${each}`)]),
+    ...(primary === undefined ? [] : [`Policies, roles and global tokens follow datacenter ${primary}.`]),
     isDryRun ? noWayBack(lists) : 'Consul is not needed for access control any more.',
+    ...(isDryRun || others.length === 0
+      ? []
+      : [
+          `Next, run "grapevine migrate finish" in ${others.join(', ')}: until then, changes of these ACLs do not reach them.`,
+        ]),
   ].join('\n');
 }
 

@@ -1,0 +1,69 @@
+import { findAcl, getAcl } from '../../../src/state/acl/values.ts';
+import { uuidProblem } from '../../../src/state/sessions/id.ts';
+import { followOfAcls } from '../../../src/state/sharing/settings.ts';
+import type { ReadView } from '../../../src/state/store.ts';
+import { failure, type ApiRequest, type Reply } from '../../wire/http.ts';
+import { decodeJsonBody } from '../../wire/json-body.ts';
+import type { AclPort } from './acl-port.ts';
+import { GoFields } from '../../wire/go-json.ts';
+
+/**
+ * Where the ACLs follow another datacenter, it writes policies, roles and global tokens. The client gets its response once the
+ * copy has the change. Undefined: the request is this datacenter's.
+ */
+export async function writtenAtHome(
+  request: ApiRequest,
+  view: ReadView,
+  acl: AclPort,
+): Promise<Reply | undefined> {
+  const home = followOfAcls(view)?.home;
+  if (home === undefined || !acl.isOn) return undefined;
+  let isGlobal = writesGlobal(request, view);
+  if (isGlobal === undefined) {
+    // It may be a local token that another gateway has just made.
+    await acl.catchUp();
+    isGlobal = writesGlobal(request, view) ?? true;
+  }
+  if (!isGlobal) return undefined;
+  let reply: Reply;
+  try {
+    reply = await acl.askHome(request);
+  } catch (error) {
+    const why = error instanceof Error ? error.message : String(error);
+    return failure(
+      500,
+      `No cluster leader: datacenter ${home} writes policies, roles and global tokens (${why})`,
+    );
+  }
+  // The write has happened, so a copy that cannot catch up now does not change the response.
+  if (reply.status === 200) await acl.catchUp();
+  return reply;
+}
+
+/** Undefined: it names a token that is not here. */
+function writesGlobal({ path, rest, body, token: secret }: ApiRequest, view: ReadView): boolean | undefined {
+  const [, , area, what] = path.split('/');
+  if (area !== 'acl') return false;
+  switch (what) {
+    case 'policy':
+    case 'role':
+    case 'create':
+    case 'update':
+    case 'clone':
+    case 'destroy':
+      return true;
+    case 'logout':
+      return findAcl(view, 'token', secret)?.value.local === false;
+    case 'token': {
+      const [id = ''] = rest.split('/');
+      if (id !== '') {
+        const held = uuidProblem(id) === undefined ? getAcl(view, 'token', id) : undefined;
+        return held && !held.value.local;
+      }
+      const decoded = decodeJsonBody(body);
+      return decoded.ok && !new GoFields(decoded.value, 'ACLToken').bool('Local');
+    }
+    default:
+      return false;
+  }
+}
