@@ -76,7 +76,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   ],
   bootstrap_expect: [
     'How many gateways found the datacenter together, as Consul servers do. Once all of them see each other, the one ' +
-      'with the lowest node id founds it. 1 is the same as `bootstrap`.',
+      'with the lowest node id founds it. From 3 on they become a group: see `grapevine.auto_group`. 1 is the same as `bootstrap`.',
     '`0`',
   ],
   'grapevine.region': [
@@ -102,7 +102,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   ],
   'grapevine.auto_group': [
     'Whether the servers that found a datacenter with a `bootstrap_expect` of 3 or more become a group. Without it one of them owns all keys, and needs no majority.',
-    '`false`',
+    '`true`',
   ],
   'grapevine.zones': [
     'Zones that are placed by rule: `{ prefix = "eu/" region = "eu" }`, or with `gateway = "name"`; see below.',

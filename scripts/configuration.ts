@@ -111,14 +111,15 @@ grapevine {
   region = "eu"
   zones = [
     { prefix = "eu/"     region  = "eu" },
-    { prefix = "us/"     region  = "us" },
+    { prefix = "us/"     region  = "us"  group = true },
     { prefix = "team-x/" gateway = "gateway-7" },
   ]
 }
 \`\`\`
 
 A rule makes a zone that does not exist yet. The gateway that owns the keys gives them to the named gateway, or to the live
-gateway of the region whose name comes first. Where none is alive, the rule waits for one to join. A rule never moves a zone
+gateway of the region whose name comes first. Where none is alive, the rule waits for one to join. With \`group = true\` the zone
+goes to the region's group, which is created once three servers are there. A rule never moves a zone
 that exists: \`grapevine zone delegate\` does that. So every gateway should have the same rules, and changing them moves no
 zone.
 

@@ -36,7 +36,7 @@ export function resolveFleet(
   return {
     join: resolveJoin(settings, ports.serfWan !== -1),
     gossip: resolveGossip(settings, bindAddr),
-    autoGroup: set.grapevine?.auto_group ?? false,
+    autoGroup: set.grapevine?.auto_group ?? true,
     zones: resolveZones(settings),
     leave: {
       // As in Consul: a stopped server stays a member, a client leaves.

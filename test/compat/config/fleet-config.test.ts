@@ -74,7 +74,7 @@ describe('grapevine.zones', () => {
     const json = await file(
       '{"data_dir": "/x", "grapevine": {"zones": [{"prefix": "eu/", "region": "eu"}]}}',
     );
-    const listed = await file('grapevine { zones = [{ prefix = "us/" region = "us" }] }', 'hcl');
+    const listed = await file('grapevine { zones = [{ prefix = "us/" region = "us" group = true }] }', 'hcl');
     const blocks = await file(
       'grapevine {\n zones { prefix = "team-x/" gateway = "gw-7" }\n zones { prefix = "y" region = "eu" }\n}',
       'hcl',
@@ -82,7 +82,7 @@ describe('grapevine.zones', () => {
     const config = await load({ paths: [json, listed, blocks] });
     expect(config.zones).toEqual([
       { prefix: 'eu/', region: 'eu' },
-      { prefix: 'us/', region: 'us' },
+      { prefix: 'us/', region: 'us', group: true },
       { prefix: 'team-x/', gateway: 'gw-7' },
       { prefix: 'y', region: 'eu' },
     ]);
@@ -103,6 +103,7 @@ describe('grapevine.zones', () => {
     [[{ prefix: 'é'.repeat(257), region: 'eu' }], 'longer than 512 bytes'],
     [[{ prefix: '\u0001external-nodes', region: 'eu' }], 'its prefix holds a control character'],
     [[{ prefix: 'eu/', region: 'e'.repeat(129) }], 'a region has at most 128 bytes'],
+    [[{ prefix: 'eu/', gateway: 'g', group: true }], 'a group is made of the servers of a region: name one'],
     [[{ prefix: 'eu/', node: 'g' }], 'invalid config key grapevine.zones[0].node'],
     [
       Array.from({ length: 257 }, (_, i) => ({ prefix: `p${i}/`, region: 'eu' })),
