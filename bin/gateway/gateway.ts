@@ -282,6 +282,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     agent,
     access: acl.access,
     interceptor: migration.interceptor,
+    source: () => migration.catalogElsewhere(config.datacenter),
     log,
   });
   const preparedQueries = openPreparedQueries({

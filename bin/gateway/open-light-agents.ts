@@ -3,9 +3,11 @@ import type { AccessControl } from '../../compat/acl/access-control.ts';
 import type { BuiltAgent } from '../../compat/agent/build-agent.ts';
 import { systemPorts } from '../../compat/checks/runner-ports.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
+import type { AskRemote } from '../../compat/dns/remote-catalog.ts';
 import type { FleetPort } from '../../compat/fleet/fleet-port.ts';
 import { isLive } from '../../compat/fleet/member-status.ts';
 import type { Interceptor } from '../../compat/http/interceptor.ts';
+import type { NameSearch } from '../../compat/light/light-agents-port.ts';
 import { LightAgents } from '../../compat/light/light-agents.ts';
 import type { Logger } from '../../src/kernel/logger.ts';
 import type { Replica } from '../../src/node/replica.ts';
@@ -23,6 +25,8 @@ export interface LightAgentParts {
   readonly agent: BuiltAgent;
   readonly access: AccessControl;
   readonly interceptor: Interceptor;
+  /** Set while the source of a migration has the catalog. */
+  readonly source: () => AskRemote | undefined;
   readonly log: Logger;
 }
 
@@ -31,12 +35,20 @@ const protocolMin = 3;
 
 /** Lets light agents attach to this gateway. */
 export function openLightAgents(parts: LightAgentParts): LightAgents {
-  const { config, view, replica, loop, fleet, agent, access, interceptor, log } = parts;
+  const { config, view, replica, loop, fleet, agent, access, interceptor, source, log } = parts;
+  const onCommit: DriveLoop['onCommit'] = (listener) => loop.onCommit(listener);
+  let search: Promise<NameSearch> | undefined;
   const agents = new LightAgents({
     view,
     propose: agent.propose,
-    onCommit: (listener) => loop.onCommit(listener),
+    onCommit,
     scheduler,
+    searchNames: async (question, caller) => {
+      search ??= import('../../compat/dns/name-search.ts').then(({ nameSearch }) =>
+        nameSearch({ view, scheduler, onCommit, source, monoMs: () => performance.now() }),
+      );
+      return fleet.isComplete ? (await search)(question, caller) : undefined;
+    },
     isOwn: (row) => replica.isOwnRow(row),
     writerOf: (row) => replica.writer(row.origin)?.nodeId,
     resolve: (secret) => access.resolve(secret),

@@ -56,7 +56,8 @@ export class GatewayProxy {
 
   async pass(request: ApiRequest, signal: AbortSignal): Promise<ProxiedReply> {
     const given = upstreamRequest(request, Infinity);
-    const length = request.header('content-length');
+    const length =
+      request.header('content-length') ?? (request.header('transfer-encoding') ? undefined : '0');
     const headers = {
       ...given.headers,
       ...this.#ownHeaders(request.token),

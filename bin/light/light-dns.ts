@@ -16,6 +16,7 @@ export async function openLightDns(
 ): Promise<DnsServer | undefined> {
   if (config.dnsListeners.length === 0) return undefined;
   const { startDnsServer } = await import('../../compat/dns/dns-server.ts');
+  const known = new Set<string>();
   const server = await startDnsServer({
     listeners: config.dnsListeners,
     config: config.dns,
@@ -32,6 +33,14 @@ export async function openLightDns(
           ? ''
           : `${path.includes('?') ? '&' : '?'}dc=${encodeURIComponent(datacenter)}`;
       return proxy.get(path + other, config.acl.dnsToken, { clientIp });
+    },
+    // If the gateway does not tell, the look-up itself fails next.
+    gatewayKnows: async (datacenter) => {
+      if (known.has(datacenter)) return true;
+      const answer = await proxy.get('/v1/catalog/datacenters', config.acl.dnsToken);
+      if (answer?.status !== 200) return true;
+      for (const name of JSON.parse(answer.body) as readonly string[]) known.add(name.toLowerCase());
+      return known.has(datacenter);
     },
     execute: () => ({ kind: 'unknown' }),
     random: Math.random,

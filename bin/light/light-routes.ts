@@ -65,7 +65,7 @@ export function forwarding(proxy: GatewayProxy, link: GatewayLink): Interceptor 
   };
   return {
     proxiesUnknownPath: (path) => path.startsWith('/v1/') && !path.startsWith('/v1/grapevine/agents/'),
-    judgesTokens: true,
+    judgesRequests: true,
     intercept: (request, { path }) =>
       path === '' || (path === eventList && link.eventsAtSource) ? pass(request) : undefined,
   };

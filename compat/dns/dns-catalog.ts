@@ -29,8 +29,8 @@ export interface DnsCatalog {
    */
   instances(service: string, onlyPassing: boolean): readonly Endpoint[];
   node(name: string): NodeValue | undefined;
-  /** The names of the nodes that have more than one label. */
-  nodesWithDots(): readonly string[];
+  /** The names of the nodes that end in a dot and this name, which is in lower case. */
+  nodesBelow(name: string): readonly string[];
   /** The names of the nodes with this address. */
   nodesAt(ip: IpBytes): readonly string[];
   /** The instances with this address. */
@@ -60,7 +60,7 @@ export function dnsCatalog(view: ReadView, memo: TopicMemo, reads: Reads): DnsCa
       const row = getNode(view, name);
       return row === undefined ? undefined : nodeValue(row);
     },
-    nodesWithDots: () => group('node-dots', nodesByDots, 'dots'),
+    nodesBelow: (name) => group('node-dots', nodesByDots, 'dots').filter((node) => isBelow(node, name)),
     nodesAt: (ip) => group('node-addresses', nodesByAddress, ipText(ip)),
     // While the nodes are being read, one of them may still have the address.
     servicesAt: (ip) => (reads.wants ? [] : group('service-addresses', servicesByAddress, ipText(ip))),
@@ -80,11 +80,15 @@ export function visibleCatalog(catalog: DnsCatalog, { rights, shares }: Caller):
       const node = catalog.node(name);
       return node !== undefined && sees('node', node.node) ? node : undefined;
     },
-    nodesWithDots: () => catalog.nodesWithDots().filter((node) => sees('node', node)),
+    nodesBelow: (name) => catalog.nodesBelow(name).filter((node) => sees('node', node)),
     nodesAt: (ip) => catalog.nodesAt(ip).filter((node) => sees('node', node)),
     servicesAt: (ip) =>
       catalog.servicesAt(ip).filter(({ service, node }) => sees('service', service) && sees('node', node)),
   };
+}
+
+export function isBelow(node: string, name: string): boolean {
+  return node.toLowerCase().endsWith(`.${name}`);
 }
 
 function* readInstances(

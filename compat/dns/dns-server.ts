@@ -25,6 +25,7 @@ export interface DnsServerOptions {
   readonly execute: QueryHandlerOptions['execute'];
   readonly remote?: NonNullable<QueryHandlerOptions['remote']>;
   readonly copyOf?: NonNullable<QueryHandlerOptions['copyOf']>;
+  readonly gatewayKnows?: NonNullable<QueryHandlerOptions['gatewayKnows']>;
   readonly onAnswered?: NonNullable<QueryHandlerOptions['onAnswered']>;
   /** Called when a question caused a defect. It was answered with SERVFAIL. */
   readonly onDefect: (error: unknown) => void;

@@ -44,6 +44,8 @@ export interface QueryHandlerOptions {
   readonly remote?: (datacenter: string) => AskRemote | undefined;
   /** The local copy of a service in another datacenter, as the token of DNS sees it. */
   readonly copyOf?: (datacenter: string, service: string) => CopiedService | undefined;
+  /** Set at a light agent, whose `remote` is a gateway: whether that knows a datacenter. */
+  readonly gatewayKnows?: (datacenter: string) => boolean | Promise<boolean>;
 }
 
 /** Highest number of decoded catalog rows kept in memory. Guess. */
@@ -186,7 +188,7 @@ export class QueryHandler {
 
   #resolve(asked: Asked, outside: Outside | undefined): Resolution {
     const { caller, query, transport, reading } = asked;
-    const { datacenter, translateWanAddrs, random, nowMs, remote, view } = this.#options;
+    const { datacenter, translateWanAddrs, random, nowMs, remote, gatewayKnows, view } = this.#options;
     let isRemote = false;
     const resolution = resolve(query.question, {
       config: this.#config,
@@ -199,6 +201,10 @@ export class QueryHandler {
             ? visibleCatalog(dnsCatalog(view, this.#memo, reading), caller)
             : undefined;
         isRemote = true;
+        if (gatewayKnows !== undefined) {
+          if (place === datacenter) return reading.gatewayCatalog(place, ask);
+          if (reading.result(`datacenter ${place}`, () => gatewayKnows(place)) !== true) return undefined;
+        }
         const there = reading.catalog(place, ask);
         return {
           ...there,

@@ -1,9 +1,11 @@
+import type { FoundName } from '../light/light-agents-port.ts';
+import { agentsPath } from '../light/protocol.ts';
 import { instanceOf } from '../prepared-query/instances.ts';
 import { decodeNode } from '../wire/catalog-decode.ts';
 import { GoFields, isJsonObject, type JsonObject, type JsonValue } from '../wire/go-json.ts';
 import { decodeJsonBody } from '../wire/json-body.ts';
 import { ipText, parseIp, type IpBytes } from './addresses.ts';
-import { endpointOf, isUsable, type DnsCatalog, type Endpoint } from './dns-catalog.ts';
+import { endpointOf, isBelow, isUsable, type DnsCatalog, type Endpoint } from './dns-catalog.ts';
 
 /**
  * Sends a GET request to the HTTP API of the gateway or Consul that has the catalog. Undefined: no answer. `clientIp`: for
@@ -88,15 +90,34 @@ export class QuestionReads {
           .map((entry) => usableEndpoint(entry, onlyPassing))
           .filter((endpoint) => endpoint !== undefined),
       node: (name) => {
-        const found = read('/v1/catalog/nodes?stale').find((each) => isNamed(each, name));
-        return found === undefined ? undefined : decodeNode(new GoFields(found, 'Node'), 'Meta');
+        const [{ Node: found } = {}] = read(`/v1/catalog/node/${encodeURIComponent(name)}?stale`);
+        // That endpoint also finds a node by a prefix of its id.
+        if (found === undefined || !isJsonObject(found) || !isNamed(found, name)) return undefined;
+        return decodeNode(new GoFields(found, 'Node'), 'Meta');
       },
-      nodesWithDots: () =>
+      nodesBelow: (name) =>
         read('/v1/catalog/nodes?stale').flatMap(({ Node }) =>
-          typeof Node === 'string' && Node.includes('.') ? Node : [],
+          typeof Node === 'string' && isBelow(Node, name) ? Node : [],
         ),
       nodesAt: (ip) => nodesAt(read('/v1/catalog/nodes?stale'), ip),
       servicesAt: () => [],
+    };
+  }
+
+  /** The catalog of a light agent's own datacenter. Its gateway does the searches: see `nameSearch`. */
+  gatewayCatalog(datacenter: string, ask: AskRemote): DnsCatalog {
+    const search = (query: Readonly<Record<string, string>>): readonly FoundName[] =>
+      (this.#read(datacenter, `${agentsPath}names?${new URLSearchParams(query).toString()}`, ask) ??
+        []) as readonly FoundName[];
+    return {
+      ...this.catalog(datacenter, ask),
+      nodesBelow: (below) => search({ below }).map(({ Node }) => Node),
+      nodesAt: (ip) =>
+        search({ address: ipText(ip) }).flatMap(({ Node, Service }) => (Service === undefined ? Node : [])),
+      servicesAt: (ip) =>
+        search({ address: ipText(ip) }).flatMap(({ Node, Service }) =>
+          Service === undefined ? [] : { node: Node, service: Service },
+        ),
     };
   }
 
@@ -123,8 +144,9 @@ export class QuestionReads {
 
 function objectsOf(body: string | Uint8Array): readonly JsonObject[] | undefined {
   const parsed = decodeJsonBody(typeof body === 'string' ? new TextEncoder().encode(body) : body);
-  if (!parsed.ok || !Array.isArray(parsed.value)) return undefined;
-  return parsed.value.filter((each: JsonValue) => isJsonObject(each));
+  if (!parsed.ok) return undefined;
+  const entries: readonly JsonValue[] = Array.isArray(parsed.value) ? parsed.value : [parsed.value];
+  return entries.filter((each: JsonValue) => isJsonObject(each));
 }
 
 /** An entry of `/v1/health/service/`; undefined if it is invalid or not healthy enough for answers. */

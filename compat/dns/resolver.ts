@@ -324,8 +324,7 @@ function answerNode(question: Question, name: string, context: AnswerContext): S
   const catalog = context.catalogOf(context.datacenter);
   const node = catalog?.node(name);
   if (node === undefined) {
-    const below = catalog?.nodesWithDots().some((each) => each.toLowerCase().endsWith(`.${name}`));
-    return withoutRecords(below === true, context);
+    return withoutRecords((catalog?.nodesBelow(name).length ?? 0) > 0, context);
   }
   const ttl = nodeTtlSeconds(context.config);
   const addresses = type === RecordType.TXT ? [] : nodeRecords(type, question.name, node, ttl, context);

@@ -126,7 +126,9 @@ export class Dispatcher {
       return this.#sender.reply(exchange, failure(403, 'Endpoint is blocked by agent configuration'));
     }
     const handler = methods.includes(method) ? route.methods[method as Method] : undefined;
-    if (handler === undefined) return this.#sender.reply(exchange, methodReply(route, method));
+    const isJudgedElsewhere = route === unknownRoute && this.#options.interceptor?.judgesRequests === true;
+    if (handler === undefined && !isJudgedElsewhere)
+      return this.#sender.reply(exchange, methodReply(route, method));
     const query = Query.parse(rawQuery);
     if (query === undefined)
       return this.#sender.reply(exchange, { ...failure(500, ''), contentType: textType });
@@ -140,9 +142,7 @@ export class Dispatcher {
     const answer = (body: Uint8Array): void => {
       const token = tokenOf(req, query) || this.#options.access.defaultToken;
       const held = untilComplete(method, path, context);
-      const isUnasked =
-        route.resolvesNoToken ?? (route === unknownRoute && this.#options.interceptor?.judgesTokens);
-      const identify = isUnasked === true ? () => nobody : this.#callerOf;
+      const identify = route.resolvesNoToken === true || isJudgedElsewhere ? () => nobody : this.#callerOf;
       this.#with(exchange, held?.then(() => identify(token)) ?? identify(token), (caller) => {
         const request = new IncomingRequest(
           ...([req, method as Method, path, rest, query, body, token, caller] as const),

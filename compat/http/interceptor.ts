@@ -49,8 +49,8 @@ export interface Interceptor {
   ): RouteResult | ProxiedRequest | undefined;
   /** Whether `intercept` is also called for this path, which is no endpoint here. The route then has the path ''. */
   proxiesUnknownPath?(path: string): boolean;
-  /** Whoever answers those paths checks their tokens, so they are not looked up here. */
-  readonly judgesTokens?: boolean;
+  /** Whoever answers those paths checks their methods and tokens, so that is not done here. */
+  readonly judgesRequests?: boolean;
   /**
    * A function to call with the answer that the route gives; undefined if nobody needs it. Called once, before the
    * route.

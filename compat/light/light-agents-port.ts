@@ -1,5 +1,17 @@
+import type { Caller } from '../acl/access-control.ts';
 import type { MemberInfo } from '../agent/agent-port.ts';
 import type { Answer, AttachRequest, HeartbeatRequest } from './protocol.ts';
+
+export type FoundName = { readonly Node: string; readonly Service?: string };
+
+/**
+ * Finds a node, or else a service, with an IP `address`; without one, a node whose name ends in a dot and `below`. Returns one at
+ * most. Undefined: the catalog cannot be read now.
+ */
+export type NameSearch = (
+  question: { readonly below: string; readonly address: string },
+  caller: Caller,
+) => Promise<readonly FoundName[] | undefined>;
 
 /** A gateway's side of light agents, for its endpoints. */
 export interface LightAgentsPort {
@@ -11,6 +23,7 @@ export interface LightAgentsPort {
     /** Resolves with false if the attachment is unknown, and the node stays. */
     leave(id: string): Promise<boolean>;
   };
+  readonly searchNames: NameSearch;
   /** All light agents of the datacenter, as Consul shows its clients. */
   members(): readonly MemberInfo[];
   /** Undefined: the name is not that of a light agent. */

@@ -9,7 +9,7 @@ import { topic } from '../../src/state/topics.ts';
 import type { MemberInfo } from '../agent/agent-port.ts';
 import { lightMember } from '../agent/light-member.ts';
 import { Attachments, type AttachmentsOptions } from './attachments.ts';
-import type { LightAgentsPort } from './light-agents-port.ts';
+import type { LightAgentsPort, NameSearch } from './light-agents-port.ts';
 import { tickMs } from './silent-hosts.ts';
 import { StrandedHosts, type StrandedHostsOptions } from './stranded-hosts.ts';
 
@@ -17,6 +17,7 @@ export interface LightAgentsOptions extends AttachmentsOptions, Omit<StrandedHos
   readonly view: ReadView;
   readonly onCommit: (listener: (touched: ReadonlySet<string>) => void) => () => void;
   readonly scheduler: Pick<Scheduler, 'run'>;
+  readonly searchNames: NameSearch;
 }
 
 const nodeTopic = topic.node('');
@@ -24,6 +25,7 @@ const nodeTopic = topic.node('');
 /** A gateway's side of light agents: those attached to it, and the nodes of all others. Time and commits come through its options. */
 export class LightAgents implements LightAgentsPort {
   readonly attachments: Attachments;
+  readonly searchNames: NameSearch;
   readonly #options: LightAgentsOptions;
   readonly #stranded: StrandedHosts;
   #stopHearing = (): void => undefined;
@@ -32,6 +34,7 @@ export class LightAgents implements LightAgentsPort {
 
   constructor(options: LightAgentsOptions) {
     this.#options = options;
+    this.searchNames = options.searchNames;
     this.attachments = new Attachments(options);
     this.#stranded = new StrandedHosts({ ...options, monoMs: () => options.ports.nowMs() });
   }

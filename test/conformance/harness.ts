@@ -1,7 +1,9 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import type { AgentProcess } from '../support/agent-process.ts';
 import { startGateway } from '../support/gateway-process.ts';
+import { startBehindGateway } from '../support/light-agent-process.ts';
 import { describeRealConsul, startRealConsul } from '../support/real-consul.ts';
+import type { Matches } from './everywhere.ts';
 import { differencesOfConsuls, problemsOfGateway, surprisesIn } from './judge.ts';
 import { counterpartOf, keyOf, readRecording, type Recording } from './recording.ts';
 import { type Run, type Side, runScenario } from './run-scenario.ts';
@@ -16,6 +18,16 @@ export function compareGatewayWithRecording(suite: Suite): void {
   const recording = readRecording(suite);
   describe(`a gateway answers like Consul ${recording.version}`, () => {
     replay(suite, recording, startGateway, problemsOfGateway);
+  });
+}
+
+/** The same through a light agent. `isExcused`: where a client agent differs from the server that was recorded. */
+export function compareLightAgentWithRecording(suite: Suite, isExcused: Matches): void {
+  const recording = readRecording(suite);
+  describe(`a light agent answers like Consul ${recording.version}`, () => {
+    replay(suite, recording, startBehindGateway, (recorded, run) =>
+      problemsOfGateway(recorded, run, isExcused),
+    );
   });
 }
 

@@ -63,7 +63,8 @@ export async function clean({ url }: Side): Promise<void> {
     await send('PUT', `/v1/session/destroy/${ID}`);
   }
   for (const { Node } of (await list('/v1/catalog/nodes')) as { Node: string }[]) {
-    if (Node !== sharedConfig.node_name) await send('PUT', '/v1/catalog/deregister', { Node });
+    if (![sharedConfig.node_name, 'the-gateway'].includes(Node))
+      await send('PUT', '/v1/catalog/deregister', { Node });
   }
   await send('DELETE', '/v1/kv/?recurse');
 }

@@ -46,6 +46,14 @@ const leave = withAgents(({ body }, { attachments }) => {
   return request.ok ? answered(attachments.leave(request.value.id)) : invalid(request.error);
 });
 
+const names = withAgents(({ query, caller }, { searchNames }) => {
+  const found = searchNames({ below: query.get('below'), address: query.get('address') }, caller);
+  const reply = found.then((each) =>
+    each ? plainJson(each) : failure(500, 'the catalog cannot be read now'),
+  );
+  return { kind: 'deferred', reply };
+});
+
 /** A token may read its own rules. So an agent checks its clients' tokens without `acl:read`. */
 const rights: Handler = ({ caller }) =>
   plainJson({ accessorId: caller.accessorId, rights: describeRights(caller.rights) });
@@ -81,6 +89,13 @@ export const lightAgentRoutes: readonly Route[] = [
     note: `${own}keeps the node passing, publishes its changes, and returns events.`,
   },
   { ...protocol, path: `${agentsPath}leave`, methods: { PUT: leave }, note: `${own}removes the node.` },
+  {
+    path: `${agentsPath}names`,
+    methods: { GET: names },
+    common: 'none',
+    state: 'differs',
+    note: `${own}finds a node or service by \`?address=\`, or a node \`?below=\` a name, for their DNS.`,
+  },
   {
     path: `${agentsPath}rights`,
     methods: { GET: rights },

@@ -7,6 +7,7 @@ import {
   runCommand,
 } from '../../support/agent-process.ts';
 import { startGateway } from '../../support/gateway-process.ts';
+import { startBehindGateway } from '../../support/light-agent-process.ts';
 import { consulBinary, describeRealConsul, startRealConsul } from '../../support/real-consul.ts';
 import { RunningCommand } from './running-command.ts';
 
@@ -27,6 +28,8 @@ export interface ServerUnderTest {
 /** The same on both sides, so that outputs can be compared and lists come in the same order. */
 const nodeName = 'agent-one';
 const startMsMax = 90_000;
+/** `npm run test:light` puts a light agent between the clients and the gateway. */
+const start = process.env['GRAPEVINE_LIGHT'] === '1' ? startBehindGateway : startGateway;
 
 /** Defines the same tests twice: against a gateway and, where one can be had, against a real Consul. */
 export function describeServers(
@@ -70,7 +73,7 @@ export function serverUnderTest(kind: ServerUnderTest['kind'], config: object = 
 
   beforeAll(async () => {
     const options: AgentOptions = { config: { node_name: nodeName, enable_script_checks: true, ...config } };
-    agent = await (kind === 'gateway' ? startGateway(options) : startRealConsul(options));
+    agent = await (kind === 'gateway' ? start(options) : startRealConsul(options));
   }, startMsMax);
 
   afterAll(async () => {
