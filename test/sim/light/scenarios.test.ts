@@ -1,0 +1,207 @@
+import { expect, test } from '@jest/globals';
+import { must } from '../../../src/kernel/assert.ts';
+import { rowsOfNode } from '../../../src/state/catalog/attached-nodes.ts';
+import { getService, serviceValue } from '../../../src/state/catalog/catalog.ts';
+import type { Command } from '../../../src/state/command.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import { register, serviceOf } from '../../node/machine.ts';
+import type { SimGateway } from '../lib/gateway.ts';
+import { World, type SimHost } from './world.ts';
+
+async function worldWith(gateways: number, hosts: number, criticalMsMax = Infinity): Promise<World> {
+  const world = await World.start({ seed: '1', gateways, regions: 1, criticalMsMax });
+  for (let i = 0; i < hosts; i++) world.addHost(0).start();
+  await world.pass(3000);
+  return world;
+}
+
+const statuses = (world: World, hosts: readonly SimHost[]): ReadonlySet<string | undefined> =>
+  new Set(hosts.flatMap((host) => world.fleet.up.map((gateway) => world.statusAt(gateway, host))));
+
+const liveRows = (gateway: SimGateway, { name }: SimHost): readonly string[] =>
+  rowsOfNode(gateway.store, name).flatMap(({ key, value }) =>
+    value === null ? [] : key.replace('\u0001', '/'),
+  );
+
+const only = (status: string | undefined): ReadonlySet<string | undefined> => new Set([status]);
+
+const propose = (gateway: SimGateway, command: Command): void =>
+  gateway.process.loop.propose(command, () => {});
+
+test('a firewall before most hosts raises an alert, and fails none that returns in time', async () => {
+  const world = await worldWith(1, 30);
+  const [dead, ...cut] = world.hosts.slice(0, 20);
+  must(dead).die();
+  for (const host of cut) host.cutFrom.add(world.gateway(0));
+  let criticals = 0;
+  world.onCommit = (gateway) =>
+    (criticals += cut.filter((host) => world.statusAt(gateway, host) !== 'passing').length);
+  await world.pass(60_000);
+  expect(world.alerts).toEqual([expect.stringContaining('Many light agents fell silent at once')]);
+  expect(world.agentsOf(world.gateway(0)).attachments.inMassFailure).toBe(20);
+  for (const host of cut) host.cutFrom.clear();
+  await world.pass(20_000);
+  expect(criticals).toBe(0);
+  expect(statuses(world, [must(dead)])).toEqual(only('critical'));
+  expect(world.agentsOf(world.gateway(0)).attachments.inMassFailure).toBe(0);
+});
+
+test('after a mass death the hosts keep their state for five minutes at most', async () => {
+  const world = await worldWith(1, 12);
+  for (const host of world.hosts) host.die();
+  await world.pass(295_000);
+  expect(statuses(world, world.hosts)).toEqual(only('passing'));
+  await world.pass(5000);
+  expect(statuses(world, world.hosts)).toEqual(only('critical'));
+});
+
+test.each([
+  [12, 40],
+  [9, 9],
+])('%i dead hosts of %i are no mass failure, and are critical within 12 s', async (count, all) => {
+  const world = await worldWith(1, all);
+  const dead = world.hosts.slice(0, count);
+  for (const host of dead) host.die();
+  await world.pass(7900);
+  expect(statuses(world, dead)).toEqual(only('passing'));
+  await world.pass(4100);
+  expect([statuses(world, dead), world.alerts]).toEqual([only('critical'), []]);
+});
+
+test('a gateway that stalls fails none of its hosts', async () => {
+  const world = await worldWith(1, 3);
+  const seen = new Set<string | undefined>();
+  world.onCommit = () => statuses(world, world.hosts).forEach((status) => seen.add(status));
+  world.gateway(0).pausedUntilMs = world.nowMs + 30_000;
+  for (const host of world.hosts) host.cutFrom.add(world.gateway(0));
+  await world.pass(30_000);
+  for (const host of world.hosts) host.cutFrom.clear();
+  await world.pass(15_000);
+  expect(seen).toEqual(only('passing'));
+});
+
+test('a move to another gateway rewrites serfHealth and nothing else', async () => {
+  const world = await worldWith(2, 1);
+  const host = must(world.hosts[0]);
+  const first = must(host.gateway);
+  const index = first.store.highestIndex();
+  host.cutFrom.add(first);
+  await world.pass(20_000);
+  expect(host.gateway).not.toBe(first);
+  expect(rowsOfNode(first.store, host.name).filter(({ modifyIndex }) => modifyIndex > index)).toMatchObject([
+    { kind: Kind.check, key: 'host-0\u0001serfhealth' },
+  ]);
+});
+
+test('a host attaches in its own region, and returns there after an outage', async () => {
+  const world = await World.start({ seed: '1', gateways: 2, regions: 2 });
+  const host = world.addHost(1).start();
+  await world.pass(2000);
+  expect(host.gateway?.name).toBe('g1');
+  host.cutFrom.add(world.gateway(1));
+  await world.pass(10_000);
+  expect(host.gateway?.name).toBe('g0');
+  host.cutFrom.clear();
+  await world.pass(610_000);
+  expect(host.gateway?.name).toBe('g1');
+});
+
+test.each([
+  ['its name', (clone: SimHost, first: SimHost) => Object.assign(clone, { name: first.name })],
+  [
+    'its name and id',
+    (clone: SimHost, first: SimHost) => Object.assign(clone, { name: first.name, id: first.id }),
+  ],
+  ['its id', (clone: SimHost, first: SimHost) => Object.assign(clone, { id: first.id })],
+])('a clone of a host with %s is refused until that host is critical', async (_, copy) => {
+  const world = await worldWith(2, 1);
+  const first = must(world.hosts[0]);
+  const clone = copy(world.addHost(0), first).start();
+  await world.pass(15_000);
+  expect([first.generation, clone.link?.problem]).toEqual([
+    1,
+    expect.stringContaining('"host-0" is alive with id'),
+  ]);
+  first.die();
+  await world.pass(16_000);
+  expect(clone.link?.isAttached).toBe(true);
+});
+
+test('the name of a running gateway is refused', async () => {
+  const world = await worldWith(2, 0);
+  const host = Object.assign(world.addHost(0), { name: 'g1' }).start();
+  await world.pass(2000);
+  expect(host.link?.problem).toContain('belongs to a running gateway');
+});
+
+test('leaving removes the node, at another gateway if the last one has just failed', async () => {
+  const world = await worldWith(2, 1);
+  const host = must(world.hosts[0]);
+  host.cutFrom.add(must(host.gateway));
+  const leaving = host.link?.stop(true);
+  await world.pass(20_000);
+  expect(await leaving).toBe(true);
+  expect(world.fleet.gateways.map((gateway) => liveRows(gateway, host))).toEqual([[], []]);
+});
+
+test('force-leave and reconnect_timeout remove a critical node, and no live one', async () => {
+  const world = await worldWith(2, 3, 60_000);
+  const [forced, timedOut, alive] = world.hosts as [SimHost, SimHost, SimHost];
+  forced.die();
+  timedOut.die();
+  await world.pass(12_000);
+  for (const { name } of [forced, alive]) void world.agentsOf(world.gateway(1)).forceLeave(name);
+  await world.pass(50_000);
+  const shown = (): unknown => world.hosts.map((host) => [...statuses(world, [host])]);
+  expect(shown()).toEqual([[undefined], ['critical'], ['passing']]);
+  await world.pass(45_000);
+  expect(shown()).toEqual([[undefined], [undefined], ['passing']]);
+  expect(alive.generation).toBe(1);
+});
+
+test('a service that a cut-off gateway wrote for a host which has left meanwhile is removed', async () => {
+  const world = await worldWith(2, 1);
+  const host = must(world.hosts[0]);
+  const first = must(host.gateway);
+  const repair = world.fleet.network.cut(() => true);
+  host.set('late', 'passing');
+  await world.pass(100);
+  host.cutFrom.add(first);
+  host.set('late', undefined);
+  void host.link?.stop(true);
+  await world.pass(4000);
+  repair();
+  await world.pass(10_000);
+  expect(liveRows(first, host)).toEqual(['host-0/late', 'host-0/service:late']);
+  await world.pass(60_000);
+  expect(world.fleet.gateways.map((gateway) => liveRows(gateway, host))).toEqual([[], []]);
+});
+
+test("what clients write to a host's node is undone, except for tags that it lets them override", async () => {
+  const world = await worldWith(2, 0);
+  const host = world.addHost(0, [world.gateway(1)]);
+  const plain = host.state();
+  const service = { ...serviceOf(host.name), enableTagOverride: true };
+  let tags = ['own'];
+  host.state = () => ({
+    ...plain,
+    services: [...plain.services, { value: { ...service, tags }, token: '' }],
+  });
+  host.start();
+  await world.pass(1000);
+  const other = world.gateway(0);
+  const before = liveRows(other, host);
+  const shownTags = (): unknown => serviceValue(must(getService(other.store, host.name, 's'))).tags;
+  propose(other, { ...register(host.name), service: { ...service, id: 'foreign' } });
+  propose(other, { ...register(host.name), service: { ...service, tags: ['given'] } });
+  propose(other, { kind: 'catalog-deregister', node: host.name, serviceId: 'web', checkId: '' });
+  await world.pass(1000);
+  expect([liveRows(other, host), shownTags()]).toEqual([before, ['given']]);
+  tags = ['changed'];
+  void host.link?.changed();
+  await world.pass(1000);
+  expect(shownTags()).toEqual(['changed']);
+  propose(other, { kind: 'catalog-deregister', node: host.name, serviceId: '', checkId: '' });
+  await world.pass(1000);
+  expect(liveRows(other, host)).toEqual(before);
+});
