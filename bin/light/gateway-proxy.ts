@@ -34,6 +34,8 @@ export const noServers = 'No known Consul servers';
 
 /** How long a gateway that the agent has left may stay silent on a write or in a response: Consul's `rpc_hold_timeout`. */
 const lingerMs = 7000;
+/** By these a gateway refuses commands that a foreign page sends to the agent. */
+const ofBrowsers = ['origin', 'sec-fetch-site'];
 const attemptsMax = 4;
 const ownBytesMax = 64 * 1024 * 1024;
 
@@ -61,6 +63,11 @@ export class GatewayProxy {
     const headers = {
       ...given.headers,
       ...this.#ownHeaders(request.token),
+      ...Object.fromEntries(
+        ofBrowsers.flatMap((name) =>
+          request.header(name) === undefined ? [] : [[name, request.header(name)]],
+        ),
+      ),
       // The gateway can then refuse a body that is too large before it has come.
       ...(length !== undefined && given.body !== undefined && { 'content-length': length }),
     };

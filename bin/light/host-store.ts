@@ -30,6 +30,8 @@ export class HostStore {
     if (directory !== undefined) ensureDataDir(directory);
     this.#store = new SqliteStore({
       file: directory === undefined ? ':memory:' : join(directory, agentDatabaseFile),
+      // Keeps the data directory below 1 MiB.
+      checkpointPages: 32,
     });
     this.nodeId = loadNodeId(this.#store, directory, nodeId);
   }

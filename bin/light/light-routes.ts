@@ -9,6 +9,7 @@ import { agentObserveRoutes } from '../../compat/routes/agent/telemetry.ts';
 import { agentTokenRoutes } from '../../compat/routes/agent/tokens.ts';
 import type { Interceptor, ProxiedRequest } from '../../compat/http/interceptor.ts';
 import type { GatewayLink } from '../../compat/light/gateway-link.ts';
+import { agentsPath } from '../../compat/light/protocol.ts';
 import type { Route } from '../../compat/routes/route.ts';
 import { failure, json, type ApiRequest } from '../../compat/wire/http.ts';
 import { ownReply } from '../../migration/source/proxy/replies.ts';
@@ -64,7 +65,11 @@ export function forwarding(proxy: GatewayProxy, link: GatewayLink): Interceptor 
     return { kind: 'proxied', reply, cancel: () => gone.abort() };
   };
   return {
-    proxiesUnknownPath: (path) => path.startsWith('/v1/') && !path.startsWith('/v1/grapevine/agents/'),
+    proxiesUnknownPath: (path) =>
+      // Any other endpoint of an agent would act on the gateway.
+      path.startsWith('/v1/agent/')
+        ? [...forwarded].some((each) => `${path}/`.startsWith(each))
+        : path.startsWith('/v1/') && !path.startsWith(agentsPath),
     judgesRequests: true,
     intercept: (request, { path }) =>
       path === '' || (path === eventList && link.eventsAtSource) ? pass(request) : undefined,

@@ -9,7 +9,7 @@ type Light = Pick<AgentConfig, 'gateways' | 'gatewayTls' | 'massFailurePercent'>
 const gatewaysMax = 64;
 
 /** Keys of a Consul client's configuration that are about the gossip pool, and those that only gateways follow. */
-const unusedKeys = ['retry_join', 'start_join', 'encrypt', 'migration'] as const;
+const unusedKeys = ['retry_join', 'start_join', 'encrypt', 'migration', 'ui', 'ui_config'] as const;
 
 /** Settings of a light agent, and of the gateways that light agents attach to. */
 export function resolveLight(settings: Settings, isServer: boolean): Light {

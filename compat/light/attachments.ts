@@ -63,6 +63,9 @@ interface Attachment {
 const generationStepMax = 2 ** 20;
 const generationMax = 2 ** 30;
 
+/** What is left of an agent's patience for the way there and back. */
+const roundTripMs = 600;
+
 const detached: Answer = { kind: 'detached' };
 const unchanged = { blocked: [], isPending: false } as const;
 
@@ -133,7 +136,7 @@ export class Attachments {
     this.#silent.heard(attachment.key);
     if (state === undefined) return this.#answer(attachment, unchanged);
     return new Promise<Omit<Admitted, 'entries'>>((resolve, reject) => {
-      const cancel = this.#options.ports.setTimer(answerMsMax / 2, () =>
+      const cancel = this.#options.ports.setTimer(answerMsMax - roundTripMs, () =>
         resolve({ blocked: [], isPending: true }),
       );
       void this.#update(attachment, state).then(resolve, reject).finally(cancel);

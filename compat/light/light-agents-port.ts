@@ -18,6 +18,8 @@ export interface LightAgentsPort {
   /** Why this gateway takes no agents now; undefined if it does. */
   readonly problem: string | undefined;
   readonly attachments: {
+    /** During a mass failure, the number of silent hosts that keep their last state; else 0. */
+    readonly inMassFailure: number;
     attach(request: AttachRequest): Promise<Answer>;
     heartbeat(request: HeartbeatRequest): Answer | Promise<Answer>;
     /** Resolves with false if the attachment is unknown, and the node stays. */

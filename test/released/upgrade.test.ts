@@ -5,9 +5,11 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import Database from 'better-sqlite3';
 import { databaseFile } from '../../src/io/host/data-dir.ts';
 import { must } from '../../src/kernel/assert.ts';
-import type { FleetAnswer } from '../support/fleet-client.ts';
+import type { AgentProcess } from '../support/agent-process.ts';
+import { FleetClient, type FleetAnswer } from '../support/fleet-client.ts';
 import { FleetProcess } from '../support/fleet-process.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
+import { startLightAgent } from '../support/light-agent-process.ts';
 import { hasCommit, releasedProgram } from '../support/released.ts';
 
 const commits = ['de4e47c', '64beaa3b'];
@@ -20,6 +22,7 @@ describeUpgrade.each(commits)('a fleet that is upgraded from %s, one gateway aft
   let fleet: FleetProcess;
   let old: readonly string[];
   let session: string;
+  let lightAgent: AgentProcess | undefined;
   /** What clients were told is written. */
   const written = new Map<string, string>();
 
@@ -34,6 +37,7 @@ describeUpgrade.each(commits)('a fleet that is upgraded from %s, one gateway aft
     await g1.put('/v1/agent/service/register', JSON.stringify({ Name: 'web', Port: 8080 }));
   }, 180_000);
   afterAll(async () => {
+    await lightAgent?.stop();
     await fleet?.close();
     await rm(place, { recursive: true, force: true });
   }, 60_000);
@@ -77,6 +81,19 @@ describeUpgrade.each(commits)('a fleet that is upgraded from %s, one gateway aft
     await fleet.add({ name: 'g3', region: 'ap', program: gatewayCommand() });
     await fleet.untilTogether();
     await writeEverywhere('joined');
+    // A light agent waits for the last upgrade, and serves its clients meanwhile.
+    const urls = fleet.gateways.map(({ agent }) => agent.url);
+    lightAgent = await startLightAgent(urls, { attaches: false, config: { services: [{ name: 'light' }] } });
+    const host = new FleetClient(lightAgent.url);
+    await host.untilKey('eu/g1/joined', 'joined');
+    const waiting = await host.untilAnswer('/v1/grapevine/ready', ({ text }) =>
+      text.includes('upgrade g1, g2'),
+    );
+    expect(waiting).toMatchObject({
+      status: 503,
+      text: expect.stringContaining('does not know light agents'),
+    });
+    host.close();
     if (commit === 'de4e47c') {
       // The owner does not know prepared queries yet.
       const refused = expect.stringContaining('g1 runs an older version');
@@ -90,6 +107,10 @@ describeUpgrade.each(commits)('a fleet that is upgraded from %s, one gateway aft
       await writeEverywhere(`upgraded-${name}`);
       expect(await views()).toEqual(fleet.gateways.map(() => ({ holder: session, web: ['g1'] })));
     }
+    await fleet
+      .gateway('g1')
+      .untilAnswer('/v1/health/service/light?passing', ({ text }) => text.includes('serfHealth'));
+    await lightAgent.stop();
   }, 180_000);
 
   test('takes a gateway back to the old version, which carries what it does not know', async () => {

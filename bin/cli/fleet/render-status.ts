@@ -32,6 +32,7 @@ export interface StatusView {
   readonly Totals: Readonly<Record<string, number>>;
   /** Gateways of earlier releases do not send these. */
   readonly Copies?: readonly CopyRow[];
+  readonly MassFailureHosts?: number;
   readonly PolicyWarnings?: readonly { readonly Text: string; readonly Invalid: boolean }[];
 }
 
@@ -55,6 +56,7 @@ export function renderStatus(
   const problems = [
     ...groups.flatMap(groupProblems),
     ...problemsOf(status, nowMs),
+    ...massFailure(status),
     ...policies(true),
     ...copyProblems(status.Copies ?? []),
     ...migrationTroubles,
@@ -163,6 +165,13 @@ function queues({ Queues: list, Index }: StatusView): string {
 
 function rest(length: number, noun: string): string {
   return length <= rowsMax ? '' : `\n  … and ${count(length - rowsMax, `more ${noun}`)}`;
+}
+
+function massFailure({ MassFailureHosts: hosts = 0 }: StatusView): readonly string[] {
+  if (hosts === 0) return [];
+  return [
+    `${hosts} light agents fell silent at once, and keep their last state for 5 minutes: check firewalls and routes to this gateway`,
+  ];
 }
 
 function problemsOf(status: StatusView, nowMs: number): readonly string[] {

@@ -58,6 +58,7 @@ function statusRoute({ query, caller }: ApiRequest, context: RouteContext): Rout
     },
     Totals: totals,
     Copies: copyRows(view, context.sharing),
+    MassFailureHosts: context.lightAgents?.attachments.inMassFailure ?? 0,
     PolicyWarnings: (context.acl?.policyWarnings() ?? []).map(({ text, isInvalid }) => ({
       Text: caller.rights.allowsPlain('acl', 'read')
         ? text

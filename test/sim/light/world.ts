@@ -243,8 +243,9 @@ export class SimHost {
     const delayMs = (): number => network.delayMs(this.region, to.region) + world.rng.exponential(0.5);
     return new Promise((resolve) => {
       ports.setTimer(answerMsMax, () => resolve(trouble('no response in time')));
-      const respond = (answer: T | Trouble): void =>
-        void (this.cutFrom.has(to) || ports.setTimer(delayMs(), () => resolve(answer)));
+      const respond = (answer: T | Trouble): void => {
+        if (!this.cutFrom.has(to)) ports.setTimer(delayMs(), () => resolve(answer));
+      };
       if (this.cutFrom.has(to)) return;
       const lateMs = world.rng.chance(world.lateShare) ? world.rng.range(answerMsMax, 4 * answerMsMax) : 0;
       queue.after(delayMs() + lateMs, () => {

@@ -4,7 +4,7 @@ import { pageBytes } from './rows.ts';
 import { asSqliteError, schemaVersion, type OpenDatabase } from './open.ts';
 
 /** The length of SQLite's log, in pages, at which it is moved into the database. That holds the event loop for 3 ms at most. */
-const checkpointPages = 600;
+const checkpointPagesDefault = 600;
 
 /** To ask SQLite for that length costs as much as a write. So it is asked after about so many pages. */
 const unmeasuredPagesMax = 64;
@@ -44,10 +44,12 @@ export class SqliteDisk {
   #running: { readonly job: Job; readonly done: () => void; awaited?: Descriptors } | undefined;
   #whenIdle: (() => void)[] = [];
   #isInPool = false;
+  readonly #checkpointPages: number;
   #unmeasuredPages = 0;
   #error: unknown;
 
-  constructor({ db, file }: OpenDatabase) {
+  constructor({ db, file }: OpenDatabase, checkpointPages = checkpointPagesDefault) {
+    this.#checkpointPages = checkpointPages;
     this.#db = db;
     this.#database = descriptorsOf(file);
     this.#log = descriptorsOf(`${file}-wal`);
@@ -69,7 +71,7 @@ export class SqliteDisk {
     this.#unmeasuredPages += pages;
     if (this.#unmeasuredPages < unmeasuredPagesMax) return false;
     this.#unmeasuredPages = 0;
-    return (this.#logState.get()?.log ?? 0) >= checkpointPages;
+    return (this.#logState.get()?.log ?? 0) >= this.#checkpointPages;
   }
 
   /** Puts all commits on disk, and waits for that. */

@@ -45,10 +45,10 @@ export class SqliteFile {
   /** The next look at a checkpoint, or at a log that is being shortened. */
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(open: OpenDatabase) {
+  constructor(open: OpenDatabase, checkpointPages?: number) {
     this.#open = open;
     if (open.file !== ':memory:') this.#descriptor = openSync(open.file, 'r+');
-    if (open.lock !== undefined) this.disk = new SqliteDisk(open);
+    if (open.lock !== undefined) this.disk = new SqliteDisk(open, checkpointPages);
   }
 
   /** Call it when a commit of about so many pages is on disk. */

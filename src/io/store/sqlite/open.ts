@@ -10,6 +10,8 @@ export interface SqliteOptions {
   readonly isArchive?: boolean;
   /** Rows in a page of a scan at most. Default: as many as are read in about a millisecond. */
   readonly rowsPerPage?: number;
+  /** The length of SQLite's log, in pages, from which a checkpoint is due. Default: what suits a gateway. */
+  readonly checkpointPages?: number;
 }
 
 export interface OpenDatabase {

@@ -51,7 +51,7 @@ export class SqliteStore implements Store {
   constructor(options: SqliteOptions) {
     const open = openDatabase(options);
     this.#db = open.db;
-    this.#file = new SqliteFile(open);
+    this.#file = new SqliteFile(open, options.checkpointPages);
     this.#connection = new SqliteConnection(open.db, options.rowsPerPage);
     // Finding them reads all rows at once, and a restore uses no index of an archive.
     if (options.isArchive === true) this.#connection.tableIndexes = [];
