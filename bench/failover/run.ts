@@ -118,8 +118,9 @@ for (const [name, scenario] of Object.entries(scenarios)) {
   if (options.scenarios?.includes(name) === false) continue;
   const cells: string[] = [];
   for (const [, plan] of plans) {
-    const { gapMs, locksKept, problems } = await measure(plan, scenario);
+    const { gapMs, locksKept, lostLocks, problems } = await measure(plan, scenario);
     cells.push([cell(gapMs, locksKept), ...problems].join('; '));
+    if (plan === gateways) for (const line of lostLocks) console.error(line);
     if (plan === gateways && (locksKept < 3 || problems.length > 0)) process.exitCode = 1;
   }
   printRow([scenario.title, ...cells, cell(scenario.goalMs, 3)]);

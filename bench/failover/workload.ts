@@ -16,6 +16,8 @@ export interface Noticed {
   readonly writes: number;
   /** How many of the locks, one for each server, their first holder kept. */
   readonly locksKept: number;
+  /** When and why each of the others was lost. */
+  readonly lostLocks: readonly string[];
   /** Broken promises: lost writes, increments that were counted twice, locks with two holders. */
   readonly problems: readonly string[];
 }
@@ -41,7 +43,7 @@ export class Workload {
   /** The place in the counter's list that each acknowledged increment got, by its id. */
   readonly #increments = new Map<string, number>();
   readonly #holdings: Holding[] = [];
-  readonly #lostLocks = new Set<string>();
+  readonly #lostLocks = new Map<string, { readonly why: string; readonly atMs: number }>();
   #isOver = false;
 
   constructor(servers: readonly ClusterAgent[]) {
@@ -85,6 +87,7 @@ export class Workload {
       gapMs: Math.max(...times.slice(1).map((ms, i) => ms - must(times[i]))),
       writes: this.#writes.size,
       locksKept: this.#servers.length - this.#lostLocks.size,
+      lostLocks: [...this.#lostLocks].map(([lock, { why, atMs }]) => `${lock} was lost after ${Math.round((atMs - sinceMs) / 1000)} s: ${why}`),
       problems,
     };
   }
@@ -163,7 +166,8 @@ export class Workload {
       if (holding !== undefined && (isTakenAway || performance.now() > holding.untilMs)) {
         holding.untilMs = Math.min(holding.untilMs, performance.now());
         holding = undefined;
-        if (isFirstHolder) this.#lostLocks.add(lock);
+        const why = isTakenAway ? `its renewal got ${renewed}, and the key has ${holder ?? 'no session'}` : 'no good round for a TTL';
+        if (isFirstHolder && !this.#lostLocks.has(lock)) this.#lostLocks.set(lock, { why, atMs: performance.now() });
       }
       if (renewed === 404) session = undefined;
       if (read === undefined || (holder !== undefined && holder !== session)) continue;

@@ -21,6 +21,8 @@ export interface FleetAccessOptions extends Scene {
   readonly catchUp: Pick<CatchUp, 'isAlone' | 'round'>;
   /** Undefined: the lists count however long this gateway is cut off. */
   readonly staleLimit?: StaleLimit | undefined;
+  /** While the lists are being fetched: resolves when they are here, or after a time limit. Undefined: waiting is no use. */
+  readonly untilComplete?: () => Promise<void> | undefined;
   /** Wall clock, for the expiry of tokens. */
   readonly nowMs: () => number;
 }
@@ -43,6 +45,7 @@ const notBootstrapped: Resolution = {
     'ACL system must be bootstrapped before making any requests that require authorization: ACL not found',
 };
 export const incompleteText = 'this gateway has not received the access control lists of its fleet yet';
+const incomplete: Resolution = { kind: 'unavailable', message: incompleteText };
 
 /**
  * What the fleet's own ACLs allow a token, by this gateway's replica of them: so a gateway that is cut off goes on. What is
@@ -114,7 +117,10 @@ export class FleetAccess implements AccessControl {
         caller: { ...callerWith(rights, `agent-recovery:${nodeName}`), mayRecover: true },
       };
     }
-    if (!this.#isComplete) return { kind: 'unavailable', message: incompleteText };
+    if (!this.#isComplete) {
+      const later = this.#options.untilComplete?.();
+      return later?.then(() => (this.#isComplete ? this.resolve(given) : incomplete)) ?? incomplete;
+    }
     // Nobody can revoke the anonymous token.
     const stale = secret === anonymousSecret ? undefined : staleLimit?.problem();
     if (stale !== undefined) return { kind: 'unavailable', message: stale };

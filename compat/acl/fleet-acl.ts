@@ -20,6 +20,7 @@ import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import { unseal } from '../../src/state/acl/secrets.ts';
 import { getAcl, tokensOver } from '../../src/state/acl/values.ts';
 import type { Command, CommandOutcome, Propose } from '../../src/state/command.ts';
+import { Kind } from '../../src/state/kinds.ts';
 import { migrationSource, phaseRules } from '../../src/state/migration/rules.ts';
 import type { Store } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
@@ -71,6 +72,8 @@ export interface Acl {
 const completeName = 'acl-complete';
 /** A gateway that had them and reaches no other one goes on with what it has after this. */
 const aloneMsMax = 5000;
+/** How long a request waits for the first lists while the root zone's owner is reachable: Consul's `rpc_hold_timeout`. */
+const holdMs = 7000;
 const retryMs = 200;
 const expiryMs = 30_000;
 /** So many deletions fill one log entry. */
@@ -82,6 +85,13 @@ const noServerProblem = 'only gateways with server = true handle secrets, and no
 const monoMs = (): number => performance.now();
 /** By the global timers, which the simulator replaces. */
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+
+/** Resolves with `event`, or after `msMax`. */
+function within(msMax: number, event: Promise<void>): Promise<void> {
+  let timer: NodeJS.Timeout | undefined;
+  const late = new Promise<void>((resolve) => (timer = setTimeout(resolve, msMax)));
+  return Promise.race([event, late]).finally(() => clearTimeout(timer));
+}
 
 /** The fleet's own access control lists: who may do what at this gateway, and the endpoints that change them. */
 export function openAcl(parts: AclParts): Acl {
@@ -120,6 +130,8 @@ export function openAcl(parts: AclParts): Acl {
   };
   const staleLimit =
     staleMsMax > 0 ? new StaleLimit({ staleMsMax, confirm: confirmRoot, copyAgeMs, monoMs }) : undefined;
+  let complete: (() => void) | undefined;
+  const completed = new Promise<void>((resolve) => (complete = resolve));
   const own = new FleetAccess({
     view: store,
     datacenter: gateway.datacenter,
@@ -133,6 +145,8 @@ export function openAcl(parts: AclParts): Acl {
     keyListPolicy: config.acl.keyListPolicy,
     nowMs: Date.now,
     staleLimit,
+    // Another server may already take a token of which this one is about to hear.
+    untilComplete: () => (fleet.isComplete && rootLeaderId(fleet) !== undefined ? within(holdMs, completed) : undefined),
   });
   const stopHearing = loop.onCommit((touched) => {
     if (touched.has(topic.acl) || touched.has(topic.migration)) isOn = countsHere(parts);
@@ -205,6 +219,7 @@ export function openAcl(parts: AclParts): Acl {
     await untilComplete(store, catchUpHere, untilFounded(parts), stopped.signal);
     await staleLimit?.renew();
     own.becameComplete();
+    complete?.();
     // As in Consul, only servers take this setting.
     if (config.server)
       await makeInitialToken(
@@ -314,15 +329,15 @@ function defaultPolicyOf({ store, config: { fleetAcl } }: AclParts): DefaultPoli
 }
 
 /** Resolves if this gateway founds the datacenter after its start: no ACL can be missing then, whoever else answers. */
-function untilFounded({ fleet, loop, gateway }: AclParts): Promise<undefined> {
+function untilFounded({ fleet, loop, store }: AclParts): Promise<undefined> {
   return new Promise((resolve) => {
     if (fleet.isComplete) return;
     const stop = loop.onCommit(() => {
       if (!fleet.isComplete) return;
       stop();
-      const [root, ...others] = fleet.zones();
-      if (root?.ownerId === gateway.nodeId && root.cause === 'founded' && others.length === 0)
-        resolve(undefined);
+      // The founder has written the first grant, to itself or to its group.
+      const grant = store.get(Kind.zone, '');
+      if (grant && fleet.writer(grant.origin)?.origin === fleet.self('lan').facts.origin) resolve(undefined);
     });
   });
 }

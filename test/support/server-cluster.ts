@@ -1,6 +1,6 @@
 import { rm } from 'node:fs/promises';
 import { must } from '../../src/kernel/assert.ts';
-import { type AgentPorts, type AgentProcess, startAgent } from './agent-process.ts';
+import { type AgentPorts, type AgentProcess, type AgentProgram, startAgent } from './agent-process.ts';
 import { FleetClient } from './fleet-client.ts';
 import type { FleetLinks } from './fleet-links.ts';
 import { gatewayCommand } from './gateway-process.ts';
@@ -11,6 +11,8 @@ export interface ClusterPlan {
   readonly program?: readonly string[];
   /** Further configuration of all agents. */
   readonly config?: object;
+  /** When an agent counts as started. Default: once it takes a consistent read. */
+  readonly isServing?: AgentProgram['isServing'];
   /** Gossip goes over these links, which know the agents by their names. */
   readonly links?: FleetLinks;
 }
@@ -72,7 +74,7 @@ export class ServerCluster {
     this.#plan = plan;
   }
 
-  /** Resolves once each server takes a consistent read. */
+  /** Resolves once all servers have started. */
   static async start(plan: ClusterPlan = {}): Promise<ServerCluster> {
     const cluster = new ServerCluster(plan);
     const started = await Promise.allSettled(serverNames.map((name) => cluster.#start(name, true)));
@@ -130,7 +132,7 @@ export class ServerCluster {
   }
 
   async #start(name: string, isServer: boolean): Promise<ClusterAgent> {
-    const { program = gatewayCommand(), config, links } = this.#plan;
+    const { program = gatewayCommand(), config, links, isServing = takesConsistentReads } = this.#plan;
     const launch = { program };
     const network = (ports: AgentPorts): object => {
       const [address, port] = [
@@ -149,7 +151,7 @@ export class ServerCluster {
         command: 'env',
         namePrefix: 'cluster',
         startMsMax,
-        isServing: takesConsistentReads,
+        isServing,
         args: (configFile) => [
           ...launch.program,
           'agent',
@@ -174,6 +176,5 @@ export class ServerCluster {
 async function takesConsistentReads(url: string, signal: AbortSignal): Promise<boolean> {
   const response = await fetch(`${url}/v1/kv/none?consistent`, { signal });
   await response.arrayBuffer();
-  // With ACLs, a refusal shows that the token could be resolved.
-  return response.status === 404 || response.status === 403;
+  return response.status === 404;
 }
