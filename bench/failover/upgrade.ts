@@ -47,7 +47,10 @@ async function underLoad(
   }
   const { gapMs, writes, locksKept, lostLocks, problems } = noticed;
   const figures = `${writes} writes, longest gap ${(gapMs / 1000).toFixed(1)} s, ${locksKept} of 3 locks kept`;
-  expectThat(problems.length === 0 && locksKept === 3, [`${title}: ${figures}`, ...lostLocks, ...problems].join('; '));
+  expectThat(
+    problems.length === 0 && locksKept === 3,
+    [`${title}: ${figures}`, ...lostLocks, ...problems].join('; '),
+  );
 }
 
 async function upgrade(cluster: ServerCluster): Promise<void> {

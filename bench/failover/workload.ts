@@ -87,7 +87,9 @@ export class Workload {
       gapMs: Math.max(...times.slice(1).map((ms, i) => ms - must(times[i]))),
       writes: this.#writes.size,
       locksKept: this.#servers.length - this.#lostLocks.size,
-      lostLocks: [...this.#lostLocks].map(([lock, { why, atMs }]) => `${lock} was lost after ${Math.round((atMs - sinceMs) / 1000)} s: ${why}`),
+      lostLocks: [...this.#lostLocks].map(
+        ([lock, { why, atMs }]) => `${lock} was lost after ${Math.round((atMs - sinceMs) / 1000)} s: ${why}`,
+      ),
       problems,
     };
   }
@@ -166,8 +168,11 @@ export class Workload {
       if (holding !== undefined && (isTakenAway || performance.now() > holding.untilMs)) {
         holding.untilMs = Math.min(holding.untilMs, performance.now());
         holding = undefined;
-        const why = isTakenAway ? `its renewal got ${renewed}, and the key has ${holder ?? 'no session'}` : 'no good round for a TTL';
-        if (isFirstHolder && !this.#lostLocks.has(lock)) this.#lostLocks.set(lock, { why, atMs: performance.now() });
+        const why = isTakenAway
+          ? `its renewal got ${renewed}, and the key has ${holder ?? 'no session'}`
+          : 'no good round for a TTL';
+        if (isFirstHolder && !this.#lostLocks.has(lock))
+          this.#lostLocks.set(lock, { why, atMs: performance.now() });
       }
       if (renewed === 404) session = undefined;
       if (read === undefined || (holder !== undefined && holder !== session)) continue;

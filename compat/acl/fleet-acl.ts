@@ -146,7 +146,8 @@ export function openAcl(parts: AclParts): Acl {
     nowMs: Date.now,
     staleLimit,
     // Another server may already take a token of which this one is about to hear.
-    untilComplete: () => (fleet.isComplete && rootLeaderId(fleet) !== undefined ? within(holdMs, completed) : undefined),
+    untilComplete: () =>
+      fleet.isComplete && rootLeaderId(fleet) !== undefined ? within(holdMs, completed) : undefined,
   });
   const stopHearing = loop.onCommit((touched) => {
     if (touched.has(topic.acl) || touched.has(topic.migration)) isOn = countsHere(parts);

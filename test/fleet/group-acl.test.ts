@@ -24,7 +24,10 @@ describe('three new servers with ACLs', () => {
     const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: master } };
     // A machine under load may stall the servers for longer than the default of 7 s.
     const performance = { rpc_hold_timeout: '60s' };
-    cluster = await ServerCluster.start({ config: { acl, encrypt: newKey(), performance }, isServing: listens });
+    cluster = await ServerCluster.start({
+      config: { acl, encrypt: newKey(), performance },
+      isServing: listens,
+    });
   }, 180_000);
   afterAll(() => cluster?.close(), 60_000);
 
@@ -34,7 +37,8 @@ describe('three new servers with ACLs', () => {
   };
 
   test('have a leader that takes the management token as soon as any of them has', async () => {
-    const write = async (server: ClusterAgent): Promise<string> => (await server.put(`/v1/kv/${server.name}?token=${master}`)).text;
+    const write = async (server: ClusterAgent): Promise<string> =>
+      (await server.put(`/v1/kv/${server.name}?token=${master}`)).text;
     const writing = cluster.servers.map((server) => until(async () => (await write(server)) === 'true'));
     await Promise.any(writing);
     expect(await write(await cluster.leader())).toBe('true');
@@ -43,11 +47,17 @@ describe('three new servers with ACLs', () => {
 
   test('let operator:read list their group, but not create or dissolve one', async () => {
     const server = must(cluster.servers[0]);
-    const reader = await server.json<Token>(`/v1/acl/token?token=${master}`, { Policies: [{ Name: 'builtin/global-read-only' }] });
+    const reader = await server.json<Token>(`/v1/acl/token?token=${master}`, {
+      Policies: [{ Name: 'builtin/global-read-only' }],
+    });
     expect((await server.get('/v1/grapevine/groups')).status).toBe(403);
-    expect((await cli(server, reader.SecretID, 'group', 'list')).stdout).toMatch(/dc1 +dc1 +s\d +s\d, s\d, s\d/);
+    expect((await cli(server, reader.SecretID, 'group', 'list')).stdout).toMatch(
+      /dc1 +dc1 +s\d +s\d, s\d, s\d/,
+    );
     for (const verb of ['create', 'dissolve'])
-      expect((await server.put(`/v1/grapevine/groups/${verb}?token=${reader.SecretID}`, '{}')).status).toBe(403);
+      expect((await server.put(`/v1/grapevine/groups/${verb}?token=${reader.SecretID}`, '{}')).status).toBe(
+        403,
+      );
   });
 
   test("keep secrets, sessions, locks and prepared queries when the leader's disk is lost", async () => {

@@ -69,6 +69,8 @@ export class ServerCluster {
   readonly #plan: ClusterPlan;
   /** The gossip addresses of the servers, by name. */
   readonly #addresses = new Map<string, string>();
+  /** The agents do not keep this process alive, and a script may wait for nothing but one of them. */
+  readonly #keepAlive = setInterval(() => undefined, 60_000);
 
   private constructor(plan: ClusterPlan) {
     this.#plan = plan;
@@ -129,6 +131,7 @@ export class ServerCluster {
         await each.agent.stop();
       }),
     );
+    clearInterval(this.#keepAlive);
   }
 
   async #start(name: string, isServer: boolean): Promise<ClusterAgent> {
