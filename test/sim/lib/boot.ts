@@ -20,6 +20,8 @@ export interface BootOptions {
   /** The members that it knows at the start. Left out: those on its disk. */
   readonly known?: readonly PersistedMember[];
   readonly mutation: Mutation;
+  /** Left out: no session expires. */
+  readonly ttlMsOf?: MachineOptions['ttlMsOf'];
 }
 
 const clusterId = '5eed5eed5eed5eed';
@@ -61,7 +63,7 @@ export function bootMachine(gateway: SimGateway, options: BootOptions): GatewayM
     now: gateway.now,
     holdMs,
     postponesLarge: true,
-    ttlMsOf: () => 0,
+    ttlMsOf: options.ttlMsOf ?? (() => 0),
     newOrigin: () => rng.hex(32) as OriginId,
     persist: options.known === undefined ? (members) => keep(store, members) : () => {},
   };

@@ -1,3 +1,4 @@
+import { sessionTtlMs } from '../../../compat/routes/session/decode.ts';
 import type { OriginId } from '../../../src/crdt/log-entry.ts';
 import type { Effect } from '../../../src/node/machine-port.ts';
 import { ownOrigin } from '../../../src/node/replica.ts';
@@ -13,6 +14,7 @@ import { Disk } from './disk.ts';
 import { EventQueue } from './event-queue.ts';
 import { SimGateway, type BatchFate, type GatewayPorts } from './gateway.ts';
 import { SimGroup } from './group.ts';
+import { Leases } from './leases.ts';
 import { Ledger } from './ledger.ts';
 import { Migration } from './migration.ts';
 import { noMutation, type Mutation } from './mutation.ts';
@@ -51,6 +53,7 @@ export class Fleet {
   readonly clients: Clients;
   readonly observer: Observer;
   readonly migration: Migration;
+  readonly leases: Leases;
   readonly group = new SimGroup(this);
   readonly gateways: SimGateway[] = [];
   readonly mutation: Mutation;
@@ -83,6 +86,7 @@ export class Fleet {
     const lent = Array.from({ length: plan.lentZones }, (_, i) => `lent-${i}/`);
     this.#prefixes = [...owned, ...lent];
     this.migration = new Migration(this, rng.split('migration'), lent);
+    this.leases = new Leases(this, rng.split('leases'));
     this.observer = new Observer(this);
     this.clients = new Clients({
       queue: this.queue,
@@ -355,10 +359,12 @@ export class Fleet {
       rng,
       founds,
       mutation: this.mutation,
+      ...(this.leases.isOn && { ttlMsOf: sessionTtlMs }),
     });
     gateway.start(machine);
     this.observer.started(gateway);
     this.migration.started(gateway, rng);
+    this.leases.started(gateway, rng);
     for (const command of ownNode(gateway)) this.clients.command(gateway, command, () => {});
     if (!founds) this.#join(gateway, rng);
   }

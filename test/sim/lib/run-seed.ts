@@ -33,6 +33,8 @@ export interface RunResult {
   readonly migration: Readonly<Record<string, number>>;
   /** The last ballot of the group; 0 without one. */
   readonly ballots: number;
+  /** See `Leases`. */
+  readonly holders: number;
   /** The time from the end of all faults until all replicas were equal; undefined when they never were. */
   readonly settledMs: number | undefined;
 }
@@ -62,7 +64,7 @@ export async function runSeed(seed: string, options: RunOptions = {}): Promise<R
   let crashed: string | undefined;
   let settledMs: number | undefined;
   const nemesis = new Nemesis(fleet, rng.split('nemesis'));
-  const restore = fleet.migration.install();
+  const restore = fleet.leases.isOn ? fleet.migration.time.install() : fleet.migration.install();
   try {
     settledMs = await live(fleet, nemesis, options.script);
   } catch (error) {
@@ -86,13 +88,14 @@ export async function runSeed(seed: string, options: RunOptions = {}): Promise<R
     faults: Object.fromEntries(nemesis.counts),
     migration: Object.fromEntries(fleet.migration.counts),
     ballots: fleet.group.leader?.machine?.groups.leadership(fleet.group.id)?.ballot ?? 0,
+    holders: fleet.leases.count,
     settledMs,
   };
 }
 
 async function live(fleet: Fleet, nemesis: Nemesis, script?: Script): Promise<number | undefined> {
-  const { plan, queue, migration } = fleet;
-  const settled = migration.isOn ? () => migration.time.settled() : afterPromises;
+  const { plan, queue, migration, leases } = fleet;
+  const settled = migration.isOn || leases.isOn ? () => migration.time.settled() : afterPromises;
   const runUntil = (untilMs: number): Promise<void> => queue.runUntilSettled(untilMs, settled);
   for (let i = 0; i < plan.gateways; i++) fleet.addGateway();
   every(fleet, inspectEveryMs, () => fleet.observer.inspect());
@@ -113,6 +116,7 @@ async function live(fleet: Fleet, nemesis: Nemesis, script?: Script): Promise<nu
   if (script === undefined) {
     nemesis.begin();
     migration.begin();
+    leases.begin();
     await runUntil(startMs - 1000 + plan.activeMs);
   } else await script(fleet, (ms) => runUntil(queue.nowMs + ms));
   nemesis.stop();
