@@ -98,9 +98,25 @@ function again(seed: string, { gateways, seconds, faults, lent, moves, group }: 
 }
 
 function report(result: RunResult, wallMs: number, options: Options): void {
-  const { plan, seed, problems, events, operations, virtualMs, faults, migration, ballots, holders, settledMs } =
-    result;
-  const happened = Object.entries({ ...faults, ...migration, ...(ballots > 0 && { ballots }), ...(holders > 0 && { holders }) });
+  const {
+    plan,
+    seed,
+    problems,
+    events,
+    operations,
+    virtualMs,
+    faults,
+    migration,
+    ballots,
+    holders,
+    settledMs,
+  } = result;
+  const happened = Object.entries({
+    ...faults,
+    ...migration,
+    ...(ballots > 0 && { ballots }),
+    ...(holders > 0 && { holders }),
+  });
   const faultText = happened.map(([kind, count]) => `${kind} ${count}`);
   const settled = settledMs === undefined ? 'never equal' : `equal after ${(settledMs / 1000).toFixed(0)} s`;
   console.log(

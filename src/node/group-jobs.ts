@@ -5,10 +5,12 @@ import { prefixEnd } from '../kernel/utf8-order.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import { Kind } from '../state/kinds.ts';
 import { applyTxn, treeOf, type Txn, type TxnOp, type TxnOutcome } from '../state/kv/txn.ts';
+import { refused, type Refusal } from '../state/refusal.ts';
 import { restoreLocal, restoreReplicated, type Restore } from '../state/restore/restore.ts';
 import { rowsInPages } from '../state/scan-rows.ts';
 import type { ReadView } from '../state/store.ts';
 import type { WriteScope } from '../state/write-scope.ts';
+import { keyCharsMax } from '../wire/record.ts';
 import { deletedTrees, haveManyKeys } from './large-commands.ts';
 
 /**
@@ -155,14 +157,30 @@ function restoreJob(command: Restore): Job {
       return outcome;
     },
     memo: null,
-    finishLocally: (scope) => restoreLocal(scope, command),
+    finishLocally: (scope) => outcome.kind === 'restored' && restoreLocal(scope, command),
     next: (scope) => {
       current = scope;
       const isComplete = partOf(scope);
-      let step = steps.next();
-      while (step.done !== true && !isComplete()) step = steps.next();
-      if (step.done === true) outcome = step.value;
-      return step.done === true;
+      return scope.attempt(() => {
+        let step = steps.next();
+        while (step.done !== true && !isComplete()) step = steps.next();
+        const refusal = tooLongKey(scope);
+        outcome = refusal ?? (step.done === true ? step.value : outcome);
+        return { keep: refusal === undefined, value: refusal !== undefined || step.done === true };
+      });
     },
   };
+}
+
+/** A gateway without peers can have such a key. No standby could take a slot with it, so the group would stand still. */
+function tooLongKey({ changes }: WriteScope): Refusal | undefined {
+  const row = changes.find(
+    ({ after }) => Math.max(after.key.length, after.ix?.length ?? 0) > keyCharsMax,
+  )?.after;
+  if (row === undefined) return undefined;
+  return refused(
+    `the restore has stopped half-way: the name of ${JSON.stringify(row.key.slice(0, 100))} is longer than the ${keyCharsMax} ` +
+      'characters that a group replicates. Save an archive without it, and restore that',
+    400,
+  );
 }

@@ -111,3 +111,18 @@ test('a restore goes in parts at the leader, and says that it must be repeated a
   });
   expect([before < keys, countAt(fleet.leader)]).toEqual([true, keys]);
 });
+
+test('a restore with a key that no standby could take is refused, and the group goes on', async () => {
+  const { quiet, leader } = await GroupFleet.start(3);
+  await quiet.do(leader, put('k', 'v'));
+  const archive = leader.store.restoredTo(leader.store.mark);
+  archive.transact(() => archive.put({ ...must(archive.get(Kind.kv, 'k')), key: 'k'.repeat(70_000) }));
+  const outcome = await quiet.do(leader, {
+    kind: 'restore',
+    archive,
+    ownNode: leader.name,
+    archiveNode: leader.name,
+  });
+  expect(outcome).toMatchObject({ status: 400, message: expect.stringContaining('half-way') });
+  expect(await quiet.do(leader, put('k', 'later'))).toMatchObject({ applied: true });
+});

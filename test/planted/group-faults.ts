@@ -249,4 +249,11 @@ export const groupFaults: readonly PlantedFault[] = [
     '',
     migrating('frozen'),
   ),
+  fault(
+    'migration: a new leader overwrites contested keys',
+    continuity,
+    'if (this.#ballot > 0)',
+    'if (false)',
+    migrating('stays contested'),
+  ),
 ];

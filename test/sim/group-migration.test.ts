@@ -122,3 +122,33 @@ test('what a frozen leader has on its way to Consul does not make a key conteste
     expect([migration.source.get(key), contested]).toEqual(['newest', []]);
   }, 3);
 });
+
+test('a key that was written at Consul stays contested through failovers, until an operator decides', async () => {
+  await play(async (scene) => {
+    const { fleet, pass } = scene;
+    const { migration } = fleet;
+    const contested = `${prefix}by/0`;
+    const write = async (value: string): Promise<unknown> => {
+      migration.process(leaderOf(scene))?.request('PUT', `/v1/kv/${contested}`, value, () => {});
+      await pass(1000);
+      return migration.source.get(contested);
+    };
+    const failOver = async (): Promise<void> => {
+      const leader = leaderOf(scene);
+      fleet.withdraw(leader, false, () => leader.crash('stopped'));
+      await pass(500);
+      await restart(scene, leader);
+    };
+    await scene.cutOver();
+    await write('first');
+    migration.source.put(contested, 'bypassed');
+    await write('second');
+    const finder = leaderOf(scene);
+    await failOver();
+    expect(await write('third')).toBe('bypassed');
+    migration.process(leaderOf(scene))?.order('quarantine-drop', { keys: [contested] }, () => {});
+    await pass(1000);
+    while (leaderOf(scene) !== finder) await failOver();
+    expect(await write('fourth')).toBe('fourth');
+  }, 3);
+});

@@ -49,6 +49,30 @@ describe('a Consul that is migrated under load and all kinds of faults, there an
   }, 900_000);
 });
 
+describe('a group whose leader is the target of many faults', () => {
+  test.concurrent.each([
+    ['loses no write, applies none twice, and gives no lock to two', ['--seconds', '12'], 20, 'wipe'],
+    ['carries a migration through its failovers', ['--moves', '--seconds', '12'], 5, 'failover in a move'],
+  ])(
+    '%s',
+    async (_, args, seeds, fault) => {
+      const { output } = await simulate(
+        '--group',
+        '--gateways',
+        '4',
+        '--seeds',
+        `${seeds}`,
+        '--keep-going',
+        ...args,
+      );
+      const others = output.split('\n').filter((line) => !/^seed \d+: ok/.test(line));
+      expect(others.join('\n')).toMatch(new RegExp(`^${seeds} seeds, 0 failed.*\n$`));
+      expect(output).toContain(fault);
+    },
+    900_000,
+  );
+});
+
 /** `npm run sim`, to its end. */
 function simulate(...args: readonly string[]): Promise<{ readonly code: number; readonly output: string }> {
   const command = ['--import', 'tsx', 'scripts/sim.ts', ...args];

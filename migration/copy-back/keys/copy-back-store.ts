@@ -51,9 +51,16 @@ export interface KnownSource {
 type Put = LocalCommand['puts'][number];
 type Delete = LocalCommand['deletes'][number];
 
+export interface Mark {
+  readonly key: string;
+  readonly contested?: ContestedKey;
+}
+
 export interface Change {
   readonly puts: readonly Put[];
   readonly deletes: readonly Delete[];
+  /** Set where a key becomes contested, or stops being so. */
+  readonly mark?: Mark;
 }
 
 const kind = Kind.copiedBack;
@@ -61,9 +68,12 @@ const kind = Kind.copiedBack;
 /** What copying back has to know after a crash: registers of this gateway alone, below one letter for each sort. */
 export class CopyBackStore {
   readonly #gateway: Pick<GatewayPort, 'view' | 'propose'>;
+  readonly #share: (mark: Mark) => Promise<void>;
 
-  constructor(gateway: Pick<GatewayPort, 'view' | 'propose'>) {
+  /** `share` gets each mark before it is stored here. */
+  constructor(gateway: Pick<GatewayPort, 'view' | 'propose'>, share: (mark: Mark) => Promise<void>) {
     this.#gateway = gateway;
+    this.#share = share;
   }
 
   baseline(prefix: string): Baseline | undefined {
@@ -116,6 +126,8 @@ export class CopyBackStore {
   }
 
   async write(...changes: readonly Change[]): Promise<void> {
+    // oxlint-disable-next-line no-await-in-loop -- rare
+    for (const { mark } of changes) if (mark !== undefined) await this.#share(mark);
     const puts = changes.flatMap((change) => change.puts);
     const deletes = changes.flatMap((change) => change.deletes);
     if (puts.length + deletes.length === 0) return;
@@ -172,12 +184,13 @@ export function dropBatch(prefix: string): Change {
   return { puts: [], deletes: [{ kind, key: `t/${prefix}` }] };
 }
 
-export function keepContested({ key, why, index, atMs }: ContestedKey): Change {
-  return put(`q/${key}`, [why, index, atMs]);
+export function keepContested(contested: ContestedKey): Change {
+  const { key, why, index, atMs } = contested;
+  return { ...put(`q/${key}`, [why, index, atMs]), mark: { key, contested } };
 }
 
 export function dropContested(key: string): Change {
-  return { puts: [], deletes: [{ kind, key: `q/${key}` }] };
+  return { puts: [], deletes: [{ kind, key: `q/${key}` }], mark: { key } };
 }
 
 function put(key: string, value: unknown): Change {

@@ -6,6 +6,7 @@ import { sharedReader } from '../../source/read/shared-reader.ts';
 import { readGrants, Zones } from '../../../src/state/zones/zones.ts';
 import { isGatewayKey } from '../../source/rules/gateway-keys.ts';
 import { TermKeys } from '../../source/write/term-keys.ts';
+import { writeMark } from './contested-marks.ts';
 import { CopyBackStore, keepBaseline, type ContestedKey } from './copy-back-store.ts';
 import { RuleCopyBack, type KeyCopyBackState } from './rule-copy-back.ts';
 import { ballotOf } from './source-continuity.ts';
@@ -54,7 +55,12 @@ export function openKeyCopyBack(
   untilApplied: (rule: PhaseRule) => Promise<unknown> = () => Promise.resolve(),
 ): KeyCopyBack {
   const { gateway, phases, settings, proxy, evidence } = context;
-  const store = new CopyBackStore(gateway);
+  const store = new CopyBackStore(gateway, async ({ key, contested }) => {
+    const isOfGroup =
+      gateway.serversOf?.(new Zones(readGrants(gateway.view)).ofKey(key)?.value.ownerId ?? '') !== undefined;
+    if (isOfGroup && proxy !== undefined)
+      await writeMark(proxy, settings.source?.token ?? '', key, contested);
+  });
   const running = new Map<string, RuleCopyBack>();
   /** What `ownZones` said when each of them began. */
   const zonesOf = new WeakMap<RuleCopyBack, string | undefined>();

@@ -14,8 +14,11 @@ import { readKey } from '../../source/read/read-key.ts';
 import { gatewayKeys } from '../../source/rules/gateway-keys.ts';
 import type { IndexCheck } from '../../source/write/consul-txn.ts';
 import { termKey, type TermKeys } from '../../source/write/term-keys.ts';
+import { readMarks } from './contested-marks.ts';
 import {
+  dropContested,
   keepBaseline,
+  keepContested,
   keepProgress,
   keepSource,
   type Baseline,
@@ -129,6 +132,8 @@ export class SourceContinuity {
     const isFirst = isMadeHere && store.baseline(prefix)?.term !== term;
     await stopEarlierOwners(gateway, source, token, prefix);
     const index = isFirst ? termKeyIndex : await this.#currentIndex();
+    if (this.#ballot > 0)
+      await this.#takeContested(why === undefined && (store.baseline(prefix)?.ballot ?? 0) > 0);
     await store.forget(prefix, isOwn);
     const progress = await this.#progress();
     await this.#assertLeads();
@@ -164,6 +169,20 @@ export class SourceContinuity {
     if (store.progress(prefix) >= now) return;
     await this.#assertLeads();
     await store.write(keepProgress(prefix, now));
+  }
+
+  /** Takes over the keys that earlier leaders found contested. `isOutdated`: an operator may have decided about those known here. */
+  async #takeContested(isOutdated: boolean): Promise<void> {
+    const { source, token, store, rule, isOwn } = this.#options;
+    const marked = (await readMarks(source, token)).filter(({ key }) => isOwn(key));
+    const markedKeys = new Set(marked.map(({ key }) => key));
+    const unmarked = [...store.contested(rule.prefix)].filter(
+      ({ key }) => isOwn(key) && !markedKeys.has(key),
+    );
+    await store.write(
+      ...marked.filter(({ key }) => !store.isContested(key)).map(keepContested),
+      ...unmarked.map((each) => (isOutdated ? dropContested(each.key) : keepContested(each))),
+    );
   }
 
   /** A deposed leader must not take up the index with which its successor has stopped it. */

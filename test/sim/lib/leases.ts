@@ -53,12 +53,17 @@ export class Leases {
     const { time } = this.#fleet.migration;
     const { process, store, run } = gateway;
     const life = { gateway, run, rng };
-    const timers = new SessionTimers({ ttlMsOf: sessionTtlMs, isOwn: (row) => process.machine.replica.isOwnRow(row) });
+    const timers = new SessionTimers({
+      ttlMsOf: sessionTtlMs,
+      isOwn: (row) => process.machine.replica.isOwnRow(row),
+    });
     const renewals = new SessionRenewals(process, store, timers);
     this.#processes.set(gateway, { run, renewals });
     gateway.enter = (work) => time.run(life, work);
     process.services.renewSession = (id) => renewals.renewForPeer(id);
-    gateway.enter(() => new SessionExpiry({ timers, loop: process.loop, view: store, nowMs: () => gateway.now.monoMs }).start());
+    gateway.enter(() =>
+      new SessionExpiry({ timers, loop: process.loop, view: store, nowMs: () => gateway.now.monoMs }).start(),
+    );
   }
 
   begin(): void {
@@ -87,7 +92,15 @@ export class Leases {
     const { nowMs } = this.#fleet;
     const contender = { id, untilMs: nowMs + leaseMs, hasEnded: false };
     const checks = { nodeChecks: [], serviceChecks: [] };
-    const session = { id, name: '', node: 'g0', lockDelayNs: 0, behavior: 'release', ttl, ...checks } as const;
+    const session = {
+      id,
+      name: '',
+      node: 'g0',
+      lockDelayNs: 0,
+      behavior: 'release',
+      ttl,
+      ...checks,
+    } as const;
     this.#command({ kind: 'session-create', session }, () => {});
     this.#every(contender, nowMs + rng.range(2000, 12_000));
   }
@@ -132,6 +145,10 @@ export class Leases {
 
   #command(command: Command, applied: () => void): void {
     const { clients, gateways } = this.#fleet;
-    clients.command(this.#rng.pick(gateways), command, (outcome) => outcome.kind === 'kv' && outcome.applied && applied());
+    clients.command(
+      this.#rng.pick(gateways),
+      command,
+      (outcome) => outcome.kind === 'kv' && outcome.applied && applied(),
+    );
   }
 }

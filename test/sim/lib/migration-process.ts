@@ -92,7 +92,11 @@ export class MigrationProcess {
   }
 
   /** An operator's order; calls `done` with the answer, unless the process ends before. */
-  order(what: 'step' | 'panic', body: object, done: (status: number, body: unknown) => void): void {
+  order(
+    what: 'step' | 'panic' | 'quarantine-drop',
+    body: object,
+    done: (status: number, body: unknown) => void,
+  ): void {
     this.#enter(async () => {
       const answer = await this.#migration.port.order(what, body, unrestricted);
       done(answer.status, answer.body);

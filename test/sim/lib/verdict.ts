@@ -93,7 +93,12 @@ export function verdict(fleet: Fleet): readonly string[] {
   if (different !== undefined)
     problems.push(`not equal ${fleet.plan.settleMs} ms after healing: ${different}`);
   problems.push(...foldProblems(fleet));
-  problems.push(...historyProblems(fleet), ...lockProblems(fleet), ...fleet.leases.problems(), ...fleet.migration.leaders.problems());
+  problems.push(
+    ...historyProblems(fleet),
+    ...lockProblems(fleet),
+    ...fleet.leases.problems(),
+    ...fleet.migration.leaders.problems(),
+  );
   return problems;
 }
 
