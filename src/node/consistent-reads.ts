@@ -39,6 +39,8 @@ export interface ConsistentReadsOptions {
   readonly hasZone: (prefix: string, term: number) => boolean;
   readonly send: (to: Endpoint, message: RpcMessage) => void;
   readonly holdMs: number;
+  /** Above the ids of earlier runs of this gateway, to which replies may still come. */
+  readonly firstId: number;
 }
 
 interface Read {
@@ -100,12 +102,13 @@ export class ConsistentReads {
   #awaitingGrants: Round[] = [];
   /** Reads of a zone that changes hands, and the problem to report when they time out. */
   #retries: { readonly atMs: number; readonly read: Read; readonly problem: Unconfirmed }[] = [];
-  #nextId = 1;
+  #nextId: number;
   #nowMs = -Infinity;
   readonly counts = { asked: 0, served: 0, unconfirmed: 0 };
 
   constructor(options: ConsistentReadsOptions) {
     this.#options = options;
+    this.#nextId = options.firstId;
   }
 
   get nextTickMs(): number {

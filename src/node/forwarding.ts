@@ -4,51 +4,31 @@ import type { Command, CommandOutcome } from '../state/command.ts';
 import { refused as refusedWith, type Refusal } from '../state/refusal.ts';
 import type { ReadView } from '../state/store.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
-import type { AppliedWaiters } from './applied-waiters.ts';
 import { isForwardable, sizeProblem, type ForwardedCommand } from './command-schema.ts';
 import { unknownIndexes, withLocalRows, withStamps } from './forwarded-indexes.ts';
-import type { GroupIntents } from './group-intents.ts';
 import { noLeaderText } from './group-leader.ts';
 import type { Groups } from './groups.ts';
 import type { IndexQuestions } from './index-questions.ts';
-import type { Decided, LargeCommands } from './large-commands.ts';
+import type { Decided } from './large-commands.ts';
 import { sessionsOf, type LockIntents } from './lock-intents.ts';
 import { ownerProblem, type Owner } from './owner.ts';
-import { ownershipRefusal } from './ownership.ts';
+import { OwnedCommands, type OwnedCommandsOptions } from './owned-commands.ts';
 import { protocolOf } from './protocol.ts';
-import type { Forward, ForwardReply, GroupRoute, LogPosition, RpcMessage } from './rpc-messages.ts';
-import type { SessionSearch } from './session-search.ts';
+import type { Forward, ForwardReply, GroupRoute } from './rpc-messages.ts';
 
 type NotOwned = Extract<Refusal, { kind: 'not-owned' }>;
 
-export interface ForwardingOptions {
-  /** Node id of this gateway. */
-  readonly nodeId: string;
+export interface ForwardingOptions extends Omit<OwnedCommandsOptions, 'counts'> {
   readonly view: ReadView;
-  readonly waiters: AppliedWaiters;
-  readonly intents: LockIntents;
   readonly indexQuestions: IndexQuestions;
-  readonly groupIntents: GroupIntents;
-  readonly sessions: SessionSearch;
-  /** See `Replica.refusal`. */
-  readonly refusal: (command: Command) => CommandOutcome | undefined;
-  /** How far this gateway has logged. */
-  readonly position: () => LogPosition;
-  /** Decides a command here and now. */
-  readonly decide: (command: Command) => CommandOutcome;
-  /** See `LargeCommands.postpone`. */
-  readonly postpone?: LargeCommands['postpone'];
   readonly owner: (nodeId: string) => Owner | undefined;
   readonly groups: Pick<Groups, 'leadership' | 'leaderOf' | 'fellowServers'>;
-  /** Above the numbers that earlier runs of this gateway gave to commands. */
-  readonly firstNumber: number;
-  readonly send: (to: Endpoint, message: RpcMessage) => void;
+  /** Above the ids of earlier runs of this gateway, to which replies may still come. */
+  readonly firstId: number;
   readonly answer: (token: number, outcome: CommandOutcome) => void;
-  /** How long a request waits for an owner (Consul's `rpc_hold_timeout`). */
-  readonly holdMs: number;
 }
 
-/** How many commands may wait for other gateways, and for this one to take over a zone. Further ones are refused. */
+/** How many commands may wait for other gateways. Further ones are refused. */
 const pendingMax = 50_000;
 
 /** Retry delay while a zone's new owner has not received its grant: at first, and at most. */
@@ -93,13 +73,6 @@ interface Retry {
   readonly pending: Pending;
 }
 
-/** A command for a zone that was granted to this gateway, which still waits for logs of earlier owners. */
-interface Held {
-  readonly command: Command;
-  readonly dueMs: number;
-  readonly done: Decided;
-}
-
 /**
  * Forwards writes to the owner of their zone, and answers the client once this gateway has applied the result itself.
  * So clients read what they wrote where they wrote it.
@@ -113,27 +86,24 @@ interface Held {
  */
 export class Forwarding {
   readonly #options: ForwardingOptions;
+  readonly #owned: OwnedCommands;
   readonly #pending = new Map<number, Sent>();
-  #held: Held[] = [];
-  /** As `#held`, at the leader of a group. */
-  readonly #awaitingZones: ((now: Instant) => void)[] = [];
   /** Commands for a zone whose new owner does not know of its grant yet. */
   #retries: Retry[] = [];
-  #nextId = 1;
-  #nextNumber: number;
+  #nextId: number;
   /** The numbers of the commands that may still be repeated, in ascending order. */
   readonly #numbers = new Set<number>();
   readonly counts = { sent: 0, received: 0, refused: 0, expired: 0, held: 0 };
 
   constructor(options: ForwardingOptions) {
     this.#options = options;
-    this.#nextNumber = options.firstNumber;
+    this.#owned = new OwnedCommands({ ...options, counts: this.counts });
+    this.#nextId = options.firstId;
   }
 
   get nextTickMs(): number {
-    let next = Infinity;
+    let next = this.#owned.nextMs;
     for (const { pending } of this.#pending.values()) next = Math.min(next, pending.dueMs);
-    for (const { dueMs } of this.#held) next = Math.min(next, dueMs);
     for (const { atMs } of this.#retries) next = Math.min(next, atMs);
     return next;
   }
@@ -143,34 +113,22 @@ export class Forwarding {
     const { nodeId, answer, intents, refusal, owner } = this.#options;
     const decided: Decided = (outcome, at) =>
       outcome.kind === 'not-owned' ? this.#forward(token, command, outcome, at) : answer(token, outcome);
-    this.#withSessions(
+    this.#owned.withSessions(
       command,
       now,
       (outcome) => answer(token, outcome),
       (at) => {
         const witnesses = intents.witnesses(command);
-        if (witnesses.length === 0) return this.#decide(command, at, decided);
+        if (witnesses.length === 0) return this.#owned.decide(command, at, decided);
         const refused = refusal(command);
         if (witnesses.every((witness) => owner(witness)?.reachable === true))
           return decided(refused ?? { kind: 'not-owned', zone: '', owner: nodeId, reason: '' }, at);
         // The session of a failed gateway takes no new lock. At this text clients create another session.
         const isAcquire = command.kind === 'kv-put' && command.mode.kind === 'acquire';
-        if (refused?.kind !== 'not-owned' || !isAcquire) return this.#decide(command, at, decided);
+        if (refused?.kind !== 'not-owned' || !isAcquire) return this.#owned.decide(command, at, decided);
         return answer(token, refusedWith(`invalid session ${JSON.stringify(sessionsOf(command)[0])}`));
       },
     );
-  }
-
-  /** Calls `work` once this replica knows whether the sessions of a command exist, or `refuse` if it cannot find out. */
-  #withSessions(command: Command, now: Instant, refuse: Decided, work: (now: Instant) => void): void {
-    const { sessions } = this.#options;
-    const id = sessionsOf(command).find((each) => !sessions.knows(each));
-    if (id === undefined) return work(now);
-    return sessions.find(id, now, (result, at) => {
-      if (result.kind === 'unconfirmed') return refuse({ ...result, kind: 'not-owned' }, at);
-      // If this one does not exist, the command fails whatever its other sessions are.
-      return sessions.knows(id) ? this.#withSessions(command, at, refuse, work) : work(at);
-    });
   }
 
   /** Takes a command that this gateway may not decide, or not yet. */
@@ -194,7 +152,7 @@ export class Forwarding {
     }
     if (owner(refusal.owner)?.ballot !== undefined) return this.#proposeHere(token, command, refusal);
     if (refusal.owner !== nodeId) return answer(token, refusal);
-    return this.#hold({ command, dueMs, done: (outcome) => answer(token, outcome) }, refusal, now);
+    return this.#owned.hold({ command, dueMs, done: (outcome) => answer(token, outcome) }, refusal, now);
   }
 
   /** A command for a group that cannot be forwarded: only the leader takes it. */
@@ -208,44 +166,36 @@ export class Forwarding {
     return answer(token, { ...refusal, reason });
   }
 
-  /** Sends the commands that wait for a group to its new leader or, where it is dissolved, to their new owner. */
   groupsChanged(now: Instant): void {
-    const { owner, refusal } = this.#options;
-    for (const [id, sent] of [...this.#pending]) {
-      const { attempts, pending } = sent;
-      if (attempts === undefined || now.monoMs >= pending.dueMs) continue;
-      const to = owner(sent.to);
-      if (to !== undefined && (to.ballot ?? 0) > attempts.ballot) {
-        this.#pending.delete(id);
-        this.#transmit(sent, to, now);
-      } else if (to?.reachable === false && attempts.inDoubt === 0) {
-        this.#close(id, sent);
-        sent.closeIntents(true, now);
-        const present = refusal(pending.command);
-        const next =
-          present?.kind === 'not-owned' ? present : { ...pending.refusal, owner: this.#options.nodeId };
-        this.#toOwner({ ...pending, refusal: next }, now);
-      }
+    for (const [id, sent] of [...this.#pending]) this.#reroute(id, sent, now);
+  }
+
+  /** Sends a command that waits for a group to its new leader or, where the group is gone and has not taken it, to its new owner. */
+  #reroute(id: number, sent: Sent, now: Instant): void {
+    const { owner, refusal, nodeId } = this.#options;
+    const { attempts, pending } = sent;
+    if (attempts === undefined || now.monoMs >= pending.dueMs) return;
+    const to = owner(sent.to);
+    if (to !== undefined && (to.ballot ?? 0) > attempts.ballot) {
+      this.#pending.delete(id);
+      this.#transmit(sent, to, now);
+    } else if (to?.reachable === false && attempts.inDoubt === 0) {
+      this.#close(id, sent);
+      sent.closeIntents(true, now);
+      const present = refusal(pending.command);
+      const next = present?.kind === 'not-owned' ? present : { ...pending.refusal, owner: nodeId };
+      this.#toOwner({ ...pending, refusal: next }, now);
     }
   }
 
   receive(from: Endpoint, message: Forward | ForwardReply, now: Instant): void {
-    if (message.kind === 'forward') this.#serve(from, message, now);
+    if (message.kind === 'forward') this.#owned.serve(from, message, now);
     else this.#receiveReply(from, message, now);
   }
 
-  /** Tries the held commands again. To be called after each batch. */
+  /** To be called after each batch. */
   check(now: Instant): void {
-    for (const retry of this.#awaitingZones.splice(0)) retry(now);
-    if (this.#held.length === 0) return;
-    const held = this.#held;
-    this.#held = [];
-    for (const each of held) {
-      this.#decide(each.command, now, (outcome, at) => {
-        if (this.#isNotReady(outcome) && at.monoMs < each.dueMs) this.#held.push(each);
-        else each.done(outcome, at);
-      });
-    }
+    this.#owned.check(now);
   }
 
   tick(now: Instant): void {
@@ -289,7 +239,7 @@ export class Forwarding {
     }
     const sent = { pending, to: toId, closeIntents: intents.open(pending.command, now) };
     if (to.ballot === undefined) return this.#transmit(sent, to, now);
-    const number = this.#nextNumber++;
+    const number = this.#nextId++;
     this.#numbers.add(number);
     return this.#transmit({ ...sent, attempts: { number, ballot: 0, inDoubt: 0 } }, to, now);
   }
@@ -333,49 +283,6 @@ export class Forwarding {
     if (attempts !== undefined) this.#numbers.delete(attempts.number);
   }
 
-  /** Carries out a command that another gateway forwarded. */
-  #serve(from: Endpoint, forward: Forward, now: Instant): void {
-    const { waiters, send, holdMs, nodeId, intents, groups } = this.#options;
-    const { id, after, waitMs, command, route } = forward;
-    const ownerId = route?.groupId ?? nodeId;
-    const position = (): LogPosition => groups.leadership(ownerId)?.position ?? this.#options.position();
-    if (forward.from !== nodeId) this.counts.received += 1;
-    const dueMs = now.monoMs + Math.min(waitMs, holdMs);
-    const reply: Decided = (outcome, at) => {
-      // The sender goes on to the owner, and this gateway will not learn the outcome.
-      if (outcome.kind === 'not-owned' && outcome.owner !== ownerId) intents.open(command, at)(false, at);
-      send(from, { kind: 'forward-reply', id, outcome, position: position() });
-    };
-    waiters.add(after, from, dueMs, now, (reached, at) => {
-      if (!reached) {
-        const reason = 'the owner has not seen all that the asking gateway wrote before';
-        return reply({ kind: 'not-owned', zone: '', owner: ownerId, reason }, at);
-      }
-      return this.#withSessions(command, at, reply, (found) => {
-        if (route === undefined) this.#decideOrHold({ command, dueMs, done: reply }, found);
-        else this.#serveAsLeader(forward, route, dueMs, reply, found);
-      });
-    });
-  }
-
-  #serveAsLeader(forward: Forward, route: GroupRoute, dueMs: number, reply: Decided, now: Instant): void {
-    const { groupId, ballot } = route;
-    const leadership = this.#options.groups.leadership(groupId);
-    if (leadership?.ballot !== ballot)
-      return reply({ kind: 'not-owned', zone: '', owner: groupId, reason: noLeaderText }, now);
-    const refusal = ownershipRefusal(leadership.writer, forward.command);
-    const isHandoff = refusal?.kind === 'not-owned' && refusal.owner === groupId;
-    if (!isHandoff) {
-      const { groupIntents } = this.#options;
-      return groupIntents.tell(groupIntents.needed(forward.command, groupId), now, (problem, at) =>
-        problem === undefined ? leadership.serve(forward, route, reply) : reply(problem, at),
-      );
-    }
-    if (now.monoMs >= dueMs || this.#awaitingZones.length >= pendingMax) return reply(refusal, now);
-    this.#awaitingZones.push((at) => this.#serveAsLeader(forward, route, dueMs, reply, at));
-    return undefined;
-  }
-
   #receiveReply(from: Endpoint, { id, outcome, position }: ForwardReply, now: Instant): void {
     const sent = this.#pending.get(id);
     // The reply is too late, or came twice.
@@ -388,9 +295,10 @@ export class Forwarding {
       const isInDoubt = attempts.inDoubt > 1 && (outcome.owner === to || outcome.owner === '');
       if (isLeaderless || isInDoubt) {
         this.#pending.delete(id);
-        this.#pending.set(this.#nextId++, sent);
+        const waitingId = this.#nextId++;
+        this.#pending.set(waitingId, sent);
         attempts.inDoubt -= 1;
-        return undefined;
+        return this.#reroute(waitingId, sent, now);
       }
     }
     this.#close(id, sent);
@@ -417,8 +325,12 @@ export class Forwarding {
    */
   #toNamedOwner({ asked, retries, ...pending }: Pending, refusal: NotOwned, now: Instant): void {
     const all = [...asked, pending.refusal.owner];
-    const next = { ...pending, refusal };
-    if (!all.includes(refusal.owner)) return this.#toOwner({ ...next, asked: all, retries }, now);
+    const named = this.#options.owner(refusal.owner);
+    // The heir of a group may not have heard of the dissolution yet.
+    const isGoneGroup = named?.ballot !== undefined && !named.reachable;
+    const next = isGoneGroup ? pending : { ...pending, refusal };
+    if (!isGoneGroup && !all.includes(refusal.owner))
+      return this.#toOwner({ ...next, asked: all, retries }, now);
     const atMs = now.monoMs + backoffMs(retries, backoff);
     // No gateway took the write. The refusal names the owner.
     if (atMs >= pending.dueMs) return this.#options.answer(pending.token, refusal);
@@ -436,36 +348,7 @@ export class Forwarding {
       // The zone was granted on meanwhile, or its grant to this gateway has not arrived.
       return this.#toNamedOwner(pending, outcome, at);
     };
-    return this.#decideOrHold({ command, dueMs, done }, now);
-  }
-
-  #decideOrHold(held: Held, now: Instant): void {
-    this.#decide(held.command, now, (outcome, at) =>
-      this.#isNotReady(outcome) ? this.#hold(held, outcome, at) : held.done(outcome, at),
-    );
-  }
-
-  /** Decides the command now or, if it is large, in a transaction of its own. */
-  #decide(command: Command, now: Instant, done: Decided): void {
-    const { decide, postpone, groupIntents, nodeId, refusal } = this.#options;
-    const locks = groupIntents.needed(command, nodeId);
-    const refused = locks.length === 0 ? undefined : refusal(command);
-    if (refused !== undefined) return done(refused, now);
-    return groupIntents.tell(locks, now, (problem, at) => {
-      if (problem !== undefined) done(problem, at);
-      else if (postpone?.(command, done) !== true) done(decide(command), at);
-    });
-  }
-
-  /** Whether this gateway is the owner, and cannot write yet. */
-  #isNotReady(outcome: CommandOutcome): boolean {
-    return outcome.kind === 'not-owned' && outcome.owner === this.#options.nodeId;
-  }
-
-  #hold(held: Held, refusal: CommandOutcome, now: Instant): void {
-    if (this.#held.length >= pendingMax) return held.done(refusal, now);
-    this.counts.held += 1;
-    this.#held.push(held);
+    return this.#owned.decideOrHold({ command, dueMs, done }, now);
   }
 
   #name(nodeId: string): string {

@@ -38,9 +38,6 @@ import { WanPool, wanOptions } from './wan-pool.ts';
  */
 const roundsMax = 16;
 
-/** How long a planned stop waits for another leader, and for the change of seats before a server leaves. */
-const [handoverMsMax, resignationMsMax] = [1500, 5000];
-
 /**
  * One gateway without its sockets: membership, replication, state, and calls between gateways. Inputs go in through
  * `step`, inside a transaction of the store that `endBatch` completes. Effects come out of `takeEffects`, and are
@@ -63,7 +60,6 @@ export class GatewayMachine {
   #early: Effect[] = [];
   /** Requests to a group that this server leads, and the replies. */
   #toSelf: RpcMessage[] = [];
-  #withdrawals: { readonly token: number; readonly dueMs: number }[] = [];
   #touched = new Set<string>();
   /** Own entries up to this seq were handed to replication. */
   #broadcastTo: number;
@@ -163,7 +159,7 @@ export class GatewayMachine {
       holdMs,
       owner: (id) => this.groups.owner(id),
       groups: this.groups,
-      firstNumber: now.wallUs,
+      firstId: now.wallUs,
       nowMs: now.monoMs,
       members: () => this.swim.members(),
       isStarting: () => this.isStarting,
@@ -269,12 +265,7 @@ export class GatewayMachine {
         return undefined;
       }
       case 'withdraw':
-        this.groups.withdraw(input.leaves);
-        this.#withdrawals.push({
-          token: input.token,
-          dueMs: now.monoMs + (input.leaves ? resignationMsMax : handoverMsMax),
-        });
-        return undefined;
+        return this.groups.withdraw(input.token, input.leaves, now);
       case 'leave':
         return this.swim.leave(input.token, now.monoMs);
       case 'force-leave': {
@@ -317,7 +308,6 @@ export class GatewayMachine {
       busy ||= this.replica.headSeq !== headSeq;
       if (!busy && touched.size === 0) break;
     }
-    this.#endWithdrawals();
     this.#safeStamp.storeIfDue(this.replication, now);
     this.replica.flush();
     this.#flushedSeq = this.replica.headSeq;
@@ -342,16 +332,6 @@ export class GatewayMachine {
     this.groupSessions.groupsChanged(this.#now);
     this.#lostSessions.groupsChanged(this.#now);
     this.#prioritise();
-  }
-
-  #endWithdrawals(): void {
-    if (this.#withdrawals.length === 0) return;
-    const { hasWithdrawn } = this.groups;
-    this.#withdrawals = this.#withdrawals.filter(({ token, dueMs }) => {
-      const isOver = hasWithdrawn || this.#now.monoMs >= dueMs;
-      if (isOver) this.#effects.push({ kind: 'withdrawn', token });
-      return !isOver;
-    });
   }
 
   /** Once the startup check is over, the gateway does the follow-up writes that it could not log before. */

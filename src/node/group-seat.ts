@@ -60,7 +60,8 @@ export class GroupSeat {
       lostSlot: context.lostSlot,
       hasBasis: (slot, leader) => this.#hasBasis(slot, leader),
       merge: (slot) => this.#merge(slot),
-      hasWork: () => this.leadership?.hasWork === true,
+      // What waits behind the dissolution is refused when the seat closes, and its sender turns to the heir.
+      hasWork: () => this.leadership?.hasWork === true && replica.groups.get(groupId)?.heirId === undefined,
       draft: (next, previous) => must(this.leadership).draft(next, previous),
       beganServing: (inherited) => this.#beginServing(inherited),
       stoppedServing: () => this.close(),

@@ -43,6 +43,8 @@ export interface GroupStatus extends Pick<GroupValue, 'id' | 'name' | 'region' |
 
 const none: readonly never[] = [];
 const seatMeta = 'seat';
+/** How long a planned stop waits for another leader, and for the change of seats before a server leaves. */
+const [handoverMsMax, resignationMsMax] = [1500, 5000];
 /** How often a leader looks whether seats have to change. */
 const seatsEveryMs = 100;
 /** A leader warns of a standby whose round trip stays above `nearMsMax` for `farForMs`. */
@@ -61,6 +63,7 @@ export class Groups {
   #seatId: string | undefined;
   #takesSeats: boolean;
   #mayLead = true;
+  #withdrawals: { readonly token: number; readonly dueMs: number }[] = [];
   #registers: ReadonlyMap<string, GroupValue> | undefined;
   #hasFleetChanged = false;
   #seatsAtMs = 0;
@@ -218,13 +221,24 @@ export class Groups {
   }
 
   /** This server is about to stop: it hands its groups to other leaders. If it `leaves`, it gives up its seats too. */
-  withdraw(leaves: boolean): void {
+  withdraw(token: number, leaves: boolean, now: Instant): void {
+    this.#withdrawals.push({ token, dueMs: now.monoMs + (leaves ? resignationMsMax : handoverMsMax) });
     this.#mayLead = false;
     if (leaves && this.#seats.size > 0) this.#takesSeats = false;
   }
 
+  #endWithdrawals({ monoMs }: Instant): void {
+    if (this.#withdrawals.length === 0) return;
+    const hasWithdrawn = this.#hasWithdrawn;
+    this.#withdrawals = this.#withdrawals.filter(({ token, dueMs }) => {
+      const isOver = hasWithdrawn || monoMs >= dueMs;
+      if (isOver) this.#options.emit({ kind: 'withdrawn', token });
+      return !isOver;
+    });
+  }
+
   /** Whether there is nothing more to wait for after `withdraw`. */
-  get hasWithdrawn(): boolean {
+  get #hasWithdrawn(): boolean {
     return [...this.#seats].every(([id, { group, leadership }]) => {
       if (!this.hasSeat(id)) return leadership === undefined;
       if (leadership !== undefined) return group.standbys().every(({ silentMs }) => silentMs >= presentMs);
@@ -257,8 +271,13 @@ export class Groups {
 
   /** To be called at the end of each batch. Returns whether a group, its leader or the route to it may have changed. */
   advance(now: Instant): boolean {
+    const hasChanged = this.#options.replica.groups.size + this.#seats.size > 0 && this.#advance(now);
+    this.#endWithdrawals(now);
+    return hasChanged;
+  }
+
+  #advance(now: Instant): boolean {
     const { replica, replication } = this.#options;
-    if (replica.groups.size === 0 && this.#seats.size === 0) return false;
     for (const seat of this.#seats.values()) {
       if (now.monoMs >= this.#seatsAtMs) {
         this.#changeSeats(seat);

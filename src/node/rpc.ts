@@ -1,5 +1,4 @@
 import { contiguousHead, noSeqs } from '../crdt/seq-ranges.ts';
-import { leaderlessMsMax } from '../group/timing.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import type { ZoneValue } from '../state/values.ts';
@@ -24,7 +23,7 @@ import { SessionSearch } from './session-search.ts';
 import { startingText } from './startup-check.ts';
 
 export interface RpcOptions
-  extends Pick<ForwardingOptions, 'postpone' | 'firstNumber'>, Pick<LockIntentsOptions, 'nowMs' | 'ageMs'> {
+  extends Pick<ForwardingOptions, 'postpone' | 'firstId'>, Pick<LockIntentsOptions, 'nowMs' | 'ageMs'> {
   readonly nodeId: string;
   readonly replica: Replica;
   /** How long a request waits for the owner of a zone. */
@@ -63,7 +62,7 @@ export class Rpc {
   constructor(options: RpcOptions) {
     this.#options = options;
     const { nodeId, replica, holdMs, owner, groups, send, emit } = options;
-    this.#indexQuestions = new IndexQuestions(replica.view, send, options.firstNumber);
+    this.#indexQuestions = new IndexQuestions(replica.view, send, options.firstId);
     this.#waiters = new AppliedWaiters((position) => this.hasUpTo(position), options.fetch);
     this.#intents = new LockIntents(options);
     this.#groupIntents = new GroupIntents({
@@ -92,6 +91,7 @@ export class Rpc {
     });
     this.consistentReads = new ConsistentReads({
       ...shared,
+      firstId: options.firstId,
       ownProblem: (prefix, ownerId) => this.#ownProblem(prefix, ownerId),
       termOf: (prefix) => this.#zone(prefix)?.term ?? 0,
       hasZone: (prefix, term) => {
@@ -178,7 +178,7 @@ export class Rpc {
     groups.askHead(groupId, (head) => {
       const leader = owner(groupId)?.endpoint;
       if (head === undefined || leader === undefined) return unconfirmed();
-      return this.#waiters.add(head, leader, now.monoMs + leaderlessMsMax, now, (isReached) =>
+      return this.#waiters.add(head, leader, now.monoMs + this.#options.holdMs, now, (isReached) =>
         isReached ? done({ kind: 'confirmed' }) : unconfirmed(),
       );
     });

@@ -177,17 +177,23 @@ describe('a group', () => {
     expect(survivor.store.setAside('conflicts', 0, 10).map(({ key }) => key)).toEqual(['in-doubt']);
   });
 
-  it('gives its zones to one gateway when it is dissolved', async () => {
+  it('gives its zones to one gateway when it is dissolved, which takes the writes that were under way', async () => {
     const fleet = await GroupFleet.start();
     const { quiet } = fleet;
     const heir = quiet.at(3);
     await quiet.do(heir, put('k', 'before'));
-    const outcome = await quiet.do(quiet.at(1), {
+    const dissolved = quiet.send(quiet.at(1), {
       kind: 'group-dissolve',
       id: groupId,
       toNodeId: heir.nodeId,
     });
-    expect(outcome).toEqual({ kind: 'catalog' });
+    const written = [];
+    for (let step = 0; step < 20; step++) {
+      written.push(quiet.send(quiet.at(step % 4), put(`k${step}`, '1', create)));
+      await quiet.pass(0.3);
+    }
+    expect(await quiet.result(dissolved)).toEqual({ kind: 'catalog' });
+    expect(await quiet.result(Promise.all(written))).toEqual(written.map(() => applied));
     expect(await quiet.do(quiet.at(0), put('k', 'after'))).toEqual(applied);
     for (const index of [0, 1, 2]) quiet.at(index).crash('no longer needed');
     expect(await quiet.do(heir, put('k', 'alone'))).toEqual(applied);

@@ -110,7 +110,7 @@ class Fleet {
         askHead: () => {},
         fellowServers: () => [],
       },
-      firstNumber: 1,
+      firstId: 1,
       fetch: () => {},
       ageMs: () => undefined,
       isComplete: () => true,

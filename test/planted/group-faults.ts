@@ -202,7 +202,7 @@ export const groupFaults: readonly PlantedFault[] = [
   ),
   fault(
     'rule 11: a leader takes writes that were meant for another ballot',
-    'src/node/forwarding.ts',
+    'src/node/owned-commands.ts',
     'leadership?.ballot !== ballot',
     'leadership === undefined',
     inGateway('rule 11'),

@@ -1,0 +1,46 @@
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { must } from '../../src/kernel/assert.ts';
+import { type ClusterAgent, ServerCluster } from '../support/server-cluster.ts';
+import { until } from '../support/until.ts';
+
+describe('three servers with bootstrap_expect = 3', () => {
+  let cluster: ServerCluster;
+  const others = (server: ClusterAgent): ClusterAgent[] => cluster.servers.filter((each) => each !== server);
+
+  beforeAll(async () => {
+    // A machine under load may stall the servers for longer than the default of 7 s.
+    cluster = await ServerCluster.start({ config: { performance: { rpc_hold_timeout: '60s' } } });
+    await cluster.untilTolerant();
+  }, 180_000);
+  afterAll(() => cluster?.close(), 60_000);
+
+  test('show a write at a standby that was frozen during it, in the first read for which the leader vouches', async () => {
+    const leader = await cluster.leader();
+    const standby = must(others(leader)[0]);
+    await standby.key('frozen');
+    standby.signal('SIGSTOP');
+    await leader.putKey('frozen', 'new').finally(() => standby.signal('SIGCONT'));
+    let text = '';
+    await until(async () => {
+      const answer = await standby.get('/v1/kv/frozen?raw');
+      ({ text } = answer);
+      return (
+        answer.headers['x-consul-knownleader'] === 'true' && answer.headers['x-consul-lastcontact'] === '0'
+      );
+    });
+    expect(text).toBe('new');
+  }, 120_000);
+
+  test('keep a write that the leader acknowledged just before it lost its disk, and give it a seat again', async () => {
+    const leader = await cluster.leader();
+    await leader.putKey('last', 'kept');
+    await leader.loseDisk();
+    for (const server of others(leader)) expect((await server.key('last', 'consistent'))?.value).toBe('kept');
+    await leader.restart();
+    await cluster.untilTolerant();
+    // With one of the two others stopped, a write needs the new seat.
+    await must(others(leader)[0]).terminate();
+    await leader.putKey('after', 'written');
+    expect((await leader.key('last', 'consistent'))?.value).toBe('kept');
+  }, 300_000);
+});
