@@ -8,7 +8,7 @@ import { jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
 import { groupWarnings, renderGroups } from './render-groups.ts';
 import { delegate, readZones, zoneName } from './zone.ts';
 
-interface CreateFlags extends ClientFlags {
+interface CreateFlags extends ClientFlags, JsonFlag {
   readonly name?: string;
   readonly region?: string;
   readonly keepOwners?: boolean;
@@ -59,7 +59,8 @@ function registerCreate(group: Command): void {
       .argument('[servers...]', 'node names. Default: chosen from the region')
       .addOption(textFlag('name', 'name', 'Name of the group. Default: that of its region.'))
       .addOption(textFlag('region', 'region', 'Where to choose servers. Default: that of the gateway asked.'))
-      .addOption(boolFlag('keep-owners', 'Move no zone. Use `zone delegate PREFIX GROUP` later.')),
+      .addOption(boolFlag('keep-owners', 'Move no zone. Use `zone delegate PREFIX GROUP` later.'))
+.addOption(jsonFlag()),
   )
     .addHelpText(
       'after',
@@ -85,6 +86,7 @@ async function create(api: Api, servers: readonly string[], flags: CreateFlags):
     const moved = delegate(api, zone.Prefix, `group ${group.Name}`, { externalNodes: zone.ExternalNodes });
     lines.push(await during(failed, moved));
   }
+  if (flags.json === true) return JSON.stringify(group, null, 2);
   if (lines.length === 0)
     lines.push(`It owns no zone yet: \`grapevine zone delegate PREFIX ${group.Name}\`.`);
   return [withWarnings([group]), '', ...lines].join('\n');
@@ -100,10 +102,12 @@ function registerDissolve(group: Command): void {
           'have a majority; else use `grapevine zone takeover`.',
       )
       .argument('<group>', 'name of the group')
-      .argument('<gateway>', 'node name of the new owner'),
-  ).action(async (name: string, gateway: string, flags: ClientFlags) => {
+      .argument('<gateway>', 'node name of the new owner')
+.addOption(jsonFlag()),
+  ).action(async (name: string, gateway: string, flags: ClientFlags & JsonFlag) => {
     process.exitCode = await withGateway(flags, 'Error dissolving the group', async (api) => {
       await api.own('PUT', '/v1/grapevine/groups/dissolve', { Name: name, Gateway: gateway });
+      if (flags.json === true) return 'true';
       return `The group ${name} is dissolved. ${gateway} has its zones and sessions.`;
     });
   });

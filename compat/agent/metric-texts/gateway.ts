@@ -39,6 +39,7 @@ export const gatewayTexts: MetricTexts = {
   'grapevine.restore.apply': sample('Restored snapshots.'),
   'grapevine.coordinate.apply': sample('Coordinates of nodes.'),
   'grapevine.tombstones.apply': sample('Removals of old tombstones.'),
+  'grapevine.group.apply': sample('Creations and dissolutions of groups.'),
   'grapevine.zone.apply': sample('Delegations and takeovers of zones.'),
   'grapevine.sharing.apply': sample(
     'Writes to copies from other datacenters, and changes of what is shared.',
