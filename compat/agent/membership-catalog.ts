@@ -23,6 +23,12 @@ export interface MembershipCatalogOptions {
  */
 const settleMs = 250;
 
+/**
+ * How long a group's leader keeps the node of a member that was removed. A server that lost its disk replaces the member of its
+ * name, and the leader may hear of the removal first. Deregistering the node would end the group's sessions on it.
+ */
+const replacementMs = 10_000;
+
 /** Delay before a refused command is tried again, for example when its owner cannot be reached. */
 const retryMs = 15_000;
 
@@ -31,7 +37,7 @@ export class MembershipCatalog {
   readonly #options: MembershipCatalogOptions;
   /** Node ids of the known members by lower-case name. */
   #known = new Map<string, string>();
-  readonly #departed = new Map<string, string>();
+  readonly #departed = new Map<string, { readonly id: string; readonly sinceMs: number }>();
   #open = 0;
   #again = false;
   #lastMs = Number.NEGATIVE_INFINITY;
@@ -88,23 +94,28 @@ export class MembershipCatalog {
     const { fleet, view, propose } = this.#options;
     const members = fleet.members('lan');
     this.#remember(members.map(({ facts }) => facts));
+    // That a gateway has left is this leader's view, which its successor may not share.
+    const asLeader = fleet.asCatalogLeader?.();
+    const beforeMs = asLeader === undefined ? Infinity : this.#lastMs - replacementMs;
+    const departed = [...this.#departed].filter(([, { sinceMs }]) => sinceMs <= beforeMs);
+    if (departed.length < this.#departed.size) this.#later(settleMs);
     const commands = membershipCommands(view, {
       selfId: fleet.self('lan').facts.id,
       members,
-      departed: this.#departed,
+      departed: new Map(departed.map(([name, { id }]) => [name, id])),
       ownsCatalog: fleet.ownsCatalog(),
     });
     this.#open = commands.length;
     for (const command of commands) {
-      // That a gateway has left is this leader's view, which its successor may not share.
-      const asLeader = command.kind === 'catalog-deregister' ? fleet.asCatalogLeader?.() : undefined;
-      (asLeader ?? propose)(command, (outcome) => this.#done(command, outcome));
+      const proposeIt = command.kind === 'catalog-deregister' ? (asLeader ?? propose) : propose;
+      proposeIt(command, (outcome) => this.#done(command, outcome));
     }
   }
 
   #remember(present: readonly { readonly name: string; readonly id: string }[]): void {
     const now = new Map(present.map(({ name, id }) => [name.toLowerCase(), id]));
-    for (const [name, id] of this.#known) if (!now.has(name)) this.#departed.set(name, id);
+    for (const [name, id] of this.#known)
+      if (!now.has(name)) this.#departed.set(name, { id, sinceMs: this.#lastMs });
     for (const name of now.keys()) this.#departed.delete(name);
     this.#known = now;
   }

@@ -60,7 +60,7 @@ function registerCreate(group: Command): void {
       .addOption(textFlag('name', 'name', 'Name of the group. Default: that of its region.'))
       .addOption(textFlag('region', 'region', 'Where to choose servers. Default: that of the gateway asked.'))
       .addOption(boolFlag('keep-owners', 'Move no zone. Use `zone delegate PREFIX GROUP` later.'))
-.addOption(jsonFlag()),
+      .addOption(jsonFlag()),
   )
     .addHelpText(
       'after',
@@ -103,7 +103,7 @@ function registerDissolve(group: Command): void {
       )
       .argument('<group>', 'name of the group')
       .argument('<gateway>', 'node name of the new owner')
-.addOption(jsonFlag()),
+      .addOption(jsonFlag()),
   ).action(async (name: string, gateway: string, flags: ClientFlags & JsonFlag) => {
     process.exitCode = await withGateway(flags, 'Error dissolving the group', async (api) => {
       await api.own('PUT', '/v1/grapevine/groups/dissolve', { Name: name, Gateway: gateway });

@@ -3,7 +3,7 @@ import { MembershipCatalog } from '../../../compat/agent/membership-catalog.ts';
 import { movedNoticeably, OwnCoordinate } from '../../../compat/agent/own-coordinate.ts';
 import { getNode } from '../../../src/state/catalog/catalog.ts';
 import { serfHealth } from '../../../src/state/catalog/find-check.ts';
-import type { Command, CommandOutcome } from '../../../src/state/command.ts';
+import type { Command, CommandOutcome, Propose } from '../../../src/state/command.ts';
 import { coordinateOrigin, coordinateSet } from '../../../src/state/catalog/coordinates.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { FakeFleet, nodeIdOf, zoneView } from '../../support/fleet.ts';
@@ -159,6 +159,21 @@ describe('the node of a gateway that is gone', () => {
     expect(healthOf('b')).toBe('critical');
     await change('b', undefined);
     expect(getNode(fixture.store, 'b')).toBeUndefined();
+  });
+
+  test("a group's leader keeps the node of a forgotten member for a replacement, and then removes it under its ballot", async () => {
+    const asLeader: string[] = [];
+    const asCatalogLeader = (): Propose => (command, done) => {
+      asLeader.push(command.kind);
+      done(commit(command));
+    };
+    Object.assign(fleet, { asCatalogLeader });
+    catalog.start();
+    await change('b', undefined);
+    await ports.advance(9000);
+    expect([healthOf('b'), asLeader]).toEqual(['critical', []]);
+    await ports.advance(1500);
+    expect([getNode(fixture.store, 'b'), asLeader]).toEqual([undefined, ['catalog-deregister']]);
   });
 
   test('a gateway that does not own the root zone shows the node as critical until it is deregistered', async () => {
