@@ -9,7 +9,7 @@ import { unknownIndexes, withLocalRows, withStamps } from './forwarded-indexes.t
 import { noLeaderText } from './group-leader.ts';
 import type { Groups } from './groups.ts';
 import type { IndexQuestions } from './index-questions.ts';
-import type { Decided } from './large-commands.ts';
+import { deletedTrees, type Decided } from './large-commands.ts';
 import { sessionsOf, type LockIntents } from './lock-intents.ts';
 import { ownerProblem, type Owner } from './owner.ts';
 import { OwnedCommands, type OwnedCommandsOptions } from './owned-commands.ts';
@@ -30,6 +30,9 @@ export interface ForwardingOptions extends Omit<OwnedCommandsOptions, 'counts'> 
 
 /** How many commands may wait for other gateways. Further ones are refused. */
 const pendingMax = 50_000;
+
+/** How much longer than other commands the deletion of a tree may take at a group. */
+const jobMsMax = 300_000;
 
 /** Retry delay while a zone's new owner has not received its grant: at first, and at most. */
 const backoff = { firstMs: 10, ceilingMs: 200 };
@@ -66,6 +69,8 @@ interface Attempts {
   ballot: number;
   /** How many leaders have got it, and have not said that they did not take it. */
   inDoubt: number;
+  /** Set where the answer is awaited beyond `Pending.dueMs`. The command is not repeated then, since its receipt may go. */
+  lateUntilMs?: number;
 }
 
 interface Retry {
@@ -103,7 +108,7 @@ export class Forwarding {
 
   get nextTickMs(): number {
     let next = this.#owned.nextMs;
-    for (const { pending } of this.#pending.values()) next = Math.min(next, pending.dueMs);
+    for (const sent of this.#pending.values()) next = Math.min(next, dueMsOf(sent));
     for (const { atMs } of this.#retries) next = Math.min(next, atMs);
     return next;
   }
@@ -201,7 +206,7 @@ export class Forwarding {
   tick(now: Instant): void {
     for (const [id, sent] of this.#pending) {
       const { pending, to, closeIntents, attempts } = sent;
-      if (now.monoMs < pending.dueMs) continue;
+      if (now.monoMs < dueMsOf(sent) || this.#waitsLonger(sent, now)) continue;
       this.#close(id, sent);
       closeIntents(false, now);
       this.counts.expired += 1;
@@ -218,6 +223,16 @@ export class Forwarding {
       else this.#retries.push(retry);
     }
     this.check(now);
+  }
+
+  /** A group deletes a large tree batch by batch. Its answer is awaited for as long as the leader that got the command leads. */
+  #waitsLonger({ pending, to, attempts }: Sent, { monoMs }: Instant): boolean {
+    if (attempts === undefined || attempts.inDoubt === 0 || deletedTrees(pending.command).length === 0)
+      return false;
+    if (this.#options.owner(to)?.ballot !== attempts.ballot || monoMs >= pending.dueMs + jobMsMax)
+      return false;
+    attempts.lateUntilMs = monoMs + this.#options.holdMs;
+    return true;
   }
 
   #send(pending: Pending, now: Instant): void {
@@ -309,7 +324,8 @@ export class Forwarding {
       if (pending.witnesses.length === 0) return this.#toNamedOwner(pending, outcome, now);
       return this.#toOwner({ ...pending, witnesses: pending.witnesses.slice(1) }, now);
     }
-    waiters.add(position, from, pending.dueMs, now, (reached, at) => {
+    const dueMs = attempts?.lateUntilMs === undefined ? pending.dueMs : now.monoMs + this.#options.holdMs;
+    waiters.add(position, from, dueMs, now, (reached, at) => {
       closeIntents(reached, at);
       if (reached) return answer(pending.token, withLocalRows(this.#options.view, outcome));
       this.counts.expired += 1;
@@ -354,6 +370,10 @@ export class Forwarding {
   #name(nodeId: string): string {
     return this.#options.owner(nodeId)?.name ?? `node ${nodeId}`;
   }
+}
+
+function dueMsOf({ pending, attempts }: Sent): number {
+  return attempts?.lateUntilMs ?? pending.dueMs;
 }
 
 /** An older gateway would drop the message, and the client would wait for nothing. */

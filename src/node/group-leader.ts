@@ -131,6 +131,11 @@ export class Leadership {
     return this.#add({ run, done, inDoubt: () => undefined });
   }
 
+  /** Whether an earlier leader has, or may have, carried out a forwarded command. */
+  mayHaveTaken({ from }: Forward, { number }: GroupRoute): boolean {
+    return this.#receipts.find({ from, number }, this.#options.now().monoMs) !== 'not-taken';
+  }
+
   /** `done` gets true once a majority has confirmed that this server still led after the call (rule 8). */
   confirm(done: (isLeader: boolean, now: Instant) => void): void {
     const { group, now } = this.#options;

@@ -89,7 +89,13 @@ export class OwnedCommands {
       if (outcome.kind === 'not-owned' && outcome.owner !== ownerId) intents.open(command, at)(false, at);
       send(from, { kind: 'forward-reply', id, outcome, position: position() });
     };
-    waiters.add(after, from, dueMs, now, (reached, at) => {
+    // Only a leader that has looked for its receipt may say why a repeated command is not taken.
+    if (route?.isRepeat === true) {
+      const leadership = groups.leadership(ownerId);
+      if (leadership?.ballot !== route.ballot) return reply(noLeader(ownerId), now);
+      if (leadership.mayHaveTaken(forward, route)) return leadership.serve(forward, route, reply);
+    }
+    return waiters.add(after, from, dueMs, now, (reached, at) => {
       if (!reached) {
         const reason = 'the owner has not seen all that the asking gateway wrote before';
         return reply({ kind: 'not-owned', zone: '', owner: ownerId, reason }, at);
@@ -104,8 +110,7 @@ export class OwnedCommands {
   #serveAsLeader(forward: Forward, route: GroupRoute, dueMs: number, reply: Decided, now: Instant): void {
     const { groupId, ballot } = route;
     const leadership = this.#options.groups.leadership(groupId);
-    if (leadership?.ballot !== ballot)
-      return reply({ kind: 'not-owned', zone: '', owner: groupId, reason: noLeaderText }, now);
+    if (leadership?.ballot !== ballot) return reply(noLeader(groupId), now);
     const refusal = ownershipRefusal(leadership.writer, forward.command);
     const isHandoff = refusal?.kind === 'not-owned' && refusal.owner === groupId;
     if (!isHandoff) {
@@ -163,4 +168,8 @@ export class OwnedCommands {
     this.#options.counts.held += 1;
     this.#held.push(held);
   }
+}
+
+function noLeader(groupId: string): CommandOutcome {
+  return { kind: 'not-owned', zone: '', owner: groupId, reason: noLeaderText };
 }

@@ -238,7 +238,9 @@ export class Replication {
     this.#log.introduce(origin, groupId);
     const applied = this.#applier.apply(origin, dots, [], now);
     if (isLeader) this.#broadcast.publish(origin, dots, [], now.monoMs, groupId);
-    else this.#broadcast.forward(origin, groupId, { dots: applied.fresh, context: [] }, false, now.monoMs);
+    // The leader serves the children of the tree's root itself.
+    else if (!this.#topology.isRoot(origin, groupId))
+      this.#broadcast.forward(origin, groupId, { dots: applied.fresh, context: [] }, false, now.monoMs);
     this.#applied(applied, undefined, now);
     this.#resolveSuperseded(now);
   }
@@ -471,7 +473,8 @@ export class Replication {
       this.#stats.unnamed += 1;
       return;
     }
-    this.#logReports.reportReusedSeqs(origin, writerId, entries);
+    // A group never uses a seq twice, and its standbys have seen nearly all that it broadcasts.
+    if (!this.#heads.groups.has(writerId)) this.#logReports.reportReusedSeqs(origin, writerId, entries);
     const applied = this.#applier.apply(origin, entries, context, now);
     if (tag !== 0) this.#acks.owe(from, tag, now.monoMs);
     else this.#stats.repaired += applied.fresh.length;

@@ -140,6 +140,23 @@ describe('a group', () => {
     expect(await quiet.result(fleet.confirm(leader, { kind: 'catalog' }))).toEqual({ kind: 'confirmed' });
   });
 
+  it('is given longer for the deletion of a tree than for other writes, while its leader stays', async () => {
+    const { quiet, leader } = await GroupFleet.start();
+    const asked = quiet.at(3);
+    // The answers are retransmitted after a backoff that is longer than a request waits.
+    const heal = quiet.fleet.network.cut((from, to) => from === leader && to === asked);
+    const answers = [put('k', '1'), { kind: 'kv-delete-tree', prefix: 'tree/' } as const].map((command) =>
+      quiet.send(asked, command),
+    );
+    await quiet.pass(20);
+    heal();
+    await quiet.pass(15_000);
+    expect(await quiet.result(Promise.all(answers))).toMatchObject([
+      { kind: 'not-owned' },
+      { applied: true },
+    ]);
+  });
+
   it('delegates a part of its zone to a gateway, and takes it back', async () => {
     const { quiet } = await GroupFleet.start();
     const other = quiet.at(3);
