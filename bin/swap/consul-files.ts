@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import {
+  checkValueOf,
   isMaintenanceId,
   maintenanceCheck,
   firstResult,
@@ -11,7 +12,6 @@ import {
 import { validateService } from '../../compat/agent/registration.ts';
 import { decodeCheckDefinition, encodeCheckDefinition } from '../../compat/checks/definition.ts';
 import type { CheckResult } from '../../compat/checks/output-throttle.ts';
-import { checkType } from '../../compat/checks/probe.ts';
 import { isCheckStatus } from '../../compat/checks/thresholds.ts';
 import { validateCheck } from '../../compat/checks/validate.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
@@ -19,6 +19,7 @@ import { parseServiceExtra } from '../../compat/wire/catalog-extra.ts';
 import { renderNodeService } from '../../compat/wire/catalog-json.ts';
 import { nsPerMs } from '../../compat/wire/go-duration.ts';
 import { GoFields, isJsonObject, parseJson, renderJson, type JsonObject } from '../../compat/wire/go-json.ts';
+import { withoutEmptyNewFields } from '../../migration/copy-back/rules/older-source.ts';
 import { replaceFile } from '../../src/io/host/replace-file.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
@@ -154,24 +155,40 @@ export function writeConsulFiles(config: Config, { services, checks }: Registrat
     stale.delete(file);
   };
   for (const { value, token } of services.filter(({ source }) => source === 'api')) {
+    // Consul 1.8 drops a service that has a field of later versions.
     const parsed = parseJson(renderNodeService(value, { createIndex: 0, modifyIndex: 0 }));
     write(servicesDir, value.id, {
       Token: token,
-      Service: parsed.ok ? parsed.value : null,
+      Service: parsed.ok && isJsonObject(parsed.value) ? withoutEmptyNewFields(parsed.value) : null,
       Source: 'remote',
     });
   }
-  for (const { definition, maintenance, source, published, token } of checks) {
+  for (const check of checks) {
+    const { definition, maintenance, source, published, token } = check;
     const { checkId: CheckID, name: Name, notes: Notes, serviceId: ServiceID, ttlNs } = definition;
     if (ttlNs > 0) {
       const Expires = Math.floor((nowMs + ttlNs / nsPerMs) / 1000);
       write(statesDir, CheckID, { CheckID, Status: published.status, Output: published.output, Expires });
     }
     if (source !== 'api') continue;
-    const Type = maintenance ? 'maintenance' : checkType(definition);
+    const {
+      type: Type,
+      interval: Interval = '',
+      timeout: Timeout = '',
+    } = checkValueOf(config.nodeName, check, undefined);
     const { ServiceID: _, H2PingPlain, ...type } = encodeCheckDefinition(definition);
     write(checksDir, CheckID, {
-      Check: { Node: config.nodeName, CheckID, Name, Notes, ServiceID, Status: 'critical', Type },
+      Check: {
+        Node: config.nodeName,
+        CheckID,
+        Name,
+        Notes,
+        ServiceID,
+        Status: 'critical',
+        Type,
+        Interval,
+        Timeout,
+      },
       ChkType: maintenance
         ? null
         : { ...type, ...(definition.h2ping !== '' && { H2PingUseTLS: H2PingPlain !== true }) },

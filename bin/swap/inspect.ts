@@ -1,4 +1,4 @@
-import { accessSync, constants, existsSync, readFileSync } from 'node:fs';
+import { accessSync, constants, existsSync, readFileSync, statSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import type { AgentTokens } from '../../compat/acl/agent-tokens.ts';
@@ -76,6 +76,7 @@ export async function inspect(sides: Sides, self: Self | undefined): Promise<Ins
     };
   }
   const findings = [
+    ...userFindings(config),
     ...ofGateways,
     ...(ofGateways.some(({ level }) => level === 'blocks') ? [] : consulFindings(facts)),
     ...unmovableFindings(files, host),
@@ -83,6 +84,19 @@ export async function inspect(sides: Sides, self: Self | undefined): Promise<Ins
     ...checkFindings(running.results, probed),
   ];
   return { findings, host, results, facts };
+}
+
+/** Another user, such as root, would run the checks with its permissions, and write files that Consul's agent cannot read. */
+export function userFindings({ dataDir = '' }: AgentConfig): readonly Finding[] {
+  const owner = statSync(join(dataDir, 'node-id'), { throwIfNoEntry: false })?.uid;
+  const own = process.getuid?.();
+  return owner === undefined || own === undefined || owner === own
+    ? []
+    : [
+        loses(
+          `Consul's files belong to user ${owner}, and this command runs as user ${own}: run it with "sudo -u '#${owner}'"`,
+        ),
+      ];
 }
 
 function nodeIdOf({ nodeId, dataDir = '' }: AgentConfig): string {

@@ -13,23 +13,25 @@ import { authorityOf } from '../../src/state/migration/phases.ts';
 import { HostStore } from '../light/host-store.ts';
 import { writeConsulFiles, type Registrations } from './consul-files.ts';
 import { loses, note, type Finding } from './findings.ts';
-import { nodeToken, type Sides } from './inspect.ts';
+import { nodeToken, userFindings, type Sides } from './inspect.ts';
 import { isSwapped, progressFile } from './take-over.ts';
 
 const retryMs = 50;
 
 /** What speaks against giving the host back to Consul's agent. */
-export async function undoFindings({ gateways, tokens }: Sides): Promise<readonly Finding[]> {
+export async function undoFindings({ config, gateways, tokens }: Sides): Promise<readonly Finding[]> {
+  const ofUser = userFindings(config);
   const facts = await gateways.hostFacts(nodeToken(tokens));
-  if (!facts.ok) return [note(`the phase of the catalog is not known: ${facts.error}`)];
+  if (!facts.ok) return [...ofUser, note(`the phase of the catalog is not known: ${facts.error}`)];
   const phase = facts.value === undefined ? 'final' : facts.value.phase;
   return phase !== null && authorityOf(phase) === 'here'
     ? [
+        ...ofUser,
         loses(
           "the gateways own the catalog, and would not see Consul's agent: roll the catalog back to local-reads first",
         ),
       ]
-    : [];
+    : ofUser;
 }
 
 /** Ends the light agent, and gives its registrations to Consul's. Returns lines for the operator. @throws StartupError */
@@ -58,7 +60,13 @@ export async function undo(
   } finally {
     store.close();
   }
-  for (const file of [`${database}-wal`, `${database}-shm`, database, progressFile(config)])
+  for (const file of [
+    `${database}-wal`,
+    `${database}-shm`,
+    `${database}-lock`,
+    database,
+    progressFile(config),
+  ])
     rmSync(file, { force: true });
   if (!isRunning)
     lines.push(

@@ -5,6 +5,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/
 import { source as accessibilityChecker } from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
 import { describeBrowser, startBrowser } from '../support/browser.ts';
+import { startConsulHost } from '../support/consul-host.ts';
 import { startGateway, type GatewayProcess } from '../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../support/real-consul.ts';
 import { until } from '../support/until.ts';
@@ -383,5 +384,15 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
     await page.context().setOffline(false);
     await page.getByText('live', { exact: true }).waitFor();
     expect(complaints.splice(0).filter((text) => !text.includes('ERR_INTERNET_DISCONNECTED'))).toEqual([]);
+  });
+
+  test("the page lists the hosts that still run Consul's agent", async () => {
+    const host = await startConsulHost(consul, gateway.url, { node_name: 'web-1' });
+    try {
+      await page.getByRole('table', { name: 'Hosts that are left' }).getByText('web-1').waitFor();
+      expect(await page.getByText('0 swapped; 1 left.').count()).toBe(1);
+    } finally {
+      await host.stop();
+    }
   });
 });

@@ -97,9 +97,9 @@ function lacksOnPage(caller: Caller, kind: MirrorKindName): Reply {
   return denied(caller, kind === 'kv' ? 'key' : kind === 'node' ? 'node' : 'service', 'read', '');
 }
 
-/** Node names of all gateways of this fleet. Nothing is copied from the source for these nodes. */
-function gatewayNodes({ gateway, agent }: RouteContext): readonly string[] {
-  const others = agent.cluster.members(false).map(({ name }) => name);
+/** Node names of all gateways and light agents of this fleet. Nothing is copied from the source for these nodes. */
+function gatewayNodes({ gateway, agent, lightAgents }: RouteContext): readonly string[] {
+  const others = [...agent.cluster.members(false), ...(lightAgents?.members() ?? [])].map(({ name }) => name);
   return [...new Set([gateway.nodeName, ...others])].toSorted(compareUtf8);
 }
 

@@ -203,6 +203,8 @@ describeRealConsul("the swap of Consul's agents for light agents", () => {
     const gaps = await gapsDuring(service, sides, async () => {
       await host.swap();
       expect(await host.consul.exited()).toBe(0);
+      // In so small a pool its goodbye may reach only agents that have left, and Consul would keep the node as failed.
+      await atConsul.put(`/v1/agent/force-leave/h-${phase}`);
       await atConsul.untilAnswer('/v1/catalog/nodes', ({ text }) => !text.includes(`"Node":"h-${phase}"`));
       if (phase !== 'passthrough' && phase !== 'final')
         await gateway.json('/v1/grapevine/migration/verify', { kind: 'catalog' });
@@ -220,12 +222,13 @@ describeRealConsul("the swap of Consul's agents for light agents", () => {
 
   test.each(phases.slice(0, -2))('in %s no watcher and no DNS client ever misses the instance', swapIn);
 
-  test('the status counts the hosts, and a second swap finds nothing to do', async () => {
+  test('the status counts the hosts, both catalogs are equal, and a second swap finds nothing to do', async () => {
     await until(async () =>
       (await gateway.cli('migrate', 'status')).stdout.includes(
         'Hosts: 5 swapped, 2 left: h-cutover, h-final\n',
       ),
     );
+    await until(async () => (await gateway.cli('migrate', 'verify', '-kind=catalog')).code === 0);
     expect(await hosts.get('dual')!.run()).toMatchObject({
       code: 0,
       stdout: expect.stringContaining('swapped already'),

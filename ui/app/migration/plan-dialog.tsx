@@ -25,6 +25,7 @@ function Plan({ plan }: { readonly plan: Fields }) {
   const remarks = list(plan['remarks']).map(fields);
   const refused = Object.entries(fields(plan['refusedEndpoints']));
   const blind = texts(plan['blind']);
+  const datacenters = texts(plan['datacenters']);
   const prefixes = list(plan['prefixes'])
     .map(fields)
     .map((each) => ({ prefix: text(each['prefix']) ?? '', keys: number(each['keys']) ?? 0 }));
@@ -37,6 +38,13 @@ function Plan({ plan }: { readonly plan: Fields }) {
       {blind.length > 0 && (
         <Section title="Hidden from this token">
           {blind.map((each) => (
+            <li key={each}>{visible(each)}</li>
+          ))}
+        </Section>
+      )}
+      {datacenters.length > 0 && (
+        <Section title="Other datacenters">
+          {datacenters.map((each) => (
             <li key={each}>{visible(each)}</li>
           ))}
         </Section>
