@@ -4,7 +4,7 @@ import type { Server } from './region-orders.ts';
 // Requests by node:http. `fetch` costs several times as much, and some of these requests take less than a millisecond.
 
 export interface HttpRequest {
-  readonly method?: 'GET' | 'PUT';
+  readonly method?: 'GET' | 'PUT' | 'DELETE';
   readonly path: string;
   readonly body?: string;
   readonly signal?: AbortSignal;

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { createSocket, type Socket } from 'node:dgram';
+import { Resolver } from 'node:dns/promises';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { nowMs, request } from './http.ts';
@@ -79,6 +80,23 @@ const handlers: Handlers = {
     await Promise.all(running);
     return Object.fromEntries([...fared].map(([name, tally]) => [name, tally.result()]));
   },
+  async lookUp({ server, name, count, everyMs, limitMs }) {
+    const resolver = new Resolver({ timeout: limitMs, tries: 1 });
+    resolver.setServers([`${server.host}:${server.port}`]);
+    const [tookMs, failures, running] = [[] as number[], [] as string[], [] as Promise<unknown>[]];
+    for (let n = 0; n < count; n++) {
+      const startedMs = nowMs();
+      running.push(
+        resolver.resolve4(name).then(
+          () => tookMs.push(nowMs() - startedMs),
+          (error: Error) => failures.push(error.message),
+        ),
+      );
+      await sleep(everyMs);
+    }
+    await Promise.all(running);
+    return { succeeded: tookMs.length, failed: failures.length, tookMs, failure: failures[0] ?? '' };
+  },
   async fill({ server, prefix, count, atOnce, limitMs }) {
     const tally = new Tally();
     let next = 0;
@@ -103,8 +121,9 @@ const handlers: Handlers = {
     for (const { Key, Value } of pairs) hash.update(`${Key}=${Value}\n`);
     return hash.digest('hex');
   },
-  async ask({ server, path, body }) {
-    const asked = body === undefined ? { path } : { method: 'PUT' as const, path, body };
+  async ask({ server, path, body, method }) {
+    const asked =
+      body === undefined ? { path, ...(method && { method }) } : { method: 'PUT' as const, path, body };
     const response = await request(server, asked);
     return { status: response.status, body: response.body };
   },

@@ -51,6 +51,11 @@ export interface Orders {
     };
     answer: Readonly<Record<string, Outcomes>>;
   };
+  /** Looks up the addresses of a name at a DNS server, each `everyMs`. */
+  lookUp: {
+    ask: { server: Server; name: string; count: number; everyMs: number; limitMs: number };
+    answer: Outcomes;
+  };
   /** `count` PUTs to different keys, `atOnce` at a time. None is tried again. */
   fill: {
     ask: { server: Server; prefix: string; count: number; atOnce: number; limitMs: number };
@@ -60,9 +65,9 @@ export interface Orders {
   count: { ask: { server: Server; prefix: string }; answer: number };
   /** A hash of the keys and values below a prefix that the server itself has. */
   digest: { ask: { server: Server; prefix: string }; answer: string };
-  /** One request: a PUT if it has a body, else a GET. */
+  /** One request: by default a PUT if it has a body, else a GET. */
   ask: {
-    ask: { server: Server; path: string; body?: string };
+    ask: { server: Server; path: string; body?: string; method?: 'DELETE' };
     answer: { readonly status: number; readonly body: string };
   };
   /** Answers datagrams on `address` from now on, for `ping` of other regions. */

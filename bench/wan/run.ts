@@ -21,6 +21,7 @@ import { openNamespaces } from './namespaces.ts';
 import { delayMs, directions, ports, type Region, regions, type WanNetwork } from './network.ts';
 import { openRelays } from './relays.ts';
 import { printAside, printHead, printShare, printText, printTimes, printUntil, shortened } from './table.ts';
+import { measureFederation } from './federation.ts';
 
 // `npm run bench:wan`: three Consul servers and three gateways in three regions, with the delays of a wide area network
 // between them, do the same work in one run. Regions are network namespaces for root, and else relays on loopback.
@@ -30,6 +31,7 @@ import { printAside, printHead, printShare, printText, printTimes, printUntil, s
 //   GRAPEVINE_BENCH_CHANGES   how many keys are written on each side meanwhile (10,000)
 //   GRAPEVINE_BENCH_CUT       which region: A, B or C (C)
 //   GRAPEVINE_BENCH_ONLY      `gateway` or `consul` alone
+//   GRAPEVINE_BENCH_PART      `regions` (one datacenter) or `datacenters` (a federation of two) alone
 //   GRAPEVINE_BENCH_NETWORK   `relays`: also for root
 
 const samples = Number(process.env['GRAPEVINE_BENCH_SAMPLES'] ?? 200);
@@ -37,6 +39,7 @@ const seconds = Number(process.env['GRAPEVINE_BENCH_SECONDS'] ?? 60);
 const changes = Number(process.env['GRAPEVINE_BENCH_CHANGES'] ?? 10_000);
 const cutOff = regions.find((region) => region === process.env['GRAPEVINE_BENCH_CUT']) ?? 'C';
 const only = process.env['GRAPEVINE_BENCH_ONLY'] ?? '';
+const part = process.env['GRAPEVINE_BENCH_PART'] ?? '';
 const asRoot = process.getuid?.() === 0 && process.env['GRAPEVINE_BENCH_NETWORK'] !== 'relays';
 
 /** What was measured of one fleet. */
@@ -84,6 +87,12 @@ async function run(kept: RunResources, wan: WanNetwork): Promise<void> {
   const setup: Setup = { resources: kept, network: wan, clients };
   await printNetwork(setup);
   printDisk(kept.place);
+  if (part !== 'datacenters') await measureRegions(setup);
+  if (part !== 'regions') await measureFederation(setup, Math.ceil(samples / 2), only);
+  console.log(`Network: ${await wan.report()}.`);
+}
+
+async function measureRegions(setup: Setup): Promise<void> {
   const { gateway, consul } = await startFleets(setup);
   try {
     await measure(setup, gateway, consul);
@@ -91,7 +100,6 @@ async function run(kept: RunResources, wan: WanNetwork): Promise<void> {
     for (const fleet of [gateway, consul]) if (fleet !== undefined) console.log(fleet.logs());
     throw error;
   }
-  console.log(`Network: ${await wan.report()}.`);
 }
 
 async function measure(setup: Setup, gateway: Fleet | undefined, consul: Fleet | undefined): Promise<void> {

@@ -136,8 +136,9 @@ export class CopyWriter {
         this.#blocked.add(row.key);
         this.skipped.set(row.key, `it links to ${skipped}, which was skipped`);
       } else if (!links.some((key) => this.#pending.get(key)?.value)) {
-        if (links.every((key) => index.source.read(key) !== undefined) || mayDangle(row))
-          ready.set(row.key, row);
+        const isThere = (key: string): boolean =>
+          !this.#pending.has(key) && index.source.read(key) !== undefined;
+        if (links.every(isThere) || mayDangle(row)) ready.set(row.key, row);
       }
     }
     return [...ready.values()];

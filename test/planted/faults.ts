@@ -1,5 +1,6 @@
 import { groupFaults } from './group-faults.ts';
 import { lightAgentFaults } from './light-agent-faults.ts';
+import { sharingFaults } from './sharing-faults.ts';
 
 /** A fault that gateways have had, as a change of one place in the code. */
 export interface PlantedFault {
@@ -27,6 +28,7 @@ const askConsul = 'migration/authority/source-acl/ask-consul';
 /** `npm run planted` puts each of them back. */
 export const plantedFaults: readonly PlantedFault[] = [
   ...groupFaults,
+  ...sharingFaults,
   ...lightAgentFaults,
   // The tests of these four assert nothing but that the gate acl-verdicts is green: asking Consul is what notices them.
   {

@@ -120,6 +120,13 @@ describeUpgrade.each(commits)('a fleet that is upgraded from %s, one gateway aft
     await g2.restart({ program: old });
     await fleet.untilTogether();
     await writeEverywhere('back');
+    const follow = await fleet
+      .gateway('g1')
+      .put('/v1/grapevine/sharing/follow', '{"Home":"dc2","Keys":["a/"]}');
+    expect([follow.status, follow.text]).toEqual([
+      409,
+      expect.stringContaining('needs a newer version on g2'),
+    ]);
     expect(await views()).toEqual(fleet.gateways.map(() => ({ holder: session, web: ['g1'] })));
     await g2.terminate();
     await g2.restart({ program: gatewayCommand() });

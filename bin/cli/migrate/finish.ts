@@ -104,7 +104,12 @@ async function finish(runner: StepRunner, flags: FinishFlags): Promise<void> {
         'Consul stops: "grapevine migrate plan" lists it',
     );
   }
-  runner.say('Consul can be turned off.');
+  // A secondary's Consul asks its primary about tokens.
+  const isFederated =
+    hasAcls && (await runner.ask<readonly string[]>('GET', '/v1/catalog/datacenters')).length > 1;
+  runner.say(
+    `Consul can be turned off${isFederated ? ' once "grapevine migrate finish" has run in all datacenters' : ''}.`,
+  );
 }
 
 async function importAcls(runner: StepRunner, flags: FinishFlags, dryRun: boolean): Promise<void> {

@@ -96,7 +96,7 @@ const shareRoute: Work = async (fields, { caller }, context, sharing) => {
     services
       .map((name) => (name === allServices ? undefined : lacks(caller, 'service', 'write', name)))
       .find(Boolean) ??
-    (stop ? undefined : olderRefusal(context));
+    (stop ? undefined : fleetRefusal(context, acl));
   if (refusal !== undefined) return refusal;
   if (acl && !stop && context.acl?.isOn !== true) {
     const migrates = 'During a migration, run "grapevine migrate finish" here first';
@@ -131,8 +131,8 @@ const followRoute: Work = async (fields, request, context, sharing) => {
   if (stop && isDryRun)
     return failure(400, 'Stop and DryRun cannot be combined: stopping deletes no key and no ACL');
   if (stop) return (await refusedCommand(sharing, { kind: 'unfollow', home, feeds })) ?? json([]);
-  const older = olderRefusal(context);
-  if (older !== undefined) return older;
+  const unfit = fleetRefusal(context, acl);
+  if (unfit !== undefined) return unfit;
   const unconfirmed = await sharing.confirm();
   if (unconfirmed !== undefined) return failure(500, `No cluster leader: ${unconfirmed}`);
   const problem =
@@ -261,8 +261,14 @@ async function followerRefusal(
   }
 }
 
-/** An older gateway would accept writes to a copy. */
-function olderRefusal({ agent }: RouteContext): Reply | undefined {
+/** An older gateway would accept writes to a copy. Without encryption, anybody on the WAN could send tokens. */
+function fleetRefusal({ agent }: RouteContext, isOfAcls: boolean): Reply | undefined {
+  if (isOfAcls && agent.fleet.keyring === undefined) {
+    return failure(
+      409,
+      'ACLs cross the WAN only over encrypted gossip: give the gateways of all datacenters one key with -encrypt',
+    );
+  }
   const older = agent.fleet
     .members('lan')
     .filter(({ facts, state }) => state !== 'left' && facts.protocolMax < sharingProtocol)

@@ -124,7 +124,10 @@ describeRealConsul('the migration of a federation whose secondary replicates the
     };
     const clients = Promise.all([load('global'), load('local')]);
     try {
-      const done = { code: 0, stdout: expect.stringMatching(/Consul can be turned off\.\n$/) };
+      const done = {
+        code: 0,
+        stdout: expect.stringMatching(/can be turned off once .* in all datacenters\.\n$/),
+      };
       const runs = await Promise.all(
         [two, one].map((each) => migrate(each, 'run', '-to=cutover', '-yes', ...short)),
       );
