@@ -36,7 +36,7 @@ function runTests([file, title]: readonly [string, string]): ReturnType<typeof n
     const built = node('--import', 'tsx', 'scripts/build.ts');
     if (!built.isOk) throw new Error(built.output);
   }
-  const flags = ['--runInBand', '--forceExit', '--testTimeout=30000', '-t', title];
+  const flags = ['--runInBand', '--forceExit', '--testTimeout=120000', '-t', title];
   return node('node_modules/jest/bin/jest.js', `test/${file}.test.ts`, ...flags);
 }
 

@@ -82,7 +82,7 @@ export async function showMigration(
     await Promise.all([clients.stop(), watcher.stop()]);
   }
   return `  ${place}/after.html  in a browser: the report, with its curves
-  less docs/runbook.md    a real migration day, hour by hour
+  less docs/runbook.md    a real migration, on one page
   less docs/migration.md  phases, gates, what a cutover does
   less docs/report.md     what each figure of a report means
   less docs/failures.md   what happens when gateways fail`;

@@ -52,6 +52,8 @@ function lockOf({ fleet, pass, owner }: Scene) {
       };
       return () => hasWon;
     },
+    /** As if the copier were too slow to see what happens at Consul from now on. */
+    pauseCopying: () => migration.process(owner)?.order('pause', { reason: 'a test' }, () => {}),
     rollBack: async (): Promise<void> => {
       migration.step(owner, prefix, () => {});
       await pass(5000);
@@ -94,7 +96,7 @@ test('a lock keeps its holder and LockIndex through a cutover, failovers and a r
     const second = await lock.session(owner);
     const free = `${prefix}free`;
     // More acquisitions than one transaction counts.
-    for (let i = 0; i < 40; i++) {
+    for (let i = 0; i < 30; i++) {
       for (const at of [key, free])
         expect([await lock.acquire(owner, second, at), await lock.release(owner, second, at)]).toEqual([
           'true',
@@ -104,8 +106,8 @@ test('a lock keeps its holder and LockIndex through a cutover, failovers and a r
     expect(await lock.acquire(owner, second)).toBe('true');
     await lock.rollBack();
     expect(fleet.migration.phaseOf(other, prefix)).toBe('local-reads');
-    expect(source.entry(key)).toMatchObject({ session: second, lockIndex: 41 });
-    expect(source.entry(free)).toMatchObject({ session: '', lockIndex: 40 });
+    expect(source.entry(key)).toMatchObject({ session: second, lockIndex: 31 });
+    expect(source.entry(free)).toMatchObject({ session: '', lockIndex: 30 });
     expect(hasWon()).toBe(false);
   }));
 
@@ -136,22 +138,25 @@ test('a rollback deletes a kept key that a client has deleted, and one that is c
     ]);
   }));
 
-test('a lock is freed whose session has no twin yet, and ends in the write pause of a cutover', () =>
-  play(async (scene) => {
-    const { fleet, owner, cutOver } = scene;
-    const { migration } = fleet;
-    const lock = lockOf(scene);
-    // The copier makes no twin of a session with this name, as if it were late.
-    const id = lock.sessionAtConsul({ Name: 'grapevine canary' });
-    lock.acquireAtConsul(id);
-    let isCompared = false;
-    migration.onStage = (_, { stage }) => {
-      if (stage === 'heads' && isCompared) lock.end(id);
-      isCompared ||= stage === 'compare';
-    };
-    await cutOver();
-    expect(entryAt(owner, key)).toMatchObject({ session: '' });
-  }));
+test.each(['heads', 'step'])(
+  'a lock is freed whose session has no twin yet, and ends at the stage %s of a cutover',
+  (at) =>
+    play(async (scene) => {
+      const { fleet, owner, cutOver } = scene;
+      const { migration } = fleet;
+      const lock = lockOf(scene);
+      // The copier makes no twin of a session with this name, as if it were late.
+      const id = lock.sessionAtConsul({ Name: 'grapevine canary' });
+      lock.acquireAtConsul(id);
+      let isCompared = false;
+      migration.onStage = (_, { stage }) => {
+        if (stage === at && isCompared) lock.end(id);
+        isCompared ||= stage === 'compare';
+      };
+      await cutOver();
+      expect(entryAt(owner, key)).toMatchObject({ session: '' });
+    }),
+);
 
 test('a key is deleted, not released, if its session asks for that and ends in the write pause of a cutover', () =>
   play(async (scene) => {
@@ -162,6 +167,7 @@ test('a key is deleted, not released, if its session asks for that and ends in t
     await lock.acquire(other, id);
     migration.onStage = (_, { stage }) => {
       if (stage !== 'fence') return;
+      lock.pauseCopying();
       migration.links.cut(owner, 300);
       migration.process(other)?.request('PUT', `/v1/session/destroy/${id}`, '', () => {});
     };

@@ -1,6 +1,6 @@
 import { runCommand, startAgent, type AgentProcess, type CommandResult } from './agent-process.ts';
 import { gatewayCommand } from './gateway-process.ts';
-import { consulBinary, withoutGrpc, type RealConsul } from './real-consul.ts';
+import { consulBinary, withoutGrpc } from './real-consul.ts';
 
 /** A host with a real Consul client agent, which can be swapped for a light agent and back. */
 export interface ConsulHost {
@@ -16,7 +16,7 @@ export interface ConsulHost {
 const startMsMax = 120_000;
 
 export async function startConsulHost(
-  server: RealConsul,
+  server: Pick<AgentProcess, 'ports'>,
   gatewayUrl: string,
   config: object,
 ): Promise<ConsulHost> {

@@ -17,6 +17,13 @@ export interface SourceServer {
   cli(...args: readonly string[]): Promise<CommandResult>;
 }
 
+export interface SourceClusterOptions extends AgentOptions {
+  /** The servers listen for HTTPS, too. The certificates are for `config` to name. */
+  readonly https?: boolean;
+  /** With ACLs: the recovery token of `config`, since no other works before there is a leader. */
+  readonly joinToken?: string;
+}
+
 const startMsMax = 60_000;
 
 /** A real Consul of several servers, as it is migrated away from. */
@@ -28,14 +35,14 @@ export class SourceCluster {
   }
 
   /** Starts them, and waits until they have elected one of them. */
-  static async start(count = 3, options: AgentOptions = {}): Promise<SourceCluster> {
+  static async start(count = 3, options: SourceClusterOptions = {}): Promise<SourceCluster> {
     const ports: AgentPorts[] = [];
     const starting = Array.from({ length: count }, (_, n) =>
       startServer(n, count, options, (own) => ports.push(own)),
     );
     // They serve once they have a leader, and elect one once they know each other.
     const stopJoining = new AbortController();
-    const joining = joinAll(ports, count, stopJoining.signal);
+    const joining = joinAll(ports, count, options.joinToken ?? '', stopJoining.signal);
     const settled = await Promise.allSettled(starting);
     stopJoining.abort();
     await joining;
@@ -51,6 +58,11 @@ export class SourceCluster {
 
   get urls(): readonly string[] {
     return this.servers.map(({ agent }) => agent.url);
+  }
+
+  /** With the option `https`. */
+  get httpsUrls(): readonly string[] {
+    return this.servers.map(({ agent }) => `https://127.0.0.1:${agent.ports.grpc}`);
   }
 
   get first(): SourceServer {
@@ -89,13 +101,18 @@ export class SourceCluster {
 }
 
 /** Makes them know each other, as soon as each of them listens. */
-async function joinAll(ports: readonly AgentPorts[], count: number, signal: AbortSignal): Promise<void> {
+async function joinAll(
+  ports: readonly AgentPorts[],
+  count: number,
+  token: string,
+  signal: AbortSignal,
+): Promise<void> {
   const joined = new Set<AgentPorts>();
   while (!signal.aborted && joined.size < count - 1) {
     const [first, ...others] = ports;
     for (const other of others) {
       if (first === undefined || joined.has(other)) continue;
-      const path = `/v1/agent/join/127.0.0.1:${first.serfLan}`;
+      const path = `/v1/agent/join/127.0.0.1:${first.serfLan}${token && `?token=${token}`}`;
       const answer = await new FleetClient(`http://127.0.0.1:${other.http}`)
         .put(path, '', signal)
         .catch(() => undefined);
@@ -108,7 +125,7 @@ async function joinAll(ports: readonly AgentPorts[], count: number, signal: Abor
 async function startServer(
   n: number,
   count: number,
-  options: AgentOptions,
+  options: SourceClusterOptions,
   onPorts: (ports: AgentPorts) => void,
 ): Promise<SourceServer> {
   const binary = consulBinary();
@@ -125,6 +142,7 @@ async function startServer(
       limits: { http_max_conns_per_client: 15_000 },
       ports: {
         http: ports.http,
+        ...(options.https === true && { https: ports.grpc }),
         dns: -1,
         server: ports.server,
         serf_lan: ports.serfLan,

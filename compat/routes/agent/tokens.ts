@@ -23,7 +23,10 @@ export const agentTokenRoutes: readonly Route[] = [
   {
     path: '/v1/agent/token/',
     methods: { PUT: setRoute },
-    guard: (request, context) => needsAclOn(request, context) ?? needsAgent(request, context),
+    // During a migration Consul's ACLs count, and the caller is restricted although the fleet has none of its own.
+    guard: (request, context) =>
+      (request.caller.shares === '' ? needsAclOn(request, context) : undefined) ??
+      needsAgent(request, context),
     common: 'none',
     state: 'differs',
     note:

@@ -1,5 +1,6 @@
 import { isRehearsalRule } from '../../../src/state/migration/phases.ts';
 import { getAcl } from '../../../src/state/acl/values.ts';
+import { isOver } from '../../ports/is-over.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
 import { ownGateFacts, type GateFactParts } from '../steps/gate-facts.ts';
 import type { StepCoordinator } from '../steps/step-coordinator.ts';
@@ -46,7 +47,7 @@ export function openFleetStatus(context: PartContext, parts: FleetStatusParts): 
   const readHosts = openHostCounts(context);
 
   return async () => {
-    const hosts = phases.rules.length === 0 ? null : readHosts();
+    const hosts = phases.rules.length === 0 || isOver(phases) ? null : readHosts();
     const gateways = await Promise.all(
       gateway.gateways().map(async ({ nodeName: name, alive }) => {
         try {

@@ -1,11 +1,11 @@
 import { renderNode } from '../../../compat/wire/catalog-json.ts';
 import { jsonType, type Reply } from '../../../compat/wire/http.ts';
-import { attachedNodes } from '../../../src/state/catalog/attached-nodes.ts';
 import { getNode, nodeValue } from '../../../src/state/catalog/catalog.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import type { SourceAsker } from '../../source/proxy/source-proxy.ts';
+import { ownNodes } from '../../source/rules/gateway-nodes.ts';
 
-/** Reads Consul's catalog for DNS. The list of nodes also has those of gateways and light agents, under their own names. */
+/** Reads Consul's catalog for DNS. The node of a gateway or light agent, which Consul knows by another name, is read here. */
 export async function askSourceForDns(
   context: PartContext,
   source: SourceAsker,
@@ -13,6 +13,10 @@ export async function askSourceForDns(
   clientIp?: string,
 ): Promise<Reply> {
   const token = context.settings.acl.dnsToken;
+  const [, name] = /^\/v1\/catalog\/node\/([^?]+)/.exec(path) ?? [];
+  const own = name === undefined ? undefined : await ownNode(context, decodeURIComponent(name), token);
+  if (own !== undefined)
+    return { kind: 'reply', status: 200, body: `{"Node":${own}}`, contentType: jsonType };
   const answer = await source.ask({
     method: 'GET',
     path,
@@ -20,24 +24,20 @@ export async function askSourceForDns(
     ...(clientIp !== undefined && { clientIp }),
   });
   if (answer.kind !== 'answer') throw new Error(answer.why);
-  const text = answer.body.toString();
-  const hasNodes = answer.status === 200 && path.startsWith('/v1/catalog/nodes');
-  const entries = hasNodes
-    ? [...(await ownNodeEntries(context, token)), text.trim().slice(1, -1).trim()]
-    : [];
-  const body = hasNodes ? `[${entries.filter((each) => each !== '').join(',')}]` : text;
-  return { kind: 'reply', status: answer.status, body, contentType: jsonType };
+  return { kind: 'reply', status: answer.status, body: answer.body.toString(), contentType: jsonType };
 }
 
-async function ownNodeEntries({ gateway, callerOf }: PartContext, token: string): Promise<readonly string[]> {
+/** As JSON. Undefined: it is no such node, or the token may not read it. */
+async function ownNode(
+  { gateway, callerOf }: PartContext,
+  name: string,
+  token: string,
+): Promise<string | undefined> {
+  const row = ownNodes(gateway).has(name.toLowerCase()) ? getNode(gateway.view, name) : undefined;
+  if (row === undefined) return undefined;
+  const node = nodeValue(row);
   const caller = await callerOf?.(token);
-  const { view, datacenter } = gateway;
-  if (caller?.refusal !== undefined) return [];
-  return [
-    ...gateway.gateways().map(({ nodeName }) => nodeName),
-    ...[...attachedNodes(view)].map(({ node }) => node.node),
-  ].flatMap((name) => {
-    const row = caller?.rights.allows('node', name, 'read') === false ? undefined : getNode(view, name);
-    return row === undefined ? [] : [renderNode(nodeValue(row), datacenter, row)];
-  });
+  const isDenied =
+    caller?.refusal !== undefined || caller?.rights.allows('node', node.node, 'read') === false;
+  return isDenied ? undefined : renderNode(node, gateway.datacenter, row);
 }

@@ -50,9 +50,9 @@ export async function runCutovers(
   return [...testbed.problems, ...testbed.record.problems];
 }
 
-/** Rejects unless the prefix is in that phase afterwards. A cutover passes over its gates, since locks are held; a way back over none. */
+/** Rejects unless the prefix is in that phase afterwards. A cutover passes over its gates, since no evidence is gathered; a way back over none. */
 async function order(testbed: Testbed, phase: Goal): Promise<true> {
-  const body = JSON.stringify({ prefix, phase, override: phase === 'cutover', reason: 'locks are held' });
+  const body = JSON.stringify({ prefix, phase, override: phase === 'cutover', reason: 'a test is short' });
   const { status, text } = await (await testbed.coordinator()).put('/v1/grapevine/migration/step', body);
   if (text.includes(`is in phase ${phase}`)) return true;
   if (status !== 200) throw new Error(text);

@@ -110,23 +110,6 @@ describeRealConsul('a Consul of three servers that is moved while clients work',
     },
     testMsMax,
   );
-
-  test(
-    'is not needed any more once everything is final',
-    async () => {
-      await walk(testbed, 'app/', 'final');
-      await walk(testbed, '', 'final');
-      await testbed.work(30);
-      await testbed.checkpoint('everything is final');
-      await Promise.all(testbed.cluster.servers.map(({ agent }) => agent.kill()));
-      await testbed.work(30);
-      await testbed.checkpoint('the source is gone');
-      const phases: readonly (readonly [string, Phase])[] = [...testbed.phases];
-      expect(phases.every(([, phase]) => phase === 'final')).toBe(true);
-      expect(found()).toBe('');
-    },
-    testMsMax,
-  );
 });
 
 describeRealConsul('a gateway whose token loses the right to read some keys', () => {

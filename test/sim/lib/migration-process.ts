@@ -93,7 +93,7 @@ export class MigrationProcess {
 
   /** An operator's order; calls `done` with the answer, unless the process ends before. */
   order(
-    what: 'step' | 'panic' | 'quarantine-drop',
+    what: 'step' | 'panic' | 'pause' | 'quarantine-drop',
     body: object,
     done: (status: number, body: unknown) => void,
   ): void {

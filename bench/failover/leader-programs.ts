@@ -1,0 +1,131 @@
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { chown, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { takePortBlock } from '../../test/support/port-block.ts';
+import { until } from '../../test/support/until.ts';
+
+// Real Patroni and Vault nodes. `patroni`, `pg_ctl` and `vault` must be on the PATH. Run by root, Patroni runs as the user `postgres`.
+
+/** One node of a program that elects its leader with a lock. */
+export interface Contender {
+  readonly child: ChildProcess;
+  readonly output: () => string;
+  /** Responds with 200 at the leader. */
+  readonly leaderUrl: string;
+}
+
+/** The agent that a node talks to. */
+export interface NodeAgent {
+  /** The node's name. */
+  readonly name: string;
+  readonly url: string;
+  readonly token?: string;
+  /** Vault registers no service, because its agent will change. */
+  readonly isBalancer?: boolean;
+}
+
+export interface Program {
+  readonly lockKey: string;
+  start(agent: NodeAgent): Promise<Contender>;
+}
+
+const cleanUps: (() => Promise<unknown>)[] = [];
+
+/** Stops all nodes that were started. */
+export async function stopNodes(): Promise<void> {
+  await Promise.all(cleanUps.map((cleanUp) => cleanUp()));
+}
+
+/** Starts a program in a directory of its own, with a JSON file as its last argument. */
+async function launch(
+  command: readonly [string, ...string[]],
+  config: (address: (n: number) => string, place: string) => object,
+  leaderPath: string,
+  user?: { readonly uid: number; readonly gid: number },
+): Promise<Contender> {
+  const [place, ports] = [await mkdtemp(join(tmpdir(), 'grapevine-leaders-')), await takePortBlock()];
+  const address = (n: number): string => `127.0.0.1:${ports.port(n)}`;
+  const file = join(place, 'config.json');
+  await writeFile(file, JSON.stringify(config(address, place)));
+  if (user !== undefined) await chown(place, user.uid, user.gid);
+  const child = spawn(command[0], [...command.slice(1), file], { cwd: place, ...user });
+  let output = '';
+  for (const stream of [child.stdout, child.stderr])
+    stream.on('data', (data: Buffer) => (output += String(data)));
+  await once(child, 'spawn');
+  const exited = once(child, 'exit');
+  cleanUps.push(async () => {
+    // Patroni stops its PostgreSQL at this signal.
+    child.kill('SIGTERM');
+    await exited;
+    await rm(place, { recursive: true, force: true });
+  });
+  return { child, output: () => output, leaderUrl: `http://${address(0)}${leaderPath}` };
+}
+
+const idOfPostgres = (flag: string): number =>
+  Number(execFileSync('id', [flag, 'postgres'], { encoding: 'utf8' }));
+
+export const patroni: Program = {
+  lockKey: 'service/db/leader',
+  start: ({ name, url, token }) =>
+    launch(
+      ['patroni'],
+      (address, place) => ({
+        scope: 'db',
+        name,
+        consul: { url, token },
+        restapi: { listen: address(0), connect_address: address(0) },
+        bootstrap: {
+          dcs: { ttl: 30, loop_wait: 2, retry_timeout: 10 },
+          initdb: ['no-sync', { auth: 'trust' }],
+        },
+        postgresql: {
+          listen: address(1),
+          connect_address: address(1),
+          data_dir: join(place, 'data'),
+          pgpass: join(place, 'pgpass'),
+          parameters: { unix_socket_directories: place },
+          authentication: { superuser: { username: 'postgres' }, replication: { username: 'replicator' } },
+        },
+      }),
+      '/leader',
+      process.getuid?.() === 0 ? { uid: idOfPostgres('-u'), gid: idOfPostgres('-g') } : undefined,
+    ),
+};
+
+let unsealKey: string | undefined;
+
+export const vault: Program = {
+  lockKey: 'vault/core/lock',
+  async start({ url, token, isBalancer = false }) {
+    const node = await launch(
+      ['vault', 'server', '-config'],
+      (address) => ({
+        storage: { consul: { address: new URL(url).host, token, disable_registration: String(isBalancer) } },
+        listener: { tcp: { address: address(0), cluster_address: address(1), tls_disable: true } },
+        api_addr: `http://${address(0)}`,
+        disable_mlock: true,
+      }),
+      '/v1/sys/health',
+    );
+    const put = async (path: string, body: object): Promise<unknown> =>
+      (await fetch(new URL(path, node.leaderUrl), { method: 'PUT', body: JSON.stringify(body) })).json();
+    await until(async () => (await statusOf(node)) !== 0);
+    unsealKey ??= ((await put('init', { secret_shares: 1, secret_threshold: 1 })) as { keys: string[] })
+      .keys[0];
+    await put('unseal', { key: unsealKey });
+    return node;
+  },
+};
+
+/** 0 without an answer. */
+export async function statusOf({ leaderUrl }: Contender): Promise<number> {
+  const response = await fetch(leaderUrl, { signal: AbortSignal.timeout(30_000) }).catch(() => undefined);
+  await response?.arrayBuffer();
+  return response?.status ?? 0;
+}
+
+export const leads = async (node: Contender): Promise<boolean> => (await statusOf(node)) === 200;
