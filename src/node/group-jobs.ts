@@ -29,9 +29,9 @@ export interface Job {
 }
 
 /** A part ends after so many full log entries, of 128 registers or `entryBytesMax`, or after so many rows were looked at. */
-const entriesPerPart = 8;
+const entriesPerPart = 4;
 const rowsPerPart = 2000;
-const entryBytesMax = 128 * 1024;
+const entryBytesMax = 256 * 1024;
 
 /** Undefined for a command that fits into a batch, and for one that the group must refuse. */
 export function jobOf(view: ReadView, command: Command, isAllowed: () => boolean): Job | undefined {

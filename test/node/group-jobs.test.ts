@@ -8,7 +8,7 @@ import { GroupFleet, textAt } from './group-fleet.ts';
 import { put } from './machine.ts';
 
 /** More than two parts. */
-const keys = 2304;
+const keys = 1280;
 
 function op(verb: KvVerb, key: string, text = ''): TxnOp {
   return { kind: 'kv', verb, key, value: new TextEncoder().encode(text), flags: 0n, index: 0n, session: '' };

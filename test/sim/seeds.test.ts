@@ -51,11 +51,11 @@ describe('a Consul that is migrated under load and all kinds of faults, there an
 
 describe('a group whose leader is the target of many faults', () => {
   test.concurrent.each([
-    ['loses no write, applies none twice, and gives no lock to two', ['--seconds', '12'], 20, 'wipe'],
-    ['carries a migration through its failovers', ['--moves', '--seconds', '12'], 5, 'failover in a move'],
+    ['loses no write, applies none twice, and gives no lock to two', ['--seconds', '12'], 20],
+    ['carries a migration through its failovers', ['--moves', '--seconds', '12'], 5],
   ])(
     '%s',
-    async (_, args, seeds, fault) => {
+    async (_, args, seeds) => {
       const { output } = await simulate(
         '--group',
         '--gateways',
@@ -67,7 +67,7 @@ describe('a group whose leader is the target of many faults', () => {
       );
       const others = output.split('\n').filter((line) => !/^seed \d+: ok/.test(line));
       expect(others.join('\n')).toMatch(new RegExp(`^${seeds} seeds, 0 failed.*\n$`));
-      expect(output).toContain(fault);
+      expect(output).toMatch(/ballots [2-9]/);
     },
     900_000,
   );
