@@ -5,7 +5,7 @@ import type { AclPolicy, AclRole, AclToken } from '../state/acl/values.ts';
 import { keySeparator } from '../state/catalog/key.ts';
 import { Kind } from '../state/kinds.ts';
 import { instanceKey, type SharedInstance } from '../state/sharing/copied-services.ts';
-import { isGlobalAcl } from '../state/sharing/read-only.ts';
+import { isGlobalAcl } from '../state/sharing/in-copy.ts';
 import { covers, type Feed, type HomeFacts } from '../state/sharing/settings.ts';
 import type { ReadView } from '../state/store.ts';
 import { recordProblem } from '../state/validate-record.ts';

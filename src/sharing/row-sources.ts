@@ -7,7 +7,7 @@ import { IndexMax, withChecks } from '../state/catalog/reads.ts';
 import { Kind } from '../state/kinds.ts';
 import { rowsInPages } from '../state/scan-rows.ts';
 import { copiedServicesPrefix, instanceKey, type SharedInstance } from '../state/sharing/copied-services.ts';
-import { isGlobalAcl } from '../state/sharing/read-only.ts';
+import { isGlobalAcl } from '../state/sharing/in-copy.ts';
 import { covers, overlap, type Feed, type Follow } from '../state/sharing/settings.ts';
 import type { ReadView } from '../state/store.ts';
 import { keyOfTopic, prefixOfManyKeys, topic } from '../state/topics.ts';

@@ -27,7 +27,7 @@ import {
   type AclTables,
   type AclToken,
 } from './values.ts';
-import { isInCopy } from '../sharing/read-only.ts';
+import { isInCopy } from '../sharing/in-copy.ts';
 import { followOfAcls } from '../sharing/settings.ts';
 
 // One gateway decides all of these, the owner of the root zone, so that names and secrets stay unique and a fleet is

@@ -17,7 +17,7 @@ import type { ReadView, Row } from '../store.ts';
 import { keySeparator } from '../catalog/key.ts';
 import { decodeKv, encodeKv } from '../values.ts';
 import type { WriteScope } from '../write-scope.ts';
-import { isInCopy } from '../sharing/read-only.ts';
+import { isInCopy } from '../sharing/in-copy.ts';
 import { followOfKey } from '../sharing/settings.ts';
 
 /**

@@ -11,7 +11,7 @@ import { decodeValue, encodeValue } from '../values.ts';
 import type { WriteScope } from '../write-scope.ts';
 import type { Zones } from '../zones/zones.ts';
 import { copiedServicesPrefix } from './copied-services.ts';
-import { isGlobalAcl } from './read-only.ts';
+import { isGlobalAcl } from './in-copy.ts';
 import {
   allServices,
   copyId,

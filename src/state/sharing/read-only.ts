@@ -1,26 +1,13 @@
-import { getAcl, tableOfKey, type AclToken } from '../acl/values.ts';
+import { getAcl } from '../acl/values.ts';
 import type { Command, CommandOutcome } from '../command.ts';
-import { Kind } from '../kinds.ts';
 import { isReadOnly } from '../kv/txn.ts';
 import { refused } from '../refusal.ts';
-import type { ReadView, Row, RowView } from '../store.ts';
-import { decodeValue } from '../values.ts';
+import type { ReadView } from '../store.ts';
 import { externalNodes, type Zones } from '../zones/zones.ts';
+import { isInCopy } from './in-copy.ts';
 import { feedText, followInTree, followOfAcls, followOfKey, followsOf, type Follow } from './settings.ts';
 
-// A copy has one writer, the follower. These functions keep all other commands out of it.
-
-/** Policies, roles and global tokens. Local tokens, auth methods and binding rules are each datacenter's own. */
-export function isGlobalAcl(key: string, value: Uint8Array): boolean {
-  const table = tableOfKey(key);
-  return table === 'policy' || table === 'role' || (table === 'token' && !decodeValue<AclToken>(value).local);
-}
-
-/** Whether a row, which may be an archive's, has its place in a copy. */
-export function isInCopy(view: RowView, { kind, key, value }: Pick<Row, 'kind' | 'key' | 'value'>): boolean {
-  if (kind === Kind.kv) return followOfKey(view, key) !== undefined;
-  return kind === Kind.acl && value !== null && followOfAcls(view) !== undefined && isGlobalAcl(key, value);
-}
+// A copy has one writer, the follower. This keeps all other commands out of it.
 
 /** The outcome of a command that would change a copy; undefined for all others. */
 export function copyRefusal(view: ReadView, zones: Zones, command: Command): CommandOutcome | undefined {
