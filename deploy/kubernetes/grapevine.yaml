@@ -69,7 +69,7 @@ metadata:
 spec:
   serviceName: grapevine-gossip
   replicas: 3
-  # The first three found the datacenter together, and none is ready without a majority.
+  # The first three found the datacenter and its group together.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app.kubernetes.io/name: grapevine }
