@@ -2,20 +2,11 @@ import { backoffMs } from '../kernel/backoff.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import type { AppliedWaiters } from './applied-waiters.ts';
+import type { Confirmation, Unconfirmed } from './confirmation.ts';
 import { noLeaderText } from './group-leader.ts';
 import type { Groups } from './groups.ts';
 import { ownerProblem, type Owner } from './owner.ts';
 import type { Confirm, ConfirmReply, LogPosition, RpcMessage } from './rpc-messages.ts';
-
-interface Unconfirmed {
-  readonly kind: 'unconfirmed';
-  readonly zone: string;
-  readonly owner: string;
-  readonly reason: string;
-}
-
-/** Whether this replica has everything that was acknowledged before a read, and if not, why. */
-export type Confirmation = { readonly kind: 'confirmed' } | Unconfirmed;
 
 /** A zone that a read spans, with the gateway that decides it. */
 export interface ConfirmedZone {

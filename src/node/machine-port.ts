@@ -6,7 +6,7 @@ import type { MemberFacts, PersistedMember } from '../swim/member.ts';
 import type { SwimProfile } from '../swim/profile.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import type { CallResult } from './calls.ts';
-import type { Confirmation } from './consistent-reads.ts';
+import type { Confirmation } from './confirmation.ts';
 import type { Lane } from '../wire/lane.ts';
 import type { Message } from './message.ts';
 import type { Replica } from './replica.ts';

@@ -1,7 +1,7 @@
 import type { Instant } from '../kernel/instant.ts';
 import { Kind } from '../state/kinds.ts';
 import type { ReadView } from '../state/store.ts';
-import type { Confirmation } from './consistent-reads.ts';
+import type { Confirmation } from './confirmation.ts';
 import { startingText } from './startup-check.ts';
 
 export interface SessionSearchOptions {
