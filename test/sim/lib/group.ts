@@ -108,12 +108,14 @@ export class SimGroup {
       return false;
     }
     this.#shown.set(name, row);
+    // A zone that is lent to Consul has its rows written again, below all of Consul's indexes.
+    if (row.stamp === 0) return true;
     const last = this.#lastStamp;
     if (row.seq === last.seq ? row.stamp !== last.stamp : row.seq > last.seq && row.stamp < last.stamp)
       problem(`${rowText(row)} follows stamp ${last.stamp} of seq ${last.seq} in the group's log`);
     if (row.seq > last.seq) this.#lastStamp = row;
     // Clients write each value once. The release of a lock keeps its value.
-    if (row.kind !== Kind.kv || row.value === null || row.key.includes('lock')) return true;
+    if (row.kind !== Kind.kv || row.value === null || /lock|leader/.test(row.key)) return true;
     const write = `${row.key} ${Buffer.from(row.value).toString('latin1')}`;
     if (this.#written.has(write))
       problem(`a write was applied twice: seq ${this.#written.get(write)} and ${rowText(row)}`);
