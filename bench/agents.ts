@@ -23,6 +23,8 @@ const { values } = parseArgs({
   options: {
     keys: { type: 'string', default: '50000' },
     agents: { type: 'string', default: '2000' },
+    // So many agents start at once.
+    batch: { type: 'string', default: '50' },
     seconds: { type: 'string', default: '20' },
   },
 });
@@ -222,9 +224,13 @@ async function loadFigures(gateway: AgentProcess): Promise<void> {
     });
   });
   const startMs = performance.now();
-  for (const link of links) link.start();
-  await until(() => links.every(({ isAttached }) => isAttached), 300_000);
-  row('all attach at once', `${((performance.now() - startMs) / 1000).toFixed(1)} s`);
+  const batch = Number(values.batch);
+  for (let from = 0; from < agents; from += batch) {
+    const some = links.slice(from, from + batch);
+    for (const link of some) link.start();
+    await until(() => some.every(({ isAttached }) => isAttached), 300_000);
+  }
+  row(`attaching, ${batch} at a time`, `${((performance.now() - startMs) / 1000).toFixed(1)} s`);
   await sleep(restMs);
   const usedMs = cpuMs(gateway.pid);
   await sleep(seconds * 1000);

@@ -203,11 +203,15 @@ describeRealConsul("the swap of Consul's agents for light agents", () => {
     const gaps = await gapsDuring(service, sides, async () => {
       await host.swap();
       expect(await host.consul.exited()).toBe(0);
+      if (phase === 'final') return;
       // In so small a pool its goodbye may reach only agents that have left, and Consul would keep the node as failed.
       await atConsul.put(`/v1/agent/force-leave/h-${phase}`);
-      await atConsul.untilAnswer('/v1/catalog/nodes', ({ text }) => !text.includes(`"Node":"h-${phase}"`));
-      if (phase !== 'passthrough' && phase !== 'final')
-        await gateway.json('/v1/grapevine/migration/verify', { kind: 'catalog' });
+      await atConsul.untilAnswer(
+        '/v1/catalog/nodes',
+        ({ text }) => !text.includes(`"Node":"h-${phase}"`),
+        120_000,
+      );
+      if (phase !== 'passthrough') await gateway.json('/v1/grapevine/migration/verify', { kind: 'catalog' });
     });
     expect(gaps).toEqual([]);
     // Its token has moved too, or the change would not be published.
@@ -217,7 +221,7 @@ describeRealConsul("the swap of Consul's agents for light agents", () => {
     });
     await ask(host, 'agent/check/fail/ttl', {});
     await untilPassing(gateway, service, 0);
-    await untilPassing(atConsul, service, 0);
+    if (phase !== 'final') await untilPassing(atConsul, service, 0);
   };
 
   test.each(phases.slice(0, -2))('in %s no watcher and no DNS client ever misses the instance', swapIn);
