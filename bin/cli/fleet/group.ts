@@ -99,7 +99,7 @@ function registerDissolve(group: Command): void {
       .summary('Give the zones and sessions of a group to one gateway')
       .description(
         'Ends a group. No write, session or lock is lost, but the zones have no standby afterwards. The group must\n' +
-          'have a majority; else use `grapevine zone takeover`.',
+          'have a majority; else take its zones over first (`grapevine zone takeover`).',
       )
       .argument('<group>', 'name of the group')
       .argument('<gateway>', 'node name of the new owner')
