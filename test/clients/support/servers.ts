@@ -28,7 +28,7 @@ export interface ServerUnderTest {
 /** The same on both sides, so that outputs can be compared and lists come in the same order. */
 const nodeName = 'agent-one';
 const startMsMax = 90_000;
-/** `npm run test:light` puts a light agent between the clients and the gateway. */
+/** `npm run test:light` puts a light agent between the clients and the gateway. It skips tests that expect a lone server. */
 const start = process.env['GRAPEVINE_LIGHT'] === '1' ? startBehindGateway : startGateway;
 
 /** Defines the same tests twice: against a gateway and, where one can be had, against a real Consul. */

@@ -15,6 +15,9 @@ const recoveryMs = 25_000;
 /** A host that starts attaches within this time, also if some of its requests are lost. */
 const attachMsMax = 15_000;
 
+/** Of one node's own rows at each gateway, in a whole run. A few dozen are usual. */
+const changesMax = 200;
+
 const problemsMax = 10;
 
 /** Checks what gateways show of hosts, during a run and at its end. */
@@ -26,6 +29,7 @@ export class Judge {
   readonly #byTopic = new Map<string, SimHost>();
   /** Since when a host has run and reached a gateway. Missing: it does not. */
   readonly #reachingSinceMs = new Map<SimHost, number>();
+  readonly #changes = new Map<SimHost, number>();
   readonly #dead = new Set<SimHost>();
   /** When a gateway was last down or paused, and when it last ran. */
   readonly #stoppedMs = new Map<SimGateway, number>();
@@ -39,7 +43,12 @@ export class Judge {
     world.onCommit = (gateway, touched) => {
       for (const name of touched) {
         const host = this.#byTopic.get(name);
-        if (host !== undefined) this.#checkAlive(gateway, host);
+        if (host === undefined) continue;
+        this.#checkAlive(gateway, host);
+        const changes = (this.#changes.get(host) ?? 0) + 1;
+        this.#changes.set(host, changes);
+        if (changes === changesMax * world.fleet.gateways.length)
+          this.#problem(`gateways fight over ${host.name}`);
       }
     };
   }

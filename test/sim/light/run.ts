@@ -34,6 +34,10 @@ export async function runLightSeed({ seed, gateways, hosts }: LightRun): Promise
       every(ms, work);
       work();
     });
+  /** Stops at the first problem: gateways that fight would keep a run going for hours. */
+  const pass = async (ms: number): Promise<void> => {
+    for (let passed = 0; passed < ms && judge.problems.length === 0; passed += 500) await world.pass(500);
+  };
   const start = (host: SimHost): void => judge.started(host.start());
   const kill = (host: SimHost): void => {
     if (leaving.has(host)) return;
@@ -137,12 +141,13 @@ export async function runLightSeed({ seed, gateways, hosts }: LightRun): Promise
   for (const [name, act] of rng.shuffled(Object.entries(acts))) {
     const gateway = busy();
     faults.push(`${Math.round(world.nowMs)} ms: ${gateway.name} ${name}`);
-    await world.pass(act(gateway));
+    await pass(act(gateway));
+    if (judge.problems.length > 0) break;
   }
   isActive = false;
   world.lateShare = 0;
-  await world.pass(settleMs);
-  judge.checkEnd(left);
+  await pass(settleMs);
+  if (judge.problems.length === 0) judge.checkEnd(left);
   const attachments = world.hosts.reduce((sum, { generation }) => sum + generation, 0);
   return {
     problems: judge.problems,
