@@ -4,6 +4,7 @@ import { denyByDefault, untilTokensWork } from './demo/access.ts';
 import { showCopy } from './demo/copy.ts';
 import { startFleet } from './demo/fleet.ts';
 import { showMigration, sourceSettings } from './demo/migration.ts';
+import { cacheDirectory, consulVersion, officialConsul } from './demo/official-consul.ts';
 import { capture, grapevine, root, startAgent, stopAll, type Agent } from './demo/processes.ts';
 import { failureCount, heading, say } from './demo/terminal.ts';
 
@@ -16,10 +17,27 @@ interface Source {
   readonly consul: readonly [string] | undefined;
 }
 
+/** The machine's own Consul, else Debian's package, else HashiCorp's release. Says why where none can be had. */
+async function findConsul(): Promise<Source['consul']> {
+  const { env, platform, arch } = process;
+  if (platform === 'win32' && env['CONSUL_BIN']) return [env['CONSUL_BIN']];
+  const own = await capture(['bash', join(root, 'scripts/real-consul.sh')]);
+  if (own.code === 0) return [own.output.split('\n').at(-1) ?? ''];
+  const reason = /^real-consul: (.*)/m.exec(own.output)?.[1] ?? 'there is no bash to look for a Consul with';
+  // Who names a binary wants no other.
+  if (env['CONSUL_BIN']) throw new Error(reason);
+  const releases = env['GRAPEVINE_CONSUL_RELEASES'] || 'https://releases.hashicorp.com';
+  say(`Fetching Consul ${consulVersion} from ${releases}: ${reason}.`);
+  try {
+    return [await officialConsul({ releases, cache: cacheDirectory(env), platform, arch })];
+  } catch (error) {
+    say(`NO CONSUL CAN BE HAD: ${(error as Error).message}. Put it on PATH, or name it in CONSUL_BIN.`);
+    return undefined;
+  }
+}
+
 /** `mayMove`: a Consul is moved while clients work; else it is only copied. */
-async function startSource(mayMove: boolean): Promise<Source> {
-  const found = await capture(['bash', join(root, 'scripts/real-consul.sh')]);
-  const consul = found.code === 0 ? ([found.output.split('\n').at(-1) ?? ''] as const) : undefined;
+async function startSource(consul: Source['consul'], mayMove: boolean): Promise<Source> {
   const isMoved = mayMove && consul !== undefined;
   const agent = await startAgent({
     name: 'source',
@@ -35,7 +53,7 @@ async function startSource(mayMove: boolean): Promise<Source> {
   const version = consul === undefined ? '' : (await capture(consul, ['version'])).output.split('\n')[0];
   say(
     consul === undefined
-      ? `No Consul binary can be had here (scripts/real-consul.sh says why), so a gateway plays the source: ${agent.url}`
+      ? `A gateway plays Consul's part, and is only copied: ${agent.url}`
       : `A real Consul (${version}) serves on ${agent.url}`,
   );
   if (isMoved) {
@@ -47,9 +65,10 @@ async function startSource(mayMove: boolean): Promise<Source> {
 
 async function main(): Promise<number> {
   const startMs = performance.now();
+  const found = await findConsul();
   heading('A source Consul');
   const mayMove = process.env['GRAPEVINE_DEMO'] !== 'copy';
-  const { agent: source, consul } = await startSource(mayMove);
+  const { agent: source, consul } = await startSource(found, mayMove);
   const next =
     consul === undefined || !mayMove
       ? await showCopy(source, consul)

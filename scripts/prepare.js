@@ -5,7 +5,7 @@
 // too: they are not installed in the clone, and the place of the program is a link to the clone. npm would then install the
 // program into that link and remove it together with the clone. So the link is replaced by a directory here.
 import { spawnSync } from 'node:child_process';
-import { existsSync, lstatSync, mkdirSync, rmSync } from 'node:fs';
+import { existsSync, lstatSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 const { npm_config_global: isGlobal, npm_config_global_prefix: prefix = '' } = process.env;
@@ -17,8 +17,24 @@ if (isGlobal === 'true') {
     mkdirSync(place);
   }
 }
-if (!existsSync('node_modules/rolldown')) npm('ci', '--include=dev', '--ignore-scripts');
+if (!existsSync('node_modules/rolldown')) {
+  tell('fetching the packages that it is built from. This takes a minute or more');
+  npm('ci', '--include=dev', '--ignore-scripts');
+}
+tell('building the program');
 npm('run', 'build');
+
+/** In an install from git npm hides what this script prints, so that goes to the terminal itself. */
+function tell(what) {
+  if (process.stdout.isTTY) return;
+  try {
+    writeFileSync(process.platform === 'win32' ? '\\\\.\\CONOUT$' : '/dev/tty', `\rgrapevine: ${what}\n`, {
+      flag: 'r+',
+    });
+  } catch {
+    // There is no terminal.
+  }
+}
 
 function npm(...args) {
   const env = { ...process.env, npm_config_global: 'false' };

@@ -5,7 +5,7 @@
 #   2. `consul` on PATH, where that is not a link to Grapevine;
 #   3. Debian's build of Consul 1.8.7 (bullseye). apt fetches it from its usual mirror and checks it against
 #      Debian's archive key. It is unpacked into a cache directory, so nothing is installed, and root is not
-#      needed.
+#      needed. Where the demo had to fetch HashiCorp's release instead (scripts/demo/official-consul.ts), that is taken.
 #
 # Environment: CONSUL_BIN            use this binary and look no further
 #              GRAPEVINE_CACHE_DIR   where to unpack (default: ${XDG_CACHE_HOME:-~/.cache}/grapevine)
@@ -41,6 +41,12 @@ cache="${GRAPEVINE_CACHE_DIR:-${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/grapevine}
 binary="$cache/root/usr/bin/consul"
 if [ -x "$binary" ]; then
   printf '%s\n' "$binary"
+  exit 0
+fi
+
+released="${cache%/*}/consul-1.21.4/consul"
+if [ -x "$released" ]; then
+  printf '%s\n' "$released"
   exit 0
 fi
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { projectRoot, runCommand, type CommandResult } from '../support/agent-process.ts';
-import { describeRealConsul } from '../support/real-consul.ts';
+import { consulBinary, describeRealConsul } from '../support/real-consul.ts';
 
 const demoMsMax = 360_000;
 
@@ -19,7 +19,12 @@ describeRealConsul('the first command of the README', () => {
     if (!existsSync(join(cwd, 'dist/bin/grapevine.js'))) await runCommand('npm', ['run', 'build'], { cwd });
     ran = await runCommand(process.execPath, ['--import', 'tsx', 'scripts/demo.ts'], {
       cwd,
-      env: { GRAPEVINE_DEMO_SHORT: '1', GRAPEVINE_DEMO_OUT: place, TMPDIR: place },
+      env: {
+        CONSUL_BIN: consulBinary(),
+        GRAPEVINE_DEMO_SHORT: '1',
+        GRAPEVINE_DEMO_OUT: place,
+        TMPDIR: place,
+      },
       signal: AbortSignal.timeout(demoMsMax - 5000),
     });
   }, demoMsMax);

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { Command } from 'commander';
 import { parse } from 'yaml';
+import { z } from 'zod';
 import { agentOptions, flagsToFragment } from '../../bin/cli/agent/agent-flags.ts';
 import { listFlag } from '../../bin/cli/shared/flags.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
@@ -11,31 +12,49 @@ import { noOptions } from '../../compat/config/load-options.ts';
 import { renderProblems } from '../../compat/config/problems.ts';
 import { projectRoot } from '../support/agent-process.ts';
 
-export interface ComposeService {
-  readonly image?: string;
-  readonly build?: string;
-  readonly command?: string | readonly string[];
-  readonly entrypoint?: readonly string[];
-  readonly ports?: readonly string[];
-  readonly volumes?: readonly string[];
-  readonly profiles?: readonly string[];
-  readonly depends_on?: Readonly<Record<string, { readonly condition: string }>>;
-  readonly healthcheck?: { readonly test?: readonly string[]; readonly disable?: boolean };
-}
+const texts = z.array(z.string());
 
-export interface Compose {
-  readonly services: Readonly<Record<string, ComposeService>>;
-  readonly volumes: Readonly<Record<string, unknown>>;
-}
+/** The part of the Compose specification that the file uses. Any other key is an error. */
+const composeForm = z.strictObject({
+  services: z.record(
+    z.string().regex(/^[a-z\d-]+$/),
+    z.strictObject({
+      image: z.string(),
+      build: z.string().optional(),
+      command: z.union([z.string(), texts]),
+      entrypoint: texts.optional(),
+      init: z.boolean().optional(),
+      restart: z.enum(['no', 'always', 'on-failure', 'unless-stopped']).optional(),
+      ports: texts.optional(),
+      volumes: texts,
+      depends_on: z
+        .record(
+          z.string(),
+          z.strictObject({ condition: z.enum(['service_healthy', 'service_completed_successfully']) }),
+        )
+        .optional(),
+      healthcheck: z
+        .strictObject({
+          test: texts,
+          interval: z.string(),
+          timeout: z.string(),
+          retries: z.int(),
+          disable: z.boolean(),
+        })
+        .partial()
+        .optional(),
+    }),
+  ),
+  volumes: z.record(z.string(), z.null()),
+});
 
-/** As Compose reads it, with what `.env` gives for variables; one that the file requires and is not given throws. */
-export function readCompose(env: Readonly<Record<string, string>>): Compose {
-  const filled = composeText().replaceAll(/\$\{(\w+):\?([^}]*)\}/g, (_, name: string, complaint: string) => {
-    const value = env[name] ?? '';
-    if (value === '') throw new Error(`required variable ${name} is missing a value: ${complaint}`);
-    return value;
-  });
-  return parse(filled, { merge: true }) as Compose;
+export type Compose = z.infer<typeof composeForm>;
+
+/** As Compose reads it, with what `.env` gives for variables. Throws where it does not fit the schema. */
+export function readCompose(env: Readonly<Record<string, string>> = {}): Compose {
+  const filled = composeText().replaceAll(/\$\{(\w+):-\}/g, (_, name: string) => env[name] ?? '');
+  const entries = Object.entries(parse(filled, { merge: true }) as object);
+  return composeForm.parse(Object.fromEntries(entries.filter(([key]) => !key.startsWith('x-'))));
 }
 
 export function composeText(): string {

@@ -1,0 +1,88 @@
+import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { officialConsul } from '../../scripts/demo/official-consul.ts';
+import { projectRoot } from '../support/agent-process.ts';
+
+// A mock of the releases on loopback. Its archive, made with zip(1), has a licence and a script that prints a version.
+
+const archive = readFileSync(join(__dirname, 'consul-release.zip'));
+const sum = createHash('sha256').update(archive).digest('hex');
+const names = ['darwin_arm64', 'linux_amd64', 'windows_amd64'].map(
+  (platform) => `consul_1.21.4_${platform}.zip`,
+);
+const base = '/consul/1.21.4/';
+
+let files: Map<string, Buffer | string>;
+let asked: string[];
+let cache: string;
+const mock = createServer(({ url = '' }, response) => {
+  asked.push(url);
+  const file = files.get(url.replace(base, ''));
+  response.writeHead(file === undefined ? 404 : 200).end(file);
+});
+const fetchFor = (platform: NodeJS.Platform, arch: string): Promise<string> =>
+  officialConsul({
+    releases: `http://127.0.0.1:${(mock.address() as AddressInfo).port}`,
+    cache,
+    platform,
+    arch,
+  });
+
+beforeAll(() => new Promise<void>((resolve) => mock.listen(0, '127.0.0.1', resolve)));
+beforeEach(() => {
+  files = new Map(names.map((name) => [name, archive]));
+  files.set('consul_1.21.4_SHA256SUMS', names.map((name) => `${sum}  ${name}\n`).join(''));
+  asked = [];
+  cache = mkdtempSync(join(tmpdir(), 'official-consul-'));
+});
+afterEach(() => rmSync(cache, { recursive: true }));
+afterAll(() => void mock.close());
+
+test.each([
+  ['darwin', 'arm64', names[0], 'consul'],
+  ['linux', 'x64', names[1], 'consul'],
+  ['win32', 'x64', names[2], 'consul.exe'],
+] as const)('%s on %s gets %s, once, as a program that runs', async (platform, arch, name, program) => {
+  const path = await fetchFor(platform, arch);
+  expect([basename(path), execFileSync(path, { encoding: 'utf8' })]).toEqual([program, 'Consul v1.21.4\n']);
+  expect(await fetchFor(platform, arch)).toBe(path);
+  expect(asked).toEqual([`${base}consul_1.21.4_SHA256SUMS`, `${base}${name}`]);
+});
+
+test('the tests find what the demo has fetched', async () => {
+  const path = await fetchFor('linux', 'x64');
+  const script = join(projectRoot(), 'scripts/real-consul.sh');
+  const found = execFileSync('/bin/bash', [script], {
+    encoding: 'utf8',
+    env: { PATH: cache, GRAPEVINE_CACHE_DIR: cache },
+  });
+  expect(found).toBe(`${path}\n`);
+});
+
+test.each<[string, () => unknown, RegExp]>([
+  [
+    'an archive with another checksum',
+    () => files.set(names[1] ?? '', Buffer.concat([archive, Buffer.from('x')])),
+    /is published, so it was not used/,
+  ],
+  [
+    'missing checksums',
+    () => files.delete('consul_1.21.4_SHA256SUMS'),
+    /SHA256SUMS could not be fetched \(status 404\)/,
+  ],
+  [
+    'a platform without a release',
+    () => files.set('consul_1.21.4_SHA256SUMS', `${sum}  ${names[0]}\n`),
+    /no release for this platform/,
+  ],
+])('%s leaves nothing behind, and is named', async (_, spoil, reason) => {
+  spoil();
+  await expect(fetchFor('linux', 'x64')).rejects.toThrow(reason);
+  expect(readdirSync(cache)).toEqual([]);
+});
