@@ -242,6 +242,27 @@ test('a lock-delay that runs at Consul goes on after the cutover, also for a del
     expect(await lock.acquire(other, id)).toBe('true');
   }));
 
+test('a lock whose gateway leaves passes on only after Consul has ended its session, and after its lock-delay', () =>
+  play(async (scene) => {
+    const { fleet, owner, other, cutOver, pass } = scene;
+    const lock = lockOf(scene);
+    const [first, second] = [await lock.session(other, { LockDelay: '5s' }), await lock.session(owner)];
+    await lock.acquire(other, first);
+    await cutOver();
+    // The simulator has no agent, which would remove the node.
+    fleet.clients.command(
+      other,
+      { kind: 'catalog-deregister', node: other.name, serviceId: '', checkId: '' },
+      () => {},
+    );
+    await pass(500);
+    expect(fleet.leave(other)).toBe(true);
+    for (let i = 0; i < 60 && (await lock.acquire(owner, second)) !== 'true'; i++) await pass(500);
+    expect(entryAt(owner, key)).toMatchObject({ session: second, lockIndex: 2 });
+    expect(fleet.nowMs - must(fleet.migration.source.endedMs.get(first))).toBeGreaterThanOrEqual(5000);
+    fleet.restart(other);
+  }));
+
 test('a keeper that has ended is replaced', () =>
   play(async (scene) => {
     const { fleet, owner, cutOver, pass } = scene;

@@ -314,7 +314,7 @@ function operationsGates(report: Report, limits: GateLimits): readonly Gate[] {
       operations?.heldLocks,
       limits.heldLocksMax,
       count,
-      'Held locks are not copied: have their holders release them.',
+      'Have their holders release them, or remove this limit: held locks cross a cutover.',
     ),
     most(
       'unsupported-calls',

@@ -39,7 +39,9 @@ const gateLimits = z.strictObject({
   repairOldestMsMax: limit.default(5000),
   tailLagP99MsMax: limit.default(5000),
   bypassWritesMax: limit.default(0),
-  heldLocksMax: limit.default(0),
+  heldLocksMax: limit
+    .default(null)
+    .describe('Held locks cross a cutover, so they count only where this is set.'),
   unsupportedCallsMax: limit.default(0),
   droppedShareMax: limit.default(0.001).describe('Comparisons that were to be made and were not.'),
   reportAgeMsMax: limit.default(600_000),

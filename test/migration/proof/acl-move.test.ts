@@ -87,7 +87,7 @@ describeRealConsul('the last step of a move, which takes over the access control
       const mistyped = await takeOver(master.replace('1', '3'));
       expect([mistyped.code, mistyped.stderr]).toEqual([
         2,
-        expect.stringMatching(/ACL not found\n.*Nothing was taken/),
+        expect.stringMatching(/ACL not found\n.*Nothing was imported/s),
       ]);
 
       const meanwhile = new Set<string>();

@@ -47,6 +47,7 @@ describe('a report built from evidence', () => {
     expect(report.verdict).toEqual({ result: 'equal', reasons: [] });
     expect((report.gate ?? []).filter((gate) => gate.state !== 'green').map((gate) => gate.name)).toEqual([
       'noise',
+      'held-locks',
     ]);
     expect(gatesState(report.gate ?? [])).toBe('green');
   });

@@ -110,8 +110,8 @@ describe('each gate', () => {
     ['copy-trouble', 'not known', operating({ copyTroubles: null }), 'unknown'],
     ['bypass-writes', 'one', operating({ bypassWrites: 1 }), 'red'],
     ['bypass-writes', 'not known', without('operations'), 'unknown'],
-    ['held-locks', 'one', operating({ heldLocks: 1 }), 'red'],
-    ['held-locks', 'not known', operating({ heldLocks: null }), 'unknown'],
+    ['held-locks', 'one, where none is allowed', operating({ heldLocks: 1 }), 'red', { heldLocksMax: 0 }],
+    ['held-locks', 'not known', operating({ heldLocks: null }), 'unknown', { heldLocksMax: 0 }],
     ['unsupported-calls', 'some', operating({ unsupportedCalls: 3 }), 'red'],
     ['dropped', 'a tenth of the limit', total({ compared: 1e6, dropped: 100 }), 'green'],
     ['dropped', 'at the limit', total({ compared: 999_000, dropped: 1000 }), 'red'],
@@ -174,8 +174,9 @@ describe('each gate', () => {
 test('gates are red together if one is red, unknown if one is unknown, and unknown if there is none', () => {
   const states = (report: Report) => gatesState(evaluateGates(report, defaultThresholds, nowMs));
   expect(states(good)).toBe('green');
-  expect(states(operating({ heldLocks: null }))).toBe('unknown');
-  expect(states(operating({ tailLagP99Ms: null, heldLocks: 1 }))).toBe('red');
+  expect(states(operating({ heldLocks: 1 }))).toBe('green');
+  expect(states(operating({ tailLagP99Ms: null }))).toBe('unknown');
+  expect(states(operating({ tailLagP99Ms: null, bypassWrites: 1 }))).toBe('red');
   expect(gatesState([])).toBe('unknown');
 });
 
