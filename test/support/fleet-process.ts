@@ -125,10 +125,12 @@ export class FleetGateway extends FleetClient {
     return runCommand(command, [...before, ...args, `-http-addr=${this.agent.url}`]);
   }
 
-  /** Names of the members with their status, as it sees them. */
+  /** Names of the gateways with their status, as it sees them. */
   async members(): Promise<ReadonlyMap<string, number>> {
-    const rows = await this.json<{ Name: string; Status: number }[]>('/v1/agent/members');
-    return new Map(rows.map(({ Name, Status }) => [Name, Status]));
+    const rows =
+      await this.json<{ Name: string; Status: number; Tags: { role?: string } }[]>('/v1/agent/members');
+    // Light agents are listed too, with the role `node`.
+    return new Map(rows.filter(({ Tags }) => Tags.role !== 'node').map(({ Name, Status }) => [Name, Status]));
   }
 
   async status(): Promise<FleetStatus> {
