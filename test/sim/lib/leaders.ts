@@ -71,11 +71,13 @@ export class Leaders {
 
   /** To be called when a stage of a move begins. */
   begun(prefix: string): void {
-    const { queue } = this.#fleet;
-    const key = keyOf(prefix);
-    if (!this.#rng.chance(0.05)) return;
-    const leader = this.#candidates.find((each) => each.key === key && each.term !== undefined);
-    if (leader !== undefined) queue.after(this.#rng.range(0, 30), () => this.#die(leader));
+    if (this.#rng.chance(0.05)) this.endTerm(prefix);
+  }
+
+  /** The session of the present leader, if there is one, expires within 30 ms. */
+  endTerm(prefix: string): void {
+    const leader = this.#candidates.find(({ key, term }) => key === keyOf(prefix) && term !== undefined);
+    if (leader !== undefined) this.#fleet.queue.after(this.#rng.range(0, 30), () => this.#die(leader));
   }
 
   /** Why the lock of a prefix is not at rest yet; undefined: it is. */
