@@ -12,7 +12,6 @@ import { until } from '../support/until.ts';
 const root = '11111111-aaaa-bbbb-cccc-222222222222';
 const short = [
   ...reportGateNames.map((name) => `-skip=report-${name}`),
-  '-skip=no-held-locks',
   '-reason=a test is short',
   '-hold=10s',
 ];
@@ -128,6 +127,7 @@ describeBrowser('the UI while a Consul with ACLs is migrated', describeRealConsu
     beforeAll(async () => {
       for (const args of commands)
         await migrate(...args, ...(args[0] === 'finish' ? [`-from=${consul.url}`] : []));
+      if (owner !== 'Consul') await consul.stop();
     });
 
     test('it shows the held lock, and who owns its key', async () => {
