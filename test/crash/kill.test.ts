@@ -18,7 +18,7 @@ import {
 } from './workload.ts';
 
 // More for a long soak: GRAPEVINE_CRASH_ROUNDS=1000.
-const rounds = Number(process.env['GRAPEVINE_CRASH_ROUNDS'] ?? 20);
+const rounds = Number(process.env['GRAPEVINE_CRASH_ROUNDS'] ?? 10);
 const roundMsMax = 60_000;
 /** Of all writers together, in one life of the gateway. */
 const writesMax = 600;

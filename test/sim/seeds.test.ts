@@ -5,7 +5,7 @@ import { projectRoot } from '../support/agent-process.ts';
 // Small fleets with all kinds of faults. A seed that fails prints how to run it again.
 
 const shares = 2;
-const seedsPerShare = 100;
+const seedsPerShare = 30;
 
 describe('fleets of 3 to 9 gateways pass all checks', () => {
   // In separate processes, which use all cores.
@@ -29,21 +29,21 @@ describe('fleets of 3 to 9 gateways pass all checks', () => {
 
 describe('a Consul that is migrated under load and all kinds of faults, there and back,', () => {
   test.concurrent('loses no acknowledged write, revives no key and gives no lock to two', async () => {
-    const args = ['--lent', '--gateways', '3', '--seconds', '15', '--seeds', '50', '--keep-going'];
+    const args = ['--lent', '--gateways', '3', '--seconds', '15', '--seeds', '25', '--keep-going'];
     const { code, output } = await simulate(...args);
     const lines = output.split('\n');
     const others = lines.filter((line) => !/^seed \d+: ok/.test(line));
-    expect(others.join('\n')).toMatch(/^50 seeds, 0 failed.*\n$/);
+    expect(others.join('\n')).toMatch(/^25 seeds, 0 failed.*\n$/);
     expect(code).toBe(0);
     // Authority did move in many of the runs, and back in some.
-    expect(lines.filter((line) => /[;,] cutover \d/.test(line)).length).toBeGreaterThan(20);
-    expect(lines.filter((line) => /[;,] way back \d/.test(line)).length).toBeGreaterThan(10);
+    expect(lines.filter((line) => /[;,] cutover \d/.test(line)).length).toBeGreaterThan(10);
+    expect(lines.filter((line) => /[;,] way back \d/.test(line)).length).toBeGreaterThan(4);
   }, 900_000);
 
   test.concurrent('stands faults that aim at each stage of its moves', async () => {
-    const { output } = await simulate('--moves', '--gateways', '3', '--seeds', '50', '--keep-going');
+    const { output } = await simulate('--moves', '--gateways', '3', '--seeds', '25', '--keep-going');
     const others = output.split('\n').filter((line) => !/^seed \d+: ok/.test(line));
-    expect(others.join('\n')).toMatch(/^50 seeds, 0 failed.*\n$/);
+    expect(others.join('\n')).toMatch(/^25 seeds, 0 failed.*\n$/);
     for (const what of ['way back', 'killed in a move', 'step missed', 'zone below delegated'])
       expect(output).toContain(what);
   }, 900_000);

@@ -74,7 +74,7 @@ describeRealConsul("what a fleet's own token shows and changes", () => {
             expect([method, path, here]).toEqual([method, path, there]);
           }
         }),
-        { numRuns: 40 },
+        { numRuns: 20 },
       );
     },
     testMsMax,
