@@ -16,7 +16,7 @@ RUN npm run build
 FROM node:26-slim
 ENV NODE_ENV=production
 WORKDIR /grapevine
-COPY package.json LICENSE README.md CHANGELOG.md ./
+COPY package.json LICENSE README.md CHANGELOG.md SECURITY.md ./
 COPY docs docs
 COPY --from=build /grapevine/dist dist
 RUN ln -s /grapevine/dist/bin/grapevine.js /usr/local/bin/grapevine \

@@ -66,7 +66,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   data_dir: ['Directory of the database. Only one gateway may use it.', 'required, except in dev mode'],
   server: [
     'Needed for `bootstrap`. Every gateway holds all data and shows itself as a server, but only those with this key can ' +
-      'read the secrets of tokens (docs/acl.md). Without it a signal to stop ' +
+      'read the secrets of tokens (docs/security.md). Without it a signal to stop ' +
       'also makes the gateway leave the cluster.',
     '`false`; `true` in dev mode',
   ],
@@ -405,7 +405,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'telemetry.filter_default': ['Show metrics that no rule of the filter names.', '`true`'],
   'telemetry.prefix_filter': ['Rules such as `+consul.kvs`, `-consul.api`: the longest prefix counts.', ''],
   'acl.enabled': [
-    'This gateway enforces the access control lists of its fleet (docs/acl.md). Those of `migration.source` count without it, also once they are imported.',
+    'This gateway enforces the access control lists of its fleet (docs/security.md). Those of `migration.source` count without it, also once they are imported.',
     '`false`',
   ],
   'acl.default_policy': [
@@ -417,7 +417,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     '`false`',
   ],
   'acl.max_stale': [
-    "Grapevine's own. How long tokens work at a gateway that cannot reach the owner of the root zone, and so how long a revoked one does (docs/acl.md).",
+    "Grapevine's own. How long tokens work at a gateway that cannot reach the owner of the root zone, and so how long a revoked one does (docs/security.md).",
     'no limit',
   ],
   'acl.token_ttl': ['How long what is known of a token counts before the source is asked again.', '`30s`'],

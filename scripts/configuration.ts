@@ -75,7 +75,7 @@ gateway, and names the keys that have no effect.
 - Gossip is encrypted, or stays on loopback. A gateway without a key that is to join others does not start, unless it has
   \`grapevine { allow_plaintext_gossip = true }\`. A gateway that has nobody to join works alone.
 - \`retry_join\` goes on after the first success: a gateway that finds itself alone later tries again.
-- \`acl.enabled = true\` has to stand at every gateway before the first token is made (docs/acl.md).
+- \`acl.enabled = true\` has to stand at every gateway before the first token is made (docs/security.md).
 - After SIGINT or SIGTERM the exit code is 0, where it is 1 for a server of Consul 1.8.7. A second signal ends the gateway at
   once, with 1.
 - A service with \`connect.sidecar_service\` is registered without the sidecar, with a warning.

@@ -112,7 +112,7 @@ const text = [
   '',
   '## In place of other metrics of Consul',
   '',
-  'Alerts on these fall silent here. What to alarm on is in [operations.md](operations.md#what-to-alarm-on).',
+  'Alerts on these fall silent here. What to alarm on is in [operations.md](operations.md#what-to-alert-on).',
   '',
   '| Consul | here | what it says |',
   '| --- | --- | --- |',

@@ -1,4 +1,4 @@
-# Light agents in the place of Consul's client agents, which run on the nodes' own network (docs/swap.md#with-kubernetes).
+# Light agents in the place of Consul's client agents, which run on the nodes' own network (docs/light-agents.md#swap-consuls-agent).
 # Set the gateways, the two paths and Consul's user below. Then swap one node after the other:
 #
 #   kubectl -n grapevine apply -f deploy/kubernetes/grapevine-agent.yaml

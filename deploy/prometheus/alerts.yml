@@ -1,4 +1,4 @@
-# Alert rules for a fleet of gateways, and for one that migrates. docs/operations.md#what-to-alarm-on says what to do about each.
+# Alert rules for a fleet of gateways, and for one that migrates. docs/operations.md#what-to-alert-on says what to do about each.
 # The gateways are scraped as the job `grapevine`, at /v1/agent/metrics?format=prometheus (deploy/prometheus/scrape.yml).
 groups:
   - name: grapevine-fleet

@@ -315,7 +315,7 @@ describe('commands that ask a gateway', () => {
     [
       ['leave'],
       'PUT /v1/agent/leave',
-      { code: 1, out: '', err: 'Error leaving: Unexpected response code: 403 (Permission denied)\n' },
+      { code: 1, out: '', err: expect.stringMatching(/^Error leaving: Unexpected response code: 403 \(Permission denied\)\nHint: /) as unknown as string },
     ],
     [
       ['members', '-wan', '-status=failed'],

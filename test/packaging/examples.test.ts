@@ -42,7 +42,7 @@ function configProblem(content: string, format: ConfigFormat): string | undefine
 
 test('every configuration of a gateway, and every policy, is taken as it is printed', () => {
   // These two configure other programs.
-  const own = pages.filter(({ name }) => !/recipes|compatibility/.test(name));
+  const own = pages.filter(({ name }) => !/clients|compatibility/.test(name));
   const blocks = problems(
     /^ *```hcl\n([\s\S]*?)^ *```/gm,
     ([, block = '']) => {

@@ -31,7 +31,7 @@ test('the commands of the manual work in a shell, on the fleet of the first step
     ${block('consistency', 'cas=0')}
     ${block('security', 'keyring install')}
     curl -s -X PUT 'http://127.0.0.3:8500/v1/kv/app/[0-1000]' > /dev/null
-    ${block('large-trees', 'limit=1000')}
+    ${block('limits', 'limit=1000')}
     grapevine zone delegate '' gw-us
     ${block('operations', 'snapshot restore')}`;
   const { code, stdout, stderr } = await runCommand('bash', ['-c', script], { cwd });

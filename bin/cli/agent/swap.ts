@@ -14,7 +14,7 @@ export function registerSwap(program: Command): void {
     .description(
       "Takes the flags and files of the host's Consul agent, and -gateway. It checks everything first. Then it publishes the\n" +
         "host's services, tells Consul's agent to leave, takes its ports, and keeps running as the light agent. On a host that is\n" +
-        'swapped already it only starts the light agent. Run it as the user that runs Consul (docs/swap.md).',
+        'swapped already it only starts the light agent. Run it as the user that runs Consul (docs/light-agents.md).',
     );
   for (const option of [
     boolFlag('dry-run', 'Check everything, and change nothing. It runs each health check once.'),

@@ -195,6 +195,6 @@ export const kvRoutes: readonly Route[] = [
     bodyBytesMax: (context) => context.limits.kvValueBytesMax,
     bodySetting,
     state: 'same',
-    note: 'Beyond Consul: lists in parts (`limit`), and changes as a stream (`stream`), see [large-trees.md](large-trees.md).',
+    note: 'Beyond Consul: lists in parts (`limit`), and changes as a stream (`stream`), see [limits.md](limits.md).',
   },
 ];
