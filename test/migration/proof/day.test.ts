@@ -1,8 +1,11 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { Resolver } from 'node:dns/promises';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
 import { Rng } from '../../sim/lib/rng.ts';
+import { projectRoot } from '../../support/agent-process.ts';
 import type { FleetClient } from '../../support/fleet-client.ts';
 import { consulBinary, describeRealConsul } from '../../support/real-consul.ts';
 import { until } from '../../support/until.ts';
@@ -121,6 +124,16 @@ describeRealConsul('the day of the runbook', () => {
     leader.child.stdin?.end();
     await until(() => next.output === 'leading\n');
   }, 900_000);
+
+  test('has run every command in the shell blocks of the runbook', () => {
+    const runbook = readFileSync(join(projectRoot(), 'docs/runbook.md'), 'utf8');
+    const lines = [...runbook.matchAll(/^```sh\n(.*?)\n```/gms)].flatMap(([, block = '']) => block.split('\n'));
+    const printed = lines.map((line) => /^(?:grapevine|consul) ([a-z]+(?: [a-z][a-z-]+)?)/.exec(line)?.[1] ?? line);
+    // The swaps are run on the hosts, and are not among the operator's commands.
+    const run = ['swap', ...day.commands];
+    expect(printed.length).toBeGreaterThan(6);
+    expect(printed.filter((command) => !run.some((each) => each.startsWith(command)))).toEqual([]);
+  });
 
   test("can be finished again without Consul, and a restarted gateway keeps Consul's default policy", async () => {
     expect(await day.cli('g1', 'migrate', 'finish')).toMatchObject({ code: 0 });

@@ -4,6 +4,7 @@ import { TestAuthority } from '../../support/certificates.ts';
 import { startConsulHost, type ConsulHost } from '../../support/consul-host.ts';
 import { FleetClient, type FleetAnswer } from '../../support/fleet-client.ts';
 import { FleetProcess } from '../../support/fleet-process.ts';
+import { consulBinary } from '../../support/real-consul.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
 import { SourceCluster } from '../../support/source-cluster.ts';
 import { until } from '../../support/until.ts';
@@ -120,6 +121,8 @@ export class MigrationDay {
     await run('local-reads');
     await Promise.all(this.#hosts.map((host) => host.swap(`-token=${this.tokens.host}`)));
     await after('local-reads');
+    await this.#saveConsul();
+    await this.#type('g1', 'migrate', 'report', '-evidence=1s');
     await run('cutover');
     await after('cutover');
     await run('local-reads');
@@ -166,6 +169,15 @@ export class MigrationDay {
     const { code, stdout, stderr } = await this.cli(gateway, ...args);
     if (code !== 0) throw new Error(`"grapevine ${args.join(' ')}" ended with ${code}:\n${stdout}${stderr}`);
     return stdout;
+  }
+
+  /** With Consul's own program, through a gateway. */
+  async #saveConsul(): Promise<void> {
+    const args = ['snapshot', 'save', `${this.#authority.directory}/consul.snap`];
+    this.commands.push(args.join(' '));
+    const env = { CONSUL_HTTP_ADDR: this.fleet.gateway('g1').agent.url, CONSUL_HTTP_TOKEN: this.tokens.root };
+    const { code, stderr } = await runCommand(consulBinary(), args, { env });
+    if (code !== 0) throw new Error(`"consul snapshot save" ended with ${code}: ${stderr}`);
   }
 
   async #makeTokens(): Promise<void> {
