@@ -23,7 +23,8 @@ export const lightAgentFaults: readonly PlantedFault[] = [
       'if (attachment !== undefined) return this.#compare(attachment);',
       'if (attachment !== undefined) return attachedHealth(this.#options.view, key)?.timeline === attachment.generation * 2 ** 22 ? undefined : this.#compare(attachment);',
     ],
-    caughtBy,
+    // In the seeded run each host's next change repairs its node before the end.
+    caughtBy: ['sim/light/scenarios', 'what clients write'],
   },
   {
     name: 'light agents: serfHealth is not rewritten at an attachment',
