@@ -4,7 +4,6 @@ import type { Logger } from '../../src/kernel/logger.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { Clock } from './clock.ts';
-import type { Leadership } from './leadership.ts';
 import type { TlsSettings } from '../source/http/address.ts';
 
 // The gateway around a migration, and the source that it has configured.
@@ -97,4 +96,16 @@ export interface SourceSettings {
   readonly isReadOnly?: boolean;
   /** How long an address may be silent before it is probed, if there are others, milliseconds. Left out: 750. */
   readonly noticeMs?: number;
+}
+
+/** This gateway as the leader of a group, in one ballot. The object stays usable when the ballot is over, and then fails. */
+export interface Leadership {
+  readonly groupId: string;
+  readonly ballot: number;
+  /** The command is never forwarded. After `not-owned`, the next leader may still have it, and then applies it first of all. */
+  propose(command: Command): Promise<CommandOutcome>;
+  /** Resolves to true once a later write of this ballot is chosen: all earlier ones are decided then. False: it is over. */
+  settle(): Promise<boolean>;
+  /** The origin of the group's log, and how far this gateway has it. */
+  head(): { readonly origin: string; readonly seq: number };
 }

@@ -1,17 +1,4 @@
-import type { Command, CommandOutcome } from '../../src/state/command.ts';
-import type { GatewayPort } from './gateway-port.ts';
-
-/** This gateway as the leader of a group, in one ballot. The object stays usable when the ballot is over, and then fails. */
-export interface Leadership {
-  readonly groupId: string;
-  readonly ballot: number;
-  /** The command is never forwarded. After `not-owned`, the next leader may still have it, and then applies it first of all. */
-  propose(command: Command): Promise<CommandOutcome>;
-  /** Resolves to true once a later write of this ballot is chosen: all earlier ones are decided then. False: it is over. */
-  settle(): Promise<boolean>;
-  /** The origin of the group's log, and how far this gateway has it. */
-  head(): { readonly origin: string; readonly seq: number };
-}
+import type { GatewayPort, Leadership } from './gateway-port.ts';
 
 /** Undefined unless the owner is a group that this gateway leads. */
 export function leadershipOf(gateway: GatewayPort, ownerId: string | undefined): Leadership | undefined {

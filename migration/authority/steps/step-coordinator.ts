@@ -8,7 +8,8 @@ import {
   type PhaseRule,
 } from '../../../src/state/migration/phases.ts';
 import type { Zones } from '../../../src/state/zones/zones.ts';
-import { leadershipOf, type Leadership } from '../../ports/leadership.ts';
+import type { Leadership } from '../../ports/gateway-port.ts';
+import { leadershipOf } from '../../ports/leadership.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { leaseMs } from '../dual-write/leased-writes.ts';
 import { callLong } from '../fleet/long-call.ts';

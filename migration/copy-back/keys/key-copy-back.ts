@@ -1,6 +1,7 @@
 import { copyingOf, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import { keyOfTopic, topic } from '../../../src/state/topics.ts';
-import { actsFor, leadershipOf, type Leadership } from '../../ports/leadership.ts';
+import type { Leadership } from '../../ports/gateway-port.ts';
+import { actsFor, leadershipOf } from '../../ports/leadership.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
 import { sharedReader } from '../../source/read/shared-reader.ts';
 import { readGrants, Zones } from '../../../src/state/zones/zones.ts';

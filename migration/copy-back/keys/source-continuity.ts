@@ -1,6 +1,6 @@
 import type { MigrationSource, PhaseRule } from '../../../src/state/migration/phases.ts';
-import type { GatewayPort } from '../../ports/gateway-port.ts';
-import { allSettle, type Leadership } from '../../ports/leadership.ts';
+import type { GatewayPort, Leadership } from '../../ports/gateway-port.ts';
+import { allSettle } from '../../ports/leadership.ts';
 import {
   isKnownCluster,
   isOtherCluster,
