@@ -25,7 +25,7 @@ interface Counts {
   staleOwnReads: number;
 }
 
-const keysPerClient = 8;
+const keysPerClient = 3;
 const patienceMs = 8000;
 /** The share of writes among all requests. */
 const writeShare = 0.2;
@@ -54,6 +54,7 @@ export class LiveClients {
   }
 
   start(): void {
+    this.#isRunning = true;
     for (const client of this.clients) this.#loops.push(this.#work(client));
   }
 
@@ -69,16 +70,6 @@ export class LiveClients {
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
     return this.#done >= goal;
-  }
-
-  get summary(): string {
-    const { reads, writes, failed } = this.counts;
-    return `${writes} writes acknowledged, ${reads} reads, ${failed} requests failed`;
-  }
-
-  /** How many keys were written. */
-  get size(): number {
-    return this.#records.size;
   }
 
   /** Keys that a gateway or server does not show as they were acknowledged. */
@@ -174,8 +165,6 @@ export class LiveClients {
 
 /** A client that follows one key by blocking queries, as watchers of configuration do. */
 export class Watcher {
-  /** How often the value changed. */
-  wakes = 0;
   /** How often the index fell, which no client should see. */
   indexFalls = 0;
   last = '';
@@ -200,7 +189,6 @@ export class Watcher {
         const text = await response.text();
         if (response.status !== 200) throw new Error(text);
         const shown = Number(response.headers.get('X-Consul-Index'));
-        if (text !== this.last) this.wakes += 1;
         if (shown < index) this.indexFalls += 1;
         this.last = text;
         index = shown;

@@ -1,10 +1,9 @@
-// What the Consul of a small shop might hold: configuration, feature flags, services with checks, and a held lock.
+// What the Consul of a small shop might hold: configuration, feature flags, and services with checks.
 
 import { headersWith, operatorToken } from './requests.ts';
 
 const services = ['web', 'checkout', 'payments', 'inventory', 'search', 'sessions-db', 'mail'];
 const regions = ['eu-west', 'us-east', 'ap-south'];
-/** Keys that each region decides for itself, below a prefix of its own. */
 const shops = { eu: 'EUR', us: 'USD', ap: 'JPY' };
 
 async function put(url: string, path: string, body?: unknown): Promise<string> {
@@ -20,10 +19,7 @@ async function put(url: string, path: string, body?: unknown): Promise<string> {
 
 export interface Filled {
   readonly keys: number;
-  readonly nodes: number;
   readonly services: number;
-  /** Id of the session that holds the lock. */
-  readonly session: string;
 }
 
 /** Fills a Consul through its HTTP API. */
@@ -47,7 +43,7 @@ export async function fillWithBelievableData(url: string): Promise<Filled> {
       );
     }
   }
-  for (let i = 0; i < 120; i++) {
+  for (let i = 0; i < 40; i++) {
     await set(
       `features/flag-${String(i).padStart(3, '0')}`,
       JSON.stringify({ on: i % 3 === 0, share: i % 100 }),
@@ -88,17 +84,5 @@ export async function fillWithBelievableData(url: string): Promise<Filled> {
       });
     }
   }
-  const session = JSON.parse(
-    await put(url, '/v1/session/create', { Name: 'nightly-billing', TTL: '600s' }),
-  ) as {
-    ID: string;
-  };
-  await put(url, `/v1/kv/locks/nightly-billing?acquire=${session.ID}`, 'billing-7');
-  return { keys: keys + 1, nodes: nodes.length, services: instances, session: session.ID };
-}
-
-/** Releases the lock, as its holder does when its work is done. */
-export async function releaseLock(url: string, session: string): Promise<void> {
-  await put(url, `/v1/kv/locks/nightly-billing?release=${session}`, 'done');
-  await put(url, `/v1/session/destroy/${session}`);
+  return { keys, services: instances };
 }

@@ -1,97 +1,80 @@
 import { randomBytes } from 'node:crypto';
-import { openLinks, type Links } from '../../test/support/link-relay.ts';
-import { ask, askJson, until } from './requests.ts';
+import { openLinks } from '../../test/support/link-relay.ts';
 import { freePort, grapevine, startAgent, type Agent } from './processes.ts';
+import { ask, askJson, until } from './requests.ts';
+import { wanDelayMs, type Source } from './source.ts';
 
-// Three gateways in three regions: processes on loopback, with the delays of real regions between them.
+// Three servers in region us, and a gateway beside Consul in eu: processes on loopback, with the delay of the WAN between them.
 
-export const regions = ['eu', 'us', 'ap'] as const;
-export type Region = (typeof regions)[number];
-
-/** Whether a test runs the demo: with less of everything, and short delays. */
-export const isShort = process.env['GRAPEVINE_DEMO_SHORT'] === '1';
-
-/** Delays one way, as between Frankfurt, Virginia and Tokyo. */
-const delaysMs: Readonly<Record<string, number>> = { 'eu us': 40, 'us ap': 75, 'eu ap': 100 };
+const names = ['us-1', 'us-2', 'us-3', 'eu-1'] as const;
+const regionOf = (name: string): 'us' | 'eu' => (name.startsWith('us') ? 'us' : 'eu');
 
 export interface Fleet {
-  readonly gateways: Readonly<Record<Region, Agent>>;
-  /** Undefined on systems without further loopback addresses: then there are no delays, and no link can be cut. */
-  readonly links: Links | undefined;
-  /** The delay one way. */
-  readonly delayMs: (from: Region, to: Region) => number;
+  readonly us: readonly Agent[];
+  readonly eu: Agent;
 }
 
-export const gatewayName = (region: Region): string => `gateway-${region}`;
-
-/** `config`: of every gateway; left out: each region gets a zone of its own. */
-export async function startFleet(config?: Readonly<Record<string, unknown>>): Promise<Fleet> {
-  const serfLan = await freePort();
+/** `token`: the gateways' own at Consul. */
+export async function startFleet(source: Source, token: string): Promise<Fleet> {
   const net = `127.${100 + (process.pid % 100)}.${Math.floor(process.pid / 100) % 250}`;
-  const address = (region: Region): string => `${net}.${regions.indexOf(region) + 1}`;
-  const advertised = (region: Region): string => `${net}.${regions.indexOf(region) + 101}`;
-  const delayMs = (from: string, to: string): number =>
-    (delaysMs[`${from} ${to}`] ?? delaysMs[`${to} ${from}`] ?? 0) / (isShort ? 10 : 1);
-  const links = await openLinks({
-    nodes: regions.map((region) => ({
-      name: region,
-      address: address(region),
-      advertiseAddress: advertised(region),
-      ports: [serfLan],
+  const nodes = await Promise.all(
+    names.map(async (name, at) => ({
+      name,
+      address: `${net}.${at + 1}`,
+      advertiseAddress: `${net}.${at + 101}`,
+      ports: [await freePort()],
     })),
-    delayMs,
-  }).catch(() => undefined);
-  const ownPorts = await Promise.all(regions.map(freePort));
-  const port = (region: Region): number =>
-    links === undefined ? (ownPorts[regions.indexOf(region)] ?? 0) : serfLan;
-  const endpoint = (region: Region): string =>
-    `${links === undefined ? '127.0.0.1' : advertised(region)}:${port(region)}`;
+  );
+  const delayMs = (from: string, to: string): number => (regionOf(from) === regionOf(to) ? 0 : wanDelayMs);
+  // Only Linux has further loopback addresses. Elsewhere gossip is not delayed, which no figure of the demo depends on.
+  const isLinked =
+    wanDelayMs > 0 && (await openLinks({ nodes, delayMs }).catch(() => undefined)) !== undefined;
   const encrypt = randomBytes(32).toString('base64');
-  const zones = regions.map((each) => ({ prefix: `${each}/`, region: each }));
-  const start = (region: Region): Promise<Agent> =>
-    startAgent({
-      name: gatewayName(region),
-      program: grapevine,
-      config: {
-        encrypt,
-        ...(region === 'eu' ? { bootstrap: true } : {}),
-        ...(links === undefined
-          ? {}
-          : { bind_addr: address(region), advertise_addr: advertised(region), client_addr: '127.0.0.1' }),
-        retry_join: regions.filter((other) => other !== region).map(endpoint),
-        retry_interval: '1s',
-        ports: { serf_lan: port(region), serf_wan: -1 },
-        grapevine: { region, ...(config === undefined ? { zones } : {}) },
-        ...config,
-      },
-      ready: async (url) => (await ask('GET', `${url}/v1/agent/self`)).status === 200,
-    });
-  const [eu, us, ap] = await Promise.all([start('eu'), start('us'), start('ap')]);
-  const gateways = { eu, us, ap };
-  const settled = await until(
-    async () =>
-      (await Promise.all(regions.map((r) => isSettled(gateways[r], config === undefined)))).every(Boolean),
-    30_000,
+  const agents = await Promise.all(
+    nodes.map(({ name, address, advertiseAddress, ports }) =>
+      startAgent({
+        name,
+        program: grapevine,
+        config: {
+          encrypt,
+          ...(regionOf(name) === 'us' ? { bootstrap_expect: 3 } : { server: false }),
+          ...(isLinked && { bind_addr: address, advertise_addr: advertiseAddress }),
+          retry_join: nodes
+            .filter((other) => other.name !== name)
+            .map((other) => `${isLinked ? other.advertiseAddress : '127.0.0.1'}:${other.ports[0]}`),
+          retry_interval: '1s',
+          ports: { serf_lan: ports[0], serf_wan: -1 },
+          datacenter: 'dc1',
+          ui_config: { enabled: true },
+          grapevine: { region: regionOf(name) },
+          migration: {
+            source: source.urls[regionOf(name)],
+            token,
+            limits: { lag: '10s', hold: '10s' },
+            shadow: { percent: 100 },
+          },
+        },
+        ready: async (url) => (await ask('GET', `${url}/v1/grapevine/ready`)).status === 200,
+      }),
+    ),
   );
-  if (settled === undefined) throw new Error('the three gateways did not become one datacenter within 30 s');
-  return { gateways, links, delayMs: links === undefined ? () => 0 : delayMs };
+  await untilSettled(agents);
+  return { us: agents.slice(0, 3), eu: agents[3] as Agent };
 }
 
-/** Whether a gateway sees all three, and the owner of each zone. */
-async function isSettled({ url }: Agent, byRegion: boolean): Promise<boolean> {
-  const members = await askJson<readonly { readonly Status: number }[]>(`${url}/v1/agent/members`);
-  // Consul's number for a member that is alive.
-  if (members.filter(({ Status }) => Status === 1).length !== regions.length) return false;
-  if (!byRegion) return true;
-  return (await Promise.all(regions.map((region) => isOwner(url, `${region}/`, gatewayName(region))))).every(
-    Boolean,
-  );
+export async function untilSettled(agents: readonly Agent[]): Promise<void> {
+  const settled = await until(async () => (await Promise.all(agents.map(isSettled))).every(Boolean), 60_000);
+  if (settled === undefined) throw new Error('the gateways did not become one datacenter within a minute');
 }
 
-/** Whether a gateway sees `owner` as the owner of a zone, ready to take writes. */
-export async function isOwner(url: string, prefix: string, owner: string): Promise<boolean> {
-  const zones = await askJson<
-    readonly { readonly Prefix: string; readonly Owner: string; readonly Ready: boolean }[]
-  >(`${url}/v1/grapevine/zones`);
-  return zones.some((zone) => zone.Prefix === prefix && zone.Owner === owner && zone.Ready);
+/** Whether a gateway reaches all others, and all of them have heard of the migration. */
+async function isSettled({ url }: Agent): Promise<boolean> {
+  const { gateways } = await askJson<{
+    readonly gateways: readonly {
+      readonly status: { readonly known: boolean; readonly rules: readonly unknown[] } | null;
+    }[];
+  }>(`${url}/v1/grapevine/migration/status`);
+  return (
+    gateways.filter(({ status }) => status?.known === true && status.rules.length > 0).length === names.length
+  );
 }

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { sayCommand } from './terminal.ts';
+import { createInterface } from 'node:readline';
 
 // The processes of the demo. All of them end with it.
 
@@ -21,38 +21,25 @@ export interface Ran {
   readonly output: string;
 }
 
-/** Prints a command and runs it; its output is shown as it comes. Answers the exit code. */
-export async function show(
-  program: readonly [string, ...string[]],
-  args: readonly string[],
-): Promise<number> {
-  const [command, ...before] = program;
-  sayCommand(
-    [program === grapevine ? 'grapevine' : command.split('/').at(-1), ...args.map(quoted)].join(' '),
-  );
-  return new Promise((resolve, reject) => {
-    const child = keep(spawn(command, [...before, ...args], { stdio: 'inherit' }));
-    child.on('error', reject);
-    child.on('exit', (code) => resolve(code ?? 1));
-  });
-}
-
-function quoted(arg: string): string {
-  return /^[\w./:=,@%+-]+$/.test(arg) ? arg : `'${arg}'`;
-}
-
-/** Runs a command silently. Answers what it printed on both of its outputs. */
+/** Runs a command silently. Returns what it printed on both of its outputs. `onLine` gets standard output as it comes. */
 export async function capture(
   program: readonly [string, ...string[]],
   args: readonly string[] = [],
+  onLine?: (line: string) => void,
 ): Promise<Ran> {
   const [command, ...before] = program;
   return new Promise((resolve) => {
-    const child = execFile(command, [...before, ...args], (error, stdout, stderr) => {
-      const code = error === null ? 0 : typeof error.code === 'number' ? error.code : 1;
-      resolve({ code, output: `${stdout}${stderr}`.trim() });
-    });
+    const child = execFile(
+      command,
+      [...before, ...args],
+      { maxBuffer: Infinity },
+      (error, stdout, stderr) => {
+        const code = error === null ? 0 : typeof error.code === 'number' ? error.code : 1;
+        resolve({ code, output: `${stdout}${stderr}`.trim() });
+      },
+    );
     keep(child);
+    if (onLine !== undefined && child.stdout !== null) createInterface(child.stdout).on('line', onLine);
   });
 }
 
@@ -111,7 +98,7 @@ export async function startAgent({ name, program, config, ready }: AgentPlan): P
     for (const stream of [child.stdout, child.stderr]) {
       stream?.on('data', (chunk: Buffer) => (output = (output + chunk.toString()).slice(-20_000)));
     }
-    for (const deadline = Date.now() + 30_000; Date.now() < deadline;) {
+    for (const deadline = Date.now() + 90_000; Date.now() < deadline;) {
       if (child.exitCode !== null) break;
       if (await ready(url).catch(() => false)) return child;
       await new Promise((resolve) => setTimeout(resolve, 50));

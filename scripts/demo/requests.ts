@@ -3,10 +3,8 @@
 export interface Answer {
   readonly status: number;
   readonly text: string;
-  readonly index: string;
   /** From the request until the whole answer was there. */
   readonly ms: number;
-  readonly atMs: number;
 }
 
 /** The token of whoever runs the demo, which its commands send as well; '': the source has no ACLs. */
@@ -26,9 +24,7 @@ export async function ask(
   const headers = headersWith(token);
   const response = await fetch(url, { method, headers, ...(body === undefined ? {} : { body }) });
   const text = await response.text();
-  const atMs = performance.now();
-  const index = response.headers.get('X-Consul-Index') ?? '';
-  return { status: response.status, text: text.trim(), index, ms: atMs - startMs, atMs };
+  return { status: response.status, text: text.trim(), ms: performance.now() - startMs };
 }
 
 export async function askJson<T>(url: string): Promise<T> {
@@ -47,26 +43,12 @@ export async function writeKey(url: string, key: string, value: string): Promise
   return ask('PUT', `${url}/v1/kv/${key}`, value);
 }
 
-/** Follows a key by blocking queries. `seen` resolves to the time at which the value is shown. To be called before it is written. */
-export async function watchKey(url: string, key: string, value: string): Promise<{ seen: Promise<number> }> {
-  let { index } = await ask('GET', `${url}/v1/kv/${key}?raw`);
-  const watch = async (): Promise<number> => {
-    for (const endMs = performance.now() + 15_000; performance.now() < endMs;) {
-      const answer = await ask('GET', `${url}/v1/kv/${key}?raw&index=${index}&wait=10s`);
-      if (answer.text === value) return answer.atMs;
-      index = answer.index;
-    }
-    throw new Error(`${url} did not show ${key} = ${value}`);
-  };
-  return { seen: watch() };
-}
-
 /** Resolves once `look` answers true: to the milliseconds that it took, or undefined after `msMax`. */
 export async function until(look: () => Promise<boolean>, msMax: number): Promise<number | undefined> {
   const startMs = performance.now();
   while (performance.now() - startMs < msMax) {
     if (await look().catch(() => false)) return performance.now() - startMs;
-    await new Promise((resolve) => setTimeout(resolve, 10));
+    await new Promise((resolve) => setTimeout(resolve, 100));
   }
   return undefined;
 }

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { projectRoot, runCommand, type CommandResult } from '../support/agent-process.ts';
 import { consulBinary, describeRealConsul } from '../support/real-consul.ts';
 
-const demoMsMax = 360_000;
+const demoMsMax = 600_000;
 
 describeRealConsul('the first command of the README', () => {
   let place: string;
@@ -19,6 +19,7 @@ describeRealConsul('the first command of the README', () => {
     if (!existsSync(join(cwd, 'dist/bin/grapevine.js'))) await runCommand('npm', ['run', 'build'], { cwd });
     ran = await runCommand(process.execPath, ['--import', 'tsx', 'scripts/demo.ts'], {
       cwd,
+      // With CONSUL_BIN the demo downloads nothing.
       env: {
         CONSUL_BIN: consulBinary(),
         GRAPEVINE_DEMO_SHORT: '1',
@@ -32,52 +33,39 @@ describeRealConsul('the first command of the README', () => {
     await rm(place, { recursive: true, force: true });
   });
 
-  test('moves a live Consul to a cutover and back, loses nothing, and ends with exit code 0', () => {
-    expect(ran.stdout).not.toContain('NOT AS IT SHOULD BE');
-    const milestones = [
-      'A real Consul (Consul v',
-      'Its ACLs are on',
-      'Six clients work on',
-      'The gateways know the source; everything is passthrough.',
-      'is in phase mirror, and every gateway has applied it',
-      'is in phase dual, and every gateway has applied it',
-      'is in phase shadow, and every gateway has applied it',
-      'The verdict is EQUAL.',
-      'kill -9',
-      'The verdict is DIFFERENT.',
-      'Likely cause: copying was paused (maintenance).',
-      'Exit code 1',
-      'is in phase local-reads, and every gateway has applied it',
-      'A stranger without a token, before the cutover: GET 403, PUT 403 at Consul; GET 403, PUT 403 at gateway-us',
-      'Went well: a cutover and a rollback were made',
-      'is in phase cutover, and every gateway has applied it',
-      'copied back to Consul',
-      'A stranger without a token, after the cutover: GET 403, PUT 403 at Consul; GET 403, PUT 403 at gateway-us',
-      'kv app/: cutover -> local-reads',
-      'Nothing is lost: all ',
-      'All of it was as said.',
-    ];
-    let from = 0;
-    for (const milestone of milestones) {
-      const at = ran.stdout.indexOf(milestone, from);
-      expect([milestone, at >= from]).toEqual([milestone, true]);
-      from = at;
-    }
-    expect(ran.stdout).not.toMatch(/-override|-skip report/);
-    expect(ran.code).toBe(0);
+  // Each step checks what it says, and the first that fails ends the demo.
+  test('migrates a live Consul with a held lock, survives a failover and rolls back, with one line for each step', () => {
+    expect({ code: ran.code, stderr: ran.stderr }).toEqual({ code: 0, stderr: '' });
+    const [steps = '', end] = ran.stdout.split('\n\n');
+    expect(steps.split('\n').map((line) => line.slice(0, 15).trimEnd())).toEqual(
+      [
+        'Setup',
+        'Consul',
+        'Clients',
+        'Gateways',
+        'Shadow',
+        'Report',
+        'Cutover',
+        'Failover',
+        'Lock',
+        'Rollback',
+        'Nothing lost',
+      ].map((title) => `✓ ${title}`),
+    );
+    expect(steps).toMatch(/Consul v\d.*with ACLs/);
+    expect(end).toMatch(
+      /^A write in us took [\d.]+ m?s with Consul, and [\d.]+ m?s after.*\nThe report: .*report\.html\n/,
+    );
   });
 
-  test('leaves two reports, each as a page that needs nothing else, and their comparison', () => {
-    for (const name of ['before', 'after']) {
-      const report = JSON.parse(readFileSync(join(place, `${name}.json`), 'utf8')) as {
-        readonly schema: string;
-        readonly totals: { readonly compared: number };
-      };
-      expect(report.schema).toBe('readconsistency/1');
-      expect(report.totals.compared).toBeGreaterThan(0);
-      expect(readFileSync(join(place, `${name}.html`), 'utf8')).toMatch(/^<!doctype html>/i);
-    }
-    expect(existsSync(join(place, 'diff.html'))).toBe(true);
+  test('leaves its report as JSON and as a page, without a skipped gate', () => {
+    const report: unknown = JSON.parse(readFileSync(join(place, 'report.json'), 'utf8'));
+    expect(report).toMatchObject({
+      schema: 'readconsistency/1',
+      run: { overrides: [] },
+      totals: { persistent: 0 },
+    });
+    expect(readFileSync(join(place, 'report.html'), 'utf8')).toMatch(/^<!doctype html>/i);
   });
 
   test('leaves no data of its agents behind', () => {

@@ -1,0 +1,87 @@
+import { createServer, type AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { carryConnection } from '../../test/support/link-relay-tcp.ts';
+import { denyByDefault, untilTokensWork } from './access.ts';
+import { cacheDirectory, consulVersion, officialConsul } from './official-consul.ts';
+import { capture, grapevine, root, startAgent } from './processes.ts';
+import { askJson } from './requests.ts';
+import type { Waiting } from './terminal.ts';
+
+// The Consul that the demo migrates. It stands in region eu.
+
+/** One way between the regions, as between Frankfurt and Virginia. The demo's test does without it. */
+export const wanDelayMs = process.env['GRAPEVINE_DEMO_SHORT'] === '1' ? 0 : 40;
+
+export interface Source {
+  /** Such as `Consul v1.21.4`. */
+  readonly name: string;
+  /** Its address in each region. */
+  readonly urls: { readonly eu: string; readonly us: string };
+}
+
+/** The machine's own Consul, else Debian's package, else HashiCorp's release. `missing`: why each of them failed. */
+export async function findConsul(
+  waiting: Waiting,
+): Promise<{ readonly path: string } | { readonly missing: readonly string[] }> {
+  const { env, platform, arch } = process;
+  if (platform === 'win32' && env['CONSUL_BIN']) return { path: env['CONSUL_BIN'] };
+  const own = await capture(['bash', join(root, 'scripts/real-consul.sh')]);
+  if (own.code === 0) return { path: own.output.split('\n').at(-1) ?? '' };
+  const reason = /^real-consul: (.*)/m.exec(own.output)?.[1] ?? 'there is no bash to look for one with';
+  // Who names a binary wants no other.
+  if (env['CONSUL_BIN']) throw new Error(reason);
+  const releases = env['GRAPEVINE_CONSUL_RELEASES'] || 'https://releases.hashicorp.com';
+  const what = `fetching Consul ${consulVersion} from ${releases}`;
+  waiting(what);
+  try {
+    const onProgress = (share: number): void => waiting(what, share);
+    return {
+      path: await officialConsul({ releases, cache: cacheDirectory(env), platform, arch, onProgress }),
+    };
+  } catch (error) {
+    return { missing: [reason, `HashiCorp's release: ${(error as Error).message}`] };
+  }
+}
+
+/** Without `consul` a gateway plays its part. */
+export async function startSource(consul: string | undefined): Promise<Source> {
+  const name =
+    consul === undefined
+      ? 'A gateway in place of Consul'
+      : ((await capture([consul], ['version'])).output.split('\n')[0] ?? '');
+  const hasGrpcTls = name.replace('Consul v', '').localeCompare('1.14', 'en', { numeric: true }) >= 0;
+  const agent = await startAgent({
+    name: 'consul',
+    program: consul === undefined ? grapevine : [consul],
+    config: {
+      bootstrap: true,
+      disable_update_check: true,
+      performance: { raft_multiplier: 1 },
+      // All clients have one address, from which Consul takes 200 connections by default.
+      limits: { http_max_conns_per_client: 2000 },
+      ports: hasGrpcTls ? { grpc_tls: -1 } : {},
+      ...denyByDefault(),
+    },
+    ready: async (url) => (await askJson<readonly unknown[]>(`${url}/v1/health/state/passing`)).length > 0,
+  });
+  await untilTokensWork(agent.url);
+  return { name, urls: { eu: agent.url, us: wanDelayMs === 0 ? agent.url : await acrossWan(agent.url) } };
+}
+
+/** Returns an address that leads to `url`, with the delay of the WAN. */
+async function acrossWan(url: string): Promise<string> {
+  const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
+    carryConnection({
+      socket,
+      to: { address: '127.0.0.1', port: Number(new URL(url).port) },
+      delayForthMs: () => wanDelayMs,
+      delayBackMs: () => wanDelayMs,
+      queueForthMs: () => 0,
+      queueBackMs: () => 0,
+      isCut: () => false,
+      ended: () => undefined,
+    }),
+  );
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
