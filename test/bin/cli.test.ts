@@ -315,7 +315,13 @@ describe('commands that ask a gateway', () => {
     [
       ['leave'],
       'PUT /v1/agent/leave',
-      { code: 1, out: '', err: expect.stringMatching(/^Error leaving: Unexpected response code: 403 \(Permission denied\)\nHint: /) as unknown as string },
+      {
+        code: 1,
+        out: '',
+        err: expect.stringMatching(
+          /^Error leaving: Unexpected response code: 403 \(Permission denied\)\nHint: /,
+        ) as unknown as string,
+      },
     ],
     [
       ['members', '-wan', '-status=failed'],

@@ -69,7 +69,16 @@ describe('the program, installed from a package', () => {
     expect(readdirSync(dirname(installed)).filter((name) => !name.startsWith('.'))).toEqual(['grapevine']);
     expect(existsSync(join(installed, 'node_modules'))).toBe(false);
     expect(readdirSync(installed).toSorted()).toEqual(
-      ['CHANGELOG.md', 'LICENSE', 'README.md', 'SECURITY.md', 'deploy', 'dist', 'docs', 'package.json'].toSorted(),
+      [
+        'CHANGELOG.md',
+        'LICENSE',
+        'README.md',
+        'SECURITY.md',
+        'deploy',
+        'dist',
+        'docs',
+        'package.json',
+      ].toSorted(),
     );
   });
 

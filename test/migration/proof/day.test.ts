@@ -127,8 +127,12 @@ describeRealConsul('the day of the runbook', () => {
 
   test('has run every command in the shell blocks of the runbook', () => {
     const runbook = readFileSync(join(projectRoot(), 'docs/runbook.md'), 'utf8');
-    const lines = [...runbook.matchAll(/^```sh\n(.*?)\n```/gms)].flatMap(([, block = '']) => block.split('\n'));
-    const printed = lines.map((line) => /^(?:grapevine|consul) ([a-z]+(?: [a-z][a-z-]+)?)/.exec(line)?.[1] ?? line);
+    const lines = [...runbook.matchAll(/^```sh\n(.*?)\n```/gms)].flatMap(([, block = '']) =>
+      block.split('\n'),
+    );
+    const printed = lines.map(
+      (line) => /^(?:grapevine|consul) ([a-z]+(?: [a-z][a-z-]+)?)/.exec(line)?.[1] ?? line,
+    );
     // The swaps are run on the hosts, and are not among the operator's commands.
     const run = ['swap', ...day.commands];
     expect(printed.length).toBeGreaterThan(6);
