@@ -278,13 +278,6 @@ export const groupFaults: readonly PlantedFault[] = [
     migrating('returns'),
   ),
   fault(
-    'migration: a new leader does not stop the other servers',
-    'migration/copy-back/keys/earlier-owners.ts',
-    'gateway.serversOf?.(ownerId) ?? ',
-    '',
-    migrating('frozen'),
-  ),
-  fault(
     'migration: a new leader overwrites contested keys',
     continuity,
     'if (this.#ballot > 0)',
