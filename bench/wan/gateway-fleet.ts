@@ -1,13 +1,14 @@
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { must } from '../../src/kernel/assert.ts';
 import { gatewayCommand } from '../../test/support/gateway-process.ts';
 import { type Fleet, type Setup, logsOf, prefixOf, startServer, untilAll } from './fleet.ts';
 import { ports, type Region, regions } from './network.ts';
 
 const names = { A: 'gateway-a', B: 'gateway-b', C: 'gateway-c' } as const;
 
-/** Three gateways: A founds the datacenter, the others join it, and each gets the zone of its region. */
+/** A group of three servers in each region, which owns that region's zone. Clients ask its first server, which leads it. */
 export async function startGatewayFleet(setup: Setup): Promise<Fleet> {
   const { network, clients, resources } = setup;
   const [command, ...before] = gatewayCommand();
@@ -18,37 +19,35 @@ export async function startGatewayFleet(setup: Setup): Promise<Fleet> {
       datacenter: 'dc1',
       encrypt: randomBytes(32).toString('base64'),
       limits: { http_max_conns_per_client: 15_000 },
-      ports: {
-        http: ports.grapevine.http,
-        server: ports.grapevine.server,
-        serf_lan: ports.grapevine.serfLan,
-        serf_wan: -1,
-        dns: -1,
-        grpc: -1,
-      },
+      ports: { serf_wan: -1, dns: -1, grpc: -1 },
     }),
     // It holds a key.
     { mode: 0o600 },
   );
   const server = (region: Region) => ({ host: network.bindAddress(region), port: ports.grapevine.http });
-  const start = (region: Region) =>
-    startServer(setup, region, names[region], command, (dataDir) => [
+  const portsOfServers = [ports.grapevine, ...ports.standbys];
+  const nameOf = (region: Region, n: number): string => `${names[region]}${n + 1}`;
+  const startOne = (region: Region, own: (typeof portsOfServers)[number], n: number) =>
+    startServer(setup, region, nameOf(region, n), command, (dataDir) => [
       ...before,
       'agent',
       '-server',
-      ...(region === 'A' ? ['-bootstrap'] : []),
+      ...(region === 'A' && n === 0 ? ['-bootstrap'] : []),
+      `-http-port=${own.http}`,
+      `-server-port=${own.server}`,
+      `-serf-lan-port=${own.serfLan}`,
       `-config-file=${configFile}`,
-      `-node=${names[region]}`,
+      `-node=${nameOf(region, n)}`,
       `-region=${region.toLowerCase()}`,
       `-data-dir=${dataDir}`,
       `-bind=${network.bindAddress(region)}`,
       `-advertise=${network.advertiseAddress(region)}`,
       `-client=${network.bindAddress(region)}`,
-      ...regions
-        .filter((other) => other !== region)
-        .map((other) => `-retry-join=${network.advertiseAddress(other)}:${ports.grapevine.serfLan}`),
+      `-retry-join=${network.advertiseAddress('A')}:${ports.grapevine.serfLan}`,
+      '-retry-interval=1s',
       '-log-level=warn',
     ]);
+  const start = (region: Region) => must(portsOfServers.map((own, n) => startOne(region, own, n))[0]);
   const servers = { A: start('A'), B: start('B'), C: start('C') };
   const ask = async (region: Region, path: string, body?: string): Promise<string> => {
     const answer = await clients[region].order('ask', {
@@ -61,23 +60,25 @@ export async function startGatewayFleet(setup: Setup): Promise<Fleet> {
   };
   // Consul's number for a member that is alive.
   const alive = 1;
-  await untilAll(servers, 'one of three', 60_000, async (region) => {
+  await untilAll(servers, 'one of nine', 60_000, async (region) => {
     const members = JSON.parse(await ask(region, '/v1/agent/members')) as { readonly Status: number }[];
-    return members.filter(({ Status }) => Status === alive).length === regions.length;
+    return members.filter(({ Status }) => Status === alive).length === regions.length * portsOfServers.length;
   });
   for (const region of regions) {
+    const Servers = portsOfServers.map((_, n) => nameOf(region, n));
+    await ask(region, '/v1/grapevine/groups/create', JSON.stringify({ Name: names[region], Servers }));
     const delegation = JSON.stringify({ Prefix: prefixOf(region), Gateway: names[region] });
-    if (region !== 'A') await ask('A', '/v1/grapevine/zones/delegate', delegation);
+    if (region !== 'A') await ask(region, '/v1/grapevine/zones/delegate', delegation);
   }
   await untilAll(servers, 'the owner of its zone', 60_000, async (region) => {
     if (region === 'A') return true;
     const zones = JSON.parse(await ask(region, '/v1/grapevine/zones')) as readonly {
       readonly Prefix: string;
-      readonly Owner: string;
+      readonly Region: string;
       readonly Ready: boolean;
     }[];
     return zones.some(
-      ({ Prefix, Owner, Ready }) => Prefix === prefixOf(region) && Owner === names[region] && Ready,
+      ({ Prefix, Region, Ready }) => Prefix === prefixOf(region) && Region === region.toLowerCase() && Ready,
     );
   });
   return {
@@ -85,6 +86,6 @@ export async function startGatewayFleet(setup: Setup): Promise<Fleet> {
     server,
     logs: () => logsOf(servers),
     describe: () =>
-      Promise.resolve('each gateway owns the keys of its region; A founded the datacenter and owns the rest'),
+      Promise.resolve("a group of three owns the keys of each region; A's also owns the rest"),
   };
 }

@@ -21,6 +21,11 @@ export const ports = {
   echo: 17_007,
   consul: { http: 18_500, server: 18_300, serfLan: 18_301 },
   grapevine: { http: 28_500, server: 28_300, serfLan: 28_301 },
+  /** Of the two other servers of a region's group. */
+  standbys: [
+    { http: 28_520, server: 28_320, serfLan: 28_321 },
+    { http: 28_530, server: 28_330, serfLan: 28_331 },
+  ],
   /** Of the servers of two federated datacenters, as the configuration names them. */
   federated: {
     consul: { http: 18_510, dns: 18_610, server: 18_310, serf_lan: 18_311, serf_wan: 18_312 },
@@ -35,6 +40,7 @@ export const portsBetweenRegions: readonly number[] = [
   ports.consul.serfLan,
   ports.grapevine.server,
   ports.grapevine.serfLan,
+  ...ports.standbys.map(({ serfLan }) => serfLan),
   ports.federated.consul.server,
   ports.federated.consul.serf_wan,
   ports.federated.grapevine.serf_wan,

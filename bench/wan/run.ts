@@ -23,7 +23,7 @@ import { openRelays } from './relays.ts';
 import { printAside, printHead, printShare, printText, printTimes, printUntil, shortened } from './table.ts';
 import { measureFederation } from './federation.ts';
 
-// `npm run bench:wan`: three Consul servers and three gateways in three regions, with the delays of a wide area network
+// `npm run bench:wan`: three Consul servers and three groups of gateways in three regions, with the delays of a wide area network
 // between them, do the same work in one run. Regions are network namespaces for root, and else relays on loopback.
 //
 //   GRAPEVINE_BENCH_SAMPLES   how many writes are measured for each figure (200)
@@ -113,7 +113,7 @@ async function measure(setup: Setup, gateway: Fleet | undefined, consul: Fleet |
   for (const fleet of fleets) measured[fleet.name].ownPuts = await measureOwnPuts(setup, fleet, samples);
   for (const region of regions) {
     const name = `in ${region}, to keys that it owns`;
-    printTimes(name, of.gateway.ownPuts?.[region], of.consul.ownPuts?.[region], { p50Max: 2 });
+    printTimes(name, of.gateway.ownPuts?.[region], of.consul.ownPuts?.[region], { p50Max: 10 });
   }
   if (gateway !== undefined) {
     of.gateway.foreignPuts = await measureForeignPuts(setup, gateway, Math.ceil(samples / 2));
