@@ -115,7 +115,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     '',
   ],
   'migration.source_id': [
-    'Identity of the source. Needed where all servers of the source were replaced, and its data is still the same.',
+    'Identity of Consul. Needed where all servers of Consul were replaced, and its data is still the same.',
     'made of its datacenter and the ids of its servers',
   ],
   'migration.token': [
@@ -123,32 +123,32 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     '',
   ],
   'migration.token_file': ['A file that holds that token.', ''],
-  'migration.ca_file': ["CA that signed the source's certificate.", ''],
-  'migration.cert_file': ['Certificate to show to the source.', ''],
+  'migration.ca_file': ["CA that signed Consul's certificate.", ''],
+  'migration.cert_file': ['Certificate to show to Consul.', ''],
   'migration.key_file': ['Key of that certificate.', ''],
-  'migration.tls_server_name': ["Name that the source's certificate must have.", 'the name in the address'],
-  'migration.tls_skip_verify': ["Do not check the source's certificate.", '`false`'],
+  'migration.tls_server_name': ["Name that Consul's certificate must have.", 'the name in the address'],
+  'migration.tls_skip_verify': ["Do not check Consul's certificate.", '`false`'],
   'migration.limits.requests_per_second': [
-    'Most requests per second that this gateway sends to the source itself. Requests of clients do not count.',
+    'Most requests per second that this gateway sends to Consul itself. Requests of clients do not count.',
     '`200`',
   ],
   'migration.limits.connections': [
-    'Most connections to the source for requests of this gateway itself. The source allows ' +
+    'Most connections to Consul for requests of this gateway itself. Consul allows ' +
       '`http_max_conns_per_client` from one address.',
     '`64`',
   ],
-  'migration.limits.timeout': ['How long the source may take for an answer.', '`30s`'],
+  'migration.limits.timeout': ['How long Consul may take for an answer.', '`30s`'],
   'migration.limits.hold': [
-    'How long a cutover may hold writes. After that it is called off, and writes go on as before. `100ms` to `10s`.',
+    'How long a cutover may pause writes. After that it is aborted, and writes continue as before. `100ms` to `10s`.',
     '`2s`',
   ],
-  'migration.limits.lag': ['How far copying may be behind the source for a gate to be green.', '`5s`'],
+  'migration.limits.lag': ['How far replication may be behind Consul for a gate to be green.', '`5s`'],
   'migration.limits.reverse_keys': [
-    'How many keys may wait to be copied back after a cutover. With more, there is no way back, and the status says so.',
+    'How many keys may wait for reverse replication after a cutover. With more, a rollback is not possible, and the status says so.',
     '`1000000`',
   ],
   'migration.shadow.percent': ['Share of keys whose reads are compared.', '`10`'],
-  'migration.shadow.requests_per_second': ['Most reads at the source for comparing.', '`100`'],
+  'migration.shadow.requests_per_second': ['Most reads at Consul for comparing.', '`100`'],
   'migration.report_window': ['How long reads must have been compared before a cutover.', '`24h`'],
   'sharing.per_home.max_rows': [
     'Most rows of the copied keys and services of one [home datacenter](datacenters.md#budgets).',
@@ -420,7 +420,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     "Grapevine's own. How long tokens work at a gateway that cannot reach the owner of the root zone, and so how long a revoked one does (docs/security.md).",
     'no limit',
   ],
-  'acl.token_ttl': ['How long what is known of a token counts before the source is asked again.', '`30s`'],
+  'acl.token_ttl': ['How long what is known of a token counts before Consul is asked again.', '`30s`'],
   'acl.policy_ttl': ['The same for policies.', '`30s`'],
   'acl.role_ttl': ['The same for roles.', '`30s`'],
   'acl.down_policy': [
@@ -428,7 +428,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     '`extend-cache`',
   ],
   'acl.enable_key_list_policy': [
-    'Lists of keys take the right `list` on their prefix. It counts as well where the source has it set.',
+    'Lists of keys take the right `list` on their prefix. It counts as well where Consul has it set.',
     '`false`',
   ],
   'acl.tokens.agent_recovery': [

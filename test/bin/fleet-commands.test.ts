@@ -261,7 +261,7 @@ describe('status', () => {
     const ran = await grapevine('status');
     expect(ran.code).toBe(3);
     expect(ran.out.split('Needs attention:\n')[1]?.split('\n')).toEqual([
-      '  ! nobody takes writes for eu/: b is not reachable',
+      '  ! writes to eu/ are refused: b is not reachable',
       '  ! 1 gateway failed: b',
       '  ! entries of 1 writer are missing at this gateway, and are being fetched',
       '  ! 2 writers silent for more than 10 s: reads at this gateway may be stale',

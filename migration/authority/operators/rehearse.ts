@@ -81,7 +81,7 @@ export async function rehearse(context: PartContext, parts: RehearsalParts): Pro
     await step('local-reads');
     await step('cutover');
     await equal('nothing changed with the cutover', keysCount);
-    await timed('writes here', async () => {
+    await timed('writes at the gateways', async () => {
       await writeHere(context, `${rehearsalPrefix}0/0`, 'changed here');
       await writeHere(context, `${rehearsalPrefix}new`, 'made here');
       await writeHere(context, `${rehearsalPrefix}1/1`, null);

@@ -116,7 +116,7 @@ function identity(): Readonly<Record<string, string>> {
 
 /** Where this program says more than Consul's. */
 const ownHints =
-  /\.(?: Did you mean [^?]*\?)? Run `consul help[^`]*` for what there is\.| \(is a gateway running there\?[^)]*\)| \(use http, https or unix\)/g;
+  /\.(?: Did you mean [^?]*\?)? Run `consul help[^`]*` for usage\.| \(is a gateway running there\?[^)]*\)| \(use http, https or unix\)/g;
 
 /** What is new in every run (ids, indexes, times, hashes) gets a name. JSON is compared as data, without what is empty. */
 export function comparable({ code, stdout, stderr }: CommandResult, { same = 'all' }: Case): unknown {

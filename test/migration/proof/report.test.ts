@@ -140,7 +140,7 @@ describeRealConsul('the report of two gateways before a Consul with ACLs', () =>
         expect.stringMatching(/^DIFFERENT: No, app\/ may not go to local-reads/),
       ]);
       expect(stdout).toMatch(
-        /app\/setting: another value.*\n.*"the app token".*copying was paused \(maintenance\)/,
+        /app\/setting: another value.*\n.*"the app token".*replication was paused \(maintenance\)/,
       );
       expect(await readFile(page, 'utf8')).toContain('app/setting');
       for (const hidden of [await report('&reveal', operator), await report()])

@@ -162,7 +162,7 @@ test('a transaction over keys of both sides is refused, and names a key of each'
   const { Errors } = JSON.parse(mixed.text) as { Errors: { OpIndex: number; What: string }[] };
   expect(Errors[0]?.OpIndex).toBe(1);
   expect(Errors[0]?.What).toContain(
-    '"a" by the source Consul (phase passthrough), and "cut/b" by this fleet (phase cutover)',
+    '"a" by Consul (phase passthrough), and "cut/b" by this fleet (phase cutover)',
   );
   expect((await ask('/v1/txn', 'PUT', JSON.stringify([set('a'), set('shadow/b')]))).status).toBe(200);
   expect((await ask('/v1/txn', 'PUT', JSON.stringify([set('cut/a'), set('cut/b')]))).status).toBe(200);
