@@ -6,6 +6,7 @@ import { isAtSource, locksBelow, type HeldLock } from '../../copy-back/keys/held
 import { movedSession } from '../../copy-back/rules/moved-session.ts';
 import { movingFacts } from '../../copy-back/sessions/moving-facts.ts';
 import type { PartContext } from '../../ports/parts.ts';
+import { ownNodeName } from '../../source/rules/gateway-nodes.ts';
 import type { Peer } from '../fleet/peers.ts';
 import type { Verdict } from './gate.ts';
 
@@ -70,6 +71,6 @@ function isImmortal(context: PartContext, id: string): boolean {
   const moved = movedSession(twin, movingFacts(context));
   // While it stays a twin, Consul goes on ending it, and `migrate finish` names it.
   if (moved === undefined || moved === 'ended') return false;
-  const isOnGateway = context.gateway.gateways().some(({ nodeName }) => nodeName === moved.session.node);
-  return !isOnGateway || sessionCheckIds(moved.session).length === 0;
+  const isOwnNode = ownNodeName(moved.session.node, context.gateway) !== undefined;
+  return !isOwnNode || sessionCheckIds(moved.session).length === 0;
 }

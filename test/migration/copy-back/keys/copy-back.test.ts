@@ -1,7 +1,11 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { must } from '../../../../src/kernel/assert.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import { encodeKv } from '../../../../src/state/values.ts';
 import { openKeyCopyBack, type KeyCopyBack } from '../../../../migration/copy-back/keys/key-copy-back.ts';
+import { mismatchOf } from '../../../../migration/measure/compare/entries.ts';
+import { SideReader } from '../../../../migration/measure/compare/side-reader.ts';
+import { sharedReader } from '../../../../migration/source/read/shared-reader.ts';
 import { SourceProxy } from '../../../../migration/source/proxy/source-proxy.ts';
 import { keeperName } from '../../../../migration/source/rules/keeper.ts';
 import { TermKeys } from '../../../../migration/source/write/term-keys.ts';
@@ -364,6 +368,16 @@ describeRealConsul('after a cutover', () => {
         (await (await fetch(`${consul.url}/v1/session/info/${id}`)).text()).includes(keeperName)
       );
     };
+
+    test('a comparison finds no difference in a key that the keeper holds, even if it is deleted here', async () => {
+      await lock('leader', await session(), true);
+      part.start();
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      const reader = new SideReader({ reader: sharedReader(proxy, ''), skipServers: true, reveal: false });
+      const kept = must(await reader.key(`${prefix}leader`));
+      const here = { ...kept, session: 'the holder' };
+      expect([here, undefined, { ...here, flags: 8n }].map((each) => mismatchOf(kept, each))).toEqual([null, null, 'flags']);
+    });
 
     test.each([1, 2, 29, 30, 100])(
       'a rollback restores a LockIndex of %i, of a held and of a free lock',
