@@ -59,7 +59,9 @@ describe('a call that may take minutes', () => {
   test('ends soon after the other gateway has started again', async () => {
     const look = (n: number): object =>
       n < 3 ? { state: 'open', run: 'a' } : { state: 'unheard', run: 'b' };
-    await expect(call(callerOf({ look, alive: () => true, work: never }))).rejects.toThrow(/g2 was restarted/);
+    await expect(call(callerOf({ look, alive: () => true, work: never }))).rejects.toThrow(
+      /g2 was restarted/,
+    );
   });
 
   test('ends soon after the other gateway has failed', async () => {

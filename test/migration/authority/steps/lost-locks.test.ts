@@ -4,11 +4,26 @@ import type { Phase } from '../../../../src/state/migration/phases.ts';
 import { SessionTimers } from '../../../../src/state/sessions/timers.ts';
 import { topic } from '../../../../src/state/topics.ts';
 import type { SessionValue } from '../../../../src/state/values.ts';
-import { FakePhases, LiveGateway, partContext, ruleOf, sourceSettings } from '../../../support/live-gateway.ts';
+import {
+  FakePhases,
+  LiveGateway,
+  partContext,
+  ruleOf,
+  sourceSettings,
+} from '../../../support/live-gateway.ts';
 import { putCatalog } from '../../copy-back/catalog/put-catalog.ts';
 
 const id = '11111111-2222-3333-4444-555555555555';
-const plain = { id, name: '', node: 'gateway', lockDelayNs: 0, behavior: 'release', ttl: '', nodeChecks: [], serviceChecks: null } as const;
+const plain = {
+  id,
+  name: '',
+  node: 'gateway',
+  lockDelayNs: 0,
+  behavior: 'release',
+  ttl: '',
+  nodeChecks: [],
+  serviceChecks: null,
+} as const;
 
 const twin = (sourceNode: string, ttl: string, ...nodeChecks: readonly string[]): SessionValue => ({
   ...plain,
@@ -20,7 +35,8 @@ const twin = (sourceNode: string, ttl: string, ...nodeChecks: readonly string[])
 async function holding(session: SessionValue): Promise<LiveGateway> {
   const gateway = new LiveGateway();
   const Check = { CheckID: 'alive', Name: 'alive', Status: 'passing' };
-  for (const Node of ['gateway', 'db1']) await putCatalog(gateway, '/v1/catalog/register', { Node, Address: '127.0.0.9', Check });
+  for (const Node of ['gateway', 'db1'])
+    await putCatalog(gateway, '/v1/catalog/register', { Node, Address: '127.0.0.9', Check });
   await gateway.propose({ kind: 'session-create', session });
   const mode = { kind: 'acquire', session: id } as const;
   await gateway.propose({ kind: 'kv-put', key: 'leader', flags: 0n, value: new Uint8Array(), mode });

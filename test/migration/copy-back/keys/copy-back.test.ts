@@ -376,7 +376,11 @@ describeRealConsul('after a cutover', () => {
       const reader = new SideReader({ reader: sharedReader(proxy, ''), skipServers: true, reveal: false });
       const kept = must(await reader.key(`${prefix}leader`));
       const here = { ...kept, session: 'the holder' };
-      expect([here, undefined, { ...here, flags: 8n }].map((each) => mismatchOf(kept, each))).toEqual([null, null, 'flags']);
+      expect([here, undefined, { ...here, flags: 8n }].map((each) => mismatchOf(kept, each))).toEqual([
+        null,
+        null,
+        'flags',
+      ]);
     });
 
     test.each([1, 2, 29, 30, 100])(
