@@ -1,7 +1,7 @@
 import { backoffMs } from '../kernel/backoff.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import type { CopyWrite } from '../state/sharing/commands.ts';
-import { allServices, copyAgeMs, covers, followsOf } from '../state/sharing/settings.ts';
+import { allServices, copyAgeMs, covers, followsOf, progressOf } from '../state/sharing/settings.ts';
 import type { CopyProgress, HomeFacts, StoredFollow } from '../state/sharing/settings.ts';
 import type { Allowance, Budgets } from './budgets.ts';
 import { CopyWriter } from './copy-writer.ts';
@@ -44,7 +44,9 @@ export class CopyLoop {
   #isStopped = false;
   /** Monotonic. See `Comparison.asOfMs`. */
   #asOfMs: number | undefined;
-  #problem = '';
+  #problem: string;
+  /** The problem is that no comparison succeeds. It ends with the next one, however long that pass then takes. */
+  #isCutOff = true;
   #waiters: ((problem: string | undefined) => void)[] = [];
 
   constructor(ports: CopyPorts, budgets: Budgets, follow: StoredFollow, onProgress: () => void) {
@@ -69,6 +71,8 @@ export class CopyLoop {
     });
     const ageMs = follow.facts === null ? undefined : copyAgeMs(view, follow.id, ports.nowMs(), 0);
     this.#asOfMs = ageMs === undefined ? undefined : ports.monoMs() - ageMs;
+    // A new writer has not heard from the home either.
+    this.#problem = ageMs === undefined ? '' : (progressOf(view).copies[follow.id]?.problem ?? '');
   }
 
   get progress(): CopyProgress {
@@ -137,6 +141,8 @@ export class CopyLoop {
   }
 
   async #pass(isConsistent: boolean): Promise<void> {
+    const wasCutOff = this.#isCutOff;
+    this.#isCutOff = true;
     await this.index.refresh();
     const comparison = await this.#compare(isConsistent);
     if (comparison === undefined) return;
@@ -149,6 +155,8 @@ export class CopyLoop {
       );
     }
     this.#link.use(comparison);
+    this.#isCutOff = false;
+    if (wasCutOff) this.#problem = '';
     // A service that is no longer shared must not look as if it had no instances.
     const before = this.#facts();
     if (before !== null)

@@ -217,11 +217,10 @@ describe('a datacenter that follows another one', () => {
     });
     // Nobody can tell whether an unknown token exists.
     expect((await b2.get(`/v1/kv/x?token=${master.replace('1', '3')}`)).status).toBe(500);
-    const { code, stdout } = await b2.cli('status');
-    expect([code, stdout]).toEqual([
-      3,
-      expect.stringContaining('the copy of keys global/ from dc1 does not advance'),
-    ]);
+    await two.until('status names the copy', async () => {
+      const { code, stdout } = await b2.cli('status');
+      return code === 3 && stdout.includes('the copy of keys global/ from dc1 does not advance');
+    });
     const { Gauges } = await b2.json<{ Gauges: { Name: string }[] }>('/v1/agent/metrics');
     expect(Gauges.filter(({ Name }) => Name.endsWith('.copy.age_ms'))).toHaveLength(3);
     await a1.putKey('global/colour', 'healed');

@@ -205,6 +205,20 @@ test('an ended share deletes nothing, and the copy ages', async () => {
   expect(follower.ageMs(home, global)).toBeGreaterThan(4000);
 });
 
+test('a restarted follower still says that the home is silent, until a comparison succeeds', async () => {
+  const { world, home, follower } = await pair();
+  const problem = (): string | undefined => follower.progress(home, global)?.problem;
+  for (const gateway of home.gateways) gateway.isCut = true;
+  await world.run(5000);
+  follower.writer.restart();
+  await world.run(500);
+  expect(problem()).toContain('no answer in time');
+  for (const gateway of home.gateways) gateway.isCut = false;
+  for (let n = 0; n < 3000; n++) home.put(`global/${n}`, 'x');
+  await world.run(14_000);
+  expect([problem(), keys(follower).length < 3000]).toEqual(['', true]);
+});
+
 test('a check output sends no row, a renamed instance leaves no old one, and unfollowing deletes the instances', async () => {
   const { world, home, follower } = await pair();
   home.do({ kind: 'share', stop: false, keys: [], services: ['API'], acl: false });

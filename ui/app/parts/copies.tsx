@@ -26,6 +26,13 @@ export function Copies({ copies = [] }: { readonly copies: readonly Copy[] | und
           { title: 'State', cell: (copy) => <State copy={copy} /> },
         ]}
       />
+      {copies
+        .filter(({ Problem, Skipped }) => Problem !== '' || Skipped > 0)
+        .map((copy) => (
+          <p class="hint" key={`${copy.Home} ${copy.Of} ${copy.Prefix}`}>
+            <strong>{nameOf(copy)}</strong> from {visible(copy.Home)}: {visible(copy.Problem || copy.SkippedExample)}
+          </p>
+        ))}
     </>
   );
 }
@@ -34,18 +41,8 @@ function nameOf({ Of, Prefix }: Copy): string {
   return Of === 'keys' ? visible(Prefix) : Of === 'acl' ? 'ACLs' : 'Services';
 }
 
-function State({ copy: { Problem, Skipped, SkippedExample, AgeMs } }: { readonly copy: Copy }) {
-  if (Problem === '' && Skipped === 0) {
-    return (AgeMs ?? Infinity) < 10_000 ? (
-      <Chip tone="good">following</Chip>
-    ) : (
-      <Chip tone="unknown">behind</Chip>
-    );
-  }
-  return (
-    <>
-      <Chip tone="bad">{Problem === '' ? `${plural(Skipped, 'row')} skipped` : 'stalled'}</Chip>{' '}
-      {visible(Problem || SkippedExample)}
-    </>
-  );
+function State({ copy: { Problem, Skipped, AgeMs } }: { readonly copy: Copy }) {
+  if (Problem !== '') return <Chip tone="bad">stalled</Chip>;
+  if (Skipped > 0) return <Chip tone="bad">{plural(Skipped, 'row')} skipped</Chip>;
+  return (AgeMs ?? Infinity) < 10_000 ? <Chip tone="good">following</Chip> : <Chip tone="unknown">behind</Chip>;
 }
