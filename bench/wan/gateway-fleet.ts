@@ -85,7 +85,6 @@ export async function startGatewayFleet(setup: Setup): Promise<Fleet> {
     name: 'Grapevine',
     server,
     logs: () => logsOf(servers),
-    describe: () =>
-      Promise.resolve("a group of three owns the keys of each region; A's also owns the rest"),
+    describe: () => Promise.resolve("a group of three owns the keys of each region; A's also owns the rest"),
   };
 }

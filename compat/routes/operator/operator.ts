@@ -232,7 +232,7 @@ export const operatorRoutes: readonly Route[] = [
     methods: { POST: noRaft },
     common: 'none',
     state: 'refused',
-    note: '501. A leader that is stopped hands over first.',
+    note: 'Responds with 501. A leader that is stopped hands over first.',
   },
   {
     path: '/v1/operator/autopilot/configuration',

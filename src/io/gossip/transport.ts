@@ -187,7 +187,7 @@ async function listen(
       throw new StartupError(
         `cannot listen for gossip on ${endpointText({ address, port })}: ${
           code === 'EADDRINUSE'
-            ? 'something listens there already: stop it, or choose another port or address'
+            ? 'the address is already in use: stop what listens there, or choose another port or address'
             : `${message}: choose another address or port`
         }`,
       );

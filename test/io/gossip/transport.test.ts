@@ -294,7 +294,7 @@ describe('failures', () => {
   test('a port in use is refused with its address and advice', async () => {
     const b = await station();
     await expect(station({ bind: b.transport.local })).rejects.toThrow(
-      /cannot listen for gossip on 127\.0\.0\.1:\d+: .*something listens there already/,
+      /cannot listen for gossip on 127\.0\.0\.1:\d+: .*the address is already in use/,
     );
   });
 

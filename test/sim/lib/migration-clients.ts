@@ -224,6 +224,11 @@ function valueOf({ status, text }: HttpAnswer): string | null | undefined {
 
 /** Whether an answer says that nothing was written. */
 function isCertainRefusal({ text }: HttpAnswer): boolean {
-  if (/made a step|missed a migration step|has not received|just started|invalid session|is migrating/.test(text)) return true;
+  if (
+    /made a step|missed a migration step|has not received|just started|invalid session|is migrating/.test(
+      text,
+    )
+  )
+    return true;
   return text.startsWith('No cluster leader') && !/not known|took the write/.test(text);
 }

@@ -47,7 +47,7 @@ function comparison(body: unknown, isCatalog: boolean) {
     more: (
       <>
         <dl class="figures">
-          <Fact name="Missing here" value={count(number(result['missing']))} />
+          <Fact name="Missing at the gateways" value={count(number(result['missing']))} />
           <Fact name="Not at Consul" value={count(number(result['extra']))} />
           <Fact name="Different" value={count(number(result['different']))} />
         </dl>

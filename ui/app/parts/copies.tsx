@@ -30,7 +30,8 @@ export function Copies({ copies = [] }: { readonly copies: readonly Copy[] | und
         .filter(({ Problem, Skipped }) => Problem !== '' || Skipped > 0)
         .map((copy) => (
           <p class="hint" key={`${copy.Home} ${copy.Of} ${copy.Prefix}`}>
-            <strong>{nameOf(copy)}</strong> from {visible(copy.Home)}: {visible(copy.Problem || copy.SkippedExample)}
+            <strong>{nameOf(copy)}</strong> from {visible(copy.Home)}:{' '}
+            {visible(copy.Problem || copy.SkippedExample)}
           </p>
         ))}
     </>
@@ -44,5 +45,9 @@ function nameOf({ Of, Prefix }: Copy): string {
 function State({ copy: { Problem, Skipped, AgeMs } }: { readonly copy: Copy }) {
   if (Problem !== '') return <Chip tone="bad">stalled</Chip>;
   if (Skipped > 0) return <Chip tone="bad">{plural(Skipped, 'row')} skipped</Chip>;
-  return (AgeMs ?? Infinity) < 10_000 ? <Chip tone="good">following</Chip> : <Chip tone="unknown">behind</Chip>;
+  return (AgeMs ?? Infinity) < 10_000 ? (
+    <Chip tone="good">following</Chip>
+  ) : (
+    <Chip tone="unknown">behind</Chip>
+  );
 }

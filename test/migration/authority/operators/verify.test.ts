@@ -108,8 +108,8 @@ test('a comparison of the catalog counts differences by kind, and names entries 
   expect(isEqual(found)).toBe(false);
   expect(renderVerification(found).split('\n')).toEqual([
     '2 of 4 entries of the catalog are equal, in 500 ms',
-    'nodes: missing here 1, not at the source 0, different 0',
-    'services: missing here 0, not at the source 0, different 1',
+    'nodes: missing at the gateways 1, missing at Consul 0, different 0',
+    'services: missing at the gateways 0, missing at Consul 0, different 1',
     '  service n/web: value (Port)',
     '  node m: missing',
   ]);

@@ -154,7 +154,9 @@ describe('the state of the tail', () => {
   test('names a problem where the source takes the canary and does not show it', async () => {
     const fixture = await mirrored({ a: '1' });
     source.hidden = (key) => key.startsWith('_gw/canary/');
-    await until(() => fixture.tail.progress('kv', '')?.problem?.includes('accepted _gw/canary/gateway') === true);
+    await until(
+      () => fixture.tail.progress('kv', '')?.problem?.includes('accepted _gw/canary/gateway') === true,
+    );
     source.hidden = () => false;
     await until(() => fixture.tail.progress('kv', '')?.problem === undefined);
     expect(source.entries.has('_gw/canary/gateway')).toBe(true);

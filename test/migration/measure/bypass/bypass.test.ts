@@ -156,7 +156,9 @@ test('finds writes past three gateways, and none of those that the gateways make
   expect(copier().bypass('app/past/').count).toBe(injected.size);
   // Reports name no keys.
   expect(marks).toHaveLength(injected.size);
-  expect(marks.every((mark) => /^a key below "app\/" was (written|deleted) directly at Consul/.test(mark))).toBe(true);
+  expect(
+    marks.every((mark) => /^a key below "app\/" was (written|deleted) directly at Consul/.test(mark)),
+  ).toBe(true);
   expect(copier().bypass('other/').count).toBe(0);
   await until(() => parts.every((part) => part.bypass('').count === injected.size));
   expect(gateways[0]?.gateway.counts.get('bypass.writes')).toBe(injected.size);
