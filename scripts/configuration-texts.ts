@@ -184,7 +184,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'sharing.acl.rows_per_second': ['Most rows written per second to copied ACLs.', '`1000`'],
   'sharing.acl.bytes_per_second': ['Most bytes written per second to copied ACLs.', '`5242880`'],
   'migration.page_hosts': [
-    'Public host names, or `host:port`, under which the live page may be opened and take orders. Addresses, `localhost` and ' +
+    'Public host names, or `host:port`, under which the live page may be opened and accept commands. Addresses, `localhost` and ' +
       'names that cannot be registered publicly are always allowed.',
     'none',
   ],
@@ -409,7 +409,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     '`false`',
   ],
   'acl.default_policy': [
-    'What counts where no rule decides: `allow` or `deny`.',
+    'What applies where no rule matches: `allow` or `deny`.',
     "`allow`; after a migration, Consul's",
   ],
   'acl.enable_token_persistence': [
@@ -428,16 +428,16 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     '`extend-cache`',
   ],
   'acl.enable_key_list_policy': [
-    'Lists of keys take the right `list` on their prefix. It counts as well where Consul has it set.',
+    'Lists of keys require the permission `list` on their prefix. It counts as well where Consul has it set.',
     '`false`',
   ],
   'acl.tokens.agent_recovery': [
-    "A secret that always does for this agent's own endpoints, and to order `grapevine migrate pause` and `panic`.",
+    "A secret that always does for this agent's own endpoints, and to run `grapevine migrate pause` and `panic`.",
     '',
   ],
   'acl.tokens.agent_master': ['Older spelling of `acl.tokens.agent_recovery`.', ''],
   'acl.tokens.initial_management': [
-    'Secret of a token with all rights. A server makes it at its start, and the fleet then counts as bootstrapped.',
+    'Secret of a token with all permissions. A server makes it at its start, and the fleet then counts as bootstrapped.',
     '',
   ],
   'acl.tokens.master': ['Older spelling of `acl.tokens.initial_management`.', ''],

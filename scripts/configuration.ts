@@ -125,7 +125,7 @@ zone.
 
 ## Accepted and ignored
 
-These keys have no effect here; most are about Raft, the service mesh or licences. \`validate\` and the log name them.
+Grapevine does not use these keys; most are about Raft, the service mesh or licences. \`validate\` and the log name them.
 
 ${keys
   .filter(({ ignored }) => ignored)

@@ -65,7 +65,7 @@ const replacements = [
   [
     'client.rpc, rpc.request, rpc.query',
     '`api.http`',
-    'requests; `grapevine.gossip.forward_sent` counts writes that were handed on',
+    'requests; `grapevine.gossip.forward_sent` counts forwarded writes',
   ],
   ['client.rpc.failed, rpc.rate_limit.*', '`grapevine.gossip.forward_expired`', 'writes without an answer'],
   [
@@ -104,7 +104,7 @@ const text = [
   intro,
   "## With Consul's names",
   '',
-  'A dashboard or an alert that uses these goes on as it is.',
+  'A dashboard or an alert that uses these keeps working.',
   '',
   ...table(consulTexts),
   '`api.http` is counted and not timed: two readings of the clock and their bookkeeping cost 0.3 to 0.6 µs of the 28 µs that',
@@ -112,7 +112,7 @@ const text = [
   '',
   '## In place of other metrics of Consul',
   '',
-  'Alerts on these fall silent here. What to alarm on is in [operations.md](operations.md#what-to-alert-on).',
+  'Alerts on these fall silent with Grapevine. What to alert on is in [operations.md](operations.md#what-to-alert-on).',
   '',
   '| Consul | here | what it says |',
   '| --- | --- | --- |',

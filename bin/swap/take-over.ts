@@ -169,7 +169,7 @@ async function dismissConsul(
     if (performance.now() < warnAtMs) continue;
     log.warn(
       { address: agent.address },
-      "Consul's agent was told to leave and still listens: stop it, and the swap goes on",
+      "Consul's agent was told to leave and still listens: stop it, and the swap continues",
     );
     warnAtMs += timeoutMs;
   }

@@ -16,7 +16,7 @@ export interface AclSettings {
   readonly dnsToken: string;
   /** May pause copying and order a panic whatever the source says, and nothing else; '': none. */
   readonly recoveryToken: string;
-  /** Lists of keys take the right `list` on their prefix, also where the source does not tell that it wants so. */
+  /** Lists of keys require the permission `list` on their prefix, also where the source does not tell that it wants so. */
   readonly keyListPolicy: boolean;
 }
 

@@ -78,7 +78,7 @@ export interface RightsDescription {
 /** Null for `allowsAll`. */
 export function describeRights(rights: Authorizer): RightsDescription | null {
   if (rights === allowsAll) return null;
-  assert(rights instanceof PolicyAuthorizer, 'all other rights come from policies');
+  assert(rights instanceof PolicyAuthorizer, 'all other permissions come from policies');
   return rights.describe();
 }
 

@@ -44,7 +44,7 @@ export const anonymousAccessorId = '00000000-0000-0000-0000-000000000002';
 export interface Scene {
   readonly datacenter: string;
   readonly defaultPolicy: DefaultPolicy;
-  /** Lists of keys take the right `list` on their prefix. */
+  /** Lists of keys require the permission `list` on their prefix. */
   readonly keyListPolicy: boolean;
 }
 

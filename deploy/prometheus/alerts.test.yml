@@ -75,4 +75,4 @@ tests:
           - exp_labels: { severity: critical }
             exp_annotations:
               summary: 'No gateway copies from Consul'
-              description: 'No live gateway has the source configured, or copying is paused.'
+              description: 'No live gateway has migration.source, or replication is paused.'

@@ -63,7 +63,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} is {{ $value | humanize }} ms behind {{ $labels.node }}'
-          description: 'What is read here of the zones of that gateway is old.'
+          description: 'What this gateway serves of the zones of that gateway is old.'
       - alert: GrapevineConflicts
         expr: grapevine_conflicts > 0
         labels: { severity: warning }
@@ -88,7 +88,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'Writes that {{ $labels.instance }} handed on get no answer in time'
+          summary: 'Writes that {{ $labels.instance }} forwards get no response in time'
           description: 'Look at the owner of their zone, and at the way to it.'
 
   - name: grapevine-migration
@@ -108,7 +108,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'No gateway copies from Consul'
-          description: 'No live gateway has the source configured, or copying is paused.'
+          description: 'No live gateway has migration.source, or replication is paused.'
       - alert: GrapevineRepairsOld
         expr: grapevine_migration_rule_repairs_oldest_ms > 60000
         for: 1m
@@ -121,7 +121,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $value }} keys were changed at Consul after the cutover'
-          description: 'They are not copied back until you decide: `grapevine migrate quarantine`.'
+          description: 'They are not replicated to Consul until you resolve them: `grapevine migrate quarantine`.'
       - alert: GrapevineWritesPastGateways
         expr: increase(grapevine_migration_bypass_writes[10m]) > 0
         labels: { severity: warning }

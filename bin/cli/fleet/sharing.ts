@@ -82,11 +82,17 @@ export function registerFollow(program: Command): void {
       .command('follow')
       .summary('Keep a read-only copy of what another datacenter shares')
       .description(
-        'Starts copies from another datacenter, their home, and waits until they are complete. Entries here that the home\n' +
+        'Starts copies from another datacenter, their home, and waits until they are complete. Local entries that the home\n' +
           'lacks stop the command. Without arguments, lists the copies with their age.',
       )
       .argument('[datacenter]', 'The home.')
-      .addOption(listFlag('keys', 'prefix', 'Copy the keys with this prefix. They become read-only here.'))
+      .addOption(
+        listFlag(
+          'keys',
+          'prefix',
+          'Copy the keys with this prefix. They become read-only in this datacenter.',
+        ),
+      )
       .addOption(boolFlag('services', 'Copy the services that the home shares.'))
       .addOption(boolFlag('acl', "Replace policies, roles and global tokens with the home's."))
       .addOption(boolFlag('dry-run', 'Show what would change, and change nothing.'))

@@ -46,7 +46,7 @@ function registerCopy(migrate: Command): void {
         textFlag(
           'source-id',
           'id',
-          'Identity of the source cluster. Default: a hash of its datacenter and the ids of its servers.',
+          'Identity of the Consul cluster. Default: a hash of its datacenter and the ids of its servers.',
         ),
       )
       .addOption(textFlag('list', 'file', 'Append everything that was listed, one JSON object a line.'))

@@ -44,7 +44,7 @@ export interface CopyChange {
   readonly Prefix: string;
   /** Rows that are added or replaced. */
   readonly Written: number;
-  /** Entries here that the home lacks, and the first of their names. */
+  /** Local entries that the home lacks, and the first of their names. */
   readonly Extra: number;
   readonly ExtraNames: readonly string[];
   /** Those of them that are tokens and become local ones. The others are deleted. */

@@ -246,7 +246,7 @@ export function openKeyCopyBack(
       one.locks.restore(mayLoseLocks);
       await one.assertUnbroken();
       if (!(await drained(prefix, waitMs)) || running.get(prefix) !== one)
-        throw new Error('Consul did not get all locks in time: order the step with a longer -hold');
+        throw new Error('Consul did not get all locks in time: repeat the step with a longer -hold');
       one.locks.assertRestored();
     },
     keepAuthority: (prefix) => running.get(prefix)?.locks.keep(),

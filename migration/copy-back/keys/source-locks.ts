@@ -263,7 +263,7 @@ export class SourceLocks {
 
   /** @throws Trouble naming a lock that `restore` must not leave as it is at Consul */
   assertRestored(): void {
-    if (this.#goal !== 'restore') throw new Trouble('the rollback was called off');
+    if (this.#goal !== 'restore') throw new Trouble('the rollback was aborted');
     for (const [key, why] of this.#refusals) {
       // Of a lock that is free on both sides, as it is at Consul during a delay, only LockIndex is at stake.
       const isHeld = (this.#here(key) ?? free).session !== '' || (this.#kept.has(key) && !isDelay(why));

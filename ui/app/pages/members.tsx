@@ -38,7 +38,7 @@ export function MembersPage() {
           {Groups.length > 0 && <GroupList groups={Groups} />}
           <h2>Zones</h2>
           <OwnedByConsul />
-          <p class="hint">The owner of a zone decides every write to its keys. All gateways can read them.</p>
+          <p class="hint">The owner of a zone applies every write to its keys. All gateways can read them.</p>
           <List
             label="Zones"
             rows={Zones}
