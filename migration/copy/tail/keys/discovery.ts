@@ -24,9 +24,12 @@ export interface DiscoveryHost {
   counted(names: number): void;
 }
 
-/** The least time between two looks at all names, and the most time that they may take together. Guesses. */
+/**
+ * The pause between two looks at all names grows with their number: 2 s for 100,000. It does not follow the time that a look took,
+ * most of which may be waiting behind other tasks. Guesses.
+ */
 const floorMs = 500;
-const share = 1 / 20;
+const pauseMsPerName = 0.02;
 
 /** Up to so many new names get a leaf each. More are split as for a plan. */
 const singlesMax = 64;
@@ -38,8 +41,7 @@ const strayMax = 10_000;
 const joinBelow = 1 / 4;
 
 /**
- * Finds keys that no leaf covers. For that it waits for changes of all names, as often as a twentieth of the time allows. It
- * rests where one leaf covers everything.
+ * Finds keys that no leaf covers. For that it waits for changes of all names. It rests where one leaf covers everything.
  */
 export class Discovery {
   /** When the last list of all names was asked for, in monotonic milliseconds. -1: there was none. */
@@ -91,7 +93,7 @@ export class Discovery {
         this.askedAtMs = startMs;
         this.problem = undefined;
         tries = 0;
-        await gateway.clock.sleep(Math.max(floorMs, looked.costMs / share), either);
+        await gateway.clock.sleep(Math.max(floorMs, looked.names * pauseMsPerName), either);
       } catch (error) {
         if (signal.aborted) return;
         if (wake.signal.aborted) continue;
@@ -105,13 +107,11 @@ export class Discovery {
   async #look(
     after: number,
     signal: AbortSignal,
-  ): Promise<{ readonly index: number; readonly costMs: number }> {
+  ): Promise<{ readonly index: number; readonly names: number }> {
     const { deps, rule, planner, table } = this.#host;
     const { gateway, reader, limits } = deps;
-    const askedMs = gateway.monoMs();
     const waiting = { index: after, waitMs: limits.waitMs };
     const answer = await reader.keys(rule.prefix, undefined, { waiting, signal });
-    const arrivedMs = gateway.monoMs();
     if (answer.kind === 'keys') {
       const names = await scheduler.run(
         'looking for new keys',
@@ -125,7 +125,7 @@ export class Discovery {
       if (this.askedAtMs < 0)
         await this.cover(await namesHere(gateway.view, rule.prefix, undefined, isStray));
       const index = answer.meta.index === null || answer.meta.index < after ? 0 : answer.meta.index;
-      return { index, costMs: gateway.monoMs() - (after === 0 ? askedMs : arrivedMs) };
+      return { index, names: answer.names.length };
     }
     // There are too many names for one answer. So they are read in pieces, without waiting for a change.
     let total = 0;
@@ -137,7 +137,7 @@ export class Discovery {
     }
     this.#host.counted(total);
     this.nameless = nameless;
-    return { index: 0, costMs: gateway.monoMs() - askedMs };
+    return { index: 0, names: total };
   }
 
   /** Makes leaves for those of the names that have none, and for keys that were written here outside of all leaves. */
