@@ -60,18 +60,19 @@ export class SourceEntries {
   }
 
   /** Returns whether the source has taken all of it. */
-  async registerNode({ name, node, services, checks }: WantedNode): Promise<boolean> {
+  async registerNode({ name, node, services, checks, checkIndexes }: WantedNode): Promise<boolean> {
     const taken = [await this.#put(entryOf(name), node)];
     for (const [id, service] of services) {
       const Service = withoutEmptyNewFields(service);
       const unhealthy = [...checks.values()]
         .filter(({ ServiceID, Status }) => (ServiceID === id || !ServiceID) && Status !== 'passing')
         .map(withoutEmptyNewFields);
-      taken.push(await this.#put(entryOf(name, 'service', id), { ...node, Service }, unhealthy));
+      taken.push(await this.#put(entryOf(name, 'service', id), { ...node, Service }, { checks: unhealthy }));
     }
     for (const [id, check] of checks) {
       const Check = withoutEmptyNewFields(check);
-      taken.push(await this.#put(entryOf(name, 'check', id), { ...node, SkipNodeUpdate: true, Check }));
+      const body = { ...node, SkipNodeUpdate: true, Check };
+      taken.push(await this.#put(entryOf(name, 'check', id), body, { index: checkIndexes?.get(id) }));
     }
     return !taken.includes(false);
   }
@@ -117,14 +118,25 @@ export class SourceEntries {
     }
   }
 
-  /** `checks`: go into the same request, so that an unhealthy service is never shown as passing. */
-  async #put(entry: Entry, body: JsonObject, checks: readonly JsonObject[] = []): Promise<boolean> {
+  /**
+   * `checks`: go into the same request, so that an unhealthy service is never shown as passing.
+   * `index`: an equal body is sent again when this has changed.
+   */
+  async #put(
+    entry: Entry,
+    body: JsonObject,
+    {
+      checks = [],
+      index = 0,
+    }: { readonly checks?: readonly JsonObject[]; readonly index?: number | undefined } = {},
+  ): Promise<boolean> {
     const text = renderJson(body);
-    if (this.#acknowledged.get(entry.name) === text) return true;
+    const version = `${index} ${text}`;
+    if (this.#acknowledged.get(entry.name) === version) return true;
     const isTaken = await this.tell({ ...entry, text }, () =>
       this.#register(checks.length === 0 ? body : { ...body, Checks: checks }),
     );
-    if (isTaken) this.#acknowledged.set(entry.name, text);
+    if (isTaken) this.#acknowledged.set(entry.name, version);
     return isTaken;
   }
 

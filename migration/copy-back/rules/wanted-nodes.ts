@@ -27,6 +27,11 @@ export interface WantedNode {
   /** By id. */
   readonly services: ReadonlyMap<string, JsonObject>;
   readonly checks: ReadonlyMap<string, JsonObject>;
+  /**
+   * The modify index of each check, on nodes that sessions register too. A check that changed and changed back must be sent
+   * again: a session may have registered the status in between.
+   */
+  readonly checkIndexes?: ReadonlyMap<string, number>;
 }
 
 /**
@@ -43,7 +48,9 @@ export function gatewayNode(
   const name = `${gatewayNodePrefix}${nodeName}`;
   // As for external services: no agent reports the health of this node, so it is registered as a check.
   const Meta = { ...value.meta, 'external-node': 'true', [gatewayNodeMeta]: nodeName };
-  const checks = entries(checksOfNode(view, nodeName), name, (each) => checkValue(each).checkId);
+  const checkRows = [...checksOfNode(view, nodeName)].filter((each) => each.value !== null);
+  const checks = entries(checkRows, name, (each) => checkValue(each).checkId);
+  const checkIndexes = new Map(checkRows.map((each) => [checkValue(each).checkId, each.modifyIndex]));
   // Consul deregisters a node with this check that is no member of its gossip pool.
   checks.delete('serfHealth');
   checks.set(gatewayHealthCheck, {
@@ -63,7 +70,7 @@ export function gatewayNode(
     NodeMeta: Meta,
     ...localityOf(value),
   };
-  return { name, node, services, checks };
+  return { name, node, services, checks, checkIndexes };
 }
 
 /** The same for a light agent. Undefined: the node is none. */

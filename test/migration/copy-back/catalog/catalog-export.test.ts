@@ -79,6 +79,29 @@ describeRealConsul('the export of the catalog to a real Consul', () => {
     expect(text).toContain('grapevine-gateway');
   });
 
+  test('sends a check that failed again, after a session has registered it as passing in between', async () => {
+    exported.start();
+    const own = { Node: 'gateway', Address: '127.0.0.1', Service: { Service: 'flapping' } };
+    const check = { Name: 'flaps', CheckID: 'flaps' };
+    await register({ ...own, Check: { ...check, Status: 'critical' } });
+    const isCritical = (text: string): boolean => text.includes('"flaps"');
+    await untilAtSource('/v1/health/state/critical', isCritical);
+    expect(await exported.drained(20_000)).toBe(true);
+    const bySession = {
+      ...own,
+      Node: 'grapevine-gateway',
+      SkipNodeUpdate: true,
+      Check: { ...check, Status: 'passing' },
+    };
+    await source.put('/v1/catalog/register', JSON.stringify(bySession));
+    expect(isCritical((await source.get('/v1/health/state/critical')).text)).toBe(false);
+    // Both changes come before the next round.
+    await register({ ...own, Check: { ...check, Status: 'passing' } });
+    await register({ ...own, Check: { ...check, Status: 'critical' } });
+    expect(await exported.drained(20_000)).toBe(true);
+    expect(isCritical((await source.get('/v1/health/state/critical')).text)).toBe(true);
+  });
+
   /** Publishes a light agent's node with one service, whose check has this status. */
   const attach = async (node: string, status: string, generation = 1): Promise<void> => {
     const check = {
