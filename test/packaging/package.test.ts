@@ -176,7 +176,7 @@ describeRealConsul("the README's path, from an installed package against a real 
     const before = await read(cluster.url(), '?recurse');
     const readme = readFileSync(join(installed, 'README.md'), 'utf8');
     const [assess = [], trial = []] = ['assess', 'try'].map((name) => [
-      ...(new RegExp(`^grapevine (${name} [^#\n]*)`, 'm').exec(readme)?.[1] ?? '')
+      ...(new RegExp(`grapevine (${name} -[^#\`\n]*)`).exec(readme)?.[1] ?? '')
         .trim()
         .replace(/-from=\S+/, `-from=${cluster.url()}`)
         .split(/ +/),

@@ -82,7 +82,11 @@ describeRealConsul('a plan of a migration', () => {
     expect(await missingRights(proxy, token, 'kv', 'other/')).toEqual([
       'key_prefix "other/" { policy = "write" }',
     ]);
-    expect(await missingRights(proxy, 'no-token', 'kv', 'app/')).toHaveLength(2);
+    expect(await missingRights(proxy, 'no-token', 'kv', 'app/')).toEqual([
+      'key_prefix "_gw/" { policy = "write" }',
+      'key_prefix "app/" { policy = "write" }',
+      'session_prefix "" { policy = "write" }',
+    ]);
     proxy.close();
   });
 
