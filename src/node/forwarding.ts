@@ -330,7 +330,7 @@ export class Forwarding {
       if (reached) return answer(pending.token, withLocalRows(this.#options.view, outcome));
       this.counts.expired += 1;
       const owner = this.#name(to);
-      const reason = `${owner} applied the write, but it did not reach this gateway in time: do not repeat it`;
+      const reason = `${owner} took the write, and it did not arrive here in time: do not repeat it`;
       return answer(pending.token, { ...pending.refusal, reason });
     });
   }
