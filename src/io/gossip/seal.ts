@@ -1,4 +1,11 @@
-import { createCipheriv, createDecipheriv, createHmac, randomBytes } from 'node:crypto';
+import {
+  createCipheriv,
+  createDecipheriv,
+  createHmac,
+  createSecretKey,
+  type KeyObject,
+  randomBytes,
+} from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import {
   checksumBytes,
@@ -44,10 +51,11 @@ export interface SealContext {
   readonly pool: string;
 }
 
-function sessionKeyOf(key: RingKey, pool: string, session: Uint8Array, peer: Uint8Array): Buffer {
+/** A `KeyObject`: Node takes several times as long to start a cipher with plain bytes. */
+function sessionKeyOf(key: RingKey, pool: string, session: Uint8Array, peer: Uint8Array): KeyObject {
   const derived = createHmac('sha256', key.bytes);
   derived.update('grapevine gossip: session 1').update(session).update(peer).update(pool);
-  return derived.digest().subarray(0, key.bytes.length);
+  return createSecretKey(derived.digest().subarray(0, key.bytes.length));
 }
 
 /** Seals the envelopes of one session. */
@@ -59,7 +67,7 @@ export class Sealer {
   readonly #pool: string;
   readonly #cluster: () => string;
   #counter = 0;
-  #derived: { readonly from: RingKey; readonly peer: Uint8Array; readonly key: Buffer } | undefined;
+  #derived: { readonly from: RingKey; readonly peer: Uint8Array; readonly key: KeyObject } | undefined;
   readonly #nonce = Buffer.alloc(12);
 
   constructor({ keyring, pool }: SealContext, cluster: () => string) {
@@ -88,7 +96,7 @@ export class Sealer {
     return [header, sealed, cipher.getAuthTag()];
   }
 
-  #keyFor(from: RingKey): Buffer {
+  #keyFor(from: RingKey): KeyObject {
     if (this.#derived?.from !== from || this.#derived.peer !== this.peer) {
       this.#derived = { from, peer: this.peer, key: sessionKeyOf(from, this.#pool, this.session, this.peer) };
     }
@@ -117,7 +125,7 @@ function dropped(reason: DropReason): Opened {
 interface OpenSession {
   readonly window: ReplayWindow;
   /** Session keys, by the keys of the keyring that this sender has used. */
-  readonly keys: Map<RingKey, Buffer>;
+  readonly keys: Map<RingKey, KeyObject>;
 }
 
 export interface OpenerOptions {
@@ -184,7 +192,7 @@ export class Opener {
     return dropped('unauthentic');
   }
 
-  #decipher(raw: Uint8Array, counter: number, key: RingKey, derived: Buffer): Buffer | undefined {
+  #decipher(raw: Uint8Array, counter: number, key: RingKey, derived: KeyObject): Buffer | undefined {
     const end = raw.length - tagBytes;
     const decipher = createDecipheriv(key.cipher, derived, nonceOf(this.#nonce, counter), {
       authTagLength: tagBytes,
@@ -201,7 +209,7 @@ export class Opener {
   }
 
   /** Remembers a session key, and drops those of keys that were removed from the keyring. */
-  #keep(session: OpenSession, key: RingKey, derived: Buffer): void {
+  #keep(session: OpenSession, key: RingKey, derived: KeyObject): void {
     if (session.keys.has(key)) return;
     for (const old of session.keys.keys()) if (this.#keyring?.holds(old) !== true) session.keys.delete(old);
     session.keys.set(key, derived);
