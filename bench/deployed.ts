@@ -1,5 +1,8 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { runCommand, type AgentProcess } from '../test/support/agent-process.ts';
 import { TestAuthority } from '../test/support/certificates.ts';
 import { appToken, Deployment, httpsUrl, type Place } from './deployment.ts';
@@ -10,6 +13,8 @@ import { putScript, wrk } from './wrk.ts';
 // The first part of `npm run bench`: gateways and Consul as they are deployed. It needs wrk and dnsperf.
 //
 //   GRAPEVINE_BENCH_ROWS    only rows whose name matches this regular expression
+
+const directory = mkdtempSync(join(tmpdir(), 'bench-'));
 
 type Load = (agent: AgentProcess) => Promise<number>;
 
@@ -29,23 +34,11 @@ function http(path: string, connections: number, script?: string): Load {
 
 function dns(type: string): Load {
   return async ({ ports }) => {
-    const args = [
-      '-s',
-      '127.0.0.1',
-      '-p',
-      String(ports.dns),
-      '-l',
-      String(seconds),
-      '-n',
-      '1000000',
-      '-q',
-      '32',
-      '-t',
-      '1',
-    ];
-    const { stdout, stderr } = await runCommand('dnsperf', args, {
-      stdin: `web.service.consul ${type}\n`,
-    }).catch(() => {
+    // dnsperf repeats its input only if that is a file.
+    const file = join(directory, type);
+    writeFileSync(file, `web.service.consul ${type}\n`);
+    const args = `-s 127.0.0.1 -p ${ports.dns} -l ${seconds} -q 32 -t 1 -d`.split(' ');
+    const { stdout, stderr } = await runCommand('dnsperf', [...args, file]).catch(() => {
       throw new Error('dnsperf is not installed: "apt-get install dnsperf", then run this again');
     });
     if (!/NOERROR \d+ \(100/.test(stdout)) throw new Error(`dnsperf saw failures:\n${stdout}${stderr}`);
@@ -97,5 +90,6 @@ try {
 } finally {
   await Promise.all([sides.gateway.stop(), sides.consul.stop()]);
   authority.remove();
+  rmSync(directory, { recursive: true });
   statsd.close();
 }
