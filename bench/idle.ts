@@ -2,7 +2,7 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startGateway } from '../test/support/gateway-process.ts';
-import { startRealConsul } from '../test/support/real-consul.ts';
+import { consulVersion, startRealConsul } from '../test/support/real-consul.ts';
 import { fillForBench } from './fill.ts';
 import { residentMib } from './memory.ts';
 import { fill } from './migration/keys.ts';
@@ -14,7 +14,9 @@ const mib = (pid = 0): string => `${residentMib(pid).toFixed(0)} MiB`;
 
 // Waiting for an agent's end does not keep this process alive.
 const alive = setInterval(() => undefined, 60_000);
-console.log('\n| resident memory after a restart | gateway | Consul 1.8.7 |\n| --- | --- | --- |');
+console.log(
+  `\n| resident memory after a restart | gateway | Consul ${consulVersion()} |\n| --- | --- | --- |`,
+);
 for (const keys of [0, 10_000, 30_000, 100_000]) {
   const agents = [await startGateway(), await startRealConsul()];
   for (const agent of agents) {
