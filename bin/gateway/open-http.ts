@@ -6,8 +6,6 @@ import type { GossipFleet } from '../../compat/fleet/gossip-fleet.ts';
 import { forOwnClients, translationHeader } from '../../compat/fleet/wan-answers.ts';
 import { Dispatcher } from '../../compat/http/dispatcher.ts';
 import { RequestLimits } from '../../compat/http/request-limits.ts';
-import { cleanPath } from '../../compat/http/request-path.ts';
-import { Router } from '../../compat/http/router.ts';
 import { HttpServer } from '../../compat/http/server.ts';
 import { shownUrl } from '../../compat/http/shown-url.ts';
 import { writeAccess } from '../../compat/http/write-access.ts';
@@ -53,7 +51,6 @@ export function openHttp(parts: HttpParts): HttpServer {
     onExceeded: countedExcess(agent.metrics),
   });
   const { reads, rights } = parts.sharing;
-  const router = new Router(routeTable);
   let hasPeers = fleet.members('lan').length > 1;
   fleet.onMembersChanged(() => (hasPeers = fleet.members('lan').length > 1));
   const dispatcher = new Dispatcher({
@@ -101,14 +98,12 @@ export function openHttp(parts: HttpParts): HttpServer {
     headerBytesMax: config.http.headerBytesMax,
     onUnreadable: (error, from) => requests.debug({ err: error, from }, 'Request cannot be read'),
     requestLog: {
-      wanted: () => agent.metrics.isPushed || requests.isLevelEnabled('debug'),
-      write: (facts, ms) => {
-        requests.debug(facts, 'Request finished');
-        if (!agent.metrics.isPushed) return;
-        const cleaned = cleanPath(facts.url.replace(/\?.*/s, ''));
-        const match = cleaned.kind === 'path' ? router.match(cleaned.path) : undefined;
-        if (match !== undefined) sampleRequest(agent.metrics, match, facts.method, ms);
-      },
+      wanted: () => requests.isLevelEnabled('debug'),
+      write: (facts) => requests.debug(facts, 'Request finished'),
+    },
+    requestTimes: {
+      wanted: () => agent.metrics.isPushed,
+      add: (endpoint, method, ms) => sampleRequest(agent.metrics, endpoint, method, ms),
     },
   });
 }

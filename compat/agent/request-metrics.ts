@@ -1,10 +1,18 @@
 import type { Route } from '../routes/route.ts';
-import type { Counter, MetricLabels } from './metric-series.ts';
+import type { Counter } from './metric-series.ts';
 import type { Metrics } from './metrics.ts';
 
-/** Consul's label for the path is without the first slash, and has underscores for the others. */
-function requestLabels(route: Route, method: string): MetricLabels {
-  return { method, path: route.path.slice(1).replaceAll('/', '_') };
+const paths = new WeakMap<Route, { readonly label: string; readonly dotted: string }>();
+
+/** A path in Consul's metrics is without the first slash. For the others a label has underscores, and a name has dots. */
+function pathsOf(route: Route): { readonly label: string; readonly dotted: string } {
+  let known = paths.get(route);
+  if (known === undefined) {
+    const path = route.path.slice(1);
+    known = { label: path.replaceAll('/', '_'), dotted: path.replace(/\/$/, '/_').replaceAll('/', '.') };
+    paths.set(route, known);
+  }
+  return known;
 }
 
 /** Questions for the instances of a service, which Consul counts by its name. */
@@ -20,9 +28,9 @@ export function sampleRequest(
   method: string,
   ms: number,
 ): void {
-  metrics.send('sample', 'api.http', ms, requestLabels(route, method));
-  const path = route.path.slice(1).replace(/\/$/, '/_').replaceAll('/', '.');
-  metrics.send('sample', `http.${method}.${path}`, ms);
+  const { label, dotted } = pathsOf(route);
+  metrics.send('sample', 'api.http', ms, { method, path: label });
+  metrics.send('sample', `http.${method}.${dotted}`, ms);
   if (route.path === '/v1/session/renew/') metrics.send('sample', 'session.renew', ms);
   const query = serviceQueries[route.path];
   if (query !== undefined) metrics.send('counter', query, 1, { service: rest });
@@ -39,7 +47,7 @@ export function countedRequests(
   const byRoute = new Map<Route, ReadonlyMap<string, Counter>>();
   for (const route of routes) {
     const counters = Object.keys(route.methods).map((method) => {
-      const counter = metrics.counter('api.http', requestLabels(route, method));
+      const counter = metrics.counter('api.http', { method, path: pathsOf(route).label });
       counter.isSampled = true;
       return [method, counter] as const;
     });

@@ -1,12 +1,19 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { formatGoDuration, nsPerMs } from '../wire/go-duration.ts';
+import type { Match } from './router.ts';
 import { shownUrl } from './shown-url.ts';
 
 /** Learns of every request when it is over. */
 export interface RequestLog {
   /** Whether anybody listens. Checked first, so that a disabled log costs next to nothing. */
   readonly wanted: () => boolean;
-  readonly write: (facts: RequestFacts, ms: number) => void;
+  readonly write: (facts: RequestFacts) => void;
+}
+
+/** Learns how long each request to an endpoint took. Unlike the log, it also works on plain connections. */
+export interface RequestTimes {
+  readonly wanted: () => boolean;
+  readonly add: (endpoint: Match, method: string, ms: number) => void;
 }
 
 /** The fields of Consul's log line `Request finished` (level debug), in its order. */
@@ -32,6 +39,16 @@ export function logRequest(log: RequestLog, req: IncomingMessage, res: ServerRes
       from: `${remoteAddress}:${remotePort}`,
       latency: formatGoDuration(Math.round(ms * nsPerMs)),
     };
-    log.write(facts, ms);
+    log.write(facts);
   });
+}
+
+export function timeRequest(
+  times: RequestTimes,
+  endpoint: Match,
+  req: IncomingMessage,
+  res: ServerResponse,
+): void {
+  const since = performance.now();
+  res.on('close', () => times.add(endpoint, req.method ?? '', performance.now() - since));
 }

@@ -17,10 +17,10 @@ import {
 } from './client-error.ts';
 import type { LoopHolds } from '../../src/runtime/loop-holds.ts';
 import { DirectRequest } from './request-body.ts';
-import type { Dispatcher } from './dispatcher.ts';
+import type { Dispatcher, Endpoint } from './dispatcher.ts';
 import { mendedRequest, serveMended } from './lenient-request.ts';
 import { PlainConnections, type PlainRouter } from './plain-connection.ts';
-import { logRequest, type RequestLog } from './request-log.ts';
+import { logRequest, type RequestLog, type RequestTimes, timeRequest } from './request-log.ts';
 import { ownApiPrefix } from './router.ts';
 import type { TlsOptions } from './tls.ts';
 import { grantAccess, removeStaleSocket, type UnixSocketAccess } from './unix-socket.ts';
@@ -37,6 +37,7 @@ export interface HttpServerOptions {
   readonly connectionsPerClientMax: number;
   readonly headerBytesMax: number;
   readonly requestLog?: RequestLog;
+  readonly requestTimes?: RequestTimes;
   /** Learns how long each request keeps others waiting. */
   readonly holds?: LoopHolds;
   readonly timeouts?: HttpTimeouts;
@@ -103,10 +104,17 @@ export class HttpServer {
    * the prototype of the response and then writes to the missing connection.
    */
   readonly serveForwarded: RequestListener = (req, res) => {
-    const { dispatcher, requestLog } = this.#options;
-    if (requestLog?.wanted() === true) logRequest(requestLog, req, res);
-    dispatcher.handle(req, res);
+    this.#observe(req, res);
+    this.#options.dispatcher.handle(req, res);
   };
+
+  #observe(req: IncomingMessage, res: ServerResponse, known?: Endpoint): void {
+    const { dispatcher, requestLog, requestTimes } = this.#options;
+    if (requestLog?.wanted() === true) logRequest(requestLog, req, res);
+    if (requestTimes?.wanted() !== true) return;
+    const endpoint = known ?? dispatcher.find(req.url ?? '/');
+    if (endpoint !== undefined) timeRequest(requestTimes, endpoint, req, res);
+  }
 
   readonly #routePlain: PlainRouter = (url) => {
     const { dispatcher, requestLog } = this.#options;
@@ -116,6 +124,7 @@ export class HttpServer {
       // They have all that an answer of a known length needs.
       const req = request as unknown as IncomingMessage;
       const res = response as unknown as ServerResponse;
+      this.#observe(req, res, endpoint);
       this.#timed(req, () => dispatcher.serve({ req, res }, endpoint));
     };
   };
@@ -277,10 +286,10 @@ export class HttpServer {
   }
 
   #serve(req: IncomingMessage, res: ServerResponse): void {
-    const { dispatcher, requestLog } = this.#options;
+    const { dispatcher } = this.#options;
     req.url = originForm(req.url ?? '/');
-    if (requestLog?.wanted() === true) logRequest(requestLog, req, res);
     const endpoint = req.url.startsWith(ownApiPrefix) ? undefined : dispatcher.find(req.url);
+    this.#observe(req, res, endpoint);
     if (endpoint === undefined) this.#serveByExpress(req, res);
     else this.#timed(req, () => dispatcher.serve({ req, res }, endpoint));
   }
