@@ -179,7 +179,7 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'late relays count after their zone was taken back',
-    seed: '29',
+    seed: '62',
     faults: ['partition-set'],
     plan: leavingOut,
     install: () => {
