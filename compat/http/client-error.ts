@@ -36,6 +36,11 @@ export function isOpenedAhead({ code }: ClientError, socket: Socket): boolean {
   return code === 'ERR_HTTP_REQUEST_TIMEOUT' && socket.bytesRead === 0;
 }
 
+/** Whether bytes follow a request with `Connection: close`. As in Go they are ignored, and that request gets its answer. */
+export function followsLastRequest({ code }: ClientError): boolean {
+  return code === 'HPE_CLOSED_CONNECTION';
+}
+
 /** Whether a TLS connection failed before its first request. */
 export function isOfTls({ code = '' }: ClientError): boolean {
   return !/^(HPE_|ERR_HTTP_)/.test(code);

@@ -10,6 +10,7 @@ import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import {
   clientErrorAnswer,
+  followsLastRequest,
   isOfTls,
   isOpenedAhead,
   tooManyConnectionsAnswer,
@@ -311,7 +312,7 @@ export class HttpServer {
   }
 
   #onClientError(error: ClientError, socket: Socket): void {
-    if (isOpenedAhead(error, socket)) return;
+    if (isOpenedAhead(error, socket) || followsLastRequest(error)) return;
     // Without a handshake nobody can be told anything.
     if (isOfTls(error)) return void socket.destroy();
     this.#options.onUnreadable?.(error, `${socket.remoteAddress}:${socket.remotePort}`);

@@ -151,6 +151,19 @@ describe('requests answered on the socket, with TLS and without', () => {
     expect(await differences([one + last])).toEqual([]);
   });
 
+  test('a write with Connection: close is answered, and what follows it is ignored', async () => {
+    const write = request(
+      'PUT /v1/kv/b HTTP/1.1',
+      'Host: x',
+      'Connection: close',
+      'Content-Length: 1',
+      '',
+      'x',
+    );
+    for (const fixture of [nodes, plain, secure])
+      expect(await conversation(fixture, [write + last])).toMatch(/^HTTP\/1\.1 200 OK.*\r\n\r\ntrue$/s);
+  });
+
   test('a body of many TLS records behind plain requests arrives in order', async () => {
     const value = Array.from({ length: 60_000 }, (_, i) => i).join(' ');
     const sent = [putText('/v1/kv/a', 'x'), putText('/v1/kv/long', value), get('/v1/kv/long?raw'), last];
