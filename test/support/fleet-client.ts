@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { Agent, request } from 'node:http';
 
 /** What a gateway answered, whole. */
@@ -111,7 +112,9 @@ export class FleetClient {
           cause: error,
         });
       }
-      if (wanted(last)) return last;
+      // As long as a gateway has no data or no leader, it answers at once, and with text.
+      if (last.status === 500) await delay(20);
+      else if (wanted(last)) return last;
     }
   }
 
