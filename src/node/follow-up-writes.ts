@@ -1,5 +1,6 @@
 import { checkValue } from '../state/catalog/catalog.ts';
 import { Kind } from '../state/kinds.ts';
+import { relayAgain } from '../state/migration/mirror.ts';
 import { releaseHoldings } from '../state/sessions/end.ts';
 import { sessionValue } from '../state/sessions/health.ts';
 import {
@@ -20,21 +21,22 @@ export type Conflict = Pick<SetAside, 'kind' | 'key' | 'term'>;
 
 /**
  * Writes that this gateway has to make because of what others wrote: it releases locks in its zones whose session ended
- * at another gateway, destroys its own sessions whose node or check is gone, sets the checks that follow a session, and
- * settles conflicts in its zones.
+ * at another gateway, destroys its own sessions whose node or check is gone, sets the checks that follow a session,
+ * settles conflicts in its zones, and relays again what a source decided later than the row that replaced it.
  */
 export class FollowUpWrites {
   readonly #writer: Writer;
   #changes: Change[] = [];
   #conflicts: Conflict[] = [];
   #ready: Zone[] = [];
+  #overtaken: Row[] = [];
 
   constructor(writer: Writer) {
     this.#writer = writer;
   }
 
   get pending(): boolean {
-    return this.#changes.length + this.#conflicts.length + this.#ready.length > 0;
+    return this.#changes.length + this.#conflicts.length + this.#ready.length + this.#overtaken.length > 0;
   }
 
   /** Another writer has changed a register. For a group, that may be its leader's own gateway. */
@@ -64,6 +66,11 @@ export class FollowUpWrites {
     this.#conflicts.push(conflict);
   }
 
+  /** A merge has replaced this row only because of its term. Not for a group: relays are in the logs of gateways. */
+  overtaken(row: Row): void {
+    this.#overtaken.push(row);
+  }
+
   /** This gateway owns these zones now, and has the logs of their earlier owners. */
   zonesReady(zones: readonly Zone[]): void {
     this.#ready.push(...zones);
@@ -76,6 +83,7 @@ export class FollowUpWrites {
     this.#changes = [];
     this.#conflicts = [];
     this.#ready = [];
+    for (const row of this.#overtaken.splice(0)) relayAgain(scope, row);
     for (const change of changes) followChange(scope, change);
     this.#settleConflicts(scope, conflicts);
     for (const { value } of ready) {

@@ -7,6 +7,7 @@ import type { MergeResult, Page } from '../replication/log.ts';
 import { raiseIndexFloors } from '../state/catalog/side-effects.ts';
 import { Kind } from '../state/kinds.ts';
 import { takeLockDelays } from '../state/kv/lock-delays.ts';
+import { losesByTerm } from '../state/migration/mirror.ts';
 import type { Row } from '../state/store.ts';
 import { recordProblem } from '../state/validate-record.ts';
 import type { WriteScope } from '../state/write-scope.ts';
@@ -292,6 +293,7 @@ export class Merging {
     }
     const row = scope.putMerged(record, { origin: origin.ref, seq, beside }, held);
     raiseIndexFloors(scope, held, row);
+    if (held !== undefined && losesByTerm(held, row)) this.#followUps.overtaken(held);
     if (row.kind === Kind.zone && row.value !== null) {
       const grant = zoneValue(row);
       // Any server may come to lead a group.

@@ -36,5 +36,6 @@ export function rightsOf(writer: Writer): WriteRights {
       if (rule === undefined || rule.phase === 'passthrough') return term ?? defaultSourceTerm;
       return authorityOf(rule.phase) === 'source' ? term : undefined;
     },
+    isLentSince: ({ kind, key, term }) => writer.zones.isLentSince(kind, key, term),
   };
 }

@@ -71,6 +71,8 @@ export interface WriteRights {
    * migration covers it, undefined if the source does not decide it. Default: 0, as there are no migrations.
    */
   sourceTermOf?(kind: Kind, key: string): number | undefined;
+  /** See `Zones.isLentSince`. Default: no. */
+  isLentSince?(row: Row): boolean;
   /**
    * Node id of the gateway that logged a row, and id of this gateway's node. Default: this gateway logged every row.
    */
@@ -144,6 +146,11 @@ export class WriteScope {
   sourceTermOf(kind: Kind, key: string): number | undefined {
     const { rights } = this.#context;
     return rights.sourceTermOf === undefined ? 0 : rights.sourceTermOf(kind, key);
+  }
+
+  /** See `Zones.isLentSince`. */
+  isLentSince(row: Row): boolean {
+    return this.#context.rights.isLentSince?.(row) === true;
   }
 
   /** Node id of the gateway that logged a row. */

@@ -201,6 +201,40 @@ describe('a zone that is lent to the source', () => {
     expect(step(q, 'dual', [p, q])).toMatchObject({ kind: 'migration' });
   });
 
+  describe.each([
+    ['delegated', (q: Gateway) => ({ kind: 'zone-delegate', prefix: 'a/', toNodeId: q.nodeId })],
+    ['split', (q: Gateway) => ({ kind: 'zone-delegate', prefix: 'a/b/', toNodeId: q.nodeId })],
+    ['placed by a rule', (q: Gateway) => ({ kind: 'zone-place', prefix: 'a/b/', toNodeId: q.nodeId })],
+  ] as const)('when it is %s while a gateway is cut off', (_how, grant) => {
+    function apart(): readonly [Gateway, Gateway] {
+      const [p, q] = fleet('p', 'q') as [Gateway, Gateway];
+      walk(p, 'local-reads', [p, q]);
+      expect(p.do(grant(q))).toMatchObject({ kind: 'zone' });
+      relay(q, record('a/b/x', 9, 'newer'), record('a/b/gone', 9, null));
+      return [p, q];
+    }
+    const older = [record('a/b/x', 5, 'older'), record('a/b/gone', 5, 'older')];
+    const shown = (at: Gateway): readonly unknown[] =>
+      ['a/b/x', 'a/b/gone'].map((key) => at.store.get(Kind.kv, key)?.stamp);
+
+    test("keeps that gateway's newer values over older ones that others relayed under the new term", () => {
+      const [p, q] = apart();
+      relay(p, ...older);
+      converge([p, q]);
+      expect([shown(p), shown(q)]).toEqual([
+        [9, 9],
+        [9, 9],
+      ]);
+    });
+
+    test('keeps them over a late answer of the source', () => {
+      const [p, q] = apart();
+      converge([p, q]);
+      expect(relay(q, ...older)).toMatchObject({ applied: 0, older: 2 });
+      expect(shown(q)).toEqual([9, 9]);
+    });
+  });
+
   test('may get the same value from two gateways, and all replicas keep the same of the two entries', () => {
     const [p, q, r] = fleet('p', 'q', 'r') as [Gateway, Gateway, Gateway];
     walk(p, 'mirror', [p, q, r]);

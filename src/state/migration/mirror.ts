@@ -1,4 +1,4 @@
-import type { Version } from '../../crdt/version.ts';
+import { compareVersions, type Version } from '../../crdt/version.ts';
 import { merge } from '../../crdt/merge.ts';
 import { bytesEqual } from '../../kernel/codec.ts';
 import { applyCatalogSideEffects } from '../catalog/side-effects.ts';
@@ -103,13 +103,14 @@ export function applyMirror(scope: WriteScope, command: MirrorApply): MirrorOutc
   let older = 0;
   const conflicts: MirrorConflict[] = [];
   for (const record of command.records) {
-    const held = scope.view.get(record.kind, record.key);
+    let held = scope.view.get(record.kind, record.key);
     const term = scope.sourceTermOf(record.kind, record.key);
     if (term === undefined) {
       conflicts.push({ kind: record.kind, key: record.key, held: held ?? nothingHeld });
       continue;
     }
     const told = { term, timeline: command.timeline, stamp: record.stamp };
+    if (held !== undefined && losesByTerm(held, told)) held = relayAgain(scope, held) ?? held;
     const version = isCatalog(record.kind) ? sourceVersionOver(held, told) : told;
     const outcome = merge(held, { ...version, value: record.value });
     const kept = keptInstead(scope, record, held, version.term);
@@ -130,6 +131,27 @@ export function applyMirror(scope: WriteScope, command: MirrorApply): MirrorOutc
   }
   keepProgress(scope, before, command);
   return { kind: 'mirror', applied, unchanged, older, conflicts };
+}
+
+/** Whether only its lower term puts a version below another one. */
+export function losesByTerm(loser: Version, winner: Version): boolean {
+  return loser.term < winner.term && (loser.timeline - winner.timeline || loser.stamp - winner.stamp) > 0;
+}
+
+/**
+ * Relays a row of an earlier term again under the present one. A lent zone gets a new term with each grant, and a gateway that has
+ * not heard of that goes on relaying under the old one. An older decision of the source would then replace a newer one.
+ */
+export function relayAgain(scope: WriteScope, row: Row): Row | undefined {
+  const { kind, key, timeline, stamp } = row;
+  const term = scope.sourceTermOf(kind, key);
+  if (term === undefined || !scope.isLentSince(row)) return undefined;
+  const version = { term, timeline, stamp };
+  const held = scope.view.get(kind, key);
+  if (held === undefined || compareVersions(version, held) <= 0) return undefined;
+  const relayed = scope.putVersion(kind, key, version, row.value, row.ix, row.born);
+  applyCatalogSideEffects(scope, held, relayed);
+  return relayed;
 }
 
 function keepProgress(

@@ -147,6 +147,14 @@ export class Zones {
     return zone !== undefined && lends(zone.value, kind) ? zone.value.term : undefined;
   }
 
+  /** Whether a register was relayed under this term, and has been lent to the source ever since. */
+  isLentSince(kind: Kind, key: string, term: number): boolean {
+    const first = this.ofRegister(kind, key)?.chain.find(
+      (grant) => grant.term === term || !lends(grant, kind),
+    );
+    return first !== undefined && lends(first, kind);
+  }
+
   /**
    * Grants that are no longer valid: they are missing from the chain of the zone that they were made in, and that
    * chain is completely known.

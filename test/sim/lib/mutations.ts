@@ -194,6 +194,19 @@ export const mutations: readonly CaughtMutation[] = [
     },
   },
   {
+    name: 'an older value of the source wins by the new term of its lent zone',
+    seed: '36',
+    faults: ['partition-set'],
+    plan: leavingOut,
+    install: () => {
+      const { isLentSince } = Zones.prototype;
+      Zones.prototype.isLentSince = () => false;
+      return () => {
+        Zones.prototype.isLentSince = isLentSince;
+      };
+    },
+  },
+  {
     name: 'the way back from a cutover drops held locks',
     seed: '1',
     faults: [],
