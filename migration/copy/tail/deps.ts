@@ -1,3 +1,4 @@
+import type { Slots } from '../../../src/kernel/slots.ts';
 import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { EvidenceSink, Phases } from '../../ports/parts.ts';
@@ -40,10 +41,10 @@ export interface TailDeps {
   readonly recheckSource: () => void;
   /** How many blocking queries each rule may have. */
   readonly hotMax: () => number;
-  /** Bounds how many leaves are listed at once. Resolves to a function that gives the slot back. */
-  readonly takeListSlot: () => Promise<() => void>;
+  /** Bounds how many leaves are listed at once. */
+  readonly listSlots: Slots;
   /** The same for leaves in which a change was seen: they do not wait for the first copy of another rule. */
-  readonly takeChangeSlot: () => Promise<() => void>;
+  readonly changeSlots: Slots;
   /** To be called with how long a change took to get here. */
   readonly noteLag: (ms: number) => void;
   /** Whether a dual write of the key is under way here, or waits for a repair. */

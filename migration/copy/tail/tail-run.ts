@@ -1,3 +1,4 @@
+import { Slots } from '../../../src/kernel/slots.ts';
 import { setMaxListeners } from 'node:events';
 import { Zones, readGrants } from '../../../src/state/zones/zones.ts';
 import { Kind } from '../../../src/state/kinds.ts';
@@ -89,8 +90,8 @@ export class TailRun {
       // Some connections are left for the names, the canary and the catalog, which wait as well.
       hotMax: () =>
         Math.max(1, Math.floor((limits.waitingMax - 5 - this.#tails.size) / Math.max(1, this.#tails.size))),
-      takeListSlot: slots(limits.listsAtOnce),
-      takeChangeSlot: slots(limits.changedAtOnce),
+      listSlots: new Slots(limits.listsAtOnce),
+      changeSlots: new Slots(limits.changedAtOnce),
       noteLag: (ms) => options.lag.add(ms),
       isOpen: options.isOpen,
       applying: options.applying,
@@ -194,21 +195,6 @@ export class TailRun {
     for (const tail of this.#tails.values()) tail.rebase();
     this.#onPhases();
   }
-}
-
-/** Answers how to take one of so many slots. */
-function slots(count: number): TailDeps['takeListSlot'] {
-  const waiting: (() => void)[] = [];
-  let free = count;
-  return async () => {
-    if (free === 0) await new Promise<void>((resolve) => waiting.push(resolve));
-    else free -= 1;
-    return () => {
-      const next = waiting.shift();
-      if (next === undefined) free += 1;
-      else next();
-    };
-  };
 }
 
 function nameOf(of: MigrationKind, prefix: string): string {

@@ -1,3 +1,4 @@
+import type { Slots } from '../../../../src/kernel/slots.ts';
 import { must } from '../../../../src/kernel/assert.ts';
 import { scheduler } from '../../../../src/runtime/scheduler.ts';
 import type { PhaseRule } from '../../../../src/state/migration/phases.ts';
@@ -141,7 +142,7 @@ async function round(host: LeafHost, leaf: LeafState, signal: AbortSignal): Prom
   const { gateway, limits } = host.deps;
   if (leaf.isDue) Object.assign(leaf, { isDue: false, index: 0 });
   if (leaf.index === 0) {
-    await compareInSlot(host, leaf, await host.deps.takeListSlot(), signal);
+    await compareInSlot(host, leaf, host.deps.listSlots, signal);
     return;
   }
   if (leaf.hot && host.deps.reader.canWait(leaf.prefix)) {
@@ -163,24 +164,22 @@ async function round(host: LeafHost, leaf: LeafState, signal: AbortSignal): Prom
   if (signal.aborted || leaf.isReplaced || host.isComparing(leaf)) return;
   if (isBusy || !leaf.tree) await compare(host, leaf, undefined, signal);
   else if (await mayHaveChanged(host, leaf, signal))
-    await compareInSlot(host, leaf, await host.deps.takeChangeSlot(), signal);
+    await compareInSlot(host, leaf, host.deps.changeSlots, signal);
 }
 
 /** All leaves may be due at once, and each has its keys in memory while it is compared. So they take turns. */
 async function compareInSlot(
   host: LeafHost,
   leaf: LeafState,
-  giveBack: () => void,
+  slots: Slots,
   signal: AbortSignal,
 ): Promise<void> {
   const { gateway } = host.deps;
-  try {
-    if (!signal.aborted && !leaf.isReplaced) await compare(host, leaf, undefined, signal);
+  await slots.run(async () => {
+    if (!leaf.isReplaced) await compare(host, leaf, undefined, signal);
     // It keeps the slot meanwhile, so that a slow source is asked for fewer lists.
     if (host.slowMs > 0) await gateway.clock.sleep(host.slowMs, signal);
-  } finally {
-    giveBack();
-  }
+  }, signal);
 }
 
 /** The pace counts from one request to the next. Some pause is left for others in any case. */
