@@ -152,6 +152,8 @@ export interface AclGateway {
   gate(...used: readonly string[]): Promise<Verdict>;
 }
 
+const question = JSON.stringify([{ Resource: 'key', Segment: 'a', Access: 'read' }]);
+
 function startClient(server: AgentProcess, own: { readonly acl?: object }): Promise<AgentProcess> {
   // A client of Consul 1.8 that resolves a token before it knows a server remembers it as "not found" for `token_ttl`.
   const config = own.acl === undefined ? own : { ...own, acl: { ...own.acl, token_ttl: '1ms' } };
@@ -177,7 +179,10 @@ function startClient(server: AgentProcess, own: { readonly acl?: object }): Prom
         const headers = { 'X-Consul-Token': root };
         const members = await (await fetch(`${server.url}/v1/agent/members`, { headers, signal })).text();
         // A client of Consul 1.8 starts with legacy ACLs, which its tag shows, and caches what it cannot resolve meanwhile.
-        return leader.includes('127.0.0.1:') && !/"acls":\s*"2"/.test(members);
+        if (!leader.includes('127.0.0.1:') || /"acls":\s*"2"/.test(members)) return false;
+        // For about half a second more its own authorizer does not know the anonymous token.
+        const asked = { method: 'POST', headers: { 'X-Consul-Token': 'anonymous' }, body: question, signal };
+        return !(await (await fetch(`${url}/v1/internal/acl/authorize`, asked)).text()).includes('ACL not found');
       },
     },
     { config },
