@@ -1,4 +1,6 @@
+import { must } from '../../src/kernel/assert.ts';
 import type { Logger } from '../../src/kernel/logger.ts';
+import { Slots } from '../../src/kernel/slots.ts';
 import {
   attachedHealth,
   highestGeneration,
@@ -66,6 +68,14 @@ const generationMax = 2 ** 30;
 /** What is left of an agent's patience for the way there and back. */
 const roundTripMs = 600;
 
+/** So many attachments are written at once: enough to share commits, and too few to hold up the writes of clients. */
+const attachingMax = 32;
+const turnMsMax = answerMsMax / 2;
+
+const busy: Answer = {
+  kind: 'refused',
+  problem: 'too many agents are attaching at once; this one tries again',
+};
 const detached: Answer = { kind: 'detached' };
 const unchanged = { blocked: [], isPending: false } as const;
 
@@ -75,6 +85,7 @@ export class Attachments {
   readonly #byId = new Map<string, Attachment>();
   readonly #byNode = new Map<string, Attachment>();
   readonly #silent: SilentHosts;
+  readonly #turns = new Slots(attachingMax);
   readonly #events = new RecentEvents();
 
   constructor(options: AttachmentsOptions) {
@@ -91,7 +102,17 @@ export class Attachments {
     return this.#silent.inMassFailure;
   }
 
-  async attach({ datacenter, generation, token, state, missedMs }: AttachRequest): Promise<Answer> {
+  /**
+   * When a gateway fails, all of its hosts come at once. They take turns, and one whose agent would give up before the answer is
+   * refused without any work. Otherwise the gateway could spend all of its time on requests that nobody waits for.
+   */
+  async attach(request: AttachRequest): Promise<Answer> {
+    const { ports } = this.#options;
+    const lateMs = ports.nowMs() + turnMsMax;
+    return must(await this.#turns.run(async () => (ports.nowMs() > lateMs ? busy : this.#attach(request))));
+  }
+
+  async #attach({ datacenter, generation, token, state, missedMs }: AttachRequest): Promise<Answer> {
     const { view, resolve, ports, newId, coordinate } = this.#options;
     const { node } = state.node;
     const eventsSent = this.#events.positionAt(ports.nowMs() - missedMs);
