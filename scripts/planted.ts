@@ -32,7 +32,7 @@ function simulate(...args: readonly string[]): ReturnType<typeof node> {
 
 function runTests([file, title]: readonly [string, string]): ReturnType<typeof node> {
   // These tests start no process.
-  if (!/^(group|sim)\//.test(file)) {
+  if (!/^(group|node|sim)\//.test(file)) {
     const built = node('--import', 'tsx', 'scripts/build.ts');
     if (!built.isOk) throw new Error(built.output);
   }

@@ -11,7 +11,7 @@ import { type ClusterAgent, ServerCluster } from '../../test/support/server-clus
 import { type Noticed, ttlMs, Workload } from './workload.ts';
 
 // `npm run failover:upgrade`: three servers of an earlier release are upgraded one at a time under load, and are given a
-// group. Then its leader is killed. The exit code is 1 if a write or a lock was lost, or if the group came too early.
+// group. Then each server is killed in turn. The exit code is 1 if a write or a lock was lost, or if the group came too early.
 
 const { from } = new Command('npm run failover:upgrade --')
   .option('--from <commit>', 'the release to begin with', 'e7b20cd2')
@@ -72,22 +72,24 @@ async function upgrade(cluster: ServerCluster): Promise<void> {
   await sleep(2 * ttlMs);
 }
 
-async function killLeader(cluster: ServerCluster): Promise<void> {
-  const leader = await cluster.leader();
-  await leader.agent.kill();
-  await sleep(3 * ttlMs);
-  await leader.restart();
+async function killEach(cluster: ServerCluster): Promise<void> {
+  for (const server of cluster.servers) {
+    await server.agent.kill();
+    // Longer than the sessions of a failed gateway keep their locks.
+    await sleep(4 * ttlMs);
+    await server.restart();
+    await cluster.untilTolerant();
+  }
 }
 
 const place = await mkdtemp(join(tmpdir(), 'grapevine-upgrade-'));
 const cluster = await ServerCluster.start({ program: releasedProgram(from, place) });
 try {
-  await underLoad(`from ${from} to a group`, cluster, () => upgrade(cluster));
-  // Sessions from before the group stay with the gateways that created them. The next clients create new ones.
-  const server = must(cluster.servers[0]);
-  for (const { ID } of await server.json<{ ID: string }[]>('/v1/session/list?consistent'))
-    await server.put(`/v1/session/destroy/${ID}`);
-  await underLoad('the leader killed', cluster, () => killLeader(cluster));
+  // The same clients throughout: their sessions are from the earlier release.
+  await underLoad(`from ${from} to a group, whose servers are killed in turn`, cluster, async () => {
+    await upgrade(cluster);
+    await killEach(cluster);
+  });
 } catch (error) {
   console.error(cluster.output());
   throw error;

@@ -31,7 +31,7 @@ interface Change {
 }
 
 /**
- * Renews sessions. A session's time runs at the gateway that created it or at its group's leader, and clients may renew it at any gateway. It is
+ * Renews sessions. A session's time runs at its gateway or at its group's leader, and clients may renew it at any gateway. It is
  * renewed only if the owners of all locks that it may hold confirm that they can be reached: an owner that cannot be gives
  * the lock to somebody else after a while (`LostSessions`).
  */
@@ -87,19 +87,28 @@ export class SessionRenewals {
   #renewHere(id: string): Renewal | Promise<Renewal> {
     const { replica, nodeId } = this.#fleet.machine;
     const ownerId = this.#ownerOf(id);
-    if (replica.groups.has(ownerId)) return this.#renewAsLeader(ownerId, id);
+    if (replica.groups.has(ownerId))
+      return this.#hasGivenAway(id) ? this.#renewInGroup(ownerId, id) : this.#renewAsLeader(ownerId, id);
     return ownerId === nodeId ? this.#renewOwn(id) : noLeader('another gateway keeps the session now');
+  }
+
+  /** Whether this gateway has given the session to a group. Others may not have heard of that yet. */
+  #hasGivenAway(id: string): boolean {
+    const { replica, nodeId } = this.#fleet.machine;
+    const row = getSession(this.#view, id);
+    return row !== undefined && replica.writer(row.origin)?.nodeId === nodeId && this.#ownerOf(id) !== nodeId;
   }
 
   #renewOwn(id: string): boolean | Promise<Renewal> {
     const keys = this.#locksOfOthers(id);
-    const renew = (): boolean => this.#timers.renew(id, performance.now());
-    return keys.length === 0 ? renew() : this.#confirm(keys).then((problem) => problem ?? renew());
+    const renew = (): boolean | Promise<Renewal> =>
+      this.#hasGivenAway(id) ? this.renew(id) : this.#timers.renew(id, performance.now());
+    return keys.length === 0 ? renew() : this.#confirm(id, keys).then((problem) => problem ?? renew());
   }
 
   async #renewAt(nodeId: string, id: string): Promise<Renewal> {
     // A gateway of an earlier release keeps no intents, and may not have heard of a lock that was taken here.
-    return (await this.#confirm(this.#locksOfOthers(id))) ?? this.#call(nodeId, id);
+    return (await this.#confirm(id, this.#locksOfOthers(id))) ?? this.#call(nodeId, id);
   }
 
   async #call(nodeId: string, id: string): Promise<Renewal> {
@@ -163,7 +172,7 @@ export class SessionRenewals {
     const { machine, port } = this.#fleet;
     const leadership = machine.groups.leadership(groupId);
     if (leadership === undefined) return noLeader("this server does not lead the session's group");
-    const problem = await this.#confirm(this.#locksOfOthers(id, groupId), groupId);
+    const problem = await this.#confirm(id, this.#locksOfOthers(id, groupId), groupId);
     if (problem !== undefined) return problem;
     if (machine.groupSessions.renew(leadership, id, port.now())) return true;
     // An expiry is final only once a majority has it.
@@ -182,24 +191,22 @@ export class SessionRenewals {
   }
 
   /** Asks the owners of these keys and, for a session of a group, that group's majority. */
-  async #confirm(keys: readonly string[], groupId?: string): Promise<Unavailable | undefined> {
+  async #confirm(id: string, keys: readonly string[], groupId?: string): Promise<Unavailable | undefined> {
     const startMs = performance.now();
-    const { port } = this.#fleet;
-    const scopes = keys.map((key) => ({ kind: 'key', key }) as const);
-    const confirmations = await Promise.all(
-      groupId === undefined
-        ? scopes.map((scope) => port.confirm(scope))
-        : [{ kind: 'group', id: groupId } as const, ...scopes].map((scope) => this.#ask(scope, groupId)),
-    );
+    // Gateways of earlier releases cannot read a question that names the session. A fleet with groups has none of them.
+    const session = this.#fleet.machine.replica.groups.size > 0 ? id : undefined;
+    const scopes: ConfirmScope[] = keys.map((key) => ({ kind: 'key', key }));
+    if (groupId !== undefined) scopes.push({ kind: 'group', id: groupId });
+    const confirmations = await Promise.all(scopes.map((scope) => this.#ask(scope, session)));
     const refusal = confirmations.find((each) => each.kind === 'unconfirmed');
     if (refusal !== undefined) return { problem: notOwnedText({ ...refusal, kind: 'not-owned' }) };
     const isLate = performance.now() - startMs > renewalMsMax;
     return isLate ? noLeader('the owner of a lock of this session answered too late') : undefined;
   }
 
-  #ask(scope: ConfirmScope, asker?: string): Promise<Confirmation> {
+  #ask(scope: ConfirmScope, session?: string): Promise<Confirmation> {
     return new Promise((resolve) =>
-      this.#fleet.loop.ask({ kind: 'confirm', scope, ...(asker && { asker }) }, (answer) => {
+      this.#fleet.loop.ask({ kind: 'confirm', scope, ...(session && { session }) }, (answer) => {
         if (answer.kind === 'confirmed') resolve(answer.confirmation);
       }),
     );

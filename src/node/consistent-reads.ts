@@ -16,12 +16,16 @@ export interface ConfirmedZone {
   readonly term: number;
 }
 
+export type Purpose = Pick<Confirm, 'session' | 'prefix'>;
+
 export interface ConsistentReadsOptions {
   readonly nodeId: string;
   readonly waiters: AppliedWaiters;
   readonly position: () => LogPosition;
   readonly owner: (nodeId: string) => Owner | undefined;
-  readonly groups: Pick<Groups, 'leadership' | 'hasMajority'>;
+  readonly groups: Pick<Groups, 'leadership'>;
+  /** Whether a session's gateway or group counts as failed here. */
+  readonly isLost: (session: string) => boolean;
   /** Why this gateway, or a group that it leads, does not decide for a zone now; undefined when it does. */
   readonly ownProblem: (prefix: string, ownerId: string) => string | undefined;
   /** The term of a zone as far as is known here; 0 when there is no such zone. */
@@ -39,8 +43,7 @@ interface Read {
   readonly zones: () => readonly ConfirmedZone[];
   readonly dueMs: number;
   readonly done: (result: Confirmation) => void;
-  /** See `Confirm.asker`. */
-  readonly asker: string | undefined;
+  readonly purpose: Purpose;
   retries: number;
   isDone: boolean;
 }
@@ -115,11 +118,11 @@ export class ConsistentReads {
     zones: () => readonly ConfirmedZone[],
     now: Instant,
     done: (result: Confirmation) => void,
-    asker?: string,
+    purpose: Purpose = {},
   ): void {
     this.#nowMs = now.monoMs;
     const dueMs = now.monoMs + this.#options.holdMs;
-    this.#startRound({ zones, dueMs, done, asker, retries: 0, isDone: false });
+    this.#startRound({ zones, dueMs, done, purpose, retries: 0, isDone: false });
   }
 
   receive(from: Endpoint, message: Confirm | ConfirmReply, now: Instant): void {
@@ -190,7 +193,7 @@ export class ConsistentReads {
         else prefixes.push(prefix);
         continue;
       }
-      const reason = this.#askerProblem(read.asker) ?? ownProblem(prefix, nodeId);
+      const reason = this.#sessionProblem(read.purpose.session) ?? ownProblem(prefix, nodeId);
       if (reason !== undefined) return this.#retry(read, this.#unconfirmed(prefix, nodeId, reason));
       round.terms.set(prefix, term);
     }
@@ -228,15 +231,14 @@ export class ConsistentReads {
     const { send, nodeId } = this.#options;
     asked.ballot = ballot;
     if (ballot === 0) return;
-    const group = ballot === undefined ? {} : { groupId: asked.owner };
-    const { asker } = asked.round.read;
+    const { purpose } = asked.round.read;
+    const { session } = purpose;
     send(endpoint, {
       kind: 'confirm',
       id,
       from: nodeId,
       zones: asked.zones,
-      ...group,
-      ...(asker && { asker }),
+      ...(ballot === undefined ? session && { session } : { ...purpose, groupId: asked.owner }),
     });
   }
 
@@ -250,12 +252,16 @@ export class ConsistentReads {
       send(from, { kind: 'confirm-reply', id, refused, terms: [], position: position() });
     const leadership = groups.leadership(groupId);
     if (leadership === undefined) return refuse();
-    return leadership.confirm((isLeader) =>
+    return leadership.confirm(question.prefix, (isLeader) =>
       isLeader ? this.#answer(from, question, leadership.position) : refuse(),
     );
   }
 
-  #answer(from: Endpoint, { id, from: sender, asker, zones, groupId }: Confirm, position: LogPosition): void {
+  #answer(
+    from: Endpoint,
+    { id, from: sender, session, zones, groupId }: Confirm,
+    position: LogPosition,
+  ): void {
     const { send, ownProblem, termOf, nodeId } = this.#options;
     // The locks of its sessions may be released here: it must not renew them any more (`LostSessions`).
     const isFailed = this.#options.owner(sender)?.reachable === false;
@@ -264,17 +270,17 @@ export class ConsistentReads {
       : null;
     for (const zone of zones) {
       if (refused !== null) break;
-      const reason = this.#askerProblem(asker) ?? ownProblem(zone, groupId ?? nodeId);
+      const reason = this.#sessionProblem(session) ?? ownProblem(zone, groupId ?? nodeId);
       if (reason !== undefined) refused = { zone, reason };
     }
     const terms = refused === null ? zones.map(termOf) : [];
     send(from, { kind: 'confirm-reply', id, refused, terms, position });
   }
 
-  /** A group that counts as failed here must not renew its sessions either. */
-  #askerProblem(groupId: string | undefined): string | undefined {
-    const isFailed = groupId !== undefined && !this.#options.groups.hasMajority(groupId);
-    return isFailed ? "its owner counts the session's group as failed" : undefined;
+  /** It does not matter who asks: this gateway may not have heard yet that the session has another owner. */
+  #sessionProblem(session: string | undefined): string | undefined {
+    const isLost = session !== undefined && this.#options.isLost(session);
+    return isLost ? "its owner counts the session's gateway or group as failed" : undefined;
   }
 
   #receiveReply(from: Endpoint, { id, refused, terms, position }: ConfirmReply, now: Instant): void {

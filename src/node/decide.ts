@@ -16,7 +16,7 @@ import { applyMirror } from '../state/migration/mirror.ts';
 import { applyPreparedQueryCommand } from '../state/catalog/prepared-queries.ts';
 import { applyRestore } from '../state/restore/restore.ts';
 import { putIntent } from '../state/sessions/intents.ts';
-import { createSession, destroySession } from '../state/sessions/sessions.ts';
+import { createSession, destroySession, getSession } from '../state/sessions/sessions.ts';
 import { applyTxn } from '../state/kv/txn.ts';
 import type { WriteScope } from '../state/write-scope.ts';
 import { applyZoneCommand } from '../state/zones/commands.ts';
@@ -48,8 +48,10 @@ export function decide(
       return atOnce(applyTxn(scope, command));
     case 'session-create':
       return createSession(scope, command);
-    case 'session-destroy':
-      return destroySession(scope, command.id);
+    case 'session-destroy': {
+      const row = command.isExpiry && getSession(scope.view, command.id);
+      return row && !scope.isOwn(row) ? { kind: 'session' } : destroySession(scope, command.id);
+    }
     case 'lock-intent':
       putIntent(scope, command);
       return { kind: 'session' };

@@ -4,6 +4,7 @@ import { relayAgain } from '../state/migration/mirror.ts';
 import { releaseHoldings } from '../state/sessions/end.ts';
 import { sessionValue } from '../state/sessions/health.ts';
 import {
+  invalidateIfFailed,
   invalidateSessionsOfCheck,
   invalidateSessionsOfNode,
   updateSessionChecks,
@@ -163,6 +164,8 @@ function followChange(scope: WriteScope, { before, after }: Change): void {
       const session = after.value !== null ? sessionValue(after) : before?.value && sessionValue(before);
       if (after.value === null) releaseHoldings(scope, after.key, session || undefined);
       if (session) updateSessionChecks(scope, session);
+      // It was given to this group, and its gateway may not have known of the failure.
+      invalidateIfFailed(scope, after);
       return;
     }
     case Kind.node:

@@ -19,6 +19,7 @@ import { LargeCommands } from './large-commands.ts';
 import { LogRemoval } from './log-removal.ts';
 import { beginInPool } from './pool-requests.ts';
 import { peerOf } from './peer.ts';
+import { SessionHandover } from './session-handover.ts';
 import { SafeStamp } from './safe-stamp.ts';
 import type { Lane } from '../wire/lane.ts';
 import type { Ballot, Effect, Input, MachineOptions, MemberChange, Pool } from './machine-port.ts';
@@ -71,6 +72,7 @@ export class GatewayMachine {
   readonly #startupCheck: StartupCheck;
   readonly #completeness: Completeness;
   readonly #lostSessions: LostSessions;
+  readonly #handover: SessionHandover;
   readonly #originRenewal: OriginRenewal;
   readonly #logRemoval: LogRemoval;
 
@@ -140,6 +142,7 @@ export class GatewayMachine {
       emit: (effect) => this.#effects.push(effect),
     });
     this.#lostSessions = new LostSessions(replica, options.ttlMsOf, this.groups);
+    this.#handover = new SessionHandover(replica, this.groups);
     this.groupSessions = new GroupSessions({
       ...options,
       leaderships: () => this.groups.leaderships(),
@@ -233,7 +236,7 @@ export class GatewayMachine {
       this.#toSelf.length > 0 ? this.#now.monoMs : Infinity,
       this.groupSessions.nextMs,
       this.#startupCheck.nextMs,
-      this.#startupCheck.isOver ? this.#lostSessions.nextMs : Infinity,
+      this.#startupCheck.isOver ? Math.min(this.#lostSessions.nextMs, this.#handover.nextMs) : Infinity,
       this.wan?.nextTickMs ?? Infinity,
     );
   }
@@ -257,7 +260,7 @@ export class GatewayMachine {
       case 'tick':
         return this.#tick();
       case 'confirm':
-        return this.rpc.confirm(input.token, input.scope, now, input.asker);
+        return this.rpc.confirm(input.token, input.scope, now, input.session);
       case 'join':
       case 'call': {
         const refusal = beginInPool(input, this.#poolSwim(input.pool), this.#poolCalls(input.pool), now);
@@ -300,6 +303,7 @@ export class GatewayMachine {
       this.#touched = withTopics(this.#touched, touched);
       if (touched.has(topic.zones)) this.#zonesChanged();
       this.groupSessions.touch(touched, now);
+      this.#handover.touch(touched, now);
       if (!this.isComplete) busy = this.#completeness.update(this.replication.takeCaughtUp(), now) || busy;
       busy = this.#updateStartupCheck() || busy;
       const { headSeq } = this.replica;
@@ -331,6 +335,7 @@ export class GatewayMachine {
     this.rpc.groupsChanged(this.#now);
     this.groupSessions.groupsChanged(this.#now);
     this.#lostSessions.groupsChanged(this.#now);
+    this.#handover.groupsChanged(this.#now);
     this.#prioritise();
   }
 
@@ -467,6 +472,7 @@ export class GatewayMachine {
     this.replication.tick(now);
     this.rpc.tick(now);
     if (this.#startupCheck.isOver) this.#lostSessions.tick(now);
+    if (this.#startupCheck.isOver) this.#handover.tick(now);
     this.groupSessions.tick(now);
     this.wan?.tick(now);
   }

@@ -15,11 +15,14 @@ import { deletedTrees, haveManyKeys } from './large-commands.ts';
 
 /**
  * A large command of a group, done in one part for each batch: in one batch it would stop the heartbeats for longer than the
- * standbys wait. Other writes wait until the last part is chosen. Renewals do not, and readers can see the parts.
+ * standbys wait. Other writes, and consistent reads of its keys, wait until the last part is chosen. Renewals do not, and other
+ * reads can see the parts.
  */
 export interface Job {
   /** Writes the next part. Returns whether it was the last one. */
   next(scope: WriteScope): boolean;
+  /** Whether it may change keys that begin with this prefix. */
+  changes(prefix: string): boolean;
   /** Of the command. It is final after the first part, except for a restore. */
   readonly outcome: CommandOutcome;
   /** What `resumeJob` needs at a later leader, as of the latest part; null where no other server can go on. */
@@ -66,10 +69,19 @@ interface Trees {
 
 class TreeDeletion implements Job {
   readonly outcome = { kind: 'kv', applied: true } as const;
+  readonly #whole: Trees;
   #left: Trees;
 
   constructor(trees: Trees) {
-    this.#left = trees;
+    this.#whole = this.#left = trees;
+  }
+
+  changes(prefix: string): boolean {
+    const { prefixes, kept } = this.#whole;
+    return (
+      prefixes.some((tree) => tree.startsWith(prefix) || prefix.startsWith(tree)) ||
+      kept.some((key) => key.startsWith(prefix))
+    );
   }
 
   get memo(): Uint8Array {
@@ -110,6 +122,7 @@ function txnJob(txn: Txn, prefixes: readonly string[]): Job {
     get memo() {
       return rest.memo;
     },
+    changes: (prefix) => rest.changes(prefix),
     next: (scope) => {
       if (outcome !== undefined) return rest.next(scope);
       outcome = readOfDeletedTree(txn) ?? applyToNamedKeys(scope, txn, kept);
@@ -157,6 +170,7 @@ function restoreJob(command: Restore): Job {
       return outcome;
     },
     memo: null,
+    changes: () => true,
     finishLocally: (scope) => outcome.kind === 'restored' && restoreLocal(scope, command),
     next: (scope) => {
       current = scope;

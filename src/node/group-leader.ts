@@ -66,6 +66,8 @@ export class Leadership {
   #open: { readonly proposal: Proposal; readonly outcome: CommandOutcome }[] = [];
   /** A large command whose last part is not chosen yet. Nothing else is decided meanwhile. */
   #running: { readonly job: Job; proposal?: Proposal; isDrafted: boolean } | undefined;
+  /** Confirmed reads that wait for its end. */
+  readonly #readers: ((isLeader: boolean) => void)[] = [];
   #chosen: Slot;
   #hasEnded = false;
 
@@ -136,11 +138,17 @@ export class Leadership {
     return this.#receipts.find({ from, number }, this.#options.now().monoMs) !== 'not-taken';
   }
 
-  /** `done` gets true once a majority has confirmed that this server still led after the call (rule 8). */
-  confirm(done: (isLeader: boolean, now: Instant) => void): void {
-    const { group, now } = this.#options;
-    if (this.#hasEnded) done(false, now());
-    else group.confirm((isLeader) => done(isLeader, now()));
+  /**
+   * `done` gets true once a majority has confirmed that this server still led after the call (rule 8). A read of the keys below
+   * `prefix` also waits for a large command that is changing them.
+   */
+  confirm(prefix: string | undefined, done: (isLeader: boolean) => void): void {
+    if (this.#hasEnded) return done(false);
+    return this.#options.group.confirm((isLeader) => {
+      if (isLeader && prefix !== undefined && this.#running?.job.changes(prefix) === true)
+        this.#readers.push(done);
+      else done(isLeader);
+    });
   }
 
   /** See `GroupPort.draft`. */
@@ -179,6 +187,7 @@ export class Leadership {
     this.#running = undefined;
     this.#options.writeLocally((scope) => job.finishLocally?.(scope));
     proposal?.done(job.outcome, now);
+    for (const done of this.#readers.splice(0)) done(true);
   }
 
   end(): void {
@@ -189,6 +198,7 @@ export class Leadership {
     for (const { proposal } of this.#open.splice(0)) proposal.inDoubt(inDoubt, now);
     const { job, proposal } = this.#running ?? {};
     proposal?.inDoubt(job?.memo === null ? restoreCutShort : inDoubt, now);
+    for (const done of this.#readers.splice(0)) done(false);
     for (const { done } of this.#waiting.splice(0)) done(this.#refusal(noLeaderText), now);
   }
 

@@ -84,8 +84,8 @@ export type Input =
       readonly kind: 'confirm';
       readonly token: number;
       readonly scope: ConfirmScope;
-      /** See `Confirm.asker`. */
-      readonly asker?: string;
+      /** See `Confirm.session`. */
+      readonly session?: string;
     }
   | {
       readonly kind: 'join';

@@ -78,16 +78,21 @@ export class OwnedCommands {
 
   /** Carries out a command that another gateway forwarded. */
   serve(from: Endpoint, forward: Forward, now: Instant): void {
-    const { waiters, send, holdMs, nodeId, intents, groups } = this.#options;
+    const { waiters, send, holdMs, nodeId, intents, groupIntents, groups } = this.#options;
     const { id, after, waitMs, command, route } = forward;
     const ownerId = route?.groupId ?? nodeId;
     const position = (): LogPosition => groups.leadership(ownerId)?.position ?? this.#options.position();
     if (forward.from !== nodeId) this.#options.counts.received += 1;
     const dueMs = now.monoMs + Math.min(waitMs, holdMs);
-    const reply: Decided = (outcome, at) => {
-      // The sender goes on to the owner, and this gateway will not learn the outcome.
-      if (outcome.kind === 'not-owned' && outcome.owner !== ownerId) intents.open(command, at)(false, at);
+    const respond = (outcome: CommandOutcome): void =>
       send(from, { kind: 'forward-reply', id, outcome, position: position() });
+    const reply: Decided = (outcome, at) => {
+      if (outcome.kind !== 'not-owned' || outcome.owner === ownerId) return respond(outcome);
+      // The sender goes on to the owner, and this gateway will not learn the outcome.
+      intents.open(command, at)(false, at);
+      // Neither of them may have heard yet that this gateway has given the session to a group.
+      const locks = route === undefined ? groupIntents.needed(command, outcome.owner) : [];
+      return groupIntents.tell(locks, at, (problem) => respond(problem ?? outcome));
     };
     // Only a leader that has looked for its receipt may say why a repeated command is not taken.
     if (route?.isRepeat === true) {

@@ -143,7 +143,7 @@ function claimsOf(writer: Writer, command: Exclude<Command, Txn>): readonly Clai
     case 'lock-intent':
       return claimsOfSession(writer, command.session);
     case 'session-destroy':
-      return claimsOfSession(writer, command.id);
+      return command.isExpiry === true ? [] : claimsOfSession(writer, command.id);
     case 'zone-delegate':
     case 'zone-place': {
       const zone = zones.enclosing(command.prefix);
@@ -260,7 +260,7 @@ function claimsOfGroup(writer: Writer, id: string): readonly Claim[] {
   );
 }
 
-/** A session belongs to the gateway or group that created it. */
+/** A session belongs to the gateway or group that created it, or to the group that was given it. */
 function claimsOfSession(writer: Writer, id: string): readonly Claim[] {
   const row = getSession(writer.store, id);
   const owner = row && writer.writerOf(row);

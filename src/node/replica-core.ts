@@ -4,6 +4,8 @@ import type { Instant } from '../kernel/instant.ts';
 import { nextStamp, type GatewayIndex } from '../kernel/stamp.ts';
 import { readGroups, type GroupValue } from '../state/groups.ts';
 import { phaseRules, PhaseTable } from '../state/migration/rules.ts';
+import { Kind } from '../state/kinds.ts';
+import { sessionValue } from '../state/sessions/health.ts';
 import type { Row, Store } from '../state/store.ts';
 import { topic, withTopics } from '../state/topics.ts';
 import { keySeparator } from '../state/catalog/key.ts';
@@ -237,9 +239,11 @@ export class ReplicaCore implements Writer {
     return [...new Set(missing.map(({ origin }) => origin))];
   }
 
-  /** Id of the gateway or group that logged a row. What a dissolved group logged is its heir's. */
-  readonly writerOf = (row: Pick<Row, 'origin'>): string | undefined => {
-    const id = this.origins.ofRow(row)?.nodeId;
+  /** Id of the gateway or group that logged a row, or was given that session. What a dissolved group had is its heir's. */
+  readonly writerOf = (row: Row): string | undefined => {
+    const isSession = this.#groups.size > 0 && row.kind === Kind.session && row.value !== null;
+    const given = (isSession && sessionValue(row).groupId) || '';
+    const id = this.#groups.has(given) ? given : this.origins.ofRow(row)?.nodeId;
     return id === undefined ? undefined : (this.#groups.get(id)?.heirId ?? id);
   };
 

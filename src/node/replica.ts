@@ -250,12 +250,12 @@ export class Replica implements ReplicatedLog {
   }
 
   /** Whether this gateway logged a row, under its present origin or an earlier one, or has inherited it from a group. */
-  isOwnRow(row: Pick<Row, 'origin'>): boolean {
+  isOwnRow(row: Row): boolean {
     return this.writerOf(row) === this.nodeId;
   }
 
   /** Id of the gateway or group whose row it is. */
-  writerOf(row: Pick<Row, 'origin'>): string | undefined {
+  writerOf(row: Row): string | undefined {
     return this.#core.writerOf(row);
   }
 

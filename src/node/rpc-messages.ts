@@ -1,5 +1,6 @@
 import { originForm, type OriginId } from '../crdt/log-entry.ts';
 import { nodeIdForm } from '../swim/member.ts';
+import { keyCharsMax } from '../wire/record.ts';
 import {
   bytes,
   extended,
@@ -71,8 +72,10 @@ export interface Confirm {
   readonly zones: readonly string[];
   /** Set where the receiver is asked as the leader of this group. */
   readonly groupId?: string;
-  /** Set where the sender asks in order to renew a session of this group. */
-  readonly asker?: string;
+  /** In a fleet with groups: the session that the sender wants to renew. */
+  readonly session?: string;
+  /** For a group: what the keys that are to be read begin with. */
+  readonly prefix?: string;
 }
 
 export interface ConfirmReply {
@@ -180,7 +183,7 @@ export const rpcVariants = {
     66,
     extended<Omit<Confirm, 'kind'>>(
       { id, from, zones: list(text(64 * 1024), zonesMax) },
-      { groupId: from, asker: from },
+      { groupId: from, session: text(64), prefix: text(keyCharsMax) },
     ),
   ],
   'confirm-reply': [

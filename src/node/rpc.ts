@@ -1,15 +1,17 @@
 import { contiguousHead, noSeqs } from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
+import { getSession } from '../state/sessions/sessions.ts';
 import type { ZoneValue } from '../state/values.ts';
 import { externalNodes, zoneOfKey, zonesUnder } from '../state/zones/zones.ts';
 import { isLive, type Member } from '../swim/member.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
+import { keyCharsMax } from '../wire/record.ts';
 import { AppliedWaiters, type Fetch } from './applied-waiters.ts';
 import { Calls } from './calls.ts';
 import { incompleteText } from './completeness.ts';
 import type { Confirmation } from './confirmation.ts';
-import { ConsistentReads, type ConfirmedZone } from './consistent-reads.ts';
+import { ConsistentReads, type ConfirmedZone, type Purpose } from './consistent-reads.ts';
 import { Forwarding, type ForwardingOptions } from './forwarding.ts';
 import { GroupIntents } from './group-intents.ts';
 import { noLeaderText } from './group-leader.ts';
@@ -95,6 +97,7 @@ export class Rpc {
       firstId: options.firstId,
       ownProblem: (prefix, ownerId) => this.#ownProblem(prefix, ownerId),
       termOf: (prefix) => this.#zone(prefix)?.term ?? 0,
+      isLost: (session) => this.#isLost(session),
       hasZone: (prefix, term) => {
         const zone = this.#zone(prefix);
         return zone !== undefined && zone.term >= term && replica.zoneAwaits(zone).length === 0;
@@ -158,12 +161,12 @@ export class Rpc {
     this.forwarding.command(token, isNew && groupId !== undefined ? { ...command, groupId } : command, now);
   }
 
-  confirm(token: number, scope: ConfirmScope, now: Instant, asker?: string): void {
+  confirm(token: number, scope: ConfirmScope, now: Instant, session?: string): void {
     const { emit } = this.#options;
     const done = (confirmation: Confirmation): void => emit({ kind: 'confirmed', token, confirmation });
     if (scope.kind === 'session') this.#sessions.find(scope.id, now, done);
     else if (scope.kind === 'leader') this.#catchUpWithLeader(scope.id, now, done);
-    else this.consistentReads.confirm(() => this.#zonesOf(scope), now, done, asker);
+    else this.consistentReads.confirm(() => this.#zonesOf(scope), now, done, purposeOf(scope, session));
   }
 
   /** Sends what waits for a group to its new leader. */
@@ -247,6 +250,14 @@ export class Rpc {
     return live.map((ownerId) => ({ prefix: noZone, ownerId, term: 0 }));
   }
 
+  /** Whether a session's gateway or group counts as failed here, as for `LostSessions`. */
+  #isLost(session: string): boolean {
+    const { replica, groups, owner, nodeId } = this.#options;
+    const row = getSession(replica.view, session);
+    const id = (row && replica.writerOf(row)) ?? nodeId;
+    return replica.groups.has(id) ? !groups.hasMajority(id) : id !== nodeId && owner(id)?.reachable === false;
+  }
+
   #zone(prefix: string): ZoneValue | undefined {
     return this.#options.replica.zones.find((zone) => zone.prefix === prefix);
   }
@@ -260,6 +271,13 @@ export class Rpc {
     if (ownerId === replica.nodeId && isStarting()) return startingText;
     return replica.zoneReady(zone) ? undefined : 'its handoff to this gateway is in progress';
   }
+}
+
+function purposeOf(scope: ConfirmScope, session: string | undefined): Purpose {
+  if (session !== undefined) return { session };
+  const prefix = scope.kind === 'key' ? scope.key : scope.kind === 'prefix' ? scope.prefix : undefined;
+  // No replicated key is that long.
+  return prefix === undefined || prefix.length > keyCharsMax ? {} : { prefix };
 }
 
 /** Stands for what a gateway writes outside of all zones: its node and its sessions. No zone has this prefix. */

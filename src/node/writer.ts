@@ -22,5 +22,5 @@ export interface Writer {
   readonly phases: PhaseTable;
   readonly groups: ReadonlyMap<string, GroupValue>;
   readonly hasSetAside: boolean;
-  readonly writerOf: (row: Pick<Row, 'origin'>) => string | undefined;
+  readonly writerOf: (row: Row) => string | undefined;
 }

@@ -57,7 +57,7 @@ export class SessionExpiry {
 
   /** A gateway that has just started holds the command for a while, and may then refuse it. */
   #destroy(id: string): void {
-    this.#options.loop.propose({ kind: 'session-destroy', id }, ({ kind }) => {
+    this.#options.loop.propose({ kind: 'session-destroy', id, isExpiry: true }, ({ kind }) => {
       if (kind === 'not-owned') setTimeout(() => this.#destroy(id), retryMs).unref();
     });
   }

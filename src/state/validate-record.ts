@@ -206,6 +206,7 @@ const forms: Readonly<Record<number, Form>> = {
     nodeChecks: orNull(isTexts),
     serviceChecks: orNull((value) => Array.isArray(value) && value.every(isMap)),
     checks: orLeftOut(orNull(isTexts)),
+    groupId: orLeftOut(isText),
   }),
   [Kind.node]: fields({
     id: isText,

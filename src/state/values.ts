@@ -87,6 +87,8 @@ export interface SessionValue {
   readonly sourceNode?: string;
   /** The node id of the gateway that has moved the session from that source, and has not started its TTL yet. */
   readonly ttlStoppedBy?: string;
+  /** The group to which the gateway that logged it has given it: see `SessionHandover`. */
+  readonly groupId?: string;
   /** Of a twin: what ends the session at the source. Nothing acts on it here until the session moves. */
   readonly atSource?: {
     readonly ttl: string;

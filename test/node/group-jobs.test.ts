@@ -50,6 +50,26 @@ test('the next leader finishes the deletion of a large tree, once, and before a 
   ]);
 });
 
+test.each([
+  ['that tree', true, { kind: 'prefix', prefix: 'tree/' }],
+  ['all keys', true, { kind: 'prefix', prefix: '' }],
+  ['one of its keys', true, { kind: 'key', key: 'tree/999' }],
+  ['another key', false, { kind: 'key', key: 'lock' }],
+] as const)(
+  'while a tree is deleted, a consistent read of %s waits for the end: %s',
+  async (_, waits, scope) => {
+    const fleet = await withLargeTree();
+    const { quiet, leader } = fleet;
+    void quiet.send(leader, { kind: 'kv-delete-tree', prefix: 'tree/' });
+    await quiet.pass(1);
+    const reads = (waits ? quiet.fleet.up : [leader]).map(async (each) => [
+      (await fleet.confirm(each, scope)).kind,
+      countAt(each) === 0,
+    ]);
+    expect(await quiet.result(Promise.all(reads))).toEqual(reads.map(() => ['confirmed', waits]));
+  },
+);
+
 test('a deletion goes on after a failover although nobody repeats it', async () => {
   const fleet = await withLargeTree();
   const { quiet, leader } = fleet;

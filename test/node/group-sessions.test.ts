@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import type { SessionRenewals } from '../../compat/fleet/session-renewals.ts';
 import { must } from '../../src/kernel/assert.ts';
+import type { Message } from '../../src/node/message.ts';
 import type { CommandOutcome } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { getKv } from '../../src/state/kv/kv.ts';
@@ -158,6 +159,133 @@ test('a gateway keeps a new session itself while its group has no majority', asy
   expect(await renew(outsider)).toBe(true);
 });
 
+describe('a session that a gateway has created for itself', () => {
+  const ownerAt = ({ process, store }: SimGateway): string | undefined =>
+    process.machine.replica.writerOf(must(getSession(store, id)));
+
+  /** Returns a function after which the gateway may give it to the group. */
+  async function withOwnSession(fields: Partial<SessionValue> = {}): Promise<() => void> {
+    await start();
+    const { groups } = outsider.process.machine;
+    const { forSessions } = groups;
+    const set = (to: typeof forSessions): void => {
+      groups.forSessions = to;
+      groups.fleetChanged();
+      outsider.process.loop.input({ kind: 'tick' });
+    };
+    set(() => undefined);
+    await quiet.pass(10);
+    await create(outsider, fields);
+    await quiet.until(() => quiet.fleet.up.every(exists));
+    return () => set(forSessions);
+  }
+
+  /** The gateway gets no log entry that contains the text. */
+  function withhold(gateway: SimGateway, text: string): void {
+    const receive = gateway.receive.bind(gateway);
+    gateway.receive = (from, payload) => {
+      const parcel = payload as { readonly messages: readonly Message[] };
+      const isLost = ({ family, body }: Message): boolean =>
+        family === 'replication' && JSON.stringify(body).includes(text);
+      receive(from, { ...parcel, messages: parcel.messages.filter((each) => !isLost(each)) });
+    };
+  }
+
+  test("goes to the group, and keeps its lock after that gateway's death", async () => {
+    const allow = await withOwnSession();
+    await acquire(outsider, 'lock');
+    allow();
+    await quiet.pass(100);
+    outsider.crash('killed');
+    for (let round = 0; round < 8; round++) {
+      expect(await renew(must(quiet.fleet.up[round % 3]))).toBe(true);
+      await quiet.pass(9000);
+    }
+    expect(holder(fleet.leader, 'lock')).toBe(id);
+    await quiet.until(() => holder(fleet.leader, 'lock') === null, 12_000);
+  });
+
+  test('is renewed at every gateway in each millisecond of that', async () => {
+    const allow = await withOwnSession();
+    await acquire(outsider, 'lock');
+    const renewals = [];
+    for (let ms = 0; ms < 12; ms++) {
+      if (ms === 3) allow();
+      renewals.push(...quiet.fleet.up.map((gateway) => inProcess(gateway, (its) => its.renew(id))));
+      await quiet.pass(0.5);
+    }
+    expect(new Set(await quiet.result(Promise.all(renewals)))).toEqual(new Set([true]));
+    expect(ownerAt(fleet.leader)).toBe(groupId);
+  });
+
+  test('is not ended by the late timer of that gateway', async () => {
+    (await withOwnSession())();
+    await quiet.until(() => ownerAt(outsider) === groupId);
+    await quiet.do(outsider, { kind: 'session-destroy', id, isExpiry: true });
+    await quiet.pass(100);
+    expect(quiet.fleet.up.map(exists)).toEqual([true, true, true, true]);
+  });
+
+  test('ends with a check whose failure only the group has seen', async () => {
+    await start();
+    await quiet.do(outsider, register('db', [check('db', 'disk', 'passing')]));
+    outsider.process.machine.groups.forSessions = () => undefined;
+    const repair = quiet.cut(outsider, ...others(outsider));
+    await create(outsider, { node: 'db', nodeChecks: ['disk'] });
+    await quiet.do(fleet.leader, register('db', [check('db', 'disk', 'critical')]));
+    repair();
+    await quiet.until(() => fleet.leader.store.get(Kind.session, id)?.value === null, 10_000);
+  });
+
+  test('stays a twin for as long as Consul has it', async () => {
+    (await withOwnSession({ paired: true }))();
+    await quiet.pass(3000);
+    expect(ownerAt(outsider)).toBe(outsider.nodeId);
+  });
+
+  describe('and that takes a lock in the zone of a server', () => {
+    async function withZoneOfServer(): Promise<{ allow: () => void; owner: SimGateway }> {
+      const allow = await withOwnSession();
+      const owner = must(fleet.standbys[0]);
+      await delegate('z/', owner.nodeId);
+      await quiet.pass(100);
+      return { allow, owner };
+    }
+
+    test('stays with its gateway until the outcome is known', async () => {
+      const { allow, owner } = await withZoneOfServer();
+      withhold(outsider, 'z/lock');
+      expect(await acquire(owner, 'z/lock')).toMatchObject(granted);
+      allow();
+      await quiet.pass(3000);
+      expect(ownerAt(outsider)).toBe(outsider.nodeId);
+    });
+
+    test('has the group know of the lock, although its owner has not heard of the handover', async () => {
+      const { allow, owner } = await withZoneOfServer();
+      withhold(owner, id);
+      withhold(fleet.leader, '"key":"z/lock"');
+      allow();
+      await quiet.until(() => ownerAt(fleet.leader) === groupId);
+      expect(await acquire(owner, 'z/lock')).toMatchObject(granted);
+      expect(holder(fleet.leader, 'z/lock')).toBeUndefined();
+      expect(possibleLocks(fleet.leader.store, id)).toEqual(['z/lock']);
+    });
+
+    test('is not renewed while that owner takes it for the session of a failed gateway', async () => {
+      const { allow, owner } = await withZoneOfServer();
+      await acquire(outsider, 'z/lock');
+      await quiet.pass(100);
+      withhold(owner, id);
+      allow();
+      await quiet.until(() => ownerAt(fleet.leader) === groupId);
+      outsider.crash('killed');
+      await quiet.until(() => !owner.process.machine.isReachable(outsider.nodeId));
+      expect(await renew(fleet.leader)).toEqual(refusal);
+    });
+  });
+});
+
 describe('a lock-delay', () => {
   async function withDelay(key: string): Promise<void> {
     await create(outsider, { lockDelayNs: 5e9 });
@@ -229,6 +357,8 @@ describe("a lock of a group's session in the zone of another owner", () => {
 test("a new leader waits the whole time again before it releases the lock of a failed gateway's session", async () => {
   await start();
   outsider.process.machine.groups.forSessions = () => undefined;
+  outsider.process.machine.groups.fleetChanged();
+  await quiet.pass(1000);
   await create(outsider, { behavior: 'delete' });
   await acquire(outsider, 'lock');
   outsider.crash('killed');

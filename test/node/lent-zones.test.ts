@@ -1,6 +1,6 @@
 import { describe, expect, jest, test } from '@jest/globals';
 import type { LogEntry } from '../../src/crdt/log-entry.ts';
-import type { CommandOutcome } from '../../src/state/command.ts';
+import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { sourceIndexOf } from '../../src/state/migration/source-index.ts';
 import { migrationSource, phaseRules } from '../../src/state/migration/rules.ts';
@@ -202,9 +202,12 @@ describe('a zone that is lent to the source', () => {
   });
 
   describe.each([
-    ['delegated', (q: Gateway) => ({ kind: 'zone-delegate', prefix: 'a/', toNodeId: q.nodeId })],
-    ['split', (q: Gateway) => ({ kind: 'zone-delegate', prefix: 'a/b/', toNodeId: q.nodeId })],
-    ['placed by a rule', (q: Gateway) => ({ kind: 'zone-place', prefix: 'a/b/', toNodeId: q.nodeId })],
+    ['delegated', (q: Gateway): Command => ({ kind: 'zone-delegate', prefix: 'a/', toNodeId: q.nodeId })],
+    ['split', (q: Gateway): Command => ({ kind: 'zone-delegate', prefix: 'a/b/', toNodeId: q.nodeId })],
+    [
+      'placed by a rule',
+      (q: Gateway): Command => ({ kind: 'zone-place', prefix: 'a/b/', toNodeId: q.nodeId }),
+    ],
   ] as const)('when it is %s while a gateway is cut off', (_how, grant) => {
     function apart(): readonly [Gateway, Gateway] {
       const [p, q] = fleet('p', 'q') as [Gateway, Gateway];

@@ -9,6 +9,7 @@ const scripted = (title: string): PlantedFault['caughtBy'] => ['group/group', ti
 const rule = (number: number): PlantedFault['caughtBy'] => ['group/rules', `rule ${number}:`];
 const inGateway = (title: string): PlantedFault['caughtBy'] => ['sim/group-rules', title];
 const migrating = (title: string): PlantedFault['caughtBy'] => ['sim/group-migration', title];
+const handover = (title: string): PlantedFault['caughtBy'] => ['node/group-sessions', title];
 const writer = 'src/node/group-writer.ts';
 const continuity = 'migration/copy-back/keys/source-continuity.ts';
 
@@ -217,8 +218,8 @@ export const groupFaults: readonly PlantedFault[] = [
   fault(
     'rule 8: a renewal waits for no majority',
     'compat/fleet/session-renewals.ts',
-    "[{ kind: 'group', id: groupId } as const, ...scopes]",
-    'scopes',
+    "if (groupId !== undefined) scopes.push({ kind: 'group', id: groupId });",
+    '',
     ['node/group-sessions', 'cut off'],
   ),
   fault(
@@ -276,6 +277,48 @@ export const groupFaults: readonly PlantedFault[] = [
     'sum + ballot, 0)',
     'sum + 0 * ballot, 0)',
     migrating('returns'),
+  ),
+  fault(
+    'migration: a new leader does not stop the other servers',
+    'migration/copy-back/keys/earlier-owners.ts',
+    'gateway.serversOf?.(ownerId) ?? ',
+    '',
+    migrating('late write'),
+  ),
+  fault(
+    'handover: the timer of the earlier gateway ends the session',
+    'src/node/ownership.ts',
+    'command.isExpiry === true ? [] : ',
+    '',
+    handover('late timer'),
+  ),
+  fault(
+    'handover: a session goes to the group with an open intent',
+    'src/node/session-handover.ts',
+    'if (row !== undefined && hasIntent) continue;',
+    '',
+    handover('outcome is known'),
+  ),
+  fault(
+    'handover: the earlier gateway does not tell the group of a lock',
+    'src/node/owned-commands.ts',
+    'route === undefined ? groupIntents.needed(command, outcome.owner) : []',
+    '[]',
+    handover('know of the lock'),
+  ),
+  fault(
+    "handover: a lock's owner confirms a session that it counts as lost",
+    'src/node/rpc.ts',
+    'id !== nodeId && owner(id)?.reachable === false',
+    'false',
+    handover('takes it for'),
+  ),
+  fault(
+    'handover: the group does not look at the checks of the session',
+    'src/node/follow-up-writes.ts',
+    'invalidateIfFailed(scope, after);',
+    '',
+    handover('only the group has seen'),
   ),
   fault(
     'migration: a new leader overwrites contested keys',

@@ -123,6 +123,32 @@ test('what a frozen leader has on its way to Consul does not make a key conteste
   }, 3);
 });
 
+test('Consul refuses a late write of a deposed leader, although the next one has not written that key yet', async () => {
+  await play(async (scene) => {
+    const { fleet, pass } = scene;
+    const { source } = fleet.migration;
+    await scene.cutOver();
+    const deposed = leaderOf(scene);
+    await put(scene, deposed, 'copied');
+    const { serve } = source;
+    const held: Parameters<typeof serve>[] = [];
+    source.serve = (...request) => {
+      const body = Buffer.from(request[2] ?? []).toString();
+      if (!body.includes(Buffer.from('late').toString('base64'))) return serve.apply(source, request);
+      held.push(request);
+      return () => {};
+    };
+    await put(scene, deposed, 'late');
+    deposed.pausedUntilMs = fleet.nowMs + 4000;
+    await pass(3000);
+    source.serve = serve;
+    source.serve(...must(held.shift()));
+    await pass(10);
+    expect(source.get(key)).toBe('copied');
+    for (const request of held) source.serve(...request);
+  }, 3);
+});
+
 test('a key that was written at Consul stays contested through failovers, until an operator decides', async () => {
   await play(async (scene) => {
     const { fleet, pass } = scene;

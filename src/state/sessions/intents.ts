@@ -42,6 +42,11 @@ export function possibleLocks(view: ReadView, session: string): readonly string[
   return [...held, ...intents.map(lockOfIntent)].map(({ key }) => key);
 }
 
+/** The keys for which this gateway keeps an intent of its own session. */
+export function intendedLocks(view: ReadView, session: string): readonly string[] {
+  return intentsOf(view, Kind.lockIntent, session).map((row) => lockOfIntent(row).key);
+}
+
 function intentsOf(view: ReadView, kind: Kind, session: string): readonly Row[] {
   return [...view.range(kind, session, prefixEnd(session))].filter(({ value }) => value !== null);
 }

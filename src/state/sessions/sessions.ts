@@ -21,6 +21,8 @@ export interface SessionCreate {
 export interface SessionDestroy {
   readonly kind: 'session-destroy';
   readonly id: string;
+  /** Its time has passed here. If it has another owner by now, that one may have renewed it, and nothing happens. */
+  readonly isExpiry?: true;
 }
 
 /** `row`: the created session, or the destroyed one as it was last. */
@@ -120,22 +122,25 @@ export function invalidateSessionsOfNode(scope: WriteScope, node: string): void 
  * be on its way, and ends no session.
  */
 export function invalidateFailedSessions(scope: WriteScope): void {
+  for (const row of [...scope.view.range(Kind.session, '', undefined)]) invalidateIfFailed(scope, row);
+}
+
+/** As `invalidateFailedSessions`, for one session. */
+export function invalidateIfFailed(scope: WriteScope, row: Row): void {
   const { view } = scope;
-  for (const row of [...view.range(Kind.session, '', undefined)]) {
-    if (row.value === null || !scope.isOwn(row)) continue;
-    const session = sessionValue(row);
-    const hasFailed = (checkId: string): boolean => {
-      const held = view.get(Kind.check, catalogKey(session.node, checkId));
-      const check = findCheck(view, session.node, checkId);
-      const isLater = held !== undefined && held.modifyIndex > row.modifyIndex;
-      if (check === undefined) return isLater;
-      // A check of type `session` is critical until its owner has heard of the session.
-      return check.status === 'critical' && (check.type !== 'session' || isLater);
-    };
-    if (
-      view.get(Kind.node, catalogKey(session.node))?.value === null ||
-      sessionCheckIds(session).some(hasFailed)
-    )
-      destroySession(scope, row.key);
-  }
+  if (row.value === null || !scope.isOwn(row)) return;
+  const session = sessionValue(row);
+  const hasFailed = (checkId: string): boolean => {
+    const held = view.get(Kind.check, catalogKey(session.node, checkId));
+    const check = findCheck(view, session.node, checkId);
+    const isLater = held !== undefined && held.modifyIndex > row.createIndex;
+    if (check === undefined) return isLater;
+    // A check of type `session` is critical until its owner has heard of the session.
+    return check.status === 'critical' && (check.type !== 'session' || isLater);
+  };
+  if (
+    view.get(Kind.node, catalogKey(session.node))?.value === null ||
+    sessionCheckIds(session).some(hasFailed)
+  )
+    destroySession(scope, row.key);
 }

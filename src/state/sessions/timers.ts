@@ -10,7 +10,7 @@ export const sessionTtlMultiplier = 2;
 export interface SessionTimersOptions {
   /** Parses a TTL such as "15s" into ms; 0 when the text is empty. */
   readonly ttlMsOf: (ttl: string) => number;
-  /** Whether this gateway created the session. Other sessions expire at the gateway that created them. */
+  /** Whether the session is this gateway's. Other sessions expire at their own gateway or group. */
   readonly isOwn: (row: Row) => boolean;
 }
 
@@ -86,11 +86,11 @@ export class SessionTimers {
 
   #follow(id: string, row: Row | undefined, nowMs: number): void {
     this.#stopped.delete(id);
-    if (row === undefined || row.value === null) {
+    if (row === undefined || row.value === null || !this.#options.isOwn(row)) {
       this.#deadlines.delete(id);
       return;
     }
-    if (!this.#options.isOwn(row) || this.#deadlines.has(id)) return;
+    if (this.#deadlines.has(id)) return;
     const { ttl, ttlStoppedBy } = sessionValue(row);
     if (ttlStoppedBy !== undefined) this.#stopped.add(id);
     const ttlMs = this.#options.ttlMsOf(ttl);

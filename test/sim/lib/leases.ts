@@ -30,6 +30,8 @@ export class Leases {
   readonly #processes = new Map<SimGateway, { readonly run: number; readonly renewals: SessionRenewals }>();
   readonly #holders: Contender[] = [];
   #prefix = '';
+  /** As before there was a group. When that ends, they hand their sessions over. */
+  #gatewaysKeepSessions = false;
 
   constructor(fleet: Fleet, rng: Rng) {
     this.#fleet = fleet;
@@ -58,6 +60,9 @@ export class Leases {
       isOwn: (row) => process.machine.replica.isOwnRow(row),
     });
     const renewals = new SessionRenewals(process, store, timers);
+    const { groups } = process.machine;
+    const forSessions = groups.forSessions.bind(groups);
+    groups.forSessions = () => (this.#gatewaysKeepSessions ? undefined : forSessions());
     this.#processes.set(gateway, { run, renewals });
     gateway.enter = (work) => time.run(life, work);
     process.services.renewSession = (id) => renewals.renewForPeer(id);
@@ -69,8 +74,16 @@ export class Leases {
   begin(): void {
     if (!this.isOn) return;
     this.#prefix = this.#fleet.plan.zones > 0 && this.#rng.chance(0.5) ? 'zone-0/' : '';
+    if (this.#rng.chance(0.4)) this.#changeKeepers();
     this.#create();
     this.#create();
+  }
+
+  #changeKeepers(): void {
+    const fleet = this.#fleet;
+    this.#gatewaysKeepSessions = !this.#gatewaysKeepSessions && !fleet.isHealing;
+    for (const { machine } of fleet.up) machine?.groups.fleetChanged();
+    if (!fleet.isHealing) fleet.queue.after(this.#rng.range(500, 4000), () => this.#changeKeepers());
   }
 
   problems(): readonly string[] {

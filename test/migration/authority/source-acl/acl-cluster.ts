@@ -182,7 +182,9 @@ function startClient(server: AgentProcess, own: { readonly acl?: object }): Prom
         if (!leader.includes('127.0.0.1:') || /"acls":\s*"2"/.test(members)) return false;
         // For about half a second more its own authorizer does not know the anonymous token.
         const asked = { method: 'POST', headers: { 'X-Consul-Token': 'anonymous' }, body: question, signal };
-        return !(await (await fetch(`${url}/v1/internal/acl/authorize`, asked)).text()).includes('ACL not found');
+        return !(await (await fetch(`${url}/v1/internal/acl/authorize`, asked)).text()).includes(
+          'ACL not found',
+        );
       },
     },
     { config },
