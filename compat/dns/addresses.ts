@@ -92,6 +92,7 @@ export function addressFor(
   if (wantsV6 && v6 !== '') return v6;
   if (wantsV4 && v4 !== '') return v4;
   if (wantsV4 && wantsV6) return own;
+  if (isIP(own) === 4) return wantsV4 ? own : '';
   const ip = parseIp(own);
   if (ip === undefined) return own;
   return (ip.length === 4) === wantsV4 ? own : '';

@@ -129,9 +129,9 @@ function endpointRecords(
   const nodeAddress = addressFor(type, node.address, node.taggedAddresses, context.translateWan);
   const nodeIp = parseIp(nodeAddress);
   const atNode = (ip: IpBytes): Records =>
-    ipRecords(question, endpoint, ip, nodeName(node, context), ttl, context);
+    ipRecords(question, endpoint, ip, () => nodeName(node, context), ttl, context);
   const atAddress = (ip: IpBytes): Records =>
-    ipRecords(question, endpoint, ip, inDomain(`${ipHex(ip)}.addr`, context), ttl, context);
+    ipRecords(question, endpoint, ip, () => inDomain(`${ipHex(ip)}.addr`, context), ttl, context);
   if (serviceAddress === '') {
     // The service has an address of the other family, so that of the node must not replace it.
     if (nodeAddress === '' || service.address !== '') return none;
@@ -153,13 +153,14 @@ function ipRecords(
   question: Question,
   endpoint: Endpoint,
   ip: IpBytes,
-  target: string,
+  targetOf: () => string,
   ttl: number,
   context: AnswerContext,
 ): Records {
   if (question.type !== RecordType.SRV) {
     return { answers: addressRecords(question.type, question.name, ip, ttl), additionals: [] };
   }
+  const target = targetOf();
   return {
     answers: [srvRecord(question, endpoint, target, ttl, context)],
     additionals: addressRecords(RecordType.SRV, target, ip, ttl),

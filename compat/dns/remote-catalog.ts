@@ -149,9 +149,13 @@ function objectsOf(body: string | Uint8Array): readonly JsonObject[] | undefined
   return entries.filter((each: JsonValue) => isJsonObject(each));
 }
 
+/** Entries are kept for a second, and decoding them costs most of an answer. */
+const decoded = new WeakMap<JsonObject, ReturnType<typeof instanceOf>>();
+
 /** An entry of `/v1/health/service/`; undefined if it is invalid or not healthy enough for answers. */
 function usableEndpoint(entry: JsonObject, onlyPassing: boolean): Endpoint | undefined {
-  const instance = instanceOf(entry);
+  if (!decoded.has(entry)) decoded.set(entry, instanceOf(entry));
+  const instance = decoded.get(entry);
   return instance !== undefined && isUsable(instance.checks, onlyPassing) ? endpointOf(instance) : undefined;
 }
 
