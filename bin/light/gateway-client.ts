@@ -20,7 +20,10 @@ const answerBytesMax = 4 * 1024 * 1024;
 /** HTTP connections to gateways. The protocol keeps a connection of its own, which clients' requests cannot use up. */
 export class GatewayClient implements GatewayCalls {
   #tls: https.RequestOptions = {};
-  readonly #pools = { clients: newPools(16), protocol: newPools(1) };
+  readonly #pools = {
+    clients: newPools({ maxFreeSockets: 128, timeout: 30_000 }),
+    protocol: newPools({ maxFreeSockets: 1 }),
+  };
 
   /** @throws StartupError if the certificates cannot be read */
   constructor(tls: AgentConfig['gatewayTls']) {
@@ -136,7 +139,8 @@ const notAGateway: Trouble = {
   responds: false,
 };
 
-function newPools(maxFreeSockets: number): Readonly<Record<'http' | 'https', http.Agent>> {
-  const options = { keepAlive: true, maxFreeSockets, noDelay: true };
+/** `timeout` closes free connections only: a blocking query may be silent for longer. */
+function newPools(limits: http.AgentOptions): Readonly<Record<'http' | 'https', http.Agent>> {
+  const options = { keepAlive: true, noDelay: true, ...limits };
   return { http: new http.Agent(options), https: new https.Agent(options) };
 }

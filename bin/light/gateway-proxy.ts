@@ -5,7 +5,7 @@ import type { ProxiedReply } from '../../compat/http/interceptor.ts';
 import type { GatewayLink } from '../../compat/light/gateway-link.ts';
 import { nodeHeader } from '../../compat/light/protocol.ts';
 import { failure, type ApiRequest } from '../../compat/wire/http.ts';
-import { wholeBody } from '../../migration/source/http/bodies.ts';
+import { arrived, wholeBody } from '../../migration/source/http/bodies.ts';
 import { ownReply, passedHeaders } from '../../migration/source/proxy/replies.ts';
 import { upstreamRequest, type UpstreamRequest } from '../../migration/source/proxy/upstream-request.ts';
 import { anonymousSecret } from '../../src/state/acl/values.ts';
@@ -84,7 +84,8 @@ export class GatewayProxy {
       headers: passedHeaders(response.rawHeaders),
       body: response,
     };
-    return this.#withHeaders((await cached?.keep(reply)) ?? reply);
+    if (cached !== undefined) return this.#withHeaders(await cached.keep(reply));
+    return this.#withHeaders({ ...reply, body: arrived(response, Infinity) ?? response });
   }
 
   /** A GET for the agent itself. Undefined: no gateway has responded. */

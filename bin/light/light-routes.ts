@@ -50,6 +50,9 @@ export function lightRoutes(link: GatewayLink): readonly Route[] {
   ].filter(({ path }) => !forwarded.has(path));
 }
 
+/** Every request ends with this reason. Without one, Node would make an error with a stack for each. */
+const closed = new Error('the response has ended');
+
 export function forwarding(proxy: GatewayProxy, link: GatewayLink): Interceptor {
   const pass = (request: ApiRequest): ProxiedRequest => {
     const gone = new AbortController();
@@ -62,7 +65,7 @@ export function forwarding(proxy: GatewayProxy, link: GatewayLink): Interceptor 
       // The body of the request or of the response has broken off.
       (error: Error) => ownReply(failure(500, `rpc error making call: ${error.message}`)),
     );
-    return { kind: 'proxied', reply, cancel: () => gone.abort() };
+    return { kind: 'proxied', reply, cancel: () => gone.abort(closed) };
   };
   return {
     proxiesUnknownPath: (path) =>

@@ -18,7 +18,7 @@ export async function concatChunks(chunks: readonly Uint8Array[]): Promise<Buffe
 }
 
 /** The body if all of it has arrived, as most have with their headers. Iterating over a stream takes much longer. */
-function arrived(stream: Readable, bytesMax: number): Buffer | undefined {
+export function arrived(stream: Readable, bytesMax: number): Buffer | undefined {
   if (!(stream instanceof IncomingMessage) || !stream.complete || stream.destroyed) return undefined;
   if (stream.readableLength > bytesMax) return undefined;
   const body = stream.read(stream.readableLength) as Buffer | null;
