@@ -94,6 +94,10 @@ export async function changeBothSides(
       atOnce,
       limitMs,
     });
+    if (fared.failed > 0)
+      console.log(
+        `${fleet.name} in ${region}: ${fared.failed} of ${count} writes failed, first: ${fared.failure}`,
+      );
     return fared.succeeded;
   };
   const others = regions.filter((region) => region !== cutOff);

@@ -44,3 +44,29 @@ describe('three servers with bootstrap_expect = 3', () => {
     expect((await leader.key('last', 'consistent'))?.value).toBe('kept');
   }, 300_000);
 });
+
+test('five servers with bootstrap_expect = 5 keep a lock and take writes after two leaders were killed, but not three', async () => {
+  const cluster = await ServerCluster.start({ names: ['s1', 's2', 's3', 's4', 's5'] });
+  try {
+    await cluster.untilTolerant();
+    let living = cluster.servers;
+    const killLeader = async (): Promise<ClusterAgent> => {
+      const leader = await cluster.leader(living);
+      await leader.agent.kill();
+      living = living.filter((each) => each !== leader);
+      return must(living[0]);
+    };
+    const first = await cluster.leader();
+    const { ID } = await first.json<{ ID: string }>('/v1/session/create', { TTL: '60s', Checks: [] });
+    expect((await first.put(`/v1/kv/lock?acquire=${ID}`, 'held')).text).toBe('true');
+    await killLeader();
+    const survivor = await killLeader();
+    await cluster.leader(living);
+    await survivor.putKey('after', 'written');
+    expect((await survivor.put(`/v1/session/renew/${ID}`)).status).toBe(200);
+    expect(await survivor.json('/v1/kv/lock?consistent')).toMatchObject([{ Session: ID }]);
+    expect((await (await killLeader()).put('/v1/kv/late', 'never')).status).toBe(500);
+  } finally {
+    await cluster.close();
+  }
+}, 300_000);

@@ -9,6 +9,8 @@ import { until } from './until.ts';
 export interface ClusterPlan {
   /** The command line of `grapevine` or `consul`. Default: this checkout's. */
   readonly program?: readonly string[];
+  /** Default: `serverNames`. */
+  readonly names?: readonly string[];
   /** Further configuration of all agents. */
   readonly config?: object;
   /** When an agent counts as started. Default: once it takes a consistent read. */
@@ -79,7 +81,9 @@ export class ServerCluster {
   /** Resolves once all servers have started. */
   static async start(plan: ClusterPlan = {}): Promise<ServerCluster> {
     const cluster = new ServerCluster(plan);
-    const started = await Promise.allSettled(serverNames.map((name) => cluster.#start(name, true)));
+    const started = await Promise.allSettled(
+      (plan.names ?? serverNames).map((name) => cluster.#start(name, true)),
+    );
     cluster.servers.push(...started.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : [])));
     const failed = started.find((each) => each.status === 'rejected');
     if (failed === undefined) return cluster;
@@ -106,12 +110,15 @@ export class ServerCluster {
     return must(found);
   }
 
-  /** Waits until every server says that one of them may fail. */
+  /** Waits until every server says that a minority of them may fail. */
   async untilTolerant(): Promise<void> {
+    const minority = Math.floor((this.servers.length - 1) / 2);
     for (const server of this.servers) {
       await until(async () => {
         const { status, text } = await server.get('/v1/operator/autopilot/health');
-        return status === 200 && (JSON.parse(text) as { FailureTolerance: number }).FailureTolerance === 1;
+        return (
+          status === 200 && (JSON.parse(text) as { FailureTolerance: number }).FailureTolerance === minority
+        );
       }, startMsMax);
     }
   }
@@ -163,7 +170,7 @@ export class ServerCluster {
           ...[...this.#addresses].flatMap(([other, at]) => (other === name ? [] : [`-retry-join=${at}`])),
         ],
         config: ({ ports, dataDir }) => ({
-          ...(isServer && { server: true, bootstrap_expect: serverNames.length }),
+          ...(isServer && { server: true, bootstrap_expect: (this.#plan.names ?? serverNames).length }),
           ...network(ports),
           data_dir: dataDir,
           retry_interval: '1s',
