@@ -32,8 +32,10 @@ export class LostSessions {
   readonly #replica: Replica;
   readonly #ttlMsOf: (ttl: string) => number;
   readonly #groups: Pick<Groups, 'leaderships' | 'hasMajority'> | undefined;
-  /** Since when gateways and groups count as failed, by id. -Infinity: it left, and serves no client. */
+  /** Since when gateways and groups count as failed, by id. */
   readonly #failedMs = new Map<string, number>();
+  /** The node names of those that have left, by id. As in Consul, the sessions on such a node end at once. */
+  readonly #left = new Map<string, string>();
   /** By grant: since when this gateway has decided the keys of each zone, as its owner or as the leader of its group. */
   #ownedMs = new Map<string, number>();
   #nextMs = Infinity;
@@ -53,9 +55,11 @@ export class LostSessions {
     return this.#nextMs;
   }
 
-  memberChanged({ facts: { id }, state }: Member, isForgotten: boolean, { monoMs }: Instant): void {
-    if (isForgotten || state === 'left') this.#failedMs.set(id, -Infinity);
-    else if (isLive({ state })) this.#failedMs.delete(id);
+  memberChanged({ facts: { id, name }, state }: Member, isForgotten: boolean, { monoMs }: Instant): void {
+    const hasLeft = isForgotten || state === 'left';
+    if (hasLeft) this.#left.set(id, name.toLowerCase());
+    else this.#left.delete(id);
+    if (isLive({ state }) && !hasLeft) this.#failedMs.delete(id);
     else if (!this.#failedMs.has(id)) this.#failedMs.set(id, monoMs);
     if (this.#failedMs.has(id)) this.#nextMs = Math.min(this.#nextMs, monoMs);
   }
@@ -101,12 +105,13 @@ export class LostSessions {
     for (const [id, zones] of holdersOf(writer)) {
       const row = scope.view.get(Kind.session, id);
       if (!row?.value || scope.isOwn(row)) continue;
-      const failedMs = this.#failedMs.get(scope.writerOf(row) ?? '');
+      const ownerId = scope.writerOf(row) ?? '';
+      const failedMs = this.#failedMs.get(ownerId);
       const session = sessionValue(row);
       // The client of a twin renews it at the source Consul, through any gateway.
       if (failedMs === undefined || session.paired === true) continue;
       const ownedMs = zones.map((zone) => this.#ownedMs.get(this.#tenure(zone)) ?? scope.monoMs);
-      const sinceMs = failedMs === -Infinity ? failedMs : Math.max(failedMs, ...ownedMs);
+      const sinceMs = this.#left.get(ownerId) === row.ix ? -Infinity : Math.max(failedMs, ...ownedMs);
       const endMs = sinceMs + renewalMsMax + sessionTtlMultiplier * this.#ttlMsOf(session.ttl);
       if (endMs <= scope.monoMs) releaseHoldings(scope, id, session);
       else this.#nextMs = Math.min(this.#nextMs, endMs);

@@ -57,8 +57,8 @@ function holder(at: Gateway, key: string): string | undefined {
   return row?.value ? decodeKv(row.value).session : undefined;
 }
 
-function memberOf({ nodeId: id }: Gateway): Member {
-  return { facts: { id } as Member['facts'], state: 'alive', incarnation: 1, factsIncarnation: 1 };
+function memberOf({ nodeId: id, name }: Gateway): Member {
+  return { facts: { id, name } as Member['facts'], state: 'alive', incarnation: 1, factsIncarnation: 1 };
 }
 
 const granted = { kind: 'kv', applied: true };
@@ -178,13 +178,27 @@ describe('locks of a session of another gateway', () => {
     },
   );
 
-  test('of a gateway that left are released at once', () => {
+  test('on the node of a gateway that left are released at once', () => {
     const [a, b] = fleet({ ttl: '15s' });
     acquire(a, 'k');
     const lost = new LostSessions(a.replica, sessionTtlMs);
     lost.memberChanged({ ...memberOf(b), state: 'left' }, false, a.now);
     a.transact(() => lost.tick(a.now));
     expect(holder(a, 'k')).toBe('');
+  });
+
+  test("on another node stay for their whole time after their gateway has left, since the client's last renewal lasts", () => {
+    const [a, b] = fleet({ ttl: '15s', node: 'a', nodeChecks: [] });
+    acquire(a, 'k');
+    const lost = new LostSessions(a.replica, sessionTtlMs);
+    lost.zonesChanged(a.now);
+    lost.memberChanged({ ...memberOf(b), state: 'left' }, false, a.now);
+    const holderAfter = (seconds: number): unknown => {
+      a.nowUs += seconds * 1e6;
+      a.transact(() => lost.tick(a.now));
+      return holder(a, 'k');
+    };
+    expect([holderAfter(39), holderAfter(1)]).toEqual([session, '']);
   });
 
   test.each(['failed', 'left'] as const)(

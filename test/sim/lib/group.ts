@@ -116,7 +116,9 @@ export class SimGroup {
     if (row.seq > last.seq) this.#lastStamp = row;
     // Clients write each value once. The release of a lock keeps its value.
     if (row.kind !== Kind.kv || row.value === null || /lock|leader/.test(row.key)) return true;
-    const write = `${row.key} ${Buffer.from(row.value).toString('latin1')}`;
+    // After a takeover the owner settles conflicts by writing its values again, under its own term.
+    const term = this.#fleet.excuses.takenOver.size > 0 ? row.term : 0;
+    const write = `${row.key} ${term} ${Buffer.from(row.value).toString('latin1')}`;
     if (this.#written.has(write))
       problem(`a write was applied twice: seq ${this.#written.get(write)} and ${rowText(row)}`);
     this.#written.set(write, row.seq);

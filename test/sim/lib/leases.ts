@@ -3,6 +3,7 @@ import { sessionTtlMs } from '../../../compat/routes/session/decode.ts';
 import { SessionExpiry } from '../../../src/runtime/session-expiry.ts';
 import type { Command } from '../../../src/state/command.ts';
 import { SessionTimers } from '../../../src/state/sessions/timers.ts';
+import { register } from '../../node/machine.ts';
 import type { Fleet } from './fleet.ts';
 import type { SimGateway } from './gateway.ts';
 import type { Rng } from './rng.ts';
@@ -10,6 +11,8 @@ import type { Rng } from './rng.ts';
 /** A session lasts for twice its TTL. Clients count on that here, less what clocks may drift. */
 const [ttl, leaseMs] = ['1s', 1990];
 const tryEveryMs = 400;
+/** No gateway's: a session ends at once when its node leaves. */
+const node = 'lock-host';
 
 interface Contender {
   readonly id: string;
@@ -74,6 +77,7 @@ export class Leases {
   begin(): void {
     if (!this.isOn) return;
     this.#prefix = this.#fleet.plan.zones > 0 && this.#rng.chance(0.5) ? 'zone-0/' : '';
+    this.#command(register(node), () => {});
     if (this.#rng.chance(0.4)) this.#changeKeepers();
     this.#create();
     this.#create();
@@ -108,7 +112,7 @@ export class Leases {
     const session = {
       id,
       name: '',
-      node: 'g0',
+      node,
       lockDelayNs: 0,
       behavior: 'release',
       ttl,
