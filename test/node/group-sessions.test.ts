@@ -234,7 +234,8 @@ describe('a session that a gateway has created for itself', () => {
     await create(outsider, { node: 'db', nodeChecks: ['disk'] });
     await quiet.do(fleet.leader, register('db', [check('db', 'disk', 'critical')]));
     repair();
-    await quiet.until(() => fleet.leader.store.get(Kind.session, id)?.value === null, 10_000);
+    await quiet.pass(10_000);
+    expect(fleet.leader.store.get(Kind.session, id)?.value).toBeNull();
   });
 
   test('stays a twin for as long as Consul has it', async () => {
