@@ -69,7 +69,7 @@ const generationMax = 2 ** 30;
 const roundTripMs = 600;
 
 /** So many attachments are written at once: enough to share commits, and too few to hold up the writes of clients. */
-const attachingMax = 32;
+const attachingMax = 128;
 const turnMsMax = answerMsMax / 2;
 
 const busy: Answer = {

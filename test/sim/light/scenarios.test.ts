@@ -46,6 +46,17 @@ test('a firewall before most hosts raises an alert, and fails none that returns 
   expect(world.agentsOf(world.gateway(0)).attachments.inMassFailure).toBe(0);
 });
 
+test('hosts that come at once to a slow gateway are refused before they give up, and all attach in the end', async () => {
+  const world = await worldWith(1, 0);
+  world.fleet.slowDown(world.gateway(0), 400, 6000);
+  for (let i = 0; i < 1000; i++) world.addHost(0).start();
+  await world.pass(2900);
+  const problems = new Set(world.hosts.flatMap(({ link }) => link?.problem ?? []));
+  expect(problems).toEqual(new Set([expect.stringContaining('too many agents are attaching')]));
+  await world.pass(10_000);
+  expect(statuses(world, world.hosts)).toEqual(only('passing'));
+});
+
 test('after a mass death the hosts keep their state for five minutes at most', async () => {
   const world = await worldWith(1, 12);
   for (const host of world.hosts) host.die();
