@@ -99,7 +99,12 @@ export class Merging {
         seq,
         nodeId: origin.nodeId,
       });
-      if (verdict.kind === 'over') this.#setAside.conflict(origin, seq, record, verdict.zone, now.wallUs);
+      if (verdict.kind !== 'over') continue;
+      const { chain } = verdict.zone;
+      const successor = chain[chain.findIndex(({ term }) => term === record.term) - 1];
+      // A writer that gave the zone away itself had logged all that counts. So this entry was never chosen.
+      if (successor === undefined || successor.cause === 'taken-over')
+        this.#setAside.conflict(origin, seq, record, verdict.zone, now.wallUs);
     }
   }
 

@@ -194,6 +194,22 @@ describe('a group', () => {
     expect(survivor.store.setAside('conflicts', 0, 10).map(({ key }) => key)).toEqual(['in-doubt']);
   });
 
+  it('lists no conflict for a slot that was never chosen, when a later leader has delegated its zone', async () => {
+    const fleet = await GroupFleet.start();
+    const { quiet, leader: deposed, standbys } = fleet;
+    const other = quiet.at(3);
+    quiet.cut(deposed, ...standbys);
+    // More entries than the next leader logs.
+    const leadership = must(deposed.process.machine.groups.leadership(groupId));
+    for (let n = 0; n < 20; n++) deposed.process.loop.proposeAs(leadership, put(`z/${n}`, '1'), () => {});
+    await fleet.elected(deposed);
+    await quiet.pass(2000);
+    await quiet.do(other, { kind: 'zone-delegate', prefix: 'z/', toNodeId: other.nodeId });
+    await quiet.until(() => deposed.process.machine.replica.zones.length === 2);
+    await quiet.pass(1000);
+    expect(deposed.store.setAside('conflicts', 0, 10)).toEqual([]);
+  });
+
   it('gives its zones to one gateway when it is dissolved, which takes the writes that were under way', async () => {
     const fleet = await GroupFleet.start();
     const { quiet } = fleet;
