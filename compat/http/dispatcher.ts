@@ -145,7 +145,14 @@ export class Dispatcher {
       const identify = route.resolvesNoToken === true || isJudgedElsewhere ? () => nobody : this.#callerOf;
       this.#with(exchange, held?.then(() => identify(token)) ?? identify(token), (caller) => {
         const request = new IncomingRequest(
-          ...([req, method as Method, path, rest, query, body, token, caller] as const),
+          req,
+          method as Method,
+          path,
+          rest,
+          query,
+          body,
+          token,
+          caller,
           identify,
         );
         this.#answer(exchange, route, request);

@@ -34,8 +34,16 @@ const line = /^([A-Za-z-]+): ?([\x21-\x7e](?:[\x20-\x7e]*[\x21-\x7e])?)$/;
 
 /** Headers whose meaning this parser knows, each allowed once. */
 const known: ReadonlySet<string> = new Set([
-  ...['host', 'user-agent', 'accept', 'accept-encoding', 'content-type', 'content-length', 'connection'],
-  ...['x-consul-token', 'authorization', 'x-grapevine-node'],
+  'host',
+  'user-agent',
+  'accept',
+  'accept-encoding',
+  'content-type',
+  'content-length',
+  'connection',
+  'x-consul-token',
+  'authorization',
+  'x-grapevine-node',
 ]);
 
 const digits = /^\d{1,6}$/;

@@ -23,9 +23,7 @@ const fields = {
 } as const;
 
 /** Of signatures with a private key: a shared secret would be one that the public keys are no secret for. */
-const algorithms = [
-  ...['RS256', 'RS384', 'RS512', 'ES256', 'ES384', 'ES512', 'PS256', 'PS384', 'PS512', 'EdDSA'],
-];
+const algorithms = ['RS256', 'RS384', 'RS512', 'ES256', 'ES384', 'ES512', 'PS256', 'PS384', 'PS512', 'EdDSA'];
 
 /** How far a missing expiry or start is from the other time, and how far clocks may differ. Consul's, in seconds. */
 const derivedLeeway = 150;
@@ -55,7 +53,8 @@ export function openJwt(given: JsonObject, ask: AskJson, nowMs: () => number): R
   if (!read.ok) return read;
   const config = read.value;
   const [discovery, jwks, pems] = [
-    ...[config.text('OIDCDiscoveryURL'), config.text('JWKSURL')],
+    config.text('OIDCDiscoveryURL'),
+    config.text('JWKSURL'),
     config.texts('JWTValidationPubKeys'),
   ] as const;
   if ([discovery !== '', jwks !== '', pems.length > 0].filter(Boolean).length !== 1) {

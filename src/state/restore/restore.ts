@@ -51,8 +51,14 @@ export type RestoreOutcome = Restored | Refusal;
 
 /** In this order, because a session needs its node, and a lock or a prepared query its session. */
 const replacedKinds = [
-  ...[Kind.node, Kind.service, Kind.check, Kind.coordinate],
-  ...[Kind.session, Kind.kv, Kind.preparedQuery, Kind.acl],
+  Kind.node,
+  Kind.service,
+  Kind.check,
+  Kind.coordinate,
+  Kind.session,
+  Kind.kv,
+  Kind.preparedQuery,
+  Kind.acl,
 ] as const;
 
 type Counts = { -readonly [name in 'written' | 'deleted' | 'unchanged']: number };

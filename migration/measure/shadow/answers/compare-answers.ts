@@ -58,7 +58,8 @@ const severity: readonly MismatchKind[] = [
     'flags',
     'order',
   ] as const),
-  ...(['header', 'metadata-only'] as const),
+  'header',
+  'metadata-only',
 ];
 
 /** Compares the gateway's answer with two of the source: one read before it and one after it. They may be the same. */

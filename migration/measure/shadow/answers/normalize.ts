@@ -279,8 +279,14 @@ const ignoredFields: ReadonlySet<string> = new Set(['Datacenter', 'Namespace', '
  * not even an ignored one.
  */
 const versionFields: ReadonlySet<string> = new Set([
-  ...['Port', 'PeerName', 'Mode', 'ServiceSocketPath', 'ServiceLocality'],
-  ...['Interval', 'Timeout', 'ExposedPort'],
+  'Port',
+  'PeerName',
+  'Mode',
+  'ServiceSocketPath',
+  'ServiceLocality',
+  'Interval',
+  'Timeout',
+  'ExposedPort',
 ]);
 
 /** Maps that users fill: an empty text in them is not the same as none. */

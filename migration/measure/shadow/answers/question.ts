@@ -41,7 +41,15 @@ export interface Question extends ReadKind {
 
 /** Parameters that say how to read, not what: the content of the answer does not depend on them. */
 const readModes: ReadonlySet<string> = new Set([
-  ...['index', 'wait', 'stale', 'consistent', 'cached', 'max_stale', 'token', 'pretty', 'hash'],
+  'index',
+  'wait',
+  'stale',
+  'consistent',
+  'cached',
+  'max_stale',
+  'token',
+  'pretty',
+  'hash',
 ]);
 
 const catalogForms: readonly (readonly [path: string, endpoint: string, form: AnswerForm])[] = [

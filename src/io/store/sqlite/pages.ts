@@ -39,7 +39,10 @@ export class SqlitePages {
         "CAST(group_concat(small, '') AS BLOB)",
       `key, create_index, modify_index, coalesce(length(value), -1) AS size,
        CASE WHEN length(value) <= ${smallBytesMax} THEN value END AS small`,
-      ...([kind, from, to, pageSize.rows] as const),
+      kind,
+      from,
+      to,
+      pageSize.rows,
     ) as [string, string | null, Uint8Array | null];
     const rows: ScannedRow[] = [];
     if (numbers === null) return rows;
@@ -81,7 +84,10 @@ export class SqlitePages {
     const [keys, numbers, passed] = this.#page(
       "json_group_array(key), '[' || group_concat(modify_index || ',' || live) || ']', total(size)",
       'key, modify_index, value IS NOT NULL AS live, length(value) AS size',
-      ...([kind, from, to, Math.min(limit, pageSize.rows)] as const),
+      kind,
+      from,
+      to,
+      Math.min(limit, pageSize.rows),
     ) as [string, string | null, number];
     if (numbers === null) return [];
     const facts = JSON.parse(numbers) as number[];
