@@ -142,8 +142,20 @@ export class Observer {
   #onCommit(gateway: SimGateway, changes: readonly Change[]): void {
     const { nowMs, ledger, group } = this.#fleet;
     const { newest } = this.#life(gateway);
-    for (const { after } of changes) {
-      if (!isReplicated(after.kind)) continue;
+    // A gateway may write a register twice under one stamp. Only its last value is ever read or sent.
+    const isReplaced = (row: Row, at: number): boolean =>
+      this.#fleet.writerOf(gateway, row)?.nodeId === gateway.nodeId &&
+      changes.some(
+        ({ after }, i) =>
+          i > at &&
+          after.key === row.key &&
+          after.kind === row.kind &&
+          after.origin === row.origin &&
+          after.stamp === row.stamp &&
+          after.term === row.term,
+      );
+    for (const [at, { after }] of changes.entries()) {
+      if (!isReplicated(after.kind) || isReplaced(after, at)) continue;
       const name = registerName(after);
       const before = newest.get(name);
       if (before !== undefined && isAbove(before, after) && !isSetAside(gateway, before)) {
