@@ -234,4 +234,16 @@ describe('a datacenter that follows another one', () => {
     expect((await b2.put(`/v1/kv/global/colour?${asMaster}`)).text).toBe('true');
     expect((await b2.json<SharingView>('/v1/grapevine/sharing')).Copies.map(({ Of }) => Of)).toEqual(['acl']);
   });
+
+  test('keeps a token that the home lacks as a local one, when it follows its ACLs again with -make-local', async () => {
+    expect((await cli(b2, 'follow', 'dc1', '-stop', '-acl')).code).toBe(0);
+    const own = await b2.json<Token>(`/v1/acl/token?${asMaster}`, { Policies: [{ Name: 'reader' }] });
+    const stopped = await cli(b2, 'follow', 'dc1', '-acl');
+    expect([stopped.code, stopped.stderr]).toEqual([1, expect.stringContaining('-make-local')]);
+    const followed = await cli(b2, 'follow', 'dc1', '-acl', '-make-local');
+    expect([followed.code, followed.stderr]).toEqual([0, '']);
+    const self = `/v1/acl/token/self?token=${own.SecretID}`;
+    expect(await b2.json(self)).toMatchObject({ Local: true, Policies: [{ Name: 'reader' }] });
+    expect((await a1.get(self)).status).toBe(403);
+  });
 });
