@@ -34,6 +34,7 @@ export class Story {
   #fleet!: Fleet;
   #watcher!: Watcher;
   #beforeMs = 0;
+  #hasConsul = false;
 
   /** `consul`: the binary. `keeps`: the gateways stay in the phase `cutover`, and clients go on. */
   async tell(consul: string | undefined, keeps: boolean): Promise<void> {
@@ -63,6 +64,7 @@ export class Story {
 
   async #startConsul(consul: string | undefined): Promise<string> {
     this.#source = await startSource(consul);
+    this.#hasConsul = consul !== undefined;
     const { keys, services } = await fillWithBelievableData(this.#source.urls.eu);
     return `${this.#source.name} runs in region eu, with ACLs, ${keys} keys and ${services} service instances.`;
   }
@@ -124,7 +126,13 @@ export class Story {
   }
 
   async #cutOver(waiting: Waiting): Promise<string> {
-    const said = await this.#migrate('shadow', 'cutover', waiting, [`-evidence=${evidence}`, '-yes']);
+    // A gateway's indexes follow its clock, so those of the fleet are not certain to be above them.
+    const skip = this.#hasConsul ? [] : ['-skip=indexes-grow', '-reason=the source is a gateway'];
+    const said = await this.#migrate('shadow', 'cutover', waiting, [
+      `-evidence=${evidence}`,
+      '-yes',
+      ...skip,
+    ]);
     await this.#wakeWatcher('warn');
     const copied = await until(
       async () => (await readKey(this.#source.urls.eu, watchedKey)) === 'warn',

@@ -72,3 +72,33 @@ describeRealConsul('the first command of the README', () => {
     expect(readdirSync(place).filter((name) => name.startsWith('grapevine-demo-'))).toEqual([]);
   });
 });
+
+test(
+  'where no Consul can be had, the demo says so first, and runs to its end with a gateway as the source',
+  async () => {
+    const place = await mkdtemp(join(tmpdir(), 'demo-test-'));
+    const closedPort = 'http://127.0.0.1:9';
+    const path = (process.env['PATH'] ?? '').split(':').filter((each) => !existsSync(join(each, 'consul')));
+    const { code, stdout, stderr } = await runCommand(
+      process.execPath,
+      ['--import', 'tsx', 'scripts/demo.ts'],
+      {
+        cwd: projectRoot(),
+        env: {
+          PATH: path.join(':'),
+          CONSUL_BIN: '',
+          GRAPEVINE_CACHE_DIR: place,
+          GRAPEVINE_DEBIAN_MIRROR: closedPort,
+          GRAPEVINE_CONSUL_RELEASES: closedPort,
+          GRAPEVINE_DEMO_SHORT: '1',
+          GRAPEVINE_DEMO_OUT: place,
+          TMPDIR: place,
+        },
+        signal: AbortSignal.timeout(demoMsMax - 5000),
+      },
+    ).finally(() => rm(place, { recursive: true, force: true }));
+    expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
+    expect(stdout).toMatch(/^✓ Setup +NO CONSUL CAN BE HAD.*✓ Nothing lost/s);
+  },
+  demoMsMax,
+);

@@ -248,8 +248,9 @@ export class SourceContinuity {
 
   /** The index of all keys, with which Consul answers for a missing one. */
   async #currentIndex(): Promise<number> {
-    const { source, token } = this.#options;
-    const reading = await readKey(source, token, `${gatewayKeys}absent`);
+    const { source, token, gateway } = this.#options;
+    // A new name each time: where a gateway is the source, a missing key keeps the index of its first answer.
+    const reading = await readKey(source, token, `${gatewayKeys}absent-${Math.round(gateway.monoMs())}`);
     if (reading.kind !== 'absent') throw new Trouble('no index of Consul could be read');
     return reading.index;
   }
