@@ -1,3 +1,4 @@
+import { isLive } from '../../../src/swim/member.ts';
 import { sessionTtlMs } from '../../../compat/routes/session/decode.ts';
 import type { OriginId } from '../../../src/crdt/log-entry.ts';
 import type { Effect } from '../../../src/node/machine-port.ts';
@@ -34,6 +35,8 @@ export interface FleetOptions {
   /** Freeze every message when it is sent: machines must not change what they share. */
   readonly freeze?: boolean;
 }
+
+const rejoinMs = 15_000;
 
 /** Prefixes of keys that some checks leave out, because a takeover or a restored backup may lose writes. */
 export interface Excuses {
@@ -346,6 +349,19 @@ export class Fleet {
       gateway.pausedUntilMs = 0;
       this.restart(gateway);
     }
+    this.#rejoinLater();
+  }
+
+  /** As `RetryJoin`, which also goes on while a gateway is alone or has no cluster. All of its peers may have moved. */
+  #rejoinLater(): void {
+    this.queue.after(rejoinMs, () => {
+      for (const gateway of this.up) {
+        const { cluster, swim } = gateway.process.machine;
+        if (cluster === '' || swim.members().filter(isLive).length < 2)
+          this.#join(gateway, this.#rng.split(`rejoin ${gateway.name} ${this.nowMs}`));
+      }
+      this.#rejoinLater();
+    });
   }
 
   get isHealing(): boolean {

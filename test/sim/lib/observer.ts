@@ -210,7 +210,8 @@ export class Observer {
 
   #inspectIncarnations(gateway: SimGateway, machine: GatewayMachine): void {
     const { incarnations } = this.#life(gateway);
-    this.#life(gateway).ownIncarnation = machine.swim.self.incarnation;
+    // What is not on disk yet was told to nobody, and may be lost.
+    if (!gateway.process.loop.isFlushing) this.#life(gateway).ownIncarnation = machine.swim.self.incarnation;
     for (const { facts, incarnation } of machine.swim.members()) {
       const before = incarnations.get(facts.id) ?? 0;
       if (incarnation < before) {
