@@ -18,9 +18,13 @@ export function countingScheduler(sliceSteps?: number, beforeSlice?: () => void)
 
 /** Runs `work` while each reading of the clock takes a millisecond, so that the process's scheduler pauses wherever it can. */
 export async function withShortSlices<T>(work: () => Promise<T>): Promise<T> {
-  // A slice that an earlier call has left open would end only far in that call's future.
-  await new Promise((resolve) => setImmediate(resolve));
   let nowMs = performance.now();
   performance.now = () => (nowMs += 1);
-  return work().finally(() => Reflect.deleteProperty(performance, 'now'));
+  try {
+    return await work();
+  } finally {
+    Reflect.deleteProperty(performance, 'now');
+    // The next round ends the open slice, whose end lies far ahead on the real clock.
+    await new Promise((resolve) => setImmediate(resolve));
+  }
 }
