@@ -5,7 +5,7 @@ import { TimerQueue } from '../kernel/timer-queue.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import type { EntryApplier } from './entry-applier.ts';
 import type { ReplicatedLog } from './log.ts';
-import { bodyOf, type EntryBody, type OriginRanges } from './message-parts.ts';
+import { bodyOf, isOverwritten, type EntryBody, type OriginRanges } from './message-parts.ts';
 import type { WantMessage } from './messages.ts';
 import type { OriginTable } from './origin-table.ts';
 import type { Outbox } from './outbox.ts';
@@ -182,15 +182,18 @@ export class GapRepair {
     }
     const entries: EntryBody[] = [];
     let room = answerBytesMax;
-    // Read newest first, so that the newest fit; sent oldest first.
-    for (const range of message.ranges.toReversed()) {
-      const read = log.read(message.origin, range, answerEntriesMax - entries.length, room);
-      for (const entry of read) {
+    const add = (range: SeqRanges[number]): void => {
+      if (entries.length >= answerEntriesMax || room <= 0) return;
+      for (const entry of log.read(message.origin, range, answerEntriesMax - entries.length, room)) {
         entries.push(bodyOf(entry));
         for (const record of entry.records) room -= record.key.length + (record.value?.length ?? 0);
       }
-      if (entries.length >= answerEntriesMax || room <= 0) break;
-    }
+    };
+    // Read newest first, so that the newest fit; sent oldest first.
+    for (const range of message.ranges.toReversed()) add(range);
+    // Overwritten entries count only with the later ones. If the peer had to ask for those, they could be overwritten by then too.
+    const later = { from: headOf(message.ranges) + 1, to: headOf(held.seen) };
+    if (later.from <= later.to && entries.some(isOverwritten)) add(later);
     entries.sort((a, b) => a.seq - b.seq);
     const [first, last] = [entries[0], entries.at(-1)];
     if (first === undefined || last === undefined) return;

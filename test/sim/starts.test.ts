@@ -147,3 +147,25 @@ test.each(['1', '2', '3'])(
     }
   },
 );
+
+test.each([0, 1])(
+  'nor is a write delayed while the other one of them overwrites a key all the time: %i',
+  async (n) => {
+    const world = await QuietFleet.start(4, 2);
+    const [asked, busy] = [world.at(1 + 2 * n), world.at(3 - 2 * n)];
+    const timed = async (): Promise<number> => {
+      const fromMs = world.fleet.nowMs;
+      expect(await world.do(asked, put('own', `${fromMs}`))).toMatchObject({ kind: 'kv' });
+      return world.fleet.nowMs - fromMs;
+    };
+    await timed();
+    const usualMs = await timed();
+    world.cut(asked, busy);
+    for (let ms = 0; ms < 8000; ms += 20)
+      world.fleet.queue.after(ms, () => void world.send(busy, put('busy', `${ms}`)));
+    for (let i = 0; i < 10; i++) {
+      expect(await timed()).toBeLessThan(2 * usualMs + 50);
+      await world.pass(200);
+    }
+  },
+);
