@@ -316,7 +316,7 @@ function indexGate({ indexes }: GateFacts): Verdict {
   const { source, lowestHere } = indexes;
   if (source === 0) return unknown("Consul's index is not known");
   const text = `Consul is at ${source}, the lowest gateway at ${lowestHere}`;
-  return lowestHere >= source
+  return lowestHere > source
     ? green(text)
     : red(`${text}: clients that wait would see indexes fall, and start over`);
 }
