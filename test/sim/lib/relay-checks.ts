@@ -41,8 +41,15 @@ export class RelayRules {
     return seq > Number(/\d+$/.exec(seen)?.[0] ?? 0);
   }
 
-  #history({ kind, key }: Pick<Row, 'kind' | 'key'>): readonly ZoneValue[] {
-    const prefix = kind === Kind.kv ? this.#prefixes.find((each) => key.startsWith(each)) : undefined;
+  /** The grants of the zone under whose term a row was logged: that of its rule, or one below it. */
+  #history({ kind, key, term }: Logged['row']): readonly ZoneValue[] {
+    const rule = kind === Kind.kv ? this.#prefixes.find((each) => key.startsWith(each)) : undefined;
+    const prefix =
+      rule === undefined
+        ? undefined
+        : this.#grants.find(
+            (grant) => grant.term === term && grant.prefix.startsWith(rule) && key.startsWith(grant.prefix),
+          )?.prefix;
     return prefix === undefined ? [] : this.#grants.filter((grant) => grant.prefix === prefix);
   }
 }
