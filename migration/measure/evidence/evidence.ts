@@ -121,37 +121,41 @@ export class Evidence {
 
   // Comparisons
 
-  matched(at: CellKey, atMs: number): void {
-    const cell = this.#compared(at, atMs);
+  /**
+   * The time of a read that is compared later. What comes of the comparison counts in the period of the read, so a window
+   * has no comparison without its read, and is not blamed for a read before it.
+   */
+  stamp(nowMs: number): number {
+    return this.#periods.stamp(nowMs);
+  }
+
+  matched(at: CellKey, readMs: number): void {
+    const cell = this.#compared(at, readMs);
     cell.counts.matched += 1;
     for (const age of cell.ages) age.n += 1;
   }
 
   /** The answers differed only in what the rules leave out. */
-  ignored(at: CellKey, atMs: number): void {
-    const cell = this.#compared(at, atMs);
+  ignored(at: CellKey, readMs: number): void {
+    const cell = this.#compared(at, readMs);
     cell.counts.ignored += 1;
     for (const age of cell.ages) age.n += 1;
   }
 
   /** The source changed while the answers were compared. */
-  indeterminate(at: CellKey, atMs: number): void {
-    this.#compared(at, atMs).counts.indeterminate += 1;
-    this.#timeline.at(at, atMs).indeterminate += 1;
+  indeterminate(at: CellKey, readMs: number): void {
+    this.#compared(at, readMs).counts.indeterminate += 1;
+    this.#timeline.at(at, readMs).indeterminate += 1;
   }
 
-  /**
-   * The answers differed at the first look. Returns the time that `settled` takes once it is known what became of the
-   * difference: the outcome counts in the period of the read, so a later window is not blamed for it.
-   */
-  opened(at: CellKey, atMs: number): number {
-    this.#compared(at, atMs).counts.open += 1;
-    this.#timeline.at(at, atMs).differed += 1;
-    return this.#periods.stamp(atMs);
+  /** The answers differed at the first look. `settled` tells what became of the difference. */
+  opened(at: CellKey, readMs: number): void {
+    this.#compared(at, readMs).counts.open += 1;
+    this.#timeline.at(at, readMs).differed += 1;
   }
 
-  stillOpen(at: CellKey, openMs: number, openedMs: number): void {
-    const cell = this.#periods.at(openedMs).cell(at);
+  stillOpen(at: CellKey, openMs: number, readMs: number): void {
+    const cell = this.#periods.at(readMs).cell(at);
     cell.longestOpenMs = Math.max(cell.longestOpenMs, openMs);
   }
 
@@ -161,13 +165,13 @@ export class Evidence {
     outcome: Settled,
     keyHmac: string,
     openMs: number,
-    openedMs: number,
+    readMs: number,
   ): void {
-    const cell = this.#periods.at(openedMs).cell(at);
+    const cell = this.#periods.at(readMs).cell(at);
     cell.counts.open -= 1;
     cell.counts[outcome] += 1;
     cell.longestOpenMs = Math.max(cell.longestOpenMs, openMs);
-    this.#timeline.at(at, openedMs)[outcome] += 1;
+    this.#timeline.at(at, readMs)[outcome] += 1;
     if (outcome === 'indeterminate') return;
     cell.kinds[kind === 'access' ? 'status' : kind][outcome] += 1;
     if (kind === 'access') cell.access[outcome] += 1;
@@ -176,9 +180,9 @@ export class Evidence {
   }
 
   /** Called once for each age of a difference. `open`: the answers still differed at that age. */
-  aged(at: CellKey, ageMs: number, open: boolean, openedMs: number): void {
+  aged(at: CellKey, ageMs: number, open: boolean, readMs: number): void {
     const age = this.#periods
-      .at(openedMs)
+      .at(readMs)
       .cell(at)
       .ages.find((each) => each.ageMs === ageMs);
     if (age === undefined) return;
@@ -244,8 +248,8 @@ export class Evidence {
     this.#scope(at).coverage.writes += 1;
   }
 
-  sampled(at: ScopeKey, keyHmac: string): void {
-    const { coverage } = this.#scope(at);
+  sampled(at: ScopeKey, keyHmac: string, readMs: number): void {
+    const { coverage } = this.#periods.at(readMs).scope(at);
     coverage.sampled += 1;
     addHash(coverage.keys, hashOfDigest(keyHmac));
   }
@@ -408,10 +412,10 @@ export class Evidence {
     this.#timeline.at(at, atMs);
   }
 
-  #compared(at: CellKey, atMs: number): EvidenceCell {
-    const cell = this.#cell(at);
+  #compared(at: CellKey, readMs: number): EvidenceCell {
+    const cell = this.#periods.at(readMs).cell(at);
     cell.counts.compared += 1;
-    this.#timeline.at(at, atMs).compared += 1;
+    this.#timeline.at(at, readMs).compared += 1;
     return cell;
   }
 

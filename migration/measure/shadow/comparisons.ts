@@ -25,6 +25,8 @@ export interface ClientAnswer {
   /** When the request came, and when it was answered. */
   readonly startMs: number;
   readonly endMs: number;
+  /** Wall clock, from `Evidence.stamp`. */
+  readonly readMs: number;
   /** Whether it was a blocking query that a change woke. */
   readonly woken: boolean;
 }
@@ -51,8 +53,6 @@ export interface ComparisonsOptions {
 /** A comparison that differed, until it is known what became of the difference. Its answers have only the entry of its sample. */
 interface Open {
   readonly client: ClientAnswer;
-  /** As `Evidence.opened` returned it. */
-  readonly openedMs: number;
   /** The source's version of the key when the difference was seen. */
   readonly version: number | undefined;
   difference: OpenDifference;
@@ -87,9 +87,9 @@ export class Comparisons {
     return this.#open.size;
   }
 
-  /** Whether a difference that was first seen before this wall-clock time is still to be looked at again. */
+  /** Whether the difference of a read before this wall-clock time is still to be looked at again. */
   hasOpenBefore(atMs: number): boolean {
-    return [...this.#open].some(({ openedMs }) => openedMs < atMs);
+    return [...this.#open].some(({ client }) => client.readMs < atMs);
   }
 
   /** Never waits, never throws. `onDone`: called when the answer is not needed any more. */
@@ -142,8 +142,8 @@ export class Comparisons {
 
   /** Undefined: a side did not answer, or the difference is counted already. */
   async #compareGatewayAnswer(client: ClientAnswer): Promise<Look | undefined> {
-    const { question, at, answer, startMs } = client;
-    const { evidence, clock, redactor, bothSides } = this.#options;
+    const { question, at, answer, startMs, readMs } = client;
+    const { evidence, redactor, bothSides } = this.#options;
     const source = await bothSides.readSource(question, at);
     if (source === undefined) return undefined;
     this.#countStaleness(at, question, answer, startMs);
@@ -154,10 +154,10 @@ export class Comparisons {
     // The gateway agrees by now. Either the client's answer was old, or the source changed after it: versions tell.
     const staleMs = bothSides.staleness(question, answer, startMs)?.lowMs ?? 0;
     if (verdict.kind !== 'differs' || staleMs === 0) return { ...look, verdict: { kind: 'undecided' } };
-    const openedMs = evidence.opened(at, clock.now());
+    evidence.opened(at, readMs);
     const keyHmac = redactor.keyHmac(question.of, question.subject);
-    evidence.settled(at, verdict.difference, 'transient', keyHmac, staleMs, openedMs);
-    this.#countAges(at, staleMs, openedMs);
+    evidence.settled(at, verdict.difference, 'transient', keyHmac, staleMs, readMs);
+    this.#countAges(at, staleMs, readMs);
     this.#sample(
       client,
       'transient',
@@ -170,8 +170,8 @@ export class Comparisons {
 
   async #judged(client: ClientAnswer, look: Look): Promise<void> {
     const { verdict, source, here, atMs } = look;
-    const { at, question } = client;
-    const { evidence, clock, recheckDelaysMs, onCompared } = this.#options;
+    const { at, question, readMs } = client;
+    const { evidence, recheckDelaysMs, onCompared } = this.#options;
     onCompared(client);
     if (question.blocking) {
       const isMissed = await scheduler.run(
@@ -182,22 +182,21 @@ export class Comparisons {
     }
     switch (verdict.kind) {
       case 'matched':
-        evidence.matched(at, clock.now());
+        evidence.matched(at, readMs);
         this.#countWake(client);
         return;
       case 'ignored':
-        evidence.ignored(at, clock.now());
+        evidence.ignored(at, readMs);
         return;
       case 'undecided':
-        evidence.indeterminate(at, clock.now());
+        evidence.indeterminate(at, readMs);
         return;
       case 'differs': {
-        const openedMs = evidence.opened(at, clock.now());
+        evidence.opened(at, readMs);
         const difference = openDifference(verdict, atMs, recheckDelaysMs);
         const version = question.key === undefined ? undefined : source.entries.get(question.key)?.version;
         const open: Open = {
           client: { ...client, answer: withEntry(client.answer, sampledId(question, difference)) },
-          openedMs,
           version,
           difference,
           failures: 0,
@@ -220,7 +219,7 @@ export class Comparisons {
 
   async #again(open: Open): Promise<void> {
     const { evidence, monoMs, recheckDelaysMs, isCompared, bothSides } = this.#options;
-    const { question, at } = open.client;
+    const { question, at, readMs } = open.client;
     const { openSinceMs } = open.difference.recheck;
     if (!isCompared(question)) {
       this.#settle(open, 'indeterminate', monoMs() - openSinceMs);
@@ -241,28 +240,28 @@ export class Comparisons {
     }
     Object.assign(open, { difference }, sampledSides(question, difference, look));
     if (outcome === 'again') {
-      evidence.stillOpen(at, openMs, open.openedMs);
+      evidence.stillOpen(at, openMs, readMs);
       void this.#later(difference.recheck.dueMs, () => this.#again(open));
     } else this.#settle(open, outcome, openMs);
   }
 
   #settle(open: Open, outcome: 'transient' | 'persistent' | 'indeterminate', openMs: number): void {
     const { evidence, redactor, watch } = this.#options;
-    const { client, difference, openedMs } = open;
-    const { at, question } = client;
+    const { client, difference } = open;
+    const { at, question, readMs } = client;
     this.#open.delete(open);
     const keyHmac = redactor.keyHmac(question.of, question.subject);
-    evidence.settled(at, difference.kind, outcome, keyHmac, openMs, openedMs);
+    evidence.settled(at, difference.kind, outcome, keyHmac, openMs, readMs);
     this.#sample(client, outcome, difference, open, openMs);
     if (outcome === 'transient') {
-      this.#countAges(at, openMs, openedMs);
+      this.#countAges(at, openMs, readMs);
       this.#countWake(client);
     } else if (outcome === 'persistent') {
-      watch.found(at, question, difference.entries, openedMs, client.from);
+      watch.found(at, question, difference.entries, readMs, client.from);
       if (this.#followed < shadowLimits.followedMax) {
         this.#followed += 1;
         this.#follow(open, 0);
-      } else for (const ageMs of ageTimesMs) evidence.aged(at, ageMs, true, openedMs);
+      } else for (const ageMs of ageTimesMs) evidence.aged(at, ageMs, true, readMs);
     }
   }
 
@@ -274,15 +273,15 @@ export class Comparisons {
       return;
     }
     const { evidence, isCompared, bothSides } = this.#options;
-    const { question, at } = open.client;
+    const { question, at, readMs } = open.client;
     const { recheck } = open.difference;
     void this.#later(recheck.openSinceMs + ageMs, async () => {
       const look = isCompared(question) ? await bothSides.look(question, at) : undefined;
       if (look !== undefined) {
         const { verdict, atMs } = look;
         const isOpen = isFoundAgain(open.difference, verdict);
-        evidence.aged(at, ageMs, isOpen, open.openedMs);
-        if (isOpen) evidence.stillOpen(at, atMs - recheck.openSinceMs, open.openedMs);
+        evidence.aged(at, ageMs, isOpen, readMs);
+        if (isOpen) evidence.stillOpen(at, atMs - recheck.openSinceMs, readMs);
       }
       this.#follow(open, age + 1);
     });
@@ -311,13 +310,13 @@ export class Comparisons {
     return sinceMs === null ? undefined : monoMs() - sinceMs;
   }
 
-  #countAges(at: CellKey, openMs: number, openedMs: number): void {
-    for (const ageMs of ageTimesMs) this.#options.evidence.aged(at, ageMs, openMs > ageMs, openedMs);
+  #countAges(at: CellKey, openMs: number, readMs: number): void {
+    for (const ageMs of ageTimesMs) this.#options.evidence.aged(at, ageMs, openMs > ageMs, readMs);
   }
 
-  #countStaleness(at: CellKey, question: Question, shown: NormalizedAnswer, readMs: number): void {
+  #countStaleness(at: CellKey, question: Question, shown: NormalizedAnswer, shownMs: number): void {
     const { bothSides, evidence, clock } = this.#options;
-    const staleness = bothSides.staleness(question, shown, readMs);
+    const staleness = bothSides.staleness(question, shown, shownMs);
     if (staleness === undefined) return;
     evidence.stale(at, staleness.lowMs, staleness.highMs, clock.now());
     evidence.behind(at, staleness.versionsBehind);

@@ -61,6 +61,8 @@ interface WaitingAnswer {
   readonly at: CellKey;
   readonly startMs: number;
   readonly endMs: number;
+  /** Wall clock, from `Evidence.stamp`. */
+  readonly readMs: number;
 }
 
 /**
@@ -167,7 +169,8 @@ export class Intake {
     if (!isCompared(at.phase) || comparisons === undefined) return;
     const bytes = unpackedBytes(read);
     if (this.#hasRoom(bytes)) {
-      this.#wait({ read, body: read.body ?? '', bytes, kind, at, startMs, endMs });
+      const readMs = evidence.stamp(gateway.clock.now());
+      this.#wait({ read, body: read.body ?? '', bytes, kind, at, startMs, endMs, readMs });
       return;
     }
     this.#countDropped();
@@ -250,6 +253,7 @@ export class Intake {
     at,
     startMs,
     endMs,
+    readMs,
   }: WaitingAnswer): Promise<ClientAnswer | undefined> {
     const { gateway, evidence, redactor } = this.#options;
     const { request, answeredBy, encoding } = read;
@@ -267,9 +271,9 @@ export class Intake {
       evidence.failed(at, answeredBy, gateway.clock.now());
       return undefined;
     }
-    evidence.sampled(at, redactor.keyHmac(kind.of, kind.subject));
+    evidence.sampled(at, redactor.keyHmac(kind.of, kind.subject), readMs);
     const woken = kind.blocking && answer.index > Number(request.query.get('index'));
-    return { question, at, from: clientOf(request), answeredBy, answer, startMs, endMs, woken };
+    return { question, at, from: clientOf(request), answeredBy, answer, startMs, endMs, readMs, woken };
   }
 
   #compare(answer: ClientAnswer, onDone: () => void): void {

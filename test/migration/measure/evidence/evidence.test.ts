@@ -32,7 +32,7 @@ function apply(evidence: Evidence, { what, key, ms }: Step): void {
   else if (what <= 2) {
     evidence.opened(at, ms);
     evidence.settled(at, kind, what === 1 ? 'transient' : 'persistent', keyHmac(key), ms, ms);
-  } else if (what === 3) evidence.sampled(at, keyHmac(key));
+  } else if (what === 3) evidence.sampled(at, keyHmac(key), ms);
   else if (what === 4) evidence.stale(at, ms, ms * 2, ms);
   else if (what === 5) evidence.visible(at, 'all', ms, ms + 5);
   else evidence.guarantee(at, 'monotonicReads', key === 0, ms);
@@ -152,8 +152,8 @@ describe('evidence', () => {
 
   test('knows how many keys there were: exactly for few, and within a quarter for many', () => {
     const evidence = evidenceOf('a');
-    for (let at = 0; at < 100; at += 1) evidence.sampled(cellKey('few/'), keyHmac(at % 50));
-    for (let at = 0; at < 20_000; at += 1) evidence.sampled(cellKey('many/'), keyHmac(at % 5_000));
+    for (let at = 0; at < 100; at += 1) evidence.sampled(cellKey('few/'), keyHmac(at % 50), 0);
+    for (let at = 0; at < 20_000; at += 1) evidence.sampled(cellKey('many/'), keyHmac(at % 5_000), 0);
     const [few, many] = evidence.part(0).scopes.map((scope) => distinctCount(scope.coverage.keys));
     expect(few).toBe(50);
     expect(Math.abs((many ?? 0) - 5_000)).toBeLessThan(1_250);

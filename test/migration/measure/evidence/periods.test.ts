@@ -77,10 +77,11 @@ test('many rules make periods wider, not evidence larger', () => {
 
 test('a read before a restart that is found lasting after it counts against the old window', () => {
   const evidence = evidenceOf('a', startMs);
-  const openedMs = evidence.opened(cellKey(), startMs + 1000);
+  const readMs = evidence.stamp(startMs + 1000);
+  evidence.opened(cellKey(), readMs);
   evidence.advance(startMs + 2000, [startMs + 2000]);
   evidence.advance(startMs + 31_000, [startMs + 2000]);
-  evidence.settled(cellKey(), 'value', 'persistent', keyHmac(1), 30_000, openedMs);
+  evidence.settled(cellKey(), 'value', 'persistent', keyHmac(1), 30_000, readMs);
   const nowMs = startMs + 32_000;
   expect(countsIn(evidence, nowMs, { restarts: [restartAt(startMs + 2000)] })).toMatchObject({
     compared: 0,
@@ -103,9 +104,10 @@ test('a clock that goes back makes no count negative', () => {
   evidence.advance(startMs + 50_000, []);
   evidence.matched(cellKey(), startMs + 50_000);
   evidence.advance(startMs + 60_000, []);
-  const openedMs = evidence.opened(cellKey(), startMs + 55_000);
+  const readMs = evidence.stamp(startMs + 55_000);
+  evidence.opened(cellKey(), readMs);
   evidence.split(startMs + 55_000);
-  evidence.settled(cellKey(), 'value', 'transient', keyHmac(1), 5, openedMs);
+  evidence.settled(cellKey(), 'value', 'transient', keyHmac(1), 5, readMs);
   const open = evidence
     .periods(startMs + 56_000)
     .flatMap(({ cells }) => cells.map(({ counts }) => counts.open));

@@ -197,6 +197,30 @@ describe('a gateway that is started again', () => {
     await time.until(shadow.stop());
   });
 
+  test.each([
+    ['is equal', (rig: Rig) => rig.put('k', 'x'), { matched: 1 }],
+    ['differs', (rig: Rig) => rig.source.put('k', 'x'), { persistent: 1 }],
+  ])(
+    'counts a read that %s, and is compared after a restart, in the window of the read',
+    async (_, write, outcome) => {
+      const rig = await new Rig().start();
+      write(rig);
+      rig.read('/v1/kv/k');
+      const atMs = rig.time.clock.now() + 1;
+      rig.shadow.splitAt([atMs]);
+      await rig.idle();
+      await rig.time.advance(40_000);
+      const restarts = [{ rule: null, atMs, reason: 'fixed', by: 'gateway' }];
+      const after = rig.shadow.ownEvidence({ fromMs: atMs, toMs: null, restarts });
+      expect(sumCells(after.cells).counts).toMatchObject({ compared: 0, persistent: 0, open: 0 });
+      expect(sumScopes(after.scopes).coverage).toMatchObject({ reads: 0, sampled: 0 });
+      const before = rig.shadow.ownEvidence({ fromMs: 0, toMs: atMs, restarts: [] });
+      expect(sumCells(before.cells).counts).toMatchObject({ compared: 1, ...outcome });
+      expect(sumScopes(before.scopes).coverage).toMatchObject({ reads: 1, sampled: 1 });
+      await rig.stop();
+    },
+  );
+
   test('has lost no more than half a minute of evidence after a crash', async () => {
     const store = disk();
     const first = await new Rig({ disk: store }).start();
