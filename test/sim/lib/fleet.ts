@@ -13,6 +13,7 @@ import { Clients } from './clients.ts';
 import { NodeClock } from './clock.ts';
 import { Disk } from './disk.ts';
 import { EventQueue } from './event-queue.ts';
+import { Excuses } from './excuses.ts';
 import { SimGateway, type BatchFate, type GatewayPorts } from './gateway.ts';
 import { SimGroup } from './group.ts';
 import { Leases } from './leases.ts';
@@ -38,14 +39,6 @@ export interface FleetOptions {
 
 const rejoinMs = 15_000;
 
-/** Prefixes of keys that some checks leave out, because a takeover or a restored backup may lose writes. */
-export interface Excuses {
-  /** In zones that were taken over from an owner that may have been alive. */
-  readonly takenOver: Set<string>;
-  /** In zones of a restored gateway: writes that no other gateway had seen are lost. */
-  readonly restored: Set<string>;
-}
-
 /** A fleet of simulated gateways with clients, as a plan describes it. */
 export class Fleet {
   readonly plan: Plan;
@@ -60,7 +53,7 @@ export class Fleet {
   readonly group = new SimGroup(this);
   readonly gateways: SimGateway[] = [];
   readonly mutation: Mutation;
-  readonly excuses: Excuses = { takenOver: new Set(), restored: new Set() };
+  readonly excuses = new Excuses();
   readonly regionNames: readonly string[];
   readonly #rng: Rng;
   /** Prefixes of all keys that clients use: one for each of the plan's zones, and '' for the others. */

@@ -114,10 +114,10 @@ export class SimGroup {
     if (row.seq === last.seq ? row.stamp !== last.stamp : row.seq > last.seq && row.stamp < last.stamp)
       problem(`${rowText(row)} follows stamp ${last.stamp} of seq ${last.seq} in the group's log`);
     if (row.seq > last.seq) this.#lastStamp = row;
-    // Clients write each value once. The release of a lock keeps its value.
-    if (row.kind !== Kind.kv || row.value === null || /lock|leader/.test(row.key)) return true;
-    // After a takeover the owner settles conflicts by writing its values again, under its own term.
-    const term = this.#fleet.excuses.takenOver.size > 0 ? row.term : 0;
+    // Clients write each value once, except for the candidates of an election, which acquire their lock again and again.
+    if (row.kind !== Kind.kv || row.value === null || row.key.includes('leader')) return true;
+    // In a zone that was taken over the owner settles conflicts by writing its values again, under its own term.
+    const term = this.#fleet.excuses.wasTakenOver(row.key) ? row.term : 0;
     const write = `${row.key} ${term} ${Buffer.from(row.value).toString('latin1')}`;
     if (this.#written.has(write))
       problem(`a write was applied twice: seq ${this.#written.get(write)} and ${rowText(row)}`);

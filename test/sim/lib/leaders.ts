@@ -95,7 +95,6 @@ export class Leaders {
 
   /** Terms that overlap. */
   problems(): readonly string[] {
-    const { takenOver, restored } = this.#fleet.excuses;
     const endOf = ({ session, releasedMs }: Term): number => {
       const endedMs = this.#migration.source.endedMs.get(session.id) ?? Infinity;
       return Math.min(releasedMs, endedMs + Math.max(0, session.delayMs - clockSlackMs));
@@ -103,7 +102,7 @@ export class Leaders {
     const text = (term: Term): string => `${term.session.id} from ${term.fromMs} to ${endOf(term)}`;
     const problems: string[] = [];
     for (const prefix of this.#migration.prefixes) {
-      if (takenOver.has(prefix) || restored.has(prefix)) continue;
+      if (this.#fleet.excuses.covers(prefix)) continue;
       let last: Term | undefined;
       for (const term of this.#terms.filter(
         (each) => each.key === keyOf(prefix) && each.fromMs < endOf(each),

@@ -91,8 +91,7 @@ export class Leases {
   }
 
   problems(): readonly string[] {
-    const { takenOver, restored } = this.#fleet.excuses;
-    if (takenOver.has(this.#prefix) || restored.has(this.#prefix)) return [];
+    if (this.#fleet.excuses.covers(this.#prefix)) return [];
     const overlap = (a: Contender, b: Contender): number =>
       Math.min(a.untilMs, b.untilMs) - Math.max(a.sinceMs ?? Infinity, b.sinceMs ?? Infinity);
     return this.#holders.flatMap((a, i) =>

@@ -200,7 +200,7 @@ export class Migration {
     const { excuses } = this.#fleet;
     for (const prefix of this.prefixes) {
       const phase = this.phaseOf(gateway, prefix);
-      if (phase === 'passthrough' || excuses.takenOver.has(prefix) || excuses.restored.has(prefix)) continue;
+      if (phase === 'passthrough' || excuses.covers(prefix)) continue;
       const ofLock = this.leaders.difference(gateway, prefix);
       if (ofLock !== undefined) return ofLock;
       for (const key of this.clients.keysOf(prefix)) {

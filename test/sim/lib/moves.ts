@@ -59,7 +59,7 @@ export class Moves {
   /** A brief key that was deleted at the source before the comparison must not be here. */
   #check(coordinator: SimGateway, prefix: string): void {
     const { migration, observer, excuses } = this.#fleet;
-    if (excuses.takenOver.has(prefix) || excuses.restored.has(prefix)) return;
+    if (excuses.covers(prefix)) return;
     for (const key of migration.source.unchangedSince(`${prefix}brief/`, this.#comparedAt.get(prefix) ?? 0)) {
       const [here, there] = [readReplica(coordinator, key).value, migration.source.get(key)];
       if (here !== there) observer.problem(`a cutover left ${key} as ${here}; the source had ${there}`);

@@ -178,13 +178,9 @@ export class Observer {
   #inspectEntry(gateway: SimGateway, origin: string, row: Row): void {
     const { ledger, excuses, migration } = this.#fleet;
     // Registers that were set aside are missing rightly.
-    if (
-      row.kind !== Kind.kv ||
-      migration.prefixOf(row.key) !== undefined ||
-      excuses.takenOver.size + excuses.restored.size > 0
-    )
-      return;
+    if (row.kind !== Kind.kv || migration.prefixOf(row.key) !== undefined || excuses.covers(row.key)) return;
     for (const other of ledger.entry(origin, row.seq)) {
+      if (excuses.covers(other.key)) continue;
       const held = gateway.store.get(other.kind, other.key);
       if (held === undefined ? other.value === null : !isAbove(other, held)) continue;
       this.problem(

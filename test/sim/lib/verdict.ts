@@ -1,6 +1,6 @@
 import type { OriginId } from '../../../src/crdt/log-entry.ts';
 import { headOf, missingRanges, noSeqs, unionRanges, type SeqRanges } from '../../../src/crdt/seq-ranges.ts';
-import { isReplicated } from '../../../src/state/kinds.ts';
+import { isReplicated, Kind } from '../../../src/state/kinds.ts';
 import type { Row } from '../../../src/state/store.ts';
 import { byKey, type RegisterOperation } from '../../support/history/history.ts';
 import { checkLinearizable } from '../../support/history/linearizability.ts';
@@ -102,15 +102,17 @@ export function verdict(fleet: Fleet): readonly string[] {
   return problems;
 }
 
+type Register = Pick<Row, 'kind' | 'key'>;
+
 /** The registers that some gateway has among its conflicts, without late relays. */
-function conflictNames(fleet: Fleet): ReadonlySet<string> {
+function conflictsOf(fleet: Fleet): ReadonlyMap<string, Register> {
   const law = new RelayRules(fleet);
-  const names = new Set<string>();
+  const names = new Map<string, Register>();
   for (const gateway of fleet.up) {
     for (const { origin, seq, kind, key, term } of gateway.store.setAside('conflicts', 0, Infinity)) {
       // `RelayRules` decides about relays.
       if (law.isLate({ origin, seq, row: { kind, key, term } })) continue;
-      names.add(`${origin} ${seq} ${registerName({ kind, key })}`);
+      names.set(`${origin} ${seq} ${registerName({ kind, key })}`, { kind, key });
     }
   }
   return names;
@@ -119,13 +121,16 @@ function conflictNames(fleet: Fleet): ReadonlySet<string> {
 /** Checks that the state is what follows from all accepted writes. */
 function foldProblems(fleet: Fleet): readonly string[] {
   const problems: string[] = [];
-  const conflicting = conflictNames(fleet);
+  const conflicting = conflictsOf(fleet);
   const law = new RelayRules(fleet);
   const isConflict = (each: Accepted): boolean =>
     law.isLate(each) || conflicting.has(`${each.origin} ${each.seq} ${registerName(each.row)}`);
-  const { takenOver, restored } = fleet.excuses;
-  if (conflicting.size > 0 && takenOver.size === 0 && restored.size === 0)
-    problems.push(`conflicts without a takeover: ${[...conflicting].slice(0, 3).join(', ')}`);
+  const { excuses } = fleet;
+  const mayConflict = ({ kind, key }: Register): boolean =>
+    kind === Kind.kv ? excuses.covers(key) : excuses.takenOver.size + excuses.restored.size > 0;
+  const unexplained = [...conflicting].filter(([, register]) => !mayConflict(register)).map(([name]) => name);
+  if (unexplained.length > 0)
+    problems.push(`conflicts without a takeover: ${unexplained.slice(0, 3).join(', ')}`);
   const all = fleet.ledger.fold((each) => !isConflict(each));
   const certain = fleet.ledger.fold((each) => !isConflict(each) && !each.perhapsLost);
   const perhaps = new Map<string, Row[]>();
@@ -155,27 +160,20 @@ function foldProblems(fleet: Fleet): readonly string[] {
   return problems.slice(0, 5);
 }
 
-/** The prefix of a key, as `Excuses` has it. */
-function prefixOf(key: string): string {
-  return /^(?:zone|lent)-\d+\//.exec(key)?.[0] ?? '';
-}
-
 function historyProblems(fleet: Fleet): readonly string[] {
   const { clients, excuses, observer } = fleet;
   const operations = clients.registers.operations();
   const localReads = clients.localReads.operations();
   const problems: string[] = [];
-  const isExcused = (key: string): boolean =>
-    excuses.takenOver.has(prefixOf(key)) || excuses.restored.has(prefixOf(key));
   for (const [key, history] of byKey(operations)) {
-    if (isExcused(key)) continue;
+    if (excuses.covers(key)) continue;
     const result = checkLinearizable(registerModel, history);
     if (result.kind === 'violated') problems.push(`${key} is not linearizable: ${result.explanation}`);
     if (result.kind === 'unknown')
       problems.push(`${key}: linearizability not decided in ${result.steps} steps`);
   }
-  const certain = localReads.filter(({ key }) => !isExcused(key));
-  const writes = operations.filter(({ key }) => !isExcused(key));
+  const certain = localReads.filter(({ key }) => !excuses.covers(key));
+  const writes = operations.filter(({ key }) => !excuses.covers(key));
   const lifeOf = (gateway: string, at: number): number => observer.lifeAt(gateway, at);
   problems.push(...checkMonotonicReads({ localReads: certain, writes, lifeOf }).slice(0, 3));
   problems.push(...checkReadYourWrites({ localReads: certain, writes, lifeOf }).slice(0, 3));
@@ -194,9 +192,8 @@ function historyProblems(fleet: Fleet): readonly string[] {
 
 function lockProblems(fleet: Fleet): readonly string[] {
   const problems: string[] = [];
-  const { takenOver, restored } = fleet.excuses;
   for (const [key, history] of byKey(fleet.clients.locks.operations())) {
-    if (takenOver.has(prefixOf(key)) || restored.has(prefixOf(key))) continue;
+    if (fleet.excuses.covers(key)) continue;
     const result = checkLinearizable(lockModel, history);
     if (result.kind === 'violated') problems.push(`lock ${key}: ${result.explanation}`);
     if (result.kind === 'unknown') problems.push(`lock ${key}: not decided in ${result.steps} steps`);

@@ -1,0 +1,20 @@
+/** Prefixes of keys that some checks leave out, because a takeover or a restored backup may lose writes. */
+export class Excuses {
+  /** In zones that were taken over from an owner that may have been alive. */
+  readonly takenOver = new Set<string>();
+  /** In zones of a restored gateway: writes that no other gateway had seen are lost. */
+  readonly restored = new Set<string>();
+
+  wasTakenOver(key: string): boolean {
+    return this.takenOver.has(prefixOf(key));
+  }
+
+  /** Whether writes of this key, or below this prefix, may have been lost. */
+  covers(key: string): boolean {
+    return this.wasTakenOver(key) || this.restored.has(prefixOf(key));
+  }
+}
+
+function prefixOf(key: string): string {
+  return /^(?:zone|lent)-\d+\//.exec(key)?.[0] ?? '';
+}
