@@ -62,6 +62,8 @@ export class Connection {
   /** Monotonic milliseconds: when anything was last received, and when a message was last received or sent. */
   heardAtMs: number;
   usedAtMs: number;
+  /** Infinity: no ping waits for its response. */
+  pingedAtMs = Infinity;
   state: 'greeting' | 'open' | 'closed' = 'greeting';
   readonly #options: ConnectionOptions;
   readonly #events: ConnectionEvents;
@@ -69,7 +71,6 @@ export class Connection {
   readonly #opener: Opener;
   readonly #reader = new FrameReader(helloBytesMax);
   #lastCounter = 0;
-  #pinged = false;
   #reading = false;
   /** Read since the last pause. Node hands over many chunks in one round. */
   #slicedBytes = 0;
@@ -134,8 +135,8 @@ export class Connection {
 
   /** Asks the other side for a sign of life, once until something is received. */
   ping(): void {
-    if (this.#pinged) return;
-    this.#pinged = true;
+    if (this.pingedAtMs < Infinity) return;
+    this.pingedAtMs = performance.now();
     this.#send([], Flag.ping);
   }
 
@@ -182,7 +183,7 @@ export class Connection {
   #take(chunk: Buffer): void {
     if (!this.#accepts) return;
     this.heardAtMs = performance.now();
-    this.#pinged = false;
+    this.pingedAtMs = Infinity;
     this.#options.counters.counts.streamBytesIn += chunk.length;
     this.#reader.push(chunk);
     if (!this.#reading) this.#readFrames();

@@ -12,7 +12,7 @@ export interface StreamsOptions extends ConnectionOptions {
   readonly connectMsMax: number;
   /** How long a new connection may take until its hello. */
   readonly greetingMsMax: number;
-  /** After so long without data a stream is asked for a sign of life, after three times as long it is closed. */
+  /** After so long without data a stream is pinged. It is closed if that has no response in twice as long. */
   readonly silenceMsMax: number;
   /** A stream without messages for so long is closed by the side that dialled it. */
   readonly idleMs: number;
@@ -318,7 +318,8 @@ export class Streams {
     const silentMs = nowMs - connection.heardAtMs;
     // The side that dialled closes first, so that both sides do not do it at once.
     const idleMsMax = connection.role === 'initiator' ? idleMs : idleMs * 1.5 + this.#sweepMs;
-    if (silentMs > 3 * silenceMsMax) {
+    // Counted from the ping: after a pause of this process the other side has not been asked yet.
+    if (nowMs - connection.pingedAtMs > 2 * silenceMsMax) {
       counters.dropped('half-open');
       connection.close('half-open');
     } else if (nowMs - connection.usedAtMs > idleMsMax && connection.socket.writableLength === 0) {

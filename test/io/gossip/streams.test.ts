@@ -105,7 +105,7 @@ describe('streams', () => {
   test('dead ones are detected and replaced', async () => {
     const b = await station({ keyring: keyring() });
     const between = await relay(b.transport.local);
-    const a = await station({ keyring: keyring(), silenceMsMax: 20 });
+    const a = await station({ keyring: keyring(), silenceMsMax: 200 });
     a.transport.send(between.at, 'stream', bytesOf('before'));
     await b.until(() => b.received.length === 1);
     between.stall();
@@ -117,13 +117,24 @@ describe('streams', () => {
   });
 
   test('silent ones that are alive stay open', async () => {
-    // A busy machine may take 100 ms for an answer: the stream is closed after 600 ms without one.
+    // A busy machine may take 100 ms for an answer: the stream is closed after 400 ms without one.
     const [a, b] = [await station({ silenceMsMax: 200 }), await station()];
     a.transport.send(b.transport.local, 'stream', bytesOf('x'));
     await b.until(() => b.received.length === 1);
     const { framesIn } = a.transport.stats();
     await a.until(() => a.transport.stats().framesIn > framesIn + 3);
     expect(a.transport.stats()).toMatchObject({ streamsOpen: 1, dropped: {}, connects: 1 });
+  });
+
+  test('those that are alive outlast a pause of this process', async () => {
+    const [a, b] = [await station({ silenceMsMax: 200 }), await station()];
+    a.transport.send(b.transport.local, 'stream', bytesOf('x'));
+    await b.until(() => b.received.length === 1);
+    const { framesIn } = a.transport.stats();
+    await a.until(() => a.transport.stats().framesIn > framesIn);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 700);
+    await a.until(() => a.transport.stats().framesIn > framesIn + 1 || a.transport.stats().streamsOpen === 0);
+    expect(a.transport.stats()).toMatchObject({ streamsOpen: 1, connects: 1 });
   });
 
   test('small messages do not wait behind bulk data that the receiver does not read', async () => {
