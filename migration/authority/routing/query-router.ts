@@ -17,8 +17,8 @@ import type { RequestsUnderWay } from './under-way.ts';
 import type { WriteAdmission } from './write-admission.ts';
 import type { WriteHolds } from './write-holds.ts';
 
-/** How long a client waits for the other side to have its change, milliseconds. The copying brings it anyway. */
-const otherSideMsMax = 250;
+/** How long a client waits for the other side, which may be across a WAN, to have its change. Replication brings it anyway. */
+const otherSideMsMax = 3000;
 
 export interface QueryRouterParts {
   readonly holds: Pick<WriteHolds, 'held'>;
