@@ -133,15 +133,16 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     await Promise.all(participants.map((name) => actions.untilSeen(name, heads, waitMs)));
   };
   /** A gateway that was started again, or whose hold expired, may have let writes through. */
-  const proveHolds = async (): Promise<void> => {
+  const proveHolds = async (mayRepeat = true): Promise<void> => {
     const forMs = Math.min(holdMsLimit, leftMs() + stepMs + learnMs);
     const askedMs = actions.monoMs();
     const holds = await Promise.all(participants.map((name) => actions.hold(name, id, forMs)));
     const restarted = participants.find((_, i) => holds[i]?.isNew === true);
     if (restarted !== undefined) throw new CalledOff(`${restarted} did not keep writes paused`);
     // Where no term key refuses late writes, the answers must be too fresh for a restart since.
-    if ((isBack || move.of === 'catalog') && actions.monoMs() - askedMs > restartMs)
-      throw new CalledOff('gateways took too long to confirm that writes are still paused');
+    if (!(isBack || move.of === 'catalog') || actions.monoMs() - askedMs <= restartMs) return;
+    if (!mayRepeat) throw new CalledOff('gateways took too long to confirm that writes are still paused');
+    await proveHolds(false);
   };
   const copyBack = async (waitMs: number, isHeld: boolean): Promise<void> => {
     const { drained, contested } = await actions.copyBack(waitMs, isHeld);

@@ -74,6 +74,29 @@ describe('a move of authority', () => {
     expect(fleet.phase).toBe('local-reads');
   });
 
+  test.each([
+    [1, 'moved'],
+    [2, 'called-off'],
+  ])('after %i late confirmations of the pause, a rollback is %s', async (lateRounds, kind) => {
+    const fleet = fleetOf({ ...quick, phase: 'cutover' });
+    const from = ruleOf('kv', 'app/', 'cutover', { step: 5, term: 1 });
+    const actions = fleet.actions();
+    let [rounds, lateMs] = [0, 0];
+    const outcome = await moveAuthority(
+      { of: 'kv', prefix: 'app/', from, to: 'local-reads', holdMsMax },
+      {
+        ...actions,
+        monoMs: () => actions.monoMs() + lateMs,
+        hold: (name, ...rest) => {
+          // The first round begins the pause, and later ones confirm it.
+          if (name === names[0] && ++rounds > 1 && rounds <= 1 + lateRounds) lateMs += 600;
+          return actions.hold(name, ...rest);
+        },
+      },
+    );
+    expect(outcome.kind).toBe(kind);
+  });
+
   test('is called off if clients would see indexes fall', async () => {
     const fleet = fleetOf(quick);
     const from = ruleOf('kv', 'app/', 'local-reads', { step: 5 });
