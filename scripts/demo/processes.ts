@@ -1,9 +1,9 @@
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { takePortBlock } from '../../test/support/port-block.ts';
 
 // The processes of the demo. All of them end with it.
 
@@ -43,15 +43,17 @@ export async function capture(
   });
 }
 
+async function* reservedPorts(): AsyncGenerator<number, never> {
+  for (;;) {
+    const block = await takePortBlock();
+    for (let n = 0; n < 9; n++) yield block.port(n);
+  }
+}
+const freePorts = reservedPorts();
+
+/** Never the same one twice, and none that the system may give to a connection while its agent is down. */
 export async function freePort(): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const server = createServer();
-    server.on('error', reject);
-    server.listen(0, '127.0.0.1', () => {
-      const { port } = server.address() as AddressInfo;
-      server.close(() => resolve(port));
-    });
-  });
+  return (await freePorts.next()).value;
 }
 
 export interface Agent {
