@@ -1,5 +1,5 @@
 import { render } from 'preact';
-import { useEffect, useRef } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
 import { MigrationPage } from './migration/page.tsx';
 import { AccessPage } from './pages/access.tsx';
 import { KeyPage } from './pages/key.tsx';
@@ -31,7 +31,7 @@ function App() {
   const rights = useAskedRights();
   const main = useRef<HTMLElement>(null);
   const isFirst = useRef(true);
-  useEffect(() => {
+  useLayoutEffect(() => {
     document.title = [place.page === 'access' ? '' : place.name, titles[place.page], rights.node]
       .filter((part) => part !== '')
       .map(visible)
