@@ -7,6 +7,7 @@ import type { AgentProcess } from '../support/agent-process.ts';
 import { startGateway } from '../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul } from '../support/real-consul.ts';
 import { until } from '../support/until.ts';
+import { takePortBlock } from '../support/port-block.ts';
 
 /** What three collectors got from one agent: lines of `name:value|type`. */
 interface Received {
@@ -151,8 +152,9 @@ describeRealConsul('collectors of metrics', () => {
 });
 
 test('a collector that comes later gets metrics from then on, and the gateway starts without it', async () => {
-  const port = await tcpCollector(() => undefined);
-  closers.pop()?.();
+  const block = await takePortBlock();
+  closers.push(() => void block.release());
+  const port = block.port(0);
   const gateway = await startGateway({ config: { telemetry: { statsite_address: `127.0.0.1:${port}` } } });
   try {
     const text = await new Promise<string>((resolve) => {

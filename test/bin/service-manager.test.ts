@@ -43,8 +43,9 @@ test.each(['path', 'abstract'])(
     gateway.kill('SIGHUP');
     await systemd.heard(`${gateway.pid} READY=1`);
     expect(systemd.said).toMatch(/RELOADING=1 MONOTONIC_USEC=\d+\n(.*WATCHDOG=1\n)*\d+ READY=1/);
+    const exited = once(gateway, 'exit');
     gateway.kill('SIGTERM');
     await systemd.heard(`${gateway.pid} STOPPING=1`);
-    expect(await once(gateway, 'exit')).toEqual([0, null]);
+    expect(await exited).toEqual([0, null]);
   },
 );

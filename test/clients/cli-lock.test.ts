@@ -2,6 +2,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { until } from '../support/until.ts';
 import { bodyOf, httpClient, type KvEntry, untilAnswered } from './support/http.ts';
 import type { RunningCommand } from './support/running-command.ts';
 import { describeServersWithCli } from './support/servers.ts';
@@ -42,7 +43,8 @@ describeServersWithCli('consul lock', (server) => {
     expect(await Promise.all([first.exited(), second.exited()])).toEqual([0, 0]);
     // The last one clears away what it made.
     expect((await client.get('/v1/kv/exclusive?recurse')).status).toBe(404);
-    await untilSessions(0);
+    // The CLI may exit before it has destroyed its session, which then expires after 30 s.
+    await until(async () => (await client.get('/v1/session/list')).text.trim() === '[]');
   });
 
   test('many processes that start at once are inside one after the other', async () => {

@@ -152,7 +152,10 @@ export class Service {
 
   renewCertificate(authority: TestAuthority): void {
     useCertificate(this.#place, authority, 'second');
-    this.#near.kill('SIGHUP');
+    if (this.product.name === 'grapevine') return void this.#near.kill('SIGHUP');
+    // Consul has no checks while it reloads. This call blocks, so no client asks it meanwhile.
+    const [command = 'consul'] = this.product.command;
+    execFileSync(command, ['reload', `-http-addr=${clientAddress(this.product)}:8500`]);
   }
 
   /** How often it has told systemd that it lives. */

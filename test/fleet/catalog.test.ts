@@ -18,7 +18,7 @@ describe('nodes, services and sessions of a fleet', () => {
   beforeAll(async () => {
     fleet = await FleetProcess.start({
       regions: ['eu', 'us', 'ap'],
-      config: { performance: { rpc_hold_timeout: '2s' }, session_ttl_min: '1s' },
+      config: { session_ttl_min: '1s' },
     });
     g1 = fleet.gateway('g1');
     g2 = fleet.gateway('g2');
@@ -65,12 +65,12 @@ describe('nodes, services and sessions of a fleet', () => {
   test(
     'a session is renewed through any gateway, and its end frees its lock everywhere',
     async () => {
-      const { ID } = await g1.json<{ ID: string }>('/v1/session/create', { TTL: '2s', LockDelay: '0s' });
+      const { ID } = await g1.json<{ ID: string }>('/v1/session/create', { TTL: '4s', LockDelay: '0s' });
       await g3.untilAnswer(`/v1/session/info/${ID}`, hasOne);
       expect((await g3.put(`/v1/kv/locked?acquire=${ID}`, 'x')).text).toBe('true');
       await all('/v1/kv/locked', ({ text }) => text.includes(ID));
       // Longer than it lives by itself.
-      const untilMs = Date.now() + 5000;
+      const untilMs = Date.now() + 9000;
       while (Date.now() < untilMs) {
         expect((await g3.put(`/v1/session/renew/${ID}`)).status).toBe(200);
         await new Promise((resolve) => setTimeout(resolve, 400));

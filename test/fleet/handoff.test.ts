@@ -81,7 +81,6 @@ describe('a zone that is taken over from an owner that cannot be reached', () =>
     fleet = await FleetProcess.start({
       regions: ['eu', 'us', 'eu'],
       links: { delayMs: (from, to) => (from === to ? 0 : 10) },
-      config: { performance: { rpc_hold_timeout: '2s' } },
     });
     g1 = fleet.gateway('g1');
     g2 = fleet.gateway('g2');

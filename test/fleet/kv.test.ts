@@ -15,7 +15,6 @@ describe('keys of several owners, through any gateway', () => {
   beforeAll(async () => {
     fleet = await FleetProcess.start({
       regions: ['eu', 'us', 'ap'],
-      config: { performance: { rpc_hold_timeout: '2s' } },
     });
     g1 = fleet.gateway('g1');
     g2 = fleet.gateway('g2');

@@ -127,7 +127,7 @@ describeRealConsul('the program, installed from a package, beside a real Consul'
         data_dir: dataDir,
         bind_addr: '127.0.0.1',
         ports: { http: ports.http, dns: ports.dns, server: ports.server, serf_lan: ports.serfLan },
-        migration: { source: consul.url },
+        migration: { source: consul.url, limits: { hold: '10s' } },
       }),
     });
   }, 120_000);

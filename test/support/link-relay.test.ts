@@ -124,7 +124,7 @@ describe('datagrams', () => {
   });
 
   test('queue behind each other where the bandwidth is limited, up to a limit', async () => {
-    const links = await open({ megabitsPerSecond: () => 1 });
+    const links = await open({ megabitsPerSecond: () => 1, nowMs: () => 0 });
     const [b, c] = [await udp(`${net}.2`), await udp(`${net}.3`)];
     const sentMs = performance.now();
     // 10 ms of that link each: the queue holds about 20 of them.

@@ -33,6 +33,8 @@ export interface LinksOptions {
   readonly megabitsPerSecond?: (from: string, to: string) => number;
   /** Decides about loss: from 0 up to 1. */
   readonly random?: () => number;
+  /** The clock by which the queues of limited links drain. */
+  readonly nowMs?: () => number;
 }
 
 export interface Links {
@@ -258,7 +260,7 @@ class LinkRelay implements Links {
     const rate = this.#options.megabitsPerSecond?.(from, to);
     if (rate === undefined) return 0;
     const link = linkName(from, to);
-    const now = performance.now();
+    const now = this.#options.nowMs?.() ?? performance.now();
     const startMs = Math.max(now, this.#busyUntilMs.get(link) ?? 0);
     if (startMs - now > msMax) return undefined;
     const untilMs = startMs + (bytes * 8) / (rate * 1000);

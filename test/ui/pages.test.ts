@@ -175,6 +175,7 @@ describeBrowser('the pages of a gateway', describe, () => {
       const waits = other.waitForRequest(/index=/);
       await other.goto(`${gateway.url}/ui/services`);
       await other.getByRole('link', { name: 'web' }).waitFor();
+      await other.getByRole('row').filter({ hasText: 'web' }).getByText('1 critical').waitFor();
       await waits;
       expect(unanswered).toEqual([expect.stringContaining('/v1/internal/ui/services?index=')]);
       await other.close();

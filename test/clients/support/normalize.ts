@@ -15,7 +15,7 @@ export function normalized(result: CommandResult, agent: AgentProcess): CommandR
 function normalizedText(text: string, agent: AgentProcess): string {
   let named = text.replaceAll(agent.dataDir, '<data dir>');
   for (const [use, port] of Object.entries(agent.ports))
-    named = named.replaceAll(String(port), `<${use} port>`);
+    named = named.replaceAll(new RegExp(String.raw`\b${port}\b`, 'g'), `<${use} port>`);
   return (
     named
       .replaceAll(/[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}/g, '<uuid>')

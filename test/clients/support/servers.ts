@@ -10,6 +10,7 @@ import { startGateway } from '../../support/gateway-process.ts';
 import { startBehindGateway } from '../../support/light-agent-process.ts';
 import { consulBinary, describeRealConsul, startRealConsul } from '../../support/real-consul.ts';
 import { RunningCommand } from './running-command.ts';
+import { untilSettled } from '../../support/until-settled.ts';
 
 /**
  * What the tests of clients run against: a gateway, or the real Consul that shows that the test itself
@@ -74,6 +75,7 @@ export function serverUnderTest(kind: ServerUnderTest['kind'], config: object = 
   beforeAll(async () => {
     const options: AgentOptions = { config: { node_name: nodeName, enable_script_checks: true, ...config } };
     agent = await (kind === 'gateway' ? start(options) : startRealConsul(options));
+    if (kind === 'Consul') await untilSettled(agent);
   }, startMsMax);
 
   afterAll(async () => {

@@ -5,6 +5,8 @@ import { WriteRecord } from './write-record.ts';
 export interface KeyClientsOptions {
   /** The gateways and servers to which clients may send requests about a prefix now. */
   readonly endpoints: (prefix: string) => readonly Endpoint[];
+  /** Whether Consul serves this read. Just after an election only its consistent reads show every write. */
+  readonly isReadAtConsul?: (endpoint: string, key: string) => boolean;
   readonly record: WriteRecord;
   readonly rng: Rng;
   /** The prefixes that clients write below; each ends with a slash. */
@@ -182,9 +184,10 @@ export class KeyClients {
 
   /** Checks that a client reads its own write at the endpoint where it was made. */
   async #readBack(endpoint: Endpoint, key: string, value: string | null): Promise<boolean> {
-    const { record } = this.#options;
+    const { record, isReadAtConsul } = this.#options;
     const began = record.restores;
-    const answer = await this.#ask(endpoint, 'GET', `/v1/kv/${key}?raw`);
+    const mode = isReadAtConsul?.(endpoint.name, key) === true ? '&consistent' : '';
+    const answer = await this.#ask(endpoint, 'GET', `/v1/kv/${key}?raw${mode}`);
     if (began % 2 === 1 || began !== record.restores) return true;
     if (answer === undefined || ![200, 404].includes(answer.status)) return true;
     const seen = answer.status === 404 ? null : answer.text;

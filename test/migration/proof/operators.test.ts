@@ -94,6 +94,10 @@ describeRealConsul('operators of a migration with three gateways', () => {
       const refused = results.filter(({ code }) => code === 1).map(said);
       expect(refused.join()).toMatch(/a step is being made: .*app\/.* to mirror|is in phase mirror already/);
       expect(await rule('app/')).toMatchObject({ phase: 'mirror', step: 1 });
+      await fleet.until(
+        'the gates of dual are open',
+        async () => (await g2.cli('migrate', 'phase', 'app/', 'dual', '-dry-run')).code === 0,
+      );
 
       // Two orders at the same moment for different phases: one of them is carried out.
       const orders = (['dual', 'passthrough'] as const).map(async (phase, i) => {
@@ -109,7 +113,7 @@ describeRealConsul('operators of a migration with three gateways', () => {
         }),
       );
       expect(new Set(rules).size).toBe(1);
-      expect(rules[0]).toMatch(/ 2$|^mirror 1$/);
+      expect(rules[0]).toMatch(/ 2$/);
     },
     testMsMax,
   );

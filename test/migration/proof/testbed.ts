@@ -1,6 +1,6 @@
 import type { StatusBody } from '../../../bin/cli/migrate/live-text.ts';
 import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
-import { authorityOf, type Phase } from '../../../src/state/migration/phases.ts';
+import { authorityOf, readerOf, type Phase } from '../../../src/state/migration/phases.ts';
 import { Rng } from '../../sim/lib/rng.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { type FleetGateway, FleetProcess } from '../../support/fleet-process.ts';
@@ -57,6 +57,8 @@ export class Testbed {
     this.#servers = cluster.servers.map(({ name, agent }) => ({ name, client: new FleetClient(agent.url) }));
     this.clients = new KeyClients({
       endpoints: (prefix) => this.#endpoints(prefix),
+      isReadAtConsul: (endpoint, key) =>
+        this.#servers.some(({ name }) => name === endpoint) || readerOf(this.phaseOf(key)) === 'source',
       record: this.record,
       rng: this.rng.split('clients'),
       prefixes,

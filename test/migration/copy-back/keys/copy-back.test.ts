@@ -18,6 +18,7 @@ import {
   sourceSettings,
 } from '../../../support/live-gateway.ts';
 import { putCatalog } from '../catalog/put-catalog.ts';
+import { until } from '../../../support/until.ts';
 
 const copied = encodeKv({ value: Buffer.from('copied'), flags: 7n, lockIndex: 0, session: '' });
 
@@ -301,6 +302,7 @@ describeRealConsul('after a cutover', () => {
     expect(await part.drained(prefix, 10_000)).toBe(true);
     await new TermKeys(proxy, () => '').check({ prefix, term: 2 });
     await put('a', 'too late');
+    await until(() => part.state(prefix)?.problem?.includes('term 2') === true);
     expect(await part.drained(prefix, 1000)).toBe(false);
     expect(await there('a')).toBeUndefined();
     expect(part.state(prefix)?.problem).toMatch(/term 2/);

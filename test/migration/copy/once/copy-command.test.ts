@@ -9,6 +9,7 @@ import { lineDisplay } from '../../../../bin/cli/migrate/progress-display.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../../support/real-consul.ts';
 import { startMirrorServer, type MirrorServer } from './mirror-server.ts';
 import { ask, jumpingClock, put, putByTxn, testHost } from '../../support.ts';
+import { untilSettled } from '../../../support/until-settled.ts';
 
 // Real processes on a busy machine.
 jest.setTimeout(120_000);
@@ -21,6 +22,7 @@ describeRealConsul('grapevine migrate copy, over the mirror API', () => {
 
   beforeAll(async () => {
     consul = await startRealConsul();
+    await untilSettled(consul);
     directory = await mkdtemp(join(tmpdir(), 'copy-'));
     for (let batch = 0; batch < 40; batch += 1) {
       const keys = Array.from({ length: 60 }, (_, at) => `app/${batch}/${at}`);

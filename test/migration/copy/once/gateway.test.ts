@@ -8,6 +8,7 @@ import { copyCommand, type CopyFlags } from '../../../../bin/cli/migrate/once/co
 import { startGateway, type GatewayProcess } from '../../../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../../support/real-consul.ts';
 import { ask, deregister, put, putByTxn, register, testHost } from '../../support.ts';
+import { untilSettled } from '../../../support/until-settled.ts';
 
 // Real processes on a busy machine.
 jest.setTimeout(120_000);
@@ -19,6 +20,7 @@ describeRealConsul('a real Consul copied into a real gateway, and compared', () 
 
   beforeAll(async () => {
     [consul, gateway] = await Promise.all([startRealConsul(), startGateway()]);
+    await untilSettled(consul);
     directory = await mkdtemp(join(tmpdir(), 'migrate-'));
     const { url } = consul;
     for (let batch = 0; batch < 20; batch += 1) {

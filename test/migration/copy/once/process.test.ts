@@ -62,8 +62,8 @@ describeRealConsul('grapevine migrate as a process', () => {
   }
 
   test('a copy that was killed and then interrupted ends complete, with exact counts', async () => {
-    // Eight requests a second for some ten leaves are slow enough to interrupt the copy.
-    const copy = ['copy', '-kv-only', '-rps=8', '-concurrency=1'];
+    // Three requests a second for some ten leaves are slow enough to interrupt the copy.
+    const copy = ['copy', '-kv-only', '-rps=3', '-concurrency=1'];
     const killed = await run(copy, (pid) => process.kill(pid, 'SIGKILL'));
     expect(killed.code).toBeNull();
     const afterKill = await held();
