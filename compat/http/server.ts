@@ -59,6 +59,7 @@ export interface HttpTimeouts {
 }
 
 const timeoutsDefault: HttpTimeouts = { headersMs: 10_000, requestMs: 300_000, stalledMs: 60_000 };
+const sweepsPerTimeout = 4;
 
 /** With this many unanswered pipelined requests, a connection is not read any further. Guess. */
 const pipelinedMax = 64;
@@ -80,8 +81,8 @@ export class HttpServer {
   /** The sockets on which requests are read: for HTTPS these wrap those of `#sockets`. */
   readonly #served = new Set<Socket>();
   readonly #perClient = new Map<string, number>();
-  /** How much had come of a body when it last was more than before. */
-  readonly #received = new WeakMap<Socket, { readonly bytes: number; readonly atMs: number }>();
+  /** How much had come of a body when it last was more than before, and the sweeps since then. */
+  readonly #received = new WeakMap<Socket, { readonly bytes: number; sweeps: number }>();
   readonly #pipelines = new WeakMap<Socket, Pipeline>();
   readonly #timeouts: HttpTimeouts;
   readonly #sweep: NodeJS.Timeout;
@@ -94,9 +95,9 @@ export class HttpServer {
     this.#plain = new PlainConnections(this.#routePlain);
     this.#connectionsPerClientMax = options.connectionsPerClientMax;
     this.#timeouts = options.timeouts ?? timeoutsDefault;
-    this.#sweep = setInterval(() => this.#watchSenders(), this.#timeouts.stalledMs / 4);
+    this.#sweep = setInterval(() => this.#watchSenders(), this.#timeouts.stalledMs / sweepsPerTimeout);
     this.#sweep.unref();
-    this.#bodySweep = setInterval(() => this.#closeSilent(), this.#timeouts.requestMs / 4);
+    this.#bodySweep = setInterval(() => this.#closeSilent(), this.#timeouts.requestMs / sweepsPerTimeout);
     this.#bodySweep.unref();
   }
 
@@ -329,15 +330,17 @@ export class HttpServer {
     return this.#pipelines.get(socket)?.latest.writableFinished !== false;
   }
 
-  /** Closes connections whose clients have begun a body and send nothing more of it. */
+  /**
+   * Closes connections whose clients have begun a body and send nothing more of it. It counts sweeps, so that a pause of this
+   * process is not taken for the client's silence.
+   */
   #closeSilent(): void {
-    const nowMs = performance.now();
     for (const socket of this.#served) {
       const before = this.#received.get(socket);
       const isSending = this.#pipelines.get(socket)?.latest.req.complete === false && !socket.isPaused();
       if (!isSending || before?.bytes !== socket.bytesRead) {
-        this.#received.set(socket, { bytes: socket.bytesRead, atMs: nowMs });
-      } else if (nowMs - before.atMs >= this.#timeouts.requestMs) socket.destroy();
+        this.#received.set(socket, { bytes: socket.bytesRead, sweeps: 0 });
+      } else if (++before.sweeps >= sweepsPerTimeout) socket.destroy();
     }
   }
 

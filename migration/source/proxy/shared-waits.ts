@@ -143,8 +143,9 @@ export class SharedWaits {
         // The query at the source ends at about the same time. Its answer will do.
         const endsMs = joined.poll === undefined ? Infinity : latestEndMs(joined.poll);
         const latestMs = dueMs + waitMs / jitterFraction + lateMs;
-        const nowMs = gateway.monoMs();
-        if (endsMs < latestMs && nowMs < latestMs) timer = setTimeout(() => end('alone'), latestMs - nowMs);
+        // After a pause of this process that answer may be here already, and unread.
+        const leftMs = Math.max(lateMs, latestMs - gateway.monoMs());
+        if (endsMs < latestMs) timer = setTimeout(() => end('alone'), leftMs);
         else end('alone');
       };
       timer = setTimeout(over, waitMs);
