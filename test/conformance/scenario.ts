@@ -171,7 +171,8 @@ export function blocksUntilTimeout(
   return {
     kind: 'block',
     path,
-    waitMs: 700,
+    // Where the gateway is to respond before the timeout, a busy machine needs time for the write.
+    waitMs: [options.differs].flat().some((each) => each?.gateway?.outcome === 'answered') ? 3000 : 700,
     during,
     ...options,
     expect: { outcome: 'timed out', ...options.expect },

@@ -5,7 +5,8 @@ import { sameServer, type Program } from './support.ts';
 
 /** Ends at the first signal, and prints which it was. */
 const child =
-  'trap "echo got INT; exit 0" INT; trap "echo got TERM; exit 0" TERM; echo started; while :; do sleep 0.1; done';
+  'end() { trap "" INT TERM; echo got $1; exit 0; }; trap "end INT" INT; trap "end TERM" TERM; ' +
+  'echo started; while :; do sleep 0.1; done';
 
 describeRealConsul('the commands that lock and watch run get the signals that they get from Consul', () => {
   const place = sameServer();
@@ -84,7 +85,7 @@ describeRealConsul('the commands that lock and watch run get the signals that th
   test('a watch runs its command again after every change', async () => {
     for (const program of [place.consul, place.own]) {
       await place.run(place.consul, { args: ['kv', 'put', 'watched', 'one'] });
-      const command = start(program, 'watch', '-type=key', '-key=watched', 'cat');
+      const command = start(program, 'watch', '-type=key', '-key=watched', 'trap "" TERM; cat');
       await command.untilPrinted('"Value":"b25l"');
       await place.run(place.consul, { args: ['kv', 'put', 'watched', 'two'] });
       await command.untilPrinted('"Value":"dHdv"');

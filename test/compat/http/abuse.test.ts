@@ -178,7 +178,7 @@ describe('misbehaving clients', () => {
 
   test('a client that stops reading a large answer is disconnected, and one that reads slowly gets all of it', async () => {
     gateway = await new HttpFixture({
-      server: { timeouts: { headersMs: 10_000, requestMs: 60_000, stalledMs: 800 } },
+      server: { timeouts: { headersMs: 10_000, requestMs: 60_000, stalledMs: 2400 } },
     }).open();
     for (let i = 0; i < 40; i++) await gateway.put(`/v1/kv/big/${i}`, Buffer.alloc(500_000, 'x'));
     const path = '/v1/kv/big/?recurse';
@@ -201,14 +201,14 @@ describe('misbehaving clients', () => {
         else if (received > (whole / 10) * (pauses + 1)) {
           pauses += 1;
           slow.socket.pause();
-          setTimeout(() => slow.socket.resume(), 250);
+          setTimeout(() => slow.socket.resume(), 750);
         }
       });
     });
     expect(received).toBeGreaterThanOrEqual(whole);
     await untilConnections(2);
     await expectResponsive();
-    // The pauses alone take more than two seconds.
+    // The pauses alone take more than six seconds.
   }, 60_000);
 
   test('2,000 blocking connections leave other clients their answers, and end with their clients', async () => {

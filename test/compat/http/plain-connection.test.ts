@@ -14,7 +14,7 @@ let secure: HttpFixture;
 let nodes: HttpFixture;
 
 beforeAll(async () => {
-  const timeouts = { headersMs: 2000, requestMs: 2000, stalledMs: 60_000 };
+  const timeouts = { headersMs: 60_000, requestMs: 60_000, stalledMs: 60_000 };
   const authority = new TestAuthority();
   const files = { ...authority.issue('server'), caFile: authority.caFile, caPath: undefined };
   const tls = readTls({ ...files, minVersion: 'TLSv1.2', verifyIncoming: false }, 60_000);

@@ -93,7 +93,7 @@ export const locks: Area = {
     ),
     scenario(
       'a lock whose session was destroyed cannot be taken before the end of the lock-delay',
-      session('one', { LockDelay: '1s' }),
+      session('one', { LockDelay: '3s' }),
       session('two'),
       put('/v1/kv/lock/h?acquire=<<one>>', 'v1'),
       put('/v1/session/destroy/<<one>>'),
@@ -102,7 +102,7 @@ export const locks: Area = {
       put('/v1/txn', [{ KV: { Verb: 'lock', Key: 'lock/h', Session: '<<two>>' } }], {
         expect: { status: 409 },
       }),
-      pause(1300, 'no request can wait for the end of a lock-delay'),
+      pause(3300, 'no request can wait for the end of a lock-delay'),
       put('/v1/kv/lock/h?acquire=<<two>>', 'v4', { expect: { body: 'true' } }),
       get('/v1/kv/lock/h'),
     ),

@@ -4,6 +4,7 @@ import { Kind } from '../../../../../src/state/kinds.ts';
 import { mirrorName } from '../../../../../src/state/migration/mirror.ts';
 import { FakeSource } from '../fake-source.ts';
 import { TailFixture, until } from '../fixture.ts';
+import { withShortSlices } from '../../../../support/counting-scheduler.ts';
 
 jest.setTimeout(60_000);
 
@@ -131,14 +132,16 @@ describe('the tail of the catalog', () => {
     // Each digest begins with the entries of an object.
     const digests = jest.spyOn(Object, 'fromEntries');
     const perTurn: number[] = [];
-    const compared = fixture.tail.compareNow('catalog', '', 30_000).then(() => 'done');
-    while ((await Promise.race([compared, setImmediate()])) !== 'done') {
-      perTurn.push(digests.mock.calls.length);
-      digests.mockClear();
-    }
+    await withShortSlices(async () => {
+      const compared = fixture.tail.compareNow('catalog', '', 3_600_000).then(() => 'done');
+      while ((await Promise.race([compared, setImmediate()])) !== 'done') {
+        perTurn.push(digests.mock.calls.length);
+        digests.mockClear();
+      }
+    });
     digests.mockRestore();
     expect(perTurn.reduce((sum, count) => sum + count)).toBeGreaterThan(1_800);
-    expect(Math.max(...perTurn)).toBeLessThan(500);
+    expect(Math.max(...perTurn)).toBeLessThan(50);
   });
 
   test('deletes nothing after one reading', async () => {
