@@ -66,6 +66,13 @@ interface Asked {
 }
 
 const noSource: MigrationAnswer = { status: 409, body: 'no live gateway has migration.source' };
+const noOwner: MigrationAnswer = {
+  status: 409,
+  body: 'the gateway that owns the zone of this prefix is no member, or its group has no leader: see "grapevine status"',
+};
+const takenOver = 'has taken over this task: try again';
+/** How long an order waits for a group to elect its leader, milliseconds. */
+const electionMsMax = 7000;
 /** For orders that read all of the source, milliseconds. */
 const orderMsMax = 600_000;
 const answerMsMax = 5000;
@@ -94,7 +101,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
       // Two gateways that each take the other for the right one must not hand an order to and fro. Any gateway with a source
       // may do what only reads.
       if (reader !== undefined && (what === 'plan' || what === 'verify')) return here();
-      return { status: 409, body: `${nodeName} has taken over this task: try again` };
+      return { status: 409, body: `${nodeName} ${takenOver}` };
     }
     try {
       return (await callLong(gateway, nodeName, 'order', { what, body }, orderMsMax)) as MigrationAnswer;
@@ -102,9 +109,23 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
       return { status: 500, body: error instanceof Error ? error.message : String(error) };
     }
   };
-  const ownerOf = (prefix: string): string | undefined => {
+  /** As `doAt`, at the owner of a prefix. An election only delays the order: until a leader takes it, nothing of it is done. */
+  const atOwner = async (
+    prefix: string,
+    what: MigrationOrder | MigrationQuestion,
+    asked: Asked,
+    here: () => Promise<MigrationAnswer>,
+    dueMs = gateway.monoMs() + electionMsMax,
+  ): Promise<MigrationAnswer> => {
     const id = gateway.ownerOf(prefix);
-    return gateway.gateways().find(({ nodeId }) => nodeId === id)?.nodeName;
+    const owner = gateway.gateways().find(({ nodeId }) => nodeId === id)?.nodeName;
+    const answer = owner === undefined ? noOwner : await doAt(owner, what, asked, here);
+    const { status, body } = answer;
+    const isUntaken =
+      status === 409 && typeof body === 'string' && (body === noOwner.body || body.endsWith(takenOver));
+    if (!isUntaken || asked.handedOn || gateway.monoMs() >= dueMs) return answer;
+    await gateway.clock.sleep(100);
+    return atOwner(prefix, what, asked, here, dueMs);
   };
 
   const setPause = async (reason: string | null): Promise<MigrationAnswer> => {
@@ -117,18 +138,12 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
   };
 
   const orders: Readonly<Record<MigrationOrder, (asked: Asked) => Promise<MigrationAnswer>>> = {
-    step: checked(stepOrder, async (order, asked) => {
-      const owner = ownerOf(order.prefix);
-      if (owner === undefined)
-        return {
-          status: 409,
-          body: 'the gateway that owns the zone of this prefix is no member, or its group has no leader: see "grapevine status"',
-        };
-      return doAt(owner, 'step', asked, async () => {
+    step: checked(stepOrder, (order, asked) =>
+      atOwner(order.prefix, 'step', asked, async () => {
         const result = await coordinator.step(order);
         return 'refused' in result ? { status: result.status, body: result.refused } : done(result);
-      });
-    }),
+      }),
+    ),
     panic: checked(panicOrder, (order) => panic(gateway, phases, parts.panicked, order)),
     pause: checked(pauseOrder, ({ reason }) => setPause(reason)),
     resume: checked(resumeOrder, () => setPause(null)),
@@ -163,7 +178,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
       return done({ queued: copied.length, passedOver: keys.length - copied.length });
     }),
     rehearse: checked(rehearseOrder, (_, asked) =>
-      doAt(ownerOf(rehearsalPrefix), 'rehearse', asked, async () =>
+      atOwner(rehearsalPrefix, 'rehearse', asked, async () =>
         reader === undefined
           ? noSource
           : done(await rehearse(context, { coordinator, rehearsals: parts.rehearsals, reader })),
@@ -177,7 +192,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     'report-restart': checked(restartOrder, (order) => report.restart(order)),
     'report-probe': checked(probeOrder, (order) => report.probe(order)),
     'quarantine-drop': checked(keepHereOrder, ({ keys }, asked) =>
-      doAt(ownerOf(keys[0] ?? ''), 'quarantine-drop', asked, async () => {
+      atOwner(keys[0] ?? '', 'quarantine-drop', asked, async () => {
         await reverse.keepHere(keys);
         return done({ keys: keys.length });
       }),
@@ -219,7 +234,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     },
     quarantine: (query, handedOn) => {
       const { prefix = '', after = '' } = query;
-      return doAt(ownerOf(prefix), 'quarantine', { body: query, handedOn }, async () =>
+      return atOwner(prefix, 'quarantine', { body: query, handedOn }, async () =>
         done(reverse.contested(prefix, after, contestedShown)),
       );
     },
