@@ -154,7 +154,8 @@ export class Story {
   async #killLeader(waiting: Waiting): Promise<string> {
     const leaderAt = async (url: string): Promise<string | undefined> =>
       (await askJson<readonly GroupRow[]>(`${url}/v1/grapevine/groups`))[0]?.Leader;
-    const name = await leaderAt(this.#url);
+    let name = '';
+    await until(async () => (name = (await leaderAt(this.#url)) ?? '') !== '', settleMsMax);
     const leader = this.#fleet.us.find((each) => each.name === name);
     const survivor = this.#fleet.us.find((each) => each !== leader);
     check(leader !== undefined && survivor !== undefined, 'the servers of us have no leader');

@@ -51,9 +51,15 @@ describe('three new servers with ACLs', () => {
       Policies: [{ Name: 'builtin/global-read-only' }],
     });
     expect((await server.get('/v1/grapevine/groups')).status).toBe(403);
-    expect((await cli(server, reader.SecretID, 'group', 'list')).stdout).toMatch(
-      /dc1 +dc1 +s\d +s\d, s\d, s\d/,
-    );
+    let listed = '';
+    // During an election it lists no leader.
+    await until(async () => {
+      const { code, stdout } = await cli(server, reader.SecretID, 'group', 'list');
+      expect(code).toBe(0);
+      listed = stdout;
+      return !/dc1 +dc1 +- /.test(listed);
+    });
+    expect(listed).toMatch(/dc1 +dc1 +s\d +s\d, s\d, s\d/);
     for (const verb of ['create', 'dissolve'])
       expect((await server.put(`/v1/grapevine/groups/${verb}?token=${reader.SecretID}`, '{}')).status).toBe(
         403,

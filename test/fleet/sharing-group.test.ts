@@ -20,7 +20,7 @@ test("a group's next leader goes on with its copies, and its followers go on wit
   });
   fleets.push(two);
   const [a1, b1] = [one.gateway('a1'), two.gateway('b1')];
-  expect(await b1.cli('group', 'create')).toMatchObject({ code: 0 });
+  expect(await b1.cli('group', 'create', 'b1', 'b2', 'b3')).toMatchObject({ code: 0 });
   for (const [home, name, follower] of [
     [a1, 'dc1', b1],
     [b1, 'dc2', a1],
@@ -33,7 +33,11 @@ test("a group's next leader goes on with its copies, and its followers go on wit
     await two.until('the copy is complete', async () => (await follower.key(`${name}/old`))?.value === 'x');
   }
 
-  const address = await b1.json<string>('/v1/status/leader');
+  let address = '';
+  await two.until(
+    'dc2 has a leader',
+    async () => (address = await b1.json<string>('/v1/status/leader')) !== '',
+  );
   const leader = must(two.gateways.find(({ agent }) => address.endsWith(`:${agent.ports.server}`)));
   const survivor = must(two.gateways.find((each) => each !== leader));
   await leader.kill();

@@ -62,6 +62,8 @@ describeMixed(`a gateway of ${commit}, which looks at no rights, while a Consul 
       regions: [],
       config: {
         acl: { tokens: { default: management } },
+        // An overridden step does not wait for a failed gateway, so a busy one must not count as failed.
+        gossip_lan: { probe_interval: '5s', probe_timeout: '3s' },
         migration: { source: [consul.url], token: management },
       },
     });

@@ -60,6 +60,8 @@ describeRealConsul('the migration of a federation whose secondary replicates the
           datacenter,
           primary_datacenter: 'dc1',
           acl: { ...acl, enable_token_replication: true, tokens: own },
+          // A gateway that is busy with a flush must not count as failed in the other datacenter.
+          gossip_wan: { probe_interval: '5s', probe_timeout: '3s' },
           retry_join_wan: primary ? [`127.0.0.1:${primary.consul.ports.serfWan}`] : [],
         },
       });

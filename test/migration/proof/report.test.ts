@@ -160,6 +160,10 @@ describeRealConsul('the report of two gateways before a Consul with ACLs', () =>
       expect(
         (await ask(`${g2.agent.url}${base}/report/restart`, 'PUT', operator, { reason: 'mine' })).status,
       ).toBe(403);
+      await fleet.until('the lag of the pause has passed', async () => {
+        const { gates } = await step('local-reads', { dryRun: true });
+        return Number.parseInt(gates.find(({ name }) => name === 'mirror-lag')?.detail ?? '', 10) < 1000;
+      });
       const { stdout } = await migrate('report', 'app/', '-restart', '-reason', 'copying was resumed');
       expect(stdout).toMatch(
         /Yes, app\/ may go to local-reads[^]*Restarted for "app\/" at .*: copying was resumed/,
