@@ -1,5 +1,6 @@
 import { PhaseTable } from '../../../src/state/migration/rules.ts';
-import type { MigrationSource, PhaseRule } from '../../../src/state/migration/phases.ts';
+import { clientRules, type MigrationSource, type PhaseRule } from '../../../src/state/migration/phases.ts';
+import { isOver } from '../../ports/is-over.ts';
 import type { Phases } from '../../ports/parts.ts';
 
 /** The rules and the source, as the registers have them. */
@@ -49,7 +50,9 @@ export class ReplicaPhases implements Phases {
   }
 
   under(prefix: string): readonly PhaseRule[] {
-    return this.#table.under(prefix);
+    const rules = this.#table.under(prefix);
+    // A failed rehearsal leaves its rule behind. After the migration that must not send a list to Consul.
+    return rules.length > 1 && isOver(this) ? clientRules(rules) : rules;
   }
 
   onChange(listener: () => void): () => void {
