@@ -1,6 +1,7 @@
 import type { Zones } from '../../src/state/zones/zones.ts';
 import type { SessionStrategy } from '../copy-back/sessions/session-pairs.ts';
 import { UsageCounts } from '../measure/usage/usage-counts.ts';
+import { isFinished } from '../ports/is-over.ts';
 import { isTrial, type MigrationPart, type PartContext } from '../ports/parts.ts';
 import { DualWriter } from './dual-write/dual-writer.ts';
 import { serveRuleTerms } from './dual-write/fleet-term.ts';
@@ -23,11 +24,11 @@ export class ClientRequests implements MigrationPart {
   readonly usage = new UsageCounts();
   /** Undefined: this gateway has no source, or is a trial. */
   readonly dual: DualWriter | undefined;
-  readonly #proxy: PartContext['proxy'];
+  readonly #context: PartContext;
 
   constructor(context: PartContext, { holds, zones, sessions }: ClientRequestsParts) {
     const { proxy, gateway } = context;
-    this.#proxy = proxy;
+    this.#context = context;
     this.intents = new IntentLog(gateway);
     serveRuleTerms(gateway, context.phases, holds);
     this.dual = isTrial(context) ? undefined : proxy && new DualWriter(context, proxy, this.intents, zones);
@@ -47,11 +48,14 @@ export class ClientRequests implements MigrationPart {
   }
 
   status(): object {
+    const { proxy } = this.#context;
+    // A late request, such as that of a report, finds Consul turned off. Nothing would ever clear that.
+    const untroubled = isFinished(this.#context) ? { trouble: null, inTrouble: [] } : {};
     return {
       ...this.intents.status(),
       repairProblem: this.dual?.repairer.problem ?? null,
       waitingAtSource: this.interceptor.waitingAtSource,
-      source: this.#proxy?.status ?? null,
+      source: proxy === undefined ? null : { ...proxy.status, ...untroubled },
     };
   }
 }

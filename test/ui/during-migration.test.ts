@@ -127,7 +127,10 @@ describeBrowser('the UI while a Consul with ACLs is migrated', describeRealConsu
     beforeAll(async () => {
       for (const args of commands)
         await migrate(...args, ...(args[0] === 'finish' ? [`-from=${consul.url}`] : []));
-      if (owner !== 'Consul') await consul.stop();
+      if (owner === 'Consul') return;
+      await consul.stop();
+      // The rehearsal finds Consul turned off, and leaves its rule behind. Neither may trouble a page or a list of keys.
+      await expect(migrate('rehearse')).rejects.toThrow(/ECONNREFUSED/);
     });
 
     test('it shows the held lock, and who owns its key', async () => {

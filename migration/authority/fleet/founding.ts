@@ -2,7 +2,7 @@ import type { MigrationSource, SourceAcl } from '../../../src/state/migration/ph
 import { getAcl } from '../../../src/state/acl/values.ts';
 import type { Command } from '../../../src/state/command.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
-import { isOver } from '../../ports/is-over.ts';
+import { isFinished } from '../../ports/is-over.ts';
 import { isKnownCluster, serverIds } from '../../source/cluster/same-cluster.ts';
 import { sourceIdentity } from '../../source/cluster/cluster-id.ts';
 import { storedDatacenter } from '../../source/cluster/source-fit.ts';
@@ -31,7 +31,6 @@ export function openFounding(context: PartContext, source: FoundingSource | unde
   let seenId: string | undefined;
 
   const hasOwnAcls = (): boolean => getAcl(gateway.view, 'bootstrap', '') !== undefined;
-  const isFinished = (): boolean => isOver(phases) && (phases.source?.acl === 'off' || hasOwnAcls());
 
   const found = async ({ reader, acl }: FoundingSource): Promise<void> => {
     const id = settings.sourceId ?? (await sourceIdentity(reader, await reader.self()));
@@ -78,7 +77,7 @@ export function openFounding(context: PartContext, source: FoundingSource | unde
     while (!abort.signal.aborted) {
       try {
         // oxlint-disable-next-line no-await-in-loop -- one round after the other
-        if (copier.isHere && !isFinished()) await found(from);
+        if (copier.isHere && !isFinished(context)) await found(from);
         problem = undefined;
       } catch (error) {
         const text = error instanceof Error ? error.message : String(error);

@@ -18,6 +18,7 @@ import { localReadsGates } from '../../measure/report/gates.ts';
 import { reportQuery, type ReportQuery } from '../../measure/report/query.ts';
 import { defaultThresholds, type Thresholds } from '../../measure/report/thresholds.ts';
 import type { Shadow } from '../../measure/shadow/shadow.ts';
+import { isFinished } from '../../ports/is-over.ts';
 import { isTrial, type MigrationPart, type PartContext } from '../../ports/parts.ts';
 import type { ConsulReader } from '../../source/read/consul-reader.ts';
 import type { Peers } from '../fleet/peers.ts';
@@ -115,7 +116,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
   let self: { readonly nodeName: string; readonly version: string } | undefined;
   let selfDueMs = 0;
   const sourceSelf = async (): Promise<typeof self> => {
-    if (parts.reader === undefined || gateway.monoMs() < selfDueMs) return self;
+    if (parts.reader === undefined || gateway.monoMs() < selfDueMs || isFinished(context)) return self;
     selfDueMs = gateway.monoMs() + selfEveryMs;
     const asked = parts.reader.self().then((answer) => (self = answer));
     await Promise.race([asked.catch(() => undefined), gateway.clock.sleep(selfMsMax)]);

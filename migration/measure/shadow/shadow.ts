@@ -308,7 +308,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
       intake.guarded(() => {
         advance();
         guarantees.tick(monoMs());
-        comparisons?.tick();
+        if (phases.rules.some(({ phase }) => isCompared(phase))) comparisons?.tick();
         watch.tick();
       });
       if (monoMs() - exchangedMs >= secretEveryMs) {
