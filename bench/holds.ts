@@ -1,6 +1,6 @@
 import { Resolver } from 'node:dns/promises';
-import type { Report } from '../migration/measure/report/model.ts';
-import { isSampled } from '../migration/measure/shadow/load/sampling.ts';
+import type { Report } from '../migration/report/model.ts';
+import { isSampled } from '../migration/report/shadow/load/sampling.ts';
 import { must } from '../src/kernel/assert.ts';
 import type { Phase } from '../src/state/migration/phases.ts';
 import type { AgentProcess } from '../test/support/agent-process.ts';

@@ -1,4 +1,4 @@
-import type { MoveStage } from '../migration/authority/steps/authority-move.ts';
+import type { MoveStage } from '../migration/steps/authority-move.ts';
 import { must } from '../src/kernel/assert.ts';
 import type { Fleet } from '../test/sim/lib/fleet.ts';
 import type { SimGateway } from '../test/sim/lib/gateway.ts';

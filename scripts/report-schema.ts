@@ -1,5 +1,5 @@
 import { readFileSync, writeFileSync } from 'node:fs';
-import { publishedSchemas } from '../migration/measure/report/json-schema.ts';
+import { publishedSchemas } from '../migration/report/json-schema.ts';
 
 // Writes docs/report-schema from the definition of reports. With `--check` it writes nothing, and fails when a file is out of
 // date.

@@ -1,4 +1,4 @@
-import type { StepReport } from '../../migration/authority/steps/step-coordinator.ts';
+import type { StepReport } from '../../migration/steps/step-coordinator.ts';
 import type { Phase } from '../../src/state/migration/phases.ts';
 import { FleetClient } from '../../test/support/fleet-client.ts';
 import { startAgent } from '../../test/support/agent-process.ts';

@@ -45,8 +45,8 @@ async function askSource(config: AgentConfig): Promise<string | undefined> {
   if (source === undefined) return undefined;
   const [{ Connection }, { readDatacenter }, { systemClock }, { trustMachineAuthorities }] =
     await Promise.all([
-      import('../../migration/source/http/connection.ts'),
-      import('../../migration/source/cluster/source-fit.ts'),
+      import('../../migration/consul/http/connection.ts'),
+      import('../../migration/consul/cluster/source-fit.ts'),
       import('../../migration/ports/clock.ts'),
       import('../../src/io/host/machine-authorities.ts'),
     ]);

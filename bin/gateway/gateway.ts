@@ -19,7 +19,7 @@ import { isLive } from '../../compat/fleet/member-status.ts';
 import type { DnsServer } from '../../compat/dns/dns-server.ts';
 import { sessionTtlMs } from '../../compat/routes/session/decode.ts';
 import type { MigrationSettings } from '../../migration/ports/parts.ts';
-import { mirrorDigest } from '../../migration/source/rules/digest.ts';
+import { mirrorDigest } from '../../migration/consul/rules/digest.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { instant } from '../../src/io/host/clock.ts';

@@ -5,7 +5,7 @@ import type { AskRemote } from '../../compat/dns/remote-catalog.ts';
 import type { Interceptor } from '../../compat/http/interceptor.ts';
 import type { MigrationPort } from '../../compat/routes/grapevine/migration-port.ts';
 import type { MigrationSettings } from '../../migration/ports/parts.ts';
-import { parseAddress, type TlsSettings } from '../../migration/source/http/address.ts';
+import { parseAddress, type TlsSettings } from '../../migration/consul/http/address.ts';
 import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { Kind } from '../../src/state/kinds.ts';

@@ -53,8 +53,8 @@ async function report(
   const { status, body } = await migration.ask('report', {}, caller);
   if (status !== 200) return { status, body: typeof body === 'string' ? body : JSON.stringify(body) };
   const [{ parseReport }, { reportHtml }] = await Promise.all([
-    import('../../migration/measure/report/parse.ts'),
-    import('../../migration/measure/report/html/report-html.ts'),
+    import('../../migration/report/parse.ts'),
+    import('../../migration/report/html/report-html.ts'),
   ]);
   const read = parseReport(typeof body === 'string' ? body : JSON.stringify(body));
   return read.ok ? { status: 200, body: reportHtml(read.value) } : { status: 500, body: read.error };

@@ -8,13 +8,13 @@ import type { GatewayFacts, RouteContext } from '../../compat/routes/context.ts'
 import { notOwnedText } from '../../compat/wire/refusal-reply.ts';
 import type { MigrationSettings } from '../../migration/ports/parts.ts';
 import { systemClock } from '../../migration/ports/clock.ts';
-import { openMigrator, type Migrator } from '../../migration/authority/migrator.ts';
+import { openMigrator, type Migrator } from '../../migration/migrator.ts';
 import type { GatewayPort, PartMetrics, Leadership } from '../../migration/ports/gateway-port.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { contiguousHead } from '../../src/crdt/seq-ranges.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import { routeTable } from '../../compat/routes/table.ts';
-import { evidenceFile } from '../../migration/measure/shadow/evidence-store.ts';
+import { evidenceFile } from '../../migration/report/shadow/evidence-store.ts';
 import type { Leadership as GroupLeadership } from '../../src/node/group-leader.ts';
 import type { Replica } from '../../src/node/replica.ts';
 import { zoneOfKey } from '../../src/state/zones/zones.ts';

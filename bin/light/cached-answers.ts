@@ -2,8 +2,8 @@ import type { IncomingMessage } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ProxiedReply } from '../../compat/http/interceptor.ts';
 import type { ApiRequest } from '../../compat/wire/http.ts';
-import { wholeBody } from '../../migration/source/http/bodies.ts';
-import { without } from '../../migration/source/proxy/upstream-request.ts';
+import { wholeBody } from '../../migration/consul/http/bodies.ts';
+import { without } from '../../migration/consul/proxy/upstream-request.ts';
 
 /** What one request with `?cached` does with the cache. */
 export interface CacheEntry {

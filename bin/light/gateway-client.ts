@@ -5,8 +5,8 @@ import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { readTlsFiles } from '../../compat/config/tls-files.ts';
 import type { GatewayCalls, Trouble } from '../../compat/light/gateway-link.ts';
 import { agentsPath, answerMsMax, type Answer } from '../../compat/light/protocol.ts';
-import { wholeBody } from '../../migration/source/http/bodies.ts';
-import type { UpstreamRequest } from '../../migration/source/proxy/upstream-request.ts';
+import { wholeBody } from '../../migration/consul/http/bodies.ts';
+import type { UpstreamRequest } from '../../migration/consul/proxy/upstream-request.ts';
 import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 
 /** `unsent`: the gateway cannot have seen the request. */

@@ -12,7 +12,7 @@ import type { GatewayLink } from '../../compat/light/gateway-link.ts';
 import { agentsPath } from '../../compat/light/protocol.ts';
 import type { Route } from '../../compat/routes/route.ts';
 import { failure, json, type ApiRequest } from '../../compat/wire/http.ts';
-import { ownReply } from '../../migration/source/proxy/replies.ts';
+import { ownReply } from '../../migration/consul/proxy/replies.ts';
 import type { GatewayProxy } from './gateway-proxy.ts';
 
 const eventList = '/v1/event/list';

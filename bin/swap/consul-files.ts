@@ -19,7 +19,7 @@ import { parseServiceExtra } from '../../compat/wire/catalog-extra.ts';
 import { renderNodeService } from '../../compat/wire/catalog-json.ts';
 import { nsPerMs } from '../../compat/wire/go-duration.ts';
 import { GoFields, isJsonObject, parseJson, renderJson, type JsonObject } from '../../compat/wire/go-json.ts';
-import { withoutEmptyNewFields } from '../../migration/copy-back/rules/older-source.ts';
+import { withoutEmptyNewFields } from '../../migration/reverse/rules/older-source.ts';
 import { replaceFile } from '../../src/io/host/replace-file.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';

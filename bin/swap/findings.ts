@@ -1,5 +1,5 @@
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
-import type { HostFacts } from '../../migration/authority/operators/host-facts.ts';
+import type { HostFacts } from '../../migration/operators/host-facts.ts';
 import { plural } from '../../migration/terminal/format.ts';
 import { meshProblem, type ConsulFiles, type Registrations } from './consul-files.ts';
 import type { Results } from './host.ts';

@@ -1,6 +1,6 @@
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
-import type { HostFacts } from '../../migration/authority/operators/host-facts.ts';
-import { wholeBody } from '../../migration/source/http/bodies.ts';
+import type { HostFacts } from '../../migration/operators/host-facts.ts';
+import { wholeBody } from '../../migration/consul/http/bodies.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { GatewayClient } from '../light/gateway-client.ts';
 

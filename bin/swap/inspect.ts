@@ -5,7 +5,7 @@ import type { AgentTokens } from '../../compat/acl/agent-tokens.ts';
 import { checkValueOf } from '../../compat/agent/local-entries.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { hostState } from '../../compat/light/host-state.ts';
-import type { HostFacts } from '../../migration/authority/operators/host-facts.ts';
+import type { HostFacts } from '../../migration/operators/host-facts.ts';
 import { missingFile, startProblem } from '../gateway/start-problem.ts';
 import { readConsulFiles, type Registrations } from './consul-files.ts';
 import {

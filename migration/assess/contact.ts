@@ -1,10 +1,10 @@
 import type { SourceAcl } from '../../src/state/migration/phases.ts';
-import { readSourceAcl } from '../authority/source-acl/read-acl.ts';
-import { readDatacenter } from '../source/cluster/source-fit.ts';
-import { ConnectionError, type Requester } from '../source/http/connection.ts';
-import type { SourceAsker } from '../source/proxy/source-proxy.ts';
-import { bodyText, ConsulRequests } from '../source/read/consul-requests.ts';
-import { defaultBounds } from '../source/read/http-consul-reader.ts';
+import { readSourceAcl } from '../acl/read-acl.ts';
+import { readDatacenter } from '../consul/cluster/source-fit.ts';
+import { ConnectionError, type Requester } from '../consul/http/connection.ts';
+import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
+import { bodyText, ConsulRequests } from '../consul/read/consul-requests.ts';
+import { defaultBounds } from '../consul/read/http-consul-reader.ts';
 import { addressHint } from '../terminal/hints.ts';
 import { lackingPermissions, type Permission } from './permissions.ts';
 

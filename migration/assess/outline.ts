@@ -1,4 +1,4 @@
-import { msText } from '../measure/report/number-text.ts';
+import { msText } from '../report/number-text.ts';
 import { bytes, count, duration, plural, shellWord } from '../terminal/format.ts';
 import { commitMs, siteMs } from './distances.ts';
 import type { Assessment, PrefixUse, Verdict } from './model.ts';

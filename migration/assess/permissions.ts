@@ -1,7 +1,7 @@
 import { z } from 'zod';
-import type { Requester } from '../source/http/connection.ts';
-import { bodyText, ConsulRequests } from '../source/read/consul-requests.ts';
-import { defaultBounds } from '../source/read/http-consul-reader.ts';
+import type { Requester } from '../consul/http/connection.ts';
+import { bodyText, ConsulRequests } from '../consul/read/consul-requests.ts';
+import { defaultBounds } from '../consul/read/http-consul-reader.ts';
 
 export interface Permission {
   readonly resource: string;

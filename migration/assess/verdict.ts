@@ -1,4 +1,4 @@
-import { msText } from '../measure/report/number-text.ts';
+import { msText } from '../report/number-text.ts';
 import { count, plural } from '../terminal/format.ts';
 import { siteMs } from './distances.ts';
 import type { Distances, Verdict } from './model.ts';

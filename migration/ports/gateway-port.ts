@@ -4,7 +4,7 @@ import type { Logger } from '../../src/kernel/logger.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { Clock } from './clock.ts';
-import type { TlsSettings } from '../source/http/address.ts';
+import type { TlsSettings } from '../consul/http/address.ts';
 
 // The gateway around a migration, and the source that it has configured.
 

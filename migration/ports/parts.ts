@@ -3,8 +3,8 @@ import type { AclSettings } from '../../compat/acl/acl-settings.ts';
 import type { ApiRequest } from '../../compat/wire/http.ts';
 import type { MigrationKind, MigrationSource, PhaseRule } from '../../src/state/migration/phases.ts';
 import type { GatewayPort, SourceSettings } from './gateway-port.ts';
-import type { UncopiedKeys } from '../source/rules/uncopied-keys.ts';
-import type { SourceAsker, SourceProxy } from '../source/proxy/source-proxy.ts';
+import type { UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
+import type { SourceAsker, SourceProxy } from '../consul/proxy/source-proxy.ts';
 
 // What the parts of a migration share, and ask of each other.
 

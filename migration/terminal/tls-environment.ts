@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { getCACertificates } from 'node:tls';
-import type { TlsSettings } from '../source/http/address.ts';
+import type { TlsSettings } from '../consul/http/address.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 

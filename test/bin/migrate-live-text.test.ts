@@ -6,7 +6,7 @@ import {
   type StatusBody,
 } from '../../bin/cli/migrate/live-text.ts';
 import { renderWhy, type Why } from '../../bin/cli/fleet/why.ts';
-import type { StepReport } from '../../migration/authority/steps/step-coordinator.ts';
+import type { StepReport } from '../../migration/steps/step-coordinator.ts';
 
 const report: StepReport = {
   kind: 'kv',

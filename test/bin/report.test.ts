@@ -3,15 +3,15 @@ import { execFile } from 'node:child_process';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { buildReport } from '../../migration/measure/report/build.ts';
-import type { Report } from '../../migration/measure/report/model.ts';
+import { buildReport } from '../../migration/report/build.ts';
+import type { Report } from '../../migration/report/model.ts';
 import {
   endMs,
   facts,
   healthy,
   syntheticEvidence,
   type Process,
-} from '../migration/measure/report/synthetic.ts';
+} from '../migration/report/synthetic.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
 
 interface Ran {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
-import { canonicalCatalogValue } from '../../migration/source/rules/canonical.ts';
-import { mirrorDigest } from '../../migration/source/rules/digest.ts';
+import { canonicalCatalogValue } from '../../migration/consul/rules/canonical.ts';
+import { mirrorDigest } from '../../migration/consul/rules/digest.ts';
 import { bodyOf, httpClient } from './support/http.ts';
 import { describeServers, serverUnderTest } from './support/servers.ts';
 

@@ -5,7 +5,7 @@ import type {
   NodeReading,
   ReadMeta,
   SourceSelf,
-} from '../../migration/source/read/consul-reader.ts';
+} from '../../migration/consul/read/consul-reader.ts';
 
 /** A ConsulReader over entries in memory. Tests can change its answers. */
 export class FakeConsul implements ConsulReader {

@@ -1,16 +1,16 @@
 import type { Clock } from '../../migration/ports/clock.ts';
 import { systemClock } from '../../migration/ports/clock.ts';
-import { copyFromConsul, type CopySummary } from '../../migration/copy/once/copy.ts';
-import type { CopyOptions } from '../../migration/copy/once/copy-run.ts';
-import type { ConsulReader } from '../../migration/source/read/consul-reader.ts';
-import { Connection, type ConnectionOptions } from '../../migration/source/http/connection.ts';
+import { copyFromConsul, type CopySummary } from '../../migration/once/copy.ts';
+import type { CopyOptions } from '../../migration/once/copy-run.ts';
+import type { ConsulReader } from '../../migration/consul/read/consul-reader.ts';
+import { Connection, type ConnectionOptions } from '../../migration/consul/http/connection.ts';
 import {
   HttpConsulReader,
   defaultBounds,
   type AnswerBounds,
-} from '../../migration/source/read/http-consul-reader.ts';
-import { sourceIdentity } from '../../migration/source/cluster/cluster-id.ts';
-import type { MirrorTarget } from '../../migration/copy/once/target.ts';
+} from '../../migration/consul/read/http-consul-reader.ts';
+import { sourceIdentity } from '../../migration/consul/cluster/cluster-id.ts';
+import type { MirrorTarget } from '../../migration/once/target.ts';
 import type { Host } from '../../bin/cli/migrate/host.ts';
 
 export function connect(address: string, options: Partial<ConnectionOptions> = {}): Connection {

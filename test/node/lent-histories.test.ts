@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import fc from 'fast-check';
-import { decideLeaf } from '../../migration/copy/rules/leaf-decision.ts';
+import { decideLeaf } from '../../migration/replication/rules/leaf-decision.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { phaseRules, PhaseTable } from '../../src/state/migration/rules.ts';
 import { authorityOf, phases, type Phase } from '../../src/state/migration/phases.ts';

@@ -7,7 +7,7 @@ import { metricNames } from '../../compat/agent/metric-texts/all.ts';
 import { parseSource, type ConfigFormat } from '../../compat/config/config-sources.ts';
 import { decodeFragment } from '../../compat/config/decode-fragment.ts';
 import { routeTable } from '../../compat/routes/table.ts';
-import { defaultThresholds } from '../../migration/measure/report/thresholds.ts';
+import { defaultThresholds } from '../../migration/report/thresholds.ts';
 import { projectRoot } from '../support/agent-process.ts';
 
 const root = projectRoot();

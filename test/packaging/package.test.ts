@@ -14,7 +14,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { type AgentProcess, projectRoot, runCommand, startAgent } from '../support/agent-process.ts';
-import { AclCluster, root as management } from '../migration/authority/source-acl/acl-cluster.ts';
+import { AclCluster, root as management } from '../migration/acl/acl-cluster.ts';
 import { policyOfHelp, runTry } from '../support/first-look.ts';
 import { describeRealConsul, startRealConsul } from '../support/real-consul.ts';
 import { copiesFromContext, readDockerStages } from './docker-files.ts';

@@ -14,16 +14,16 @@ export interface PlantedFault {
   readonly since?: string;
 }
 
-const move = 'migration/authority/steps/authority-move.ts';
-const keyRouter = 'migration/authority/routing/key-router.ts';
-const agreement = 'migration/copy/tail/source-agreement.ts';
+const move = 'migration/steps/authority-move.ts';
+const keyRouter = 'migration/routing/key-router.ts';
+const agreement = 'migration/replication/source-agreement.ts';
 const scenarios = 'sim/scenarios';
-const bypassTest = 'migration/measure/bypass/bypass';
-const tailTest = 'migration/copy/tail/keys/key-tail';
+const bypassTest = 'migration/report/bypass/bypass';
+const tailTest = 'migration/replication/keys/key-tail';
 const heldLocks = 'sim/held-locks';
-const sourceLocks = 'migration/copy-back/keys/source-locks.ts';
-const afterCutover = 'migration/authority/routing/locks-after-cutover.ts';
-const askConsul = 'migration/authority/source-acl/ask-consul';
+const sourceLocks = 'migration/locks/source-locks.ts';
+const afterCutover = 'migration/locks/locks-after-cutover.ts';
+const askConsul = 'migration/acl/ask-consul';
 
 /** `npm run planted` puts each of them back. */
 export const plantedFaults: readonly PlantedFault[] = [
@@ -33,7 +33,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   // The tests of these four assert nothing but that the gate acl-verdicts is green: asking Consul is what notices them.
   {
     name: 'acl-verdicts: the default policy is taken from the asked agent',
-    file: 'migration/authority/source-acl/read-acl.ts',
+    file: 'migration/acl/read-acl.ts',
     change: [
       'if (shown !== undefined) return shown;',
       "if ((await readAgentSettings(source, ownToken)).defaultPolicy === 'allow') return 'allow';",
@@ -42,7 +42,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: "acl-verdicts: policies are scoped by the gateways' datacenter",
-    file: 'migration/authority/source-acl/source-access.ts',
+    file: 'migration/acl/source-access.ts',
     change: ['storedDatacenter(phases.source) ?? ', ''],
     caughtBy: [askConsul, 'scoped to a datacenter'],
   },
@@ -54,7 +54,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'acl-verdicts: the variable of a template is lost',
-    file: 'migration/authority/source-acl/source-tokens.ts',
+    file: 'migration/acl/source-tokens.ts',
     change: ["each.TemplateVariables?.name ?? ''", "''"],
     caughtBy: [askConsul, 'a template with a variable'],
     since: '1.17',
@@ -63,23 +63,23 @@ export const plantedFaults: readonly PlantedFault[] = [
     name: 'grapevine snapshot restores the source',
     file: 'bin/cli/fleet/snapshot.ts',
     change: ["'/v1/grapevine/snapshot'", "'/v1/snapshot'"],
-    caughtBy: ['migration/authority/operators/snapshots', 'leaves the source alone'],
+    caughtBy: ['migration/operators/snapshots', 'leaves the source alone'],
   },
   {
     name: 'an archive of one side is given for both',
-    file: 'migration/authority/routing/phase-interceptor.ts',
+    file: 'migration/routing/phase-interceptor.ts',
     change: ['authorities.size === 1', 'true'],
-    caughtBy: ['migration/authority/routing/phase-interceptor', 'no archive'],
+    caughtBy: ['migration/routing/phase-interceptor', 'no archive'],
   },
   {
     name: 'what the copier stored counts as its own write',
-    file: 'migration/measure/bypass/bypass.ts',
+    file: 'migration/report/bypass/bypass.ts',
     change: ['copied.has(nameOf({ key, index: row.stamp }))', 'false'],
     caughtBy: [bypassTest, 'not taken for its own'],
   },
   {
     name: 'a new copier forgets unexplained writes',
-    file: 'migration/measure/bypass/bypass.ts',
+    file: 'migration/report/bypass/bypass.ts',
     change: ['of stored.open()', 'of []'],
     caughtBy: [bypassTest, 'next copier'],
   },
@@ -97,7 +97,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'a move does not wait for open writes',
-    file: 'migration/authority/routing/phase-interceptor.ts',
+    file: 'migration/routing/phase-interceptor.ts',
     change: ['this.#underWay.writes(of, prefix) + unstored', '0'],
     caughtBy: [scenarios, 'on its way to the source'],
   },
@@ -115,7 +115,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'a restart forgets a panic',
-    file: 'migration/authority/fleet/panicked-rules.ts',
+    file: 'migration/fleet/panicked-rules.ts',
     change: ['schema.parse(decode(value))', '{}'],
     caughtBy: [scenarios, 'a panic'],
   },
@@ -139,13 +139,13 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'held locks: a twin ends in the write pause',
-    file: 'migration/authority/migrator.ts',
+    file: 'migration/migrator.ts',
     change: ["() => holds.held('kv', '')", '() => undefined'],
     caughtBy: [heldLocks, 'deleted, not released'],
   },
   {
     name: 'held locks: the cutover frees the lock at Consul',
-    file: 'migration/copy-back/rules/lock-ops.ts',
+    file: 'migration/locks/rules/lock-ops.ts',
     change: ["[...unlock(holder), { verb: 'lock', session: keeper }]", 'unlock(holder)'],
     caughtBy: [heldLocks, 'keeps its holder'],
   },
@@ -187,7 +187,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'held locks: the TTL of a moved session starts at once',
-    file: 'migration/copy-back/sessions/ttl-starts.ts',
+    file: 'migration/locks/ttl-starts.ts',
     change: ["session.ttl === '' ?", 'true ?'],
     caughtBy: [heldLocks, 'the TTL'],
   },
@@ -241,27 +241,27 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'a zone that was delegated after the cutover is not copied back',
-    file: 'migration/copy-back/keys/key-copy-back.ts',
+    file: 'migration/reverse/keys/key-copy-back.ts',
     change: ['owners.some(({ isOwn: isMine }) => isMine)', 'gateway.ownerOf(prefix) === gateway.nodeId'],
     caughtBy: 'simulator',
   },
   {
     name: 'deregistered services stay where an old source has ACLs',
-    file: 'migration/copy/tail/catalog/hidden-entries.ts',
+    file: 'migration/replication/catalog/hidden-entries.ts',
     change: ['allowed[i] === true', 'false'],
-    caughtBy: ['migration/copy/tail/catalog/hidden-entries-real-consul', 'deregistered'],
+    caughtBy: ['migration/replication/catalog/hidden-entries-real-consul', 'deregistered'],
   },
   {
     name: 'a refused migration token fails the writes of clients',
-    file: 'migration/authority/dual-write/term-checked-txns.ts',
+    file: 'migration/dual-write/term-checked-txns.ts',
     change: ['if (outcome.denied)', 'if (false)'],
-    caughtBy: ['migration/authority/dual-write/refused-token', 'a client writes'],
+    caughtBy: ['migration/dual-write/refused-token', 'a client writes'],
   },
   {
     name: 'one refused registration keeps the others back',
-    file: 'migration/copy-back/rules/passing-trouble.ts',
+    file: 'migration/reverse/rules/passing-trouble.ts',
     change: ['status === 500 && troubles.test(text)', 'true'],
-    caughtBy: ['migration/copy-back/catalog/catalog-export', 'a refused registration'],
+    caughtBy: ['migration/reverse/catalog/catalog-export', 'a refused registration'],
   },
   {
     name: 'a server without its id is another cluster',
@@ -319,15 +319,15 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'a late write of an earlier owner makes a key contested',
-    file: 'migration/copy-back/keys/source-continuity.ts',
+    file: 'migration/reverse/keys/source-continuity.ts',
     change: ['await stopEarlierOwners(gateway, source, token, prefix);', ''],
-    caughtBy: ['migration/copy-back/keys/earlier-owners', ''],
+    caughtBy: ['migration/reverse/keys/earlier-owners', ''],
   },
   {
     name: 'the way back ends lock-delays',
     file: 'src/state/zones/commands.ts',
     change: ['ownerId === nodeId && !lent', 'ownerId === nodeId'],
-    caughtBy: ['migration/authority/routing/lent-lock-delays', ''],
+    caughtBy: ['migration/locks/lent-lock-delays', ''],
   },
   {
     name: 'conflicts grow without a bound',
@@ -352,9 +352,9 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'the deletion of a tree misses keys that are not stored yet',
-    file: 'migration/authority/dual-write/dual-writer.ts',
+    file: 'migration/dual-write/dual-writer.ts',
     change: ['targets.some(isTree)', 'false'],
-    caughtBy: ['migration/authority/dual-write/shared-commits', 'of a tree'],
+    caughtBy: ['migration/dual-write/shared-commits', 'of a tree'],
   },
   {
     name: 'a way back copies nothing under its hold',

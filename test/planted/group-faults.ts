@@ -11,7 +11,7 @@ const inGateway = (title: string): PlantedFault['caughtBy'] => ['sim/group-rules
 const migrating = (title: string): PlantedFault['caughtBy'] => ['sim/group-migration', title];
 const handover = (title: string): PlantedFault['caughtBy'] => ['node/group-sessions', title];
 const writer = 'src/node/group-writer.ts';
-const continuity = 'migration/copy-back/keys/source-continuity.ts';
+const continuity = 'migration/reverse/keys/source-continuity.ts';
 
 function fault(
   name: string,
@@ -259,14 +259,14 @@ export const groupFaults: readonly PlantedFault[] = [
   ),
   fault(
     'migration: a deposed leader sets the term key back',
-    'migration/authority/steps/authority-move.ts',
+    'migration/steps/authority-move.ts',
     "if (isInDoubt) return { ...outcome, kind: 'in-doubt' };",
     '',
     migrating('open batch'),
   ),
   fault(
     'migration: the next leader leaves the term key raised',
-    'migration/authority/steps/term-key-restore.ts',
+    'migration/steps/term-key-restore.ts',
     '!actsFor(gateway, zone.ownerId)',
     'zone.ownerId !== gateway.nodeId',
     migrating('sets back'),
@@ -280,7 +280,7 @@ export const groupFaults: readonly PlantedFault[] = [
   ),
   fault(
     'migration: a new leader does not stop the other servers',
-    'migration/copy-back/keys/earlier-owners.ts',
+    'migration/reverse/keys/earlier-owners.ts',
     'gateway.serversOf?.(ownerId) ?? ',
     '',
     migrating('late write'),

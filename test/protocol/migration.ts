@@ -4,20 +4,20 @@ import type { RouteContext } from '../../compat/routes/context.ts';
 import { kvRoutes } from '../../compat/routes/kv/kv.ts';
 import type { Route } from '../../compat/routes/route.ts';
 import type { Reply } from '../../compat/wire/http.ts';
-import { ClientRequests } from '../../migration/authority/client-requests.ts';
-import { ReplicaPhases } from '../../migration/authority/fleet/replica-phases.ts';
+import { ClientRequests } from '../../migration/client-requests.ts';
+import { ReplicaPhases } from '../../migration/fleet/replica-phases.ts';
 import {
   StepCoordinator,
   type StepCoordinatorParts,
-} from '../../migration/authority/steps/step-coordinator.ts';
-import { serveStepCalls } from '../../migration/authority/steps/step-participant.ts';
-import { WriteHolds } from '../../migration/authority/routing/write-holds.ts';
-import type { KeyCopyBack } from '../../migration/copy-back/keys/key-copy-back.ts';
+} from '../../migration/steps/step-coordinator.ts';
+import { serveStepCalls } from '../../migration/steps/step-participant.ts';
+import { WriteHolds } from '../../migration/routing/write-holds.ts';
+import type { KeyCopyBack } from '../../migration/reverse/keys/key-copy-back.ts';
 import type { GatewayPort } from '../../migration/ports/gateway-port.ts';
 import type { PartContext, TailControl } from '../../migration/ports/parts.ts';
-import type { SourceProxy } from '../../migration/source/proxy/source-proxy.ts';
-import { decodeKvEntries } from '../../migration/source/read/decode-kv.ts';
-import { kvRecord } from '../../migration/source/rules/kv-record.ts';
+import type { SourceProxy } from '../../migration/consul/proxy/source-proxy.ts';
+import { decodeKvEntries } from '../../migration/consul/read/decode-kv.ts';
+import { kvRecord } from '../../migration/consul/rules/kv-record.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { contiguousHead } from '../../src/crdt/seq-ranges.ts';
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
@@ -30,7 +30,7 @@ import { epochUs } from '../sim/lib/clock.ts';
 import type { SimGateway } from '../sim/lib/gateway.ts';
 import { apiRequest } from '../support/state.ts';
 import { ModelConsul } from './model-consul.ts';
-import { currentZones } from '../../migration/authority/fleet/current-zones.ts';
+import { currentZones } from '../../migration/fleet/current-zones.ts';
 import type { SmallFleet } from './small-fleet.ts';
 import { keepBody } from '../support/keep-body.ts';
 

@@ -1,4 +1,4 @@
-import type { SourceAnswer, SourceQuestion } from '../../migration/source/proxy/source-proxy.ts';
+import type { SourceAnswer, SourceQuestion } from '../../migration/consul/proxy/source-proxy.ts';
 
 interface Entry {
   readonly value: string;

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { termKey } from '../../migration/source/write/term-keys.ts';
+import { termKey } from '../../migration/consul/write/term-keys.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { SimGateway } from './lib/gateway.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { keeperName } from '../../migration/source/rules/keeper.ts';
+import { keeperName } from '../../migration/consul/rules/keeper.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { sessionValue } from '../../src/state/sessions/health.ts';
 import { getSession } from '../../src/state/sessions/sessions.ts';

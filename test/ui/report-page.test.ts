@@ -5,9 +5,9 @@ import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { source as accessibilityChecker } from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
-import { buildReport } from '../../migration/measure/report/build.ts';
-import { reportHtml } from '../../migration/measure/report/html/report-html.ts';
-import { facts, syntheticEvidence } from '../migration/measure/report/synthetic.ts';
+import { buildReport } from '../../migration/report/build.ts';
+import { reportHtml } from '../../migration/report/html/report-html.ts';
+import { facts, syntheticEvidence } from '../migration/report/synthetic.ts';
 import { describeBrowser, startBrowser } from '../support/browser.ts';
 
 describeBrowser('the page of a report', describe, () => {

@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import type { Consul } from '../../../migration/assess/contact.ts';
-import { Connection, ConnectionError, type Requester } from '../../../migration/source/http/connection.ts';
+import { Connection, ConnectionError, type Requester } from '../../../migration/consul/http/connection.ts';
 import type { ExitCode, Host } from '../migrate/host.ts';
 import { readSourceSettings, withTokenHint, type SourceSettings } from '../migrate/once/settings.ts';
 import type { SourceFlags } from '../shared/source-flags.ts';

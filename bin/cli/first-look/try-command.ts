@@ -1,9 +1,9 @@
 import { unrestricted } from '../../../compat/acl/access-control.ts';
 import type { MigrationQuestion } from '../../../compat/routes/grapevine/migration-port.ts';
 import { makeContact } from '../../../migration/assess/contact.ts';
-import { fetchedCommand, type FetchedFlags } from '../../../migration/measure/report/command.ts';
-import type { Report } from '../../../migration/measure/report/model.ts';
-import { enterpriseProblem } from '../../../migration/source/cluster/source-fit.ts';
+import { fetchedCommand, type FetchedFlags } from '../../../migration/report/command.ts';
+import type { Report } from '../../../migration/report/model.ts';
+import { enterpriseProblem } from '../../../migration/consul/cluster/source-fit.ts';
 import { plural } from '../../../migration/terminal/format.ts';
 import { startTrial, type Trial } from '../../gateway/trial.ts';
 import type { ExitCode, Host } from '../migrate/host.ts';

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { subjectsOf, subjectText, type RuleAt } from '../../../migration/authority/operators/run-steps.ts';
+import { subjectsOf, subjectText, type RuleAt } from '../../../migration/operators/run-steps.ts';
 import { systemClock } from '../../../migration/ports/clock.ts';
 import { plural } from '../../../migration/terminal/format.ts';
 import { authorityOf } from '../../../src/state/migration/phases.ts';
@@ -117,7 +117,7 @@ async function importAcls(runner: StepRunner, flags: FinishFlags, dryRun: boolea
   if (from === undefined)
     throw new CommandFailure('Consul has ACLs, which must be imported: name one of its servers with -from');
   const { aclCommand } = await import('./once/acl-command.ts');
-  const { skippableGates } = await import('../../../migration/copy/once/acl-gates.ts');
+  const { skippableGates } = await import('../../../migration/once/acl-gates.ts');
   const given = {
     from,
     to: httpAddr,

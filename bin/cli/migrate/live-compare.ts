@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
-import type { RehearsalReport } from '../../../migration/authority/operators/rehearse.ts';
-import { isEqual, type Verification } from '../../../migration/authority/operators/verification.ts';
+import type { RehearsalReport } from '../../../migration/operators/rehearse.ts';
+import { isEqual, type Verification } from '../../../migration/report/fleet/verification.ts';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import { jsonFlag } from '../fleet/fleet-client.ts';
 import { listFlag, textFlag } from '../shared/flags.ts';

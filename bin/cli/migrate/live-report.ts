@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { FetchedFlags } from '../../../migration/measure/report/command.ts';
+import type { FetchedFlags } from '../../../migration/report/command.ts';
 import { jsonFlag } from '../fleet/fleet-client.ts';
 import { addClientFlags } from '../shared/client-flags.ts';
 import { CommandFailure, during, exitCodeOf } from '../shared/failure.ts';
@@ -88,7 +88,7 @@ async function run(prefix: string | undefined, flags: ReportFlags): Promise<numb
   const wrong = usageProblem(flags);
   if (wrong !== undefined) throw new CommandFailure(`${failed}: ${wrong}`, 2);
   const fetched = await during(failed, fetchReport(prefix, flags));
-  const { fetchedCommand } = await import('../../../migration/measure/report/command.ts');
+  const { fetchedCommand } = await import('../../../migration/report/command.ts');
   return fetchedCommand(fetched, flags, reportHost);
 }
 

@@ -1,15 +1,15 @@
-import type { HostCounts } from '../../../migration/authority/operators/hosts.ts';
-import type { Plan } from '../../../migration/authority/operators/plan.ts';
-import type { RehearsalReport } from '../../../migration/authority/operators/rehearse.ts';
-import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
+import type { HostCounts } from '../../../migration/operators/hosts.ts';
+import type { Plan } from '../../../migration/operators/plan.ts';
+import type { RehearsalReport } from '../../../migration/operators/rehearse.ts';
+import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import {
   catalogKinds,
   type DifferenceCounts,
   type Verification,
-} from '../../../migration/authority/operators/verification.ts';
-import type { Gate } from '../../../migration/authority/steps/gates.ts';
-import { usageLines } from '../../../migration/measure/usage/usage-text.ts';
-import { uncopiedText, type UncopiedKeys } from '../../../migration/source/rules/uncopied-keys.ts';
+} from '../../../migration/report/fleet/verification.ts';
+import type { Gate } from '../../../migration/gates/gates.ts';
+import { usageLines } from '../../../migration/report/usage/usage-text.ts';
+import { uncopiedText, type UncopiedKeys } from '../../../migration/consul/rules/uncopied-keys.ts';
 import { duration, shellWord } from '../../../migration/terminal/format.ts';
 import { phases } from '../../../src/state/migration/phases.ts';
 import { columns, count, printable } from '../shared/table.ts';

@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
-import { clientText } from '../../../migration/measure/report/client-text.ts';
-import { usageKinds } from '../../../migration/measure/usage/usage-counts.ts';
-import type { UsageSummary } from '../../../migration/measure/usage/usage-model.ts';
-import { prefixText, usageLines } from '../../../migration/measure/usage/usage-text.ts';
+import { clientText } from '../../../migration/report/client-text.ts';
+import { usageKinds } from '../../../migration/report/usage/usage-counts.ts';
+import type { UsageSummary } from '../../../migration/report/usage/usage-model.ts';
+import { prefixText, usageLines } from '../../../migration/report/usage/usage-text.ts';
 import { jsonFlag, withGateway } from '../fleet/fleet-client.ts';
 import { delegate } from '../fleet/zone.ts';
 import { addClientFlags } from '../shared/client-flags.ts';

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
-import type { PlanProgress } from '../../../migration/authority/operators/plan.ts';
+import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
+import type { PlanProgress } from '../../../migration/operators/plan.ts';
 import { systemClock } from '../../../migration/ports/clock.ts';
 import { Api } from '../shared/api.ts';
 import { jsonFlag } from '../fleet/fleet-client.ts';

@@ -7,7 +7,7 @@ import type {
   HtmlFlags,
   ReportHost,
   ShowFlags,
-} from '../../../migration/measure/report/command.ts';
+} from '../../../migration/report/command.ts';
 import { boolFlag, textFlag } from '../shared/flags.ts';
 
 export function registerReport(program: Command): void {
@@ -39,7 +39,7 @@ function registerShow(report: Command): void {
     .addOption(boolFlag('json', 'Print the report as JSON, as it was understood.'))
     .addHelpText('after', '\nExit codes: 0 shown; 2 usage, I/O, or not a report.')
     .action(async (file: string, flags: ShowFlags) => {
-      const { showCommand } = await import('../../../migration/measure/report/command.ts');
+      const { showCommand } = await import('../../../migration/report/command.ts');
       process.exitCode = await showCommand(file, flags, reportHost);
     });
 }
@@ -53,7 +53,7 @@ function registerHtml(report: Command): void {
     .addOption(textFlag('out', 'file', 'Where the page goes. Default: FILE with .html.'))
     .addHelpText('after', '\nExit codes: 0 written; 2 usage, I/O, or not a report.')
     .action(async (file: string, flags: HtmlFlags) => {
-      const { htmlCommand } = await import('../../../migration/measure/report/command.ts');
+      const { htmlCommand } = await import('../../../migration/report/command.ts');
       process.exitCode = await htmlCommand(file, flags, reportHost);
     });
 }
@@ -83,7 +83,7 @@ Examples:
 Exit codes: 0 no regression; 1 regression; 2 usage or I/O; 3 not comparable; 4 too little data.`,
     )
     .action(async (a: string, b: string, flags: DiffFlags) => {
-      const { diffCommand } = await import('../../../migration/measure/report/command.ts');
+      const { diffCommand } = await import('../../../migration/report/command.ts');
       process.exitCode = await diffCommand(a, b, flags, reportHost);
     });
 }
@@ -101,7 +101,7 @@ function registerGate(report: Command): void {
     .addOption(boolFlag('json', 'Print the gates as JSON.'))
     .addHelpText('after', '\nExit codes: 0 all green; 1 red; 2 usage or I/O; 4 none red, some unknown.')
     .action(async (file: string, flags: GateFlags) => {
-      const { gateCommand } = await import('../../../migration/measure/report/command.ts');
+      const { gateCommand } = await import('../../../migration/report/command.ts');
       process.exitCode = await gateCommand(file, flags, reportHost);
     });
 }

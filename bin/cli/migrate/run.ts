@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { subjectsOf } from '../../../migration/authority/operators/run-steps.ts';
+import { subjectsOf } from '../../../migration/operators/run-steps.ts';
 import { phases } from '../../../src/state/migration/phases.ts';
 import { addClientFlags } from '../shared/client-flags.ts';
 import { Misuse } from '../shared/failure.ts';

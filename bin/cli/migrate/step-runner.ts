@@ -1,15 +1,15 @@
 import { createInterface } from 'node:readline/promises';
-import type { RehearsalReport } from '../../../migration/authority/operators/rehearse.ts';
+import type { RehearsalReport } from '../../../migration/operators/rehearse.ts';
 import {
   nextStep,
   remedyOf,
   subjectText,
   type RuleAt,
   type Subject,
-} from '../../../migration/authority/operators/run-steps.ts';
-import { isEqual, type Verification } from '../../../migration/authority/operators/verification.ts';
-import type { Gate } from '../../../migration/authority/steps/gates.ts';
-import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
+} from '../../../migration/operators/run-steps.ts';
+import { isEqual, type Verification } from '../../../migration/report/fleet/verification.ts';
+import type { Gate } from '../../../migration/gates/gates.ts';
+import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import { systemClock } from '../../../migration/ports/clock.ts';
 import { duration, terminalText } from '../../../migration/terminal/format.ts';
 import { phases, type Phase } from '../../../src/state/migration/phases.ts';

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import fc from 'fast-check';
 import { TokenCache } from '../../../compat/acl/token-cache.ts';
-import type { SourceAsker } from '../../../migration/source/proxy/source-proxy.ts';
-import { SourceTokens } from '../../../migration/authority/source-acl/source-tokens.ts';
+import type { SourceAsker } from '../../../migration/consul/proxy/source-proxy.ts';
+import { SourceTokens } from '../../../migration/acl/source-tokens.ts';
 import { catalogRoutes } from '../../../compat/routes/catalog/catalog.ts';
 import { consoleRoutes } from '../../../compat/routes/catalog/console.ts';
 import { healthRoutes } from '../../../compat/routes/catalog/health.ts';

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { Gate } from '../../../migration/authority/steps/gates.ts';
-import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
+import type { Gate } from '../../../migration/gates/gates.ts';
+import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import type { AgentProcess } from '../../support/agent-process.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { type FleetGateway, FleetProcess } from '../../support/fleet-process.ts';

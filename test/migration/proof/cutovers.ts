@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
+import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import type { FleetGateway } from '../../support/fleet-process.ts';
 import { walk } from './chaos.ts';
 import { LockClients } from './lock-clients.ts';

@@ -1,7 +1,7 @@
 import { Resolver } from 'node:dns/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { Gate } from '../../../migration/authority/steps/gates.ts';
-import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
+import type { Gate } from '../../../migration/gates/gates.ts';
+import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import type { Phase } from '../../../src/state/migration/phases.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { FleetProcess, type FleetGateway } from '../../support/fleet-process.ts';

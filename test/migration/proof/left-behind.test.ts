@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { StatusBody } from '../../../bin/cli/migrate/live-text.ts';
-import type { Gate } from '../../../migration/authority/steps/gates.ts';
-import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
-import { copiedValueBytesMax } from '../../../migration/source/rules/uncopied-keys.ts';
+import type { Gate } from '../../../migration/gates/gates.ts';
+import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
+import { copiedValueBytesMax } from '../../../migration/consul/rules/uncopied-keys.ts';
 import type { Phase } from '../../../src/state/migration/phases.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { type FleetGateway, FleetProcess } from '../../support/fleet-process.ts';

@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { StatusBody } from '../../../bin/cli/migrate/live-text.ts';
-import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
+import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import type { Phase } from '../../../src/state/migration/phases.ts';
 import type { CommandResult } from '../../support/agent-process.ts';
 import { FleetClient } from '../../support/fleet-client.ts';

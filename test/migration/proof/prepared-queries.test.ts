@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
+import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import { ask } from '../../compat/dns/dns-client.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { type FleetGateway, FleetProcess } from '../../support/fleet-process.ts';

@@ -1,8 +1,8 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
-import type { Report } from '../../../migration/measure/report/model.ts';
+import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
+import type { Report } from '../../../migration/report/model.ts';
 import { FleetProcess, type FleetGateway } from '../../support/fleet-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 

@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
+import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import type { Phase } from '../../../src/state/migration/phases.ts';
 import { startConsulHost, type ConsulHost } from '../../support/consul-host.ts';
 import { FleetClient } from '../../support/fleet-client.ts';

@@ -1,5 +1,5 @@
 import type { StatusBody } from '../../../bin/cli/migrate/live-text.ts';
-import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
+import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import { authorityOf, readerOf, type Phase } from '../../../src/state/migration/phases.ts';
 import { Rng } from '../../sim/lib/rng.ts';
 import { FleetClient } from '../../support/fleet-client.ts';

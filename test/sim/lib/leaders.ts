@@ -1,4 +1,4 @@
-import { keeperName } from '../../../migration/source/rules/keeper.ts';
+import { keeperName } from '../../../migration/consul/rules/keeper.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { kvEntry, type KvEntry } from '../../../src/state/kv/kv.ts';
 import { authorityOf } from '../../../src/state/migration/phases.ts';

@@ -1,5 +1,5 @@
-import { writesPastGateways } from '../../../migration/authority/steps/gates.ts';
-import type { StepReport } from '../../../migration/authority/steps/step-coordinator.ts';
+import { writesPastGateways } from '../../../migration/gates/gates.ts';
+import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import { zoneOfKey } from '../../../src/state/zones/zones.ts';
 import { isLive } from '../../../src/swim/member.ts';
 import { phaseRules, PhaseTable } from '../../../src/state/migration/rules.ts';

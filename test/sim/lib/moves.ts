@@ -1,4 +1,4 @@
-import type { MoveStage } from '../../../migration/authority/steps/authority-move.ts';
+import type { MoveStage } from '../../../migration/steps/authority-move.ts';
 import type { Phase } from '../../../src/state/migration/phases.ts';
 import { readReplica } from './clients.ts';
 import type { Fleet } from './fleet.ts';

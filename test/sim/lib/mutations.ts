@@ -1,4 +1,4 @@
-import { SourceLocks } from '../../../migration/copy-back/keys/source-locks.ts';
+import { SourceLocks } from '../../../migration/locks/source-locks.ts';
 import type { LogEntry } from '../../../src/crdt/log-entry.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { ReplicaCore } from '../../../src/node/replica-core.ts';

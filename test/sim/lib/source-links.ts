@@ -2,7 +2,7 @@ import { EventEmitter } from 'node:events';
 import http from 'node:http';
 import { Readable } from 'node:stream';
 import type { Method } from '../../../compat/wire/http.ts';
-import { Connection, ConnectionError, type WireAnswer } from '../../../migration/source/http/connection.ts';
+import { Connection, ConnectionError, type WireAnswer } from '../../../migration/consul/http/connection.ts';
 import type { EventQueue } from './event-queue.ts';
 import type { SimGateway } from './gateway.ts';
 import type { Rng } from './rng.ts';

@@ -1,9 +1,9 @@
 import { renderJson, type JsonObject } from '../../../../compat/wire/go-json.ts';
-import type { Requester } from '../../../../migration/source/http/connection.ts';
+import type { Requester } from '../../../../migration/consul/http/connection.ts';
 import { count } from '../../../../migration/terminal/format.ts';
 import type { ExitCode, Host } from '../host.ts';
 import { openSides, readSettings, withTokenHint, type CommonFlags } from './settings.ts';
-import { passAclGates, skippableGates } from '../../../../migration/copy/once/acl-gates.ts';
+import { passAclGates, skippableGates } from '../../../../migration/once/acl-gates.ts';
 import {
   answerBytesMax,
   answerTo,
@@ -11,9 +11,9 @@ import {
   tables,
   type Lists,
   type Reading,
-} from '../../../../migration/copy/once/acl-lists.ts';
-import { aclWarnings } from '../../../../migration/copy/once/acl-warnings.ts';
-import { followPrimary, untilPrimaryMigrated } from '../../../../migration/copy/once/acl-primary.ts';
+} from '../../../../migration/once/acl-lists.ts';
+import { aclWarnings } from '../../../../migration/once/acl-warnings.ts';
+import { followPrimary, untilPrimaryMigrated } from '../../../../migration/once/acl-primary.ts';
 
 export type AclFlags = CommonFlags & {
   readonly dryRun?: boolean;

@@ -1,19 +1,19 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
-import { ConnectionError } from '../../../../migration/source/http/connection.ts';
-import type { ConsulReader } from '../../../../migration/source/read/consul-reader.ts';
-import { HttpConsulReader } from '../../../../migration/source/read/http-consul-reader.ts';
-import { withoutGatewayKeys } from '../../../../migration/source/read/without-gateway-keys.ts';
+import { ConnectionError } from '../../../../migration/consul/http/connection.ts';
+import type { ConsulReader } from '../../../../migration/consul/read/consul-reader.ts';
+import { HttpConsulReader } from '../../../../migration/consul/read/http-consul-reader.ts';
+import { withoutGatewayKeys } from '../../../../migration/consul/read/without-gateway-keys.ts';
 import { count, shellWord } from '../../../../migration/terminal/format.ts';
 import { filteredHint } from '../../../../migration/terminal/hints.ts';
 import type { ExitCode, Host } from '../host.ts';
 import { openSides, parseDelays, readSettings, withTokenHint, type CommonFlags } from './settings.ts';
-import { replaceFile } from '../../../../migration/measure/replace-file.ts';
-import { Redactor } from '../../../../migration/measure/rules/redactor.ts';
-import { compareText } from '../../../../migration/measure/compare/compare-text.ts';
-import { Sweep } from '../../../../migration/measure/compare/sweep.ts';
-import { sweepReport, type SweepReport } from '../../../../migration/measure/compare/sweep-report.ts';
+import { replaceFile } from '../../../../migration/report/replace-file.ts';
+import { Redactor } from '../../../../migration/report/rules/redactor.ts';
+import { compareText } from '../../../../migration/report/compare/compare-text.ts';
+import { Sweep } from '../../../../migration/report/compare/sweep.ts';
+import { sweepReport, type SweepReport } from '../../../../migration/report/compare/sweep-report.ts';
 
 export type CompareFlags = CommonFlags & {
   readonly out?: string;

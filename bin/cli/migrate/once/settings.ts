@@ -2,13 +2,13 @@ import { readFileSync } from 'node:fs';
 import { parseGoDuration } from '../../../../compat/wire/go-duration.ts';
 import { err, ok, type Result } from '../../../../src/kernel/result.ts';
 import type { Clock } from '../../../../migration/ports/clock.ts';
-import { normalisePrefixes } from '../../../../migration/source/rules/leaves.ts';
+import { normalisePrefixes } from '../../../../migration/consul/rules/leaves.ts';
 import {
   parseAddress,
   type HttpAddress,
   type TlsSettings,
-} from '../../../../migration/source/http/address.ts';
-import { Connection, type ConnectionOptions } from '../../../../migration/source/http/connection.ts';
+} from '../../../../migration/consul/http/address.ts';
+import { Connection, type ConnectionOptions } from '../../../../migration/consul/http/connection.ts';
 import {
   certificatesOf,
   gatewayAddressOf,

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
-import { digestKv, mirrorDigest } from '../../../../migration/source/rules/digest.ts';
+import { digestKv, mirrorDigest } from '../../../../migration/consul/rules/digest.ts';
 import { compareUtf8 } from '../../../../src/kernel/utf8-order.ts';
 import { callerWith } from '../../../../compat/acl/access-control.ts';
 import { authorizerOf } from '../../../../compat/acl/authorizer.ts';

@@ -1,0 +1,39 @@
+import type { TokenStore } from '../../compat/acl/token-cache.ts';
+import type { SourceAcl } from '../../src/state/migration/phases.ts';
+import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
+import { keptAgentSettings } from './agent-settings.ts';
+import { askVerdicts, type TokenVerdicts } from './consul-verdicts.ts';
+import { readSourceAcl } from './read-acl.ts';
+import { SourceTokens } from './source-tokens.ts';
+
+/** Where a gateway learns the source's ACLs from: the source itself, or another gateway that has it configured. */
+export interface AclOrigin {
+  readonly tokens: TokenStore;
+  /** Rejects without an answer. */
+  acl(): Promise<SourceAcl>;
+  /** What Consul itself allows a token: see `askVerdicts`. */
+  verdicts(secret: string, acl: SourceAcl): Promise<TokenVerdicts>;
+}
+
+/** `ownToken`: the gateways' own at the source. `addresses`: of the source, for messages. */
+export function aclOfSource(
+  source: SourceAsker,
+  ownToken: string,
+  addresses: readonly string[] = [],
+): AclOrigin {
+  const tokens = new SourceTokens(source, ownToken);
+  const agent = keptAgentSettings(source, ownToken);
+  return {
+    tokens,
+    // This is the first thing that a gateway asks, so a wrong address shows here.
+    acl: () =>
+      readSourceAcl(source, ownToken).catch((cause: Error) => {
+        const where = `migration.source ${addresses.join(', ')}`.trim();
+        throw new Error(
+          `no Consul responds at ${where} (${cause.message}): check the address and its TLS settings`,
+          { cause },
+        );
+      }),
+    verdicts: (secret, acl) => askVerdicts({ source, agent, tokens }, secret, acl),
+  };
+}

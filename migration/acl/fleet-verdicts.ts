@@ -1,0 +1,119 @@
+import { z } from 'zod';
+import { sourceAcls, type SourceAcl } from '../../src/state/migration/phases.ts';
+import type { PartContext } from '../ports/parts.ts';
+import { callLong, serveLong } from '../fleet/long-call.ts';
+import { answerOf } from './ask-servers.ts';
+import { readSourceAcl } from './read-acl.ts';
+import {
+  checkMsMax,
+  findingsForm,
+  openingFirst,
+  type Disagreement,
+  type VerdictCheck,
+} from './verdict-check.ts';
+
+/** How the verdicts of all gateways compare with Consul's. */
+export type VerdictsFact =
+  | { readonly kind: 'no-acls' }
+  | { readonly kind: 'unknown'; readonly why: string }
+  | {
+      readonly kind: 'compared';
+      readonly checked: number;
+      readonly disagreements: readonly (Disagreement & { readonly gateway: string })[];
+      /** What should have been compared and was not, in words. */
+      readonly failures: readonly string[];
+      /** Accessor ids of Consul's tokens that no gateway has seen, and whose secrets it therefore does not have. */
+      readonly unchecked: readonly string[];
+      /** Gateways of earlier releases, which cannot compare. */
+      readonly olderGateways: readonly string[];
+      readonly isPartial: boolean;
+    };
+
+const topic = 'acl-verdicts';
+/** How long one comparison serves the callers that accept an older one. */
+const sharedMs = 15_000;
+const callForm = z.object({ acl: z.enum(sourceAcls), ageMsMax: z.number().min(0) });
+const tokensForm = z.array(z.object({ AccessorID: z.string() }));
+
+export type AskVerdicts = (ageMsMax: number, without?: readonly string[]) => Promise<VerdictsFact>;
+
+/** Serves this gateway's check to the others. Returns how to run the checks of all gateways but those in `without`. */
+export function openFleetVerdicts(context: PartContext, check: VerdictCheck): AskVerdicts {
+  const { gateway, phases, proxy, settings } = context;
+  const token = settings.source?.token ?? '';
+  serveLong(gateway, topic, (body) => {
+    const { acl, ageMsMax } = callForm.parse(body);
+    return check.run(acl, ageMsMax);
+  });
+
+  const compare = async (
+    acl: SourceAcl,
+    all: readonly string[],
+    ageMsMax: number,
+    without: readonly string[],
+  ): Promise<VerdictsFact> => {
+    const failures: string[] = [];
+    const olderGateways: string[] = [];
+    const asked = gateway.gateways().filter(({ alive, nodeName }) => alive && !without.includes(nodeName));
+    const answers = await Promise.all(
+      asked.map(async ({ nodeName }) => {
+        try {
+          const answer = await callLong(gateway, nodeName, topic, { acl, ageMsMax }, 1.5 * checkMsMax);
+          return [{ gateway: nodeName, ...findingsForm.parse(answer) }];
+        } catch (error) {
+          if (textOf(error).includes(`does not know "${topic}"`)) olderGateways.push(nodeName);
+          else failures.push(textOf(error));
+          return [];
+        }
+      }),
+    );
+    const found = answers.flat();
+    for (const { gateway: name, failed } of found)
+      failures.push(...failed.map(({ accessorId, why }) => `token ${accessorId} at ${name}: ${why}`));
+    // Older gateways enforce what the fleet has stored, which an older copier takes from the asked agent.
+    const stored = phases.source?.acl;
+    if (olderGateways.length > 0 && stored !== acl) {
+      failures.push(
+        `${olderGateways.join(', ')} take Consul's default policy for ${stored ?? 'unknown'}, and its servers ${acl}: upgrade them`,
+      );
+    }
+    const checked = new Set(found.flatMap((each) => each.checked));
+    return {
+      kind: 'compared',
+      checked: checked.size,
+      disagreements: openingFirst(
+        found.flatMap((each) => each.disagreements.map((one) => ({ ...one, gateway: each.gateway }))),
+      ),
+      failures,
+      unchecked: all.filter((accessorId) => !checked.has(accessorId)).toSorted(),
+      olderGateways,
+      isPartial: found.some(({ isPartial }) => isPartial),
+    };
+  };
+
+  const ask: AskVerdicts = async (ageMsMax, without = []) => {
+    try {
+      if (proxy === undefined) throw new Error('this gateway has no migration.source');
+      const acl = await readSourceAcl(proxy, token);
+      if (acl === 'off') return { kind: 'no-acls' };
+      const listed = await answerOf(proxy, { method: 'GET', path: '/v1/acl/tokens', token }, [200]);
+      const all = tokensForm.parse(JSON.parse(listed.body.toString())).map(({ AccessorID }) => AccessorID);
+      return await compare(acl, all, ageMsMax, without);
+    } catch (error) {
+      return phases.source?.acl === 'off' ? { kind: 'no-acls' } : { kind: 'unknown', why: textOf(error) };
+    }
+  };
+
+  // Pages and metrics ask every few seconds, and for every rule.
+  let last: { readonly fact: Promise<VerdictsFact>; readonly atMs: number } | undefined;
+  return (ageMsMax, without) => {
+    const atMs = gateway.monoMs();
+    if (last === undefined || atMs - last.atMs >= Math.min(ageMsMax, sharedMs))
+      last = { fact: ask(ageMsMax, without), atMs };
+    return last.fact;
+  };
+}
+
+function textOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

@@ -1,0 +1,60 @@
+import type { SourceAcl } from '../../src/state/migration/phases.ts';
+import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
+import { readAgentSettings } from './agent-settings.ts';
+import { anonymousSecret, isServed, keyVerdicts, unnamed } from './ask-servers.ts';
+import { namedIn } from './named-in-grants.ts';
+import { MissingRight, SourceTokens } from './source-tokens.ts';
+
+/** The asked agent has no ACLs, and the servers cannot be asked, for example because they have no leader. */
+export class OnlyAgentAnswered extends Error {}
+
+/**
+ * Whether Consul's servers enforce ACLs, and what they do where no rule applies. It is learned from what they do, since the
+ * asked agent may be configured otherwise. Rejects when Consul does not respond.
+ */
+export async function readSourceAcl(source: SourceAsker, ownToken: string): Promise<SourceAcl> {
+  const answer = await source.ask({ method: 'GET', path: '/v1/acl/token/self', token: anonymousSecret });
+  if (answer.kind !== 'answer') throw new Error(answer.why);
+  const text = answer.body.toString();
+  if (answer.status === 401 || text.includes('ACL support disabled')) {
+    // An agent without ACLs forwards tokens all the same, and servers with ACLs refuse one that does not exist.
+    const isOpen = await isServed(source, unnamed, `/v1/kv/${unnamed}`).catch((error: Error) => {
+      throw new OnlyAgentAnswered(error.message);
+    });
+    return isOpen ? 'off' : 'deny';
+  }
+  if (answer.status >= 500) throw new Error(`Consul does not say whether it has ACLs: ${text.slice(0, 200)}`);
+  const shown =
+    (await defaultShownBy(source, ownToken, anonymousSecret)) ??
+    (ownToken === '' ? undefined : await defaultShownBy(source, ownToken, ownToken));
+  if (shown !== undefined) return shown;
+  const agent = await readAgentSettings(source, ownToken);
+  return agent.isServer && agent.defaultPolicy === 'allow' ? 'allow' : 'deny';
+}
+
+/** The default policy, by requests that no rule of this token applies to. Undefined: its rules may apply to all of them. */
+async function defaultShownBy(
+  source: SourceAsker,
+  ownToken: string,
+  secret: string,
+): Promise<'allow' | 'deny' | undefined> {
+  const grants = await new SourceTokens(source, ownToken).written(secret).catch((error: unknown) => {
+    if (error instanceof MissingRight) return null;
+    throw error;
+  });
+  // The rules of a template are not written out, and may be about anything.
+  if (grants === null || JSON.stringify(grants.identities).includes('"TemplateName"')) return undefined;
+  const keysTell = !namedIn(grants).key.has('');
+  const operatorTells = !grants.rules.some((rules) => /operator/i.test(rules));
+  if (keysTell && (await keyVerdicts(source, secret, [{ name: unnamed, access: 'write' }]))[0] !== true)
+    return 'deny';
+  if (operatorTells && !(await isServed(source, secret, '/v1/operator/raft/configuration'))) return 'deny';
+  return keysTell || operatorTells ? 'allow' : undefined;
+}
+
+/** Whether a token may read the source's policies, without which nobody can tell what clients' tokens allow. */
+export async function mayReadPolicies(source: SourceAsker, token: string): Promise<boolean> {
+  const answer = await source.ask({ method: 'GET', path: '/v1/acl/policies', token });
+  if (answer.kind !== 'answer') throw new Error(answer.why);
+  return answer.status === 200;
+}

@@ -1,0 +1,166 @@
+import type { Caller } from '../../compat/acl/access-control.ts';
+import type {
+  MigrationAnswer,
+  MigrationOrder,
+  MigrationQuestion,
+} from '../../compat/routes/grapevine/migration-port.ts';
+import { deniedText } from '../../compat/routes/rights.ts';
+import type { UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
+import type { Overview } from '../gates/gate-overview.ts';
+import type { HostFacts } from '../operators/host-facts.ts';
+import type { HostCounts } from '../operators/hosts.ts';
+import type { Plan, PlanProgress } from '../operators/plan.ts';
+import type { Verification } from '../report/fleet/verification.ts';
+import type { Gate } from '../gates/gates.ts';
+import type { StepReport } from '../steps/step-coordinator.ts';
+
+// Operators see the names of keys, nodes and services that their token may read at the source. Counts are of all: they are what
+// a step is decided by. Answers may come from a gateway of another release, so each field may be missing.
+
+/** What an operator is shown of an answer that the migration made with the gateways' own token. */
+export function shownTo(
+  caller: Caller,
+  what: MigrationQuestion | MigrationOrder,
+  answer: MigrationAnswer,
+): MigrationAnswer {
+  if (caller.shares === '' || answer.status >= 400) return answer;
+  const show = forms[what];
+  return show === undefined ? answer : { ...answer, body: show(answer.body as never, caller) };
+}
+
+/** Why a caller may not give an order that writes these keys at the source; undefined: it may. */
+export function lacksForKeys(caller: Caller, keys: readonly string[]): string | undefined {
+  const lacking = keys.find((key) => !caller.rights.allows('key', key, 'write'));
+  return lacking === undefined ? undefined : deniedText(caller, 'key', 'write', lacking);
+}
+
+const hidden = '<hidden>';
+
+const forms: Partial<Record<MigrationQuestion | MigrationOrder, (body: never, caller: Caller) => unknown>> = {
+  status: (body: StatusBody, caller) => ({
+    ...body,
+    gateways: body.gateways?.map((gateway) => statusShown(gateway, caller)),
+    ...(body.hosts?.left && {
+      hosts: {
+        ...body.hosts,
+        left: {
+          ...body.hosts.left,
+          names: body.hosts.left.names.filter((name) => caller.rights.allows('node', name, 'read')),
+        },
+      },
+    }),
+  }),
+  gates: (body: Overview, caller) => ({
+    ...body,
+    rules: body.rules.map((rule) => ({
+      ...rule,
+      ways: rule.ways.map((way) => ({ ...way, gates: gatesShown(way.gates, caller) })),
+    })),
+  }),
+  host: ({ consul, ...body }: HostFacts, { rights }) => ({
+    ...body,
+    consul: consul && {
+      ...consul,
+      sessions: consul.sessions.map((name) => (rights.allows('session', body.node, 'read') ? name : hidden)),
+    },
+  }),
+  step: (body: StepReport, caller) => ({ ...body, gates: gatesShown(body.gates, caller) }),
+  plan: (body: Plan | PlanProgress | null, caller) =>
+    body === null || !('prefixes' in body) ? body : planShown(body, caller),
+  quarantine: (body: readonly { readonly key: string }[], caller) =>
+    body.filter(({ key }) => sees(caller, key)),
+  verify: (body: Verification, caller) => ({
+    ...body,
+    keys: body.keys.filter((key) => sees(caller, key)),
+    catalog: body.catalog && {
+      ...body.catalog,
+      entries: body.catalog.entries.filter(() => seesCatalog(caller)),
+    },
+  }),
+};
+
+function withoutNames(text: string): string {
+  return text.replaceAll(/"(?:[^"\\]|\\.)*"/g, hidden);
+}
+
+function planShown(plan: Plan, caller: Caller): Plan {
+  const shown = (line: string): string => (seesAll(caller) ? line : withoutNames(line));
+  return {
+    ...plan,
+    ...(plan.needs && { needs: plan.needs.map((need) => ({ ...need, what: shown(need.what) })) }),
+    ...(plan.leftBehind && !seesCatalog(caller) && { leftBehind: plan.leftBehind.map(withoutNames) }),
+    prefixes: plan.prefixes.filter(({ prefix }) => sees(caller, prefix)),
+    remarks: plan.remarks.map((remark) => ({
+      ...remark,
+      some: remark.some.filter((key) => sees(caller, key)),
+    })),
+    blind: plan.blind.map(shown),
+  };
+}
+
+/** Of a rule's replication in either direction. */
+interface Replication {
+  readonly uncopied?: UncopiedKeys | null;
+}
+
+/** The parts of a status that name keys: writes that bypassed the gateways, and keys that cannot be copied. */
+interface GatewayStatus {
+  readonly status?: {
+    readonly rules?: readonly { readonly tail?: Replication | null; readonly reverse?: Replication | null }[];
+    readonly parts?: {
+      readonly bypass?: { readonly some?: readonly { readonly key: string }[] };
+    };
+  } | null;
+}
+interface StatusBody {
+  readonly hosts?: HostCounts | null;
+  readonly gateways?: readonly GatewayStatus[];
+}
+
+function statusShown(gateway: GatewayStatus, caller: Caller): GatewayStatus {
+  if (!gateway.status) return gateway;
+  const { parts, rules } = gateway.status;
+  const seen = <T extends { readonly key: string }>(some: readonly T[]): readonly T[] =>
+    some.filter(({ key }) => sees(caller, key));
+  const shown = (side: Replication): Replication =>
+    side.uncopied ? { ...side, uncopied: { ...side.uncopied, some: seen(side.uncopied.some) } } : side;
+  const status = {
+    ...gateway.status,
+    ...(parts?.bypass?.some && {
+      parts: { ...parts, bypass: { ...parts.bypass, some: seen(parts.bypass.some) } },
+    }),
+    ...(rules && {
+      rules: rules.map((rule) => ({
+        ...rule,
+        ...(rule.tail && { tail: shown(rule.tail) }),
+        ...(rule.reverse && { reverse: shown(rule.reverse) }),
+      })),
+    }),
+  };
+  return { ...gateway, status };
+}
+
+function gatesShown(gates: readonly Gate[], caller: Caller): readonly Gate[] {
+  return gates.map(({ keys = [], namesCatalog, ...gate }) => ({
+    ...gate,
+    detail: keys
+      .filter((key) => !sees(caller, key))
+      .reduce(
+        (text, key) => text.replaceAll(JSON.stringify(key), hidden),
+        namesCatalog && !seesCatalog(caller) ? withoutNames(gate.detail) : gate.detail,
+      ),
+  }));
+}
+
+function sees({ rights }: Caller, key: string): boolean {
+  return rights.allows('key', key, 'read');
+}
+
+function seesAll({ rights }: Caller): boolean {
+  return rights.allows('key', '', 'read');
+}
+
+/** The entries that differ are named by ids, from which their service does not follow: they are for those who see all. */
+function seesCatalog({ rights }: Caller): boolean {
+  return rights.allows('node', '', 'read') && rights.allows('service', '', 'read');
+}

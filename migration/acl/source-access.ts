@@ -1,0 +1,214 @@
+import {
+  callerWith,
+  noAccessControl,
+  type AccessControl,
+  type Resolution,
+} from '../../compat/acl/access-control.ts';
+import type { AclSettings } from '../../compat/acl/acl-settings.ts';
+import { authorizerOf, type DefaultPolicy } from '../../compat/acl/authorizer.ts';
+import type { PolicyWarning } from '../../compat/acl/rules.ts';
+import { TokenCache, type TokenStore } from '../../compat/acl/token-cache.ts';
+import type { SourceAcl } from '../../src/state/migration/phases.ts';
+import type { GatewayPort } from '../ports/gateway-port.ts';
+import { isOver } from '../ports/is-over.ts';
+import type { Phases } from '../ports/parts.ts';
+import { storedDatacenter } from '../consul/cluster/source-fit.ts';
+import type { AclOrigin } from './acl-origin.ts';
+import { OnlyAgentAnswered } from './read-acl.ts';
+
+export interface SourceAccessOptions {
+  readonly gateway: Pick<GatewayPort, 'datacenter' | 'monoMs' | 'clock'>;
+  readonly phases: Phases;
+  readonly origin: AclOrigin;
+  /** Whether a gateway that lives, this one among them, has the source. Undefined: that is not known yet. */
+  readonly hasSource: () => boolean | undefined;
+  readonly acl: AclSettings;
+}
+
+/** Of the agent's recovery token: the source does not know it, and it may order only what its routes say. */
+const recovery: Resolution = {
+  kind: 'caller',
+  caller: {
+    ...callerWith(authorizerOf([], 'deny'), ''),
+    refusal: { status: 403, message: 'ACL not found' },
+    mayRecover: true,
+  },
+};
+
+/** How long the first requests wait for Consul to confirm a stored setting that lets them in. */
+const confirmMsMax = 2000;
+/** How often Consul is asked while it contradicts the stored setting, or does not respond. */
+const askEveryMs = 15_000;
+/** As many as `TokenCache` holds. */
+const seenMax = 50_000;
+
+/**
+ * What the source's ACLs allow a token. While a migration has rules, a gateway enforces them for everything that it answers
+ * itself, so no step gives a client rights that the source denies.
+ *
+ * Whether the source has ACLs, and their default policy, is in the register of the source, for the whole fleet. Earlier releases
+ * wrote there what the asked agent said of itself. So a gateway has Consul confirm a stored `off` or `allow`, and goes by the
+ * stricter of the two. While Consul does not respond the stored value stands: it may be gone for good.
+ */
+export class SourceAccess implements AccessControl {
+  readonly #options: SourceAccessOptions;
+  /** What this gateway learned from the source itself. */
+  #found: SourceAcl | undefined;
+  #agentHasNoAcls = false;
+  #asked: Promise<void> | undefined;
+  #askedAtMs = -Infinity;
+  /** The wait of the first requests; null: it is over. */
+  #confirming: Promise<void> | null | undefined;
+  #cache:
+    | { readonly acl: SourceAcl; readonly id: string | undefined; readonly tokens: TokenCache }
+    | undefined;
+  readonly #seen = new Map<string, string>();
+
+  constructor(options: SourceAccessOptions) {
+    this.#options = options;
+  }
+
+  get defaultPolicy(): DefaultPolicy {
+    return this.#acl === 'deny' ? 'deny' : 'allow';
+  }
+
+  get defaultToken(): string {
+    return this.#options.acl.defaultToken;
+  }
+
+  /** The accessor ids of the tokens that clients have used at this gateway, by their secrets. */
+  get seenTokens(): ReadonlyMap<string, string> {
+    return this.#seen;
+  }
+
+  /** To be called for a token that Consul does not know any more. */
+  forget(secret: string): void {
+    this.#seen.delete(secret);
+  }
+
+  policyWarnings(): readonly PolicyWarning[] {
+    return this.#cache?.tokens.policyWarnings() ?? [];
+  }
+
+  resolve(secret: string): Resolution | Promise<Resolution> {
+    return this.#resolve(secret, this.#cached);
+  }
+
+  /** Resolves as `resolve` does, by tokens and policies as they are now. */
+  uncached(): AccessControl['resolve'] {
+    let tokens: TokenCache | undefined;
+    return (secret) => this.#resolve(secret, (acl) => (tokens ??= this.#newCache(acl)));
+  }
+
+  #resolve(secret: string, tokensOf: (acl: DefaultPolicy) => TokenCache): Resolution | Promise<Resolution> {
+    const { phases, acl: settings } = this.#options;
+    // A fleet without rules has nothing that the source could protect. One that just joined may not have heard of them.
+    if (phases.known && phases.rules.length === 0) return noAccessControl.resolve(secret);
+    const confirming = this.#confirmStored();
+    if (confirming !== undefined) return confirming.then(() => this.#resolve(secret, tokensOf));
+    const acl = this.#acl;
+    if (acl === 'off') return noAccessControl.resolve(secret);
+    if (secret !== '' && secret === settings.recoveryToken) return recovery;
+    if (acl !== undefined) return tokensOf(acl).resolve(secret);
+    if (this.#endedUnenforced) return noAccessControl.resolve(secret);
+    return this.#ask().then(
+      () => this.#resolve(secret, tokensOf),
+      (error: Error): Resolution | Promise<Resolution> =>
+        this.#stored === undefined
+          ? { kind: 'unavailable', message: error.message, standsAlone: true }
+          : this.#resolve(secret, tokensOf),
+    );
+  }
+
+  /** Returns what a request has to wait for, if anything. */
+  #confirmStored(): Promise<void> | undefined {
+    const { gateway, hasSource } = this.#options;
+    const stored = this.#stored;
+    if (stored === undefined || stored === 'deny' || stored === this.#found) return undefined;
+    // After the migration Consul gets one chance for each start.
+    const everyMs = this.#askedAtMs > -Infinity && isOver(this.#options.phases) ? Infinity : askEveryMs;
+    if (gateway.monoMs() - this.#askedAtMs >= everyMs && hasSource() !== false) {
+      const done = new AbortController();
+      const asked = this.#ask().catch(() => {});
+      if (this.#confirming === undefined) {
+        this.#confirming = Promise.race([asked, gateway.clock.sleep(confirmMsMax, done.signal)]).then(() => {
+          this.#confirming = null;
+          done.abort();
+        });
+      }
+    }
+    return this.#confirming ?? undefined;
+  }
+
+  #ask(): Promise<void> {
+    this.#askedAtMs = this.#options.gateway.monoMs();
+    this.#asked ??= this.#options.origin
+      .acl()
+      .then((found) => void (this.#found = found))
+      .catch((error: Error) => {
+        this.#agentHasNoAcls ||= error.cause instanceof OnlyAgentAnswered;
+        throw error;
+      })
+      .finally(() => (this.#asked = undefined));
+    return this.#asked;
+  }
+
+  /** The first release stored no setting and enforced none. The agent's word stands in for one until the servers respond. */
+  get #stored(): SourceAcl | undefined {
+    const { source } = this.#options.phases;
+    return source?.acl ?? (source !== undefined && this.#agentHasNoAcls ? 'off' : undefined);
+  }
+
+  get #acl(): SourceAcl | undefined {
+    const stored = this.#stored;
+    const found = this.#found;
+    if (stored === undefined || found === undefined) return stored ?? found;
+    return stored === 'deny' || found === 'off' ? stored : found;
+  }
+
+  /** Whether an older version, which enforced no ACLs, ended the migration: the source may be gone, so nothing is enforced. */
+  get #endedUnenforced(): boolean {
+    const { phases, hasSource } = this.#options;
+    const { rules } = phases;
+    return hasSource() === false || (rules.length > 0 && rules.every(({ phase }) => phase === 'final'));
+  }
+
+  readonly #cached = (acl: DefaultPolicy): TokenCache => {
+    const id = this.#options.phases.source?.id;
+    if (this.#cache?.acl !== acl || this.#cache.id !== id)
+      this.#cache = { acl, id, tokens: this.#newCache(acl) };
+    return this.#cache.tokens;
+  };
+
+  #newCache(acl: DefaultPolicy): TokenCache {
+    const { gateway, phases, acl: lasting } = this.#options;
+    return new TokenCache({
+      ...lasting,
+      store: this.#notingStore(),
+      // Policies are scoped by Consul's name for the datacenter. A fleet of an earlier release may have another.
+      datacenter: storedDatacenter(phases.source) ?? gateway.datacenter,
+      defaultPolicy: acl,
+      monoMs: gateway.monoMs,
+      nowMs: () => gateway.clock.now(),
+      sleep: (ms, signal) => gateway.clock.sleep(ms, signal),
+    });
+  }
+
+  /** Notes tokens when they are looked up, which costs the requests in between nothing. */
+  #notingStore(): TokenStore {
+    const { tokens } = this.#options.origin;
+    return {
+      policy: (id) => tokens.policy(id),
+      role: (id) => tokens.role(id),
+      keyListPolicy: (secret) => tokens.keyListPolicy(secret),
+      token: async (secret) => {
+        const token = await tokens.token(secret);
+        this.#seen.delete(secret);
+        if (token !== null) this.#seen.set(secret, token.accessorId);
+        const [oldest] = this.#seen.size > seenMax ? this.#seen.keys() : [];
+        if (oldest !== undefined) this.#seen.delete(oldest);
+        return token;
+      },
+    };
+  }
+}

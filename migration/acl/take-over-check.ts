@@ -1,0 +1,35 @@
+import type { PartContext } from '../ports/parts.ts';
+import { readAclReplicationVerdict } from '../steps/federation.ts';
+import type { Gate } from '../gates/gates.ts';
+import { judgeDatacenter, readSourceFit } from '../gates/source-gates.ts';
+import type { AclOrigin } from './acl-origin.ts';
+import type { AskVerdicts } from './fleet-verdicts.ts';
+import { judgeVerdicts } from './verdicts-gate.ts';
+
+/** What `grapevine migrate acl` asks before the fleet takes over Consul's ACLs. */
+export interface TakeOverCheck {
+  readonly gates: readonly Gate[];
+  /** Whether Consul's servers were seen to have `enable_key_list_policy`. */
+  readonly keyListPolicy: boolean;
+}
+
+export async function checkTakeOver(
+  context: PartContext,
+  origin: AclOrigin,
+  askVerdicts: AskVerdicts,
+): Promise<TakeOverCheck> {
+  const [fit, verdicts, replication] = await Promise.all([
+    readSourceFit(context),
+    askVerdicts(0),
+    readAclReplicationVerdict(context),
+  ]);
+  return {
+    gates: [
+      { name: 'source-datacenter', passedBy: 'nothing', ...judgeDatacenter(fit) },
+      { name: 'acl-verdicts', passedBy: 'skip', ...judgeVerdicts(verdicts) },
+      { name: 'no-other-datacenters', passedBy: 'skip', ...replication },
+    ],
+    // After the comparison, in which every token had its chance to show it.
+    keyListPolicy: verdicts.kind === 'compared' && (await origin.tokens.keyListPolicy('')),
+  };
+}

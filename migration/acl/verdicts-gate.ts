@@ -1,0 +1,71 @@
+import { plural } from '../terminal/format.ts';
+import type { Verdict } from '../gates/gate.ts';
+import type { VerdictsFact } from './fleet-verdicts.ts';
+
+type Compared = Extract<VerdictsFact, { kind: 'compared' }>;
+
+const shownMax = 5;
+
+/** The gate `acl-verdicts`: the gateways allow exactly what Consul allows. */
+export function judgeVerdicts(fact: VerdictsFact | undefined): Verdict {
+  if (fact === undefined) return { state: 'unknown', detail: 'Consul was not asked' };
+  if (fact.kind === 'no-acls') return { state: 'green', detail: 'Consul has no ACLs' };
+  if (fact.kind === 'unknown') return { state: 'unknown', detail: `Consul could not be asked: ${fact.why}` };
+  const { failures, unchecked } = fact;
+  const disagreements = fact.disagreements.filter(({ isHarmless }) => !isHarmless);
+  if (disagreements.length > 0) {
+    const shown = onePerToken(disagreements).slice(0, shownMax);
+    const remedies = [
+      ...(disagreements.some(({ isTokenless }) => isTokenless)
+        ? ["If Consul's agent has acl.tokens.default, give the gateways the same"]
+        : []),
+      'Rewrite the policy in plain HCL, or report the difference. After a change of a policy, a client agent takes 30 s to see it',
+    ];
+    return {
+      state: 'red',
+      detail: [shown.map(disagreementText).join('; '), ...remedies, ...notes(fact)].join('. '),
+      ...(shown.some(({ resource, name }) => resource !== 'key' && name !== '') && { namesCatalog: true }),
+      keys: shown.filter(({ resource }) => resource === 'key').map(({ name }) => name),
+      unchecked,
+    };
+  }
+  if (failures.length > 0)
+    return { state: 'unknown', detail: `not compared: ${some(failures, '; ')}`, unchecked };
+  if (fact.disagreements.length > 0) {
+    const warning =
+      "Consul's agent has acl.tokens.default, and the gateways have none. No HTTP client has relied on it so far, but DNS and " +
+      'requests without a token get only what the anonymous token allows. Give the gateways the same token, or one for DNS';
+    return { state: 'green', warns: true, detail: [warning, ...notes(fact)].join('. '), unchecked };
+  }
+  const agreed = `the gateways and Consul agree on ${plural(fact.checked, 'token')}, anonymous requests included`;
+  return { state: 'green', detail: [agreed, ...notes(fact)].join('. '), unchecked };
+}
+
+/** One wrong rule shows in many questions and at every gateway. */
+function onePerToken(all: Compared['disagreements']): Compared['disagreements'] {
+  return all.filter((each, i) => all.findIndex(({ accessorId }) => accessorId === each.accessorId) === i);
+}
+
+function disagreementText(found: Compared['disagreements'][number]): string {
+  const { accessorId, isTokenless, resource, name, access, consulAllows, refusal, gateway } = found;
+  const who = isTokenless ? `requests without a token (at Consul ${accessorId})` : `token ${accessorId}`;
+  const what = `${resource}:${access}${name === '' ? '' : ` on ${JSON.stringify(name)}`}`;
+  const verdicts = consulAllows ? `Consul allows, ${gateway} denies` : `Consul denies, ${gateway} allows`;
+  return `${who}, ${what}: ${verdicts}${refusal === '' ? '' : ` (${refusal})`}`;
+}
+
+function notes({ unchecked, olderGateways, isPartial }: Compared): readonly string[] {
+  return [
+    unchecked.length > 0 && `Not checked, since no gateway has seen them in use: ${some(unchecked, ', ')}`,
+    olderGateways.length > 0 &&
+      `Not checked, since they run an earlier release: ${some(olderGateways, ', ')}`,
+    isPartial &&
+      'Only keys were compared in full, since the asked agent may have another default policy than the servers: name ' +
+        'a server in migration.source, and give the migration token agent:read',
+  ].filter((note) => note !== false);
+}
+
+function some(all: readonly string[], separator: string): string {
+  const more = all.length > shownMax ? ` and ${all.length - shownMax} more` : '';
+  return `${all.slice(0, shownMax).join(separator)}${more}`;
+}

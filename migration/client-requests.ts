@@ -1,0 +1,61 @@
+import type { Zones } from '../src/state/zones/zones.ts';
+import type { SessionStrategy } from './locks/session-pairs.ts';
+import { UsageCounts } from './report/usage/usage-counts.ts';
+import { isFinished } from './ports/is-over.ts';
+import { isTrial, type MigrationPart, type PartContext } from './ports/parts.ts';
+import { DualWriter } from './dual-write/dual-writer.ts';
+import { serveRuleTerms } from './dual-write/fleet-term.ts';
+import { IntentLog } from './dual-write/intent-log.ts';
+import { PhaseInterceptor } from './routing/phase-interceptor.ts';
+import type { WriteHolds } from './routing/write-holds.ts';
+
+export interface ClientRequestsParts {
+  readonly holds: Pick<WriteHolds, 'held'>;
+  readonly zones: () => Zones;
+  /** Undefined: this gateway has no source. */
+  readonly sessions: SessionStrategy | undefined;
+}
+
+/** The part of a migration that answers clients. Without a source it refuses what the source would answer. */
+export class ClientRequests implements MigrationPart {
+  readonly interceptor: PhaseInterceptor;
+  readonly intents: IntentLog;
+  /** Who uses which keys through this gateway. */
+  readonly usage = new UsageCounts();
+  /** Undefined: this gateway has no source, or is a trial. */
+  readonly dual: DualWriter | undefined;
+  readonly #context: PartContext;
+
+  constructor(context: PartContext, { holds, zones, sessions }: ClientRequestsParts) {
+    const { proxy, gateway } = context;
+    this.#context = context;
+    this.intents = new IntentLog(gateway);
+    serveRuleTerms(gateway, context.phases, holds);
+    this.dual = isTrial(context) ? undefined : proxy && new DualWriter(context, proxy, this.intents, zones);
+    this.interceptor = new PhaseInterceptor(context, { holds, sessions, dual: this.dual, usage: this.usage });
+  }
+
+  start(): void {
+    this.intents.load();
+    this.interceptor.start();
+    this.dual?.repairer.start();
+  }
+
+  async stop(): Promise<void> {
+    this.interceptor.stop();
+    await this.dual?.repairer.stop();
+    await this.dual?.settled();
+  }
+
+  status(): object {
+    const { proxy } = this.#context;
+    // A late request, such as that of a report, finds Consul turned off. Nothing would ever clear that.
+    const untroubled = isFinished(this.#context) ? { trouble: null, inTrouble: [] } : {};
+    return {
+      ...this.intents.status(),
+      repairProblem: this.dual?.repairer.problem ?? null,
+      waitingAtSource: this.interceptor.waitingAtSource,
+      source: proxy === undefined ? null : { ...proxy.status, ...untroubled },
+    };
+  }
+}

@@ -1,0 +1,324 @@
+import { failure, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
+import type { Command } from '../../src/state/command.ts';
+import { Kind } from '../../src/state/kinds.ts';
+import { readerOf, type PhaseRule } from '../../src/state/migration/phases.ts';
+import { sourceIndexOf } from '../../src/state/migration/source-index.ts';
+import type { Zones } from '../../src/state/zones/zones.ts';
+import { OwnWrites } from '../report/bypass/own-writes.ts';
+import type { PartContext } from '../ports/parts.ts';
+import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
+import { ClusterCheck } from '../consul/cluster/same-cluster.ts';
+import { TermKeys } from '../consul/write/term-keys.ts';
+import type { IntentLog } from './intent-log.ts';
+import { KeyMutexes } from './key-mutexes.ts';
+import { LeasedWrites } from './leased-writes.ts';
+import { refuseMissedSteps } from './missed-step.ts';
+import { deleteInParts, relay } from './relay.ts';
+import { Repairer } from './repairer.ts';
+import { SharedCommits } from './shared-commits.ts';
+import { TermCheckedTxns, type NotAcknowledged } from './term-checked-txns.ts';
+import { TxnBatches } from './txn-batches.ts';
+import { planWrite, type PlanContext, type WritePlan, type Written } from './write-plans.ts';
+import { isTree, keyTarget, mayChangeBelow, pathOf, treesOf, type WriteTarget } from './write-target.ts';
+
+/** How long a client that reads here waits for the source's answer to be stored, milliseconds. */
+const storeMsMax = 250;
+
+/** How long a write waits for others to be stored together, where clients do not read here, milliseconds. Guess. */
+const shareMsMax = 50;
+
+/** Keys of one write whose visibility is measured, at most. */
+const acknowledgedMax = 128;
+
+/** A write as it stands after the source was asked. */
+interface Answered {
+  readonly reply: Reply;
+  /** Resolves once what the source took is stored here, or is a repair. Never rejects. */
+  readonly stored: Promise<void>;
+}
+
+/**
+ * Makes writes of clients while the source decides: at the source first, then here, under the index that the source gave.
+ * The client is never answered with trouble on this side: the key becomes a repair.
+ */
+export class DualWriter {
+  readonly #context: PartContext;
+  readonly #source: SourceProxy;
+  readonly #intents: IntentLog;
+  readonly #planContext: PlanContext;
+  readonly #mutexes = new KeyMutexes();
+  readonly #commits: SharedCommits;
+  readonly #batches: TxnBatches;
+  readonly #leased: LeasedWrites;
+  readonly #count: Readonly<
+    Record<'txn' | 'plain' | 'refused' | 'unknown' | 'crowded' | 'notStored' | 'late', (by?: number) => void>
+  >;
+  readonly #tookMs: (value: number) => void;
+  readonly #underWay = new Set<Promise<unknown>>();
+  /** Targets of writes that clients were told of, and that are not stored here yet. Each resolves once it is. */
+  readonly #unstored = new Map<WriteTarget, Promise<void>>();
+  readonly termKeys: TermKeys;
+  /** What this gateway wrote at the source. */
+  readonly ownWrites: OwnWrites;
+  readonly repairer: Repairer;
+
+  constructor(context: PartContext, source: SourceProxy, intents: IntentLog, zones: () => Zones) {
+    const { gateway, phases, settings } = context;
+    const token = settings.source?.token ?? '';
+    this.#context = context;
+    this.#source = source;
+    this.#intents = intents;
+    this.#planContext = { gateway, phases, zones };
+    const cluster = new ClusterCheck(
+      source,
+      () => token,
+      () => phases.source,
+    );
+    this.termKeys = new TermKeys(source, () => token, cluster);
+    const refuseMissedStep = refuseMissedSteps(gateway);
+    const writes = { gateway, phases, source, termKeys: this.termKeys, refuseMissedStep };
+    const txns = new TermCheckedTxns(writes);
+    this.#commits = new SharedCommits(gateway.clock, shareMsMax);
+    this.#batches = new TxnBatches(gateway.clock, (plan) => txns.send(plan));
+    this.#leased = new LeasedWrites(writes, token);
+    this.ownWrites = new OwnWrites(gateway.monoMs);
+    this.repairer = new Repairer({
+      gateway,
+      phases,
+      source,
+      token,
+      intents,
+      mutexes: this.#mutexes,
+      ownWrites: this.ownWrites,
+    });
+    const { metrics } = gateway;
+    this.#count = {
+      txn: metrics.counter('dual.writes', { how: 'fenced' }),
+      plain: metrics.counter('dual.writes', { how: 'plain' }),
+      refused: metrics.counter('dual.refused'),
+      unknown: metrics.counter('dual.unknown'),
+      crowded: metrics.counter('dual.crowded'),
+      notStored: metrics.counter('dual.not_stored'),
+      late: metrics.counter('dual.stored_late'),
+    };
+    this.#tookMs = metrics.histogram('dual.time');
+  }
+
+  /** Undefined: the command is no write of keys that could be sent to both sides. `rules`: of its keys. */
+  write(request: ApiRequest, command: Command, rules: readonly PhaseRule[]): Promise<Reply> | undefined {
+    const plan = planWrite(this.#planContext, request, command, rules);
+    return plan && this.#tracked(this.#write(plan));
+  }
+
+  /**
+   * Makes a write at the source alone, unless this gateway missed a step of its keys. Undefined: the command is no write of
+   * keys.
+   */
+  writeThere(request: ApiRequest, command: Command, rules: readonly PhaseRule[]): Promise<Reply> | undefined {
+    const plan = planWrite(this.#planContext, request, command, rules);
+    return plan && this.#tracked(this.#leased.send(plan).then(({ reply }) => reply));
+  }
+
+  /** See `LeasedWrites.missedStep`. */
+  missedStep(rules: readonly PhaseRule[]): Promise<Reply | undefined> {
+    return this.#leased.missedStep(rules);
+  }
+
+  /** Resolves when no write is under way, and what the source took is stored here. */
+  async settled(): Promise<void> {
+    while (this.#underWay.size > 0) await Promise.allSettled(this.#underWay);
+  }
+
+  /** Whether a client was told of a write of the key that is not stored here yet. `below`: or of one of a longer key. */
+  isUnstored(key: string, below: boolean): boolean {
+    // The write could not be stored, or nobody knows what became of it.
+    if (this.#intents.repairs.has(keyTarget(key))) return true;
+    for (const target of this.#unstored.keys()) {
+      const path = pathOf(target);
+      if (isTree(target) ? key.startsWith(path) : key === path) return true;
+      if (below && path.startsWith(key)) return true;
+    }
+    return false;
+  }
+
+  /** Writes that clients were told of, that may have changed keys below a prefix, and that are not stored here yet. */
+  unstoredBelow(prefix: string): number {
+    return [...this.#unstored.keys()].filter((target) => mayChangeBelow(target, prefix)).length;
+  }
+
+  #tracked<T>(work: Promise<T>): Promise<T> {
+    this.#underWay.add(work);
+    void work.finally(() => this.#underWay.delete(work)).catch(() => undefined);
+    return work;
+  }
+
+  async #write(plan: WritePlan): Promise<Reply> {
+    const { targets } = plan;
+    if (this.#mutexes.isHeld(targets)) this.#commits.now();
+    const free = this.#mutexes.take(targets);
+    if (free === undefined) {
+      this.#count.crowded();
+      return failure(429, 'Too many writes of this key are waiting: try again later');
+    }
+    const release = await free;
+    if (targets.some(isTree)) {
+      // The deletion of a tree is stored as that of the keys which are here.
+      this.#commits.now();
+      await Promise.all(this.#unstored.values());
+    }
+    let answered: Answered;
+    try {
+      // The intent goes to disk while the source is asked. After a crash before that the write is a change at the source
+      // like those of others, which the live tail finds.
+      const noted = readsHere(plan) ? this.#intents.begin(targets) : this.#intents.beginInMemory(targets);
+      const [asked] = await Promise.allSettled([this.#atSource(plan), noted]);
+      if (asked.status === 'rejected') throw asked.reason;
+      answered = asked.value;
+    } catch (error) {
+      // A defect, or a disk that fails: the source may have taken the write.
+      this.#intents.addRepairs(targets, 'unknown');
+      release();
+      throw error;
+    }
+    // The next write of the key begins once this one is stored.
+    const stored = this.#tracked(answered.stored.finally(release));
+    if (readsHere(plan)) await this.#storedInTime(stored);
+    for (const target of targets) this.#unstored.set(target, stored);
+    void stored.finally(() => {
+      for (const target of targets) this.#unstored.delete(target);
+    });
+    this.#tookMs(this.#context.gateway.monoMs() - plan.startedMs);
+    return answered.reply;
+  }
+
+  /** Waits for `storeMsMax` at most: the source has the write, which is what counts. */
+  async #storedInTime(stored: Promise<void>): Promise<void> {
+    const done = new AbortController();
+    void stored.then(() => done.abort());
+    await this.#context.gateway.clock.sleep(storeMsMax, done.signal);
+    if (!done.signal.aborted) this.#count.late();
+  }
+
+  async #atSource(plan: WritePlan): Promise<Answered> {
+    const txn = await this.#batches.send(plan);
+    switch (txn.kind) {
+      case 'done': {
+        this.#count.txn();
+        for (const prefix of treesOf(plan.targets)) this.ownWrites.noteTree(prefix, txn.deletedIndex);
+        const written = plan.done(txn.results, txn.deletedIndex);
+        return { reply: written.reply, stored: this.#store(plan, written) };
+      }
+      case 'failed': {
+        const reply = plan.failed(txn.errors);
+        return reply === undefined
+          ? this.#withoutTxn(plan)
+          : this.#notAcknowledged(plan, { kind: 'refused', reply });
+      }
+      case 'no-txn':
+        return this.#withoutTxn(plan);
+      default:
+        return this.#notAcknowledged(plan, txn);
+    }
+  }
+
+  async #withoutTxn(plan: WritePlan): Promise<Answered> {
+    const sent = await this.#leased.send(plan);
+    if (sent.kind !== 'written') return this.#notAcknowledged(plan, sent);
+    this.#count.plain();
+    return { reply: sent.reply, stored: this.#lookUp(plan) };
+  }
+
+  #notAcknowledged({ targets }: WritePlan, { kind, reply }: NotAcknowledged): Answered {
+    this.#count[kind]();
+    if (kind === 'refused') this.#intents.resolve(targets);
+    else this.#intents.addRepairs(targets, 'unknown');
+    return { reply, stored: Promise.resolve() };
+  }
+
+  /** Stores here what the source has. */
+  async #store(plan: WritePlan, written: Written): Promise<void> {
+    const { gateway, phases, evidence } = this.#context;
+    const sourceMs = gateway.monoMs();
+    const { unclear, trees } = written;
+    let { records } = written;
+    this.#noteOwn(records);
+    if (trees !== undefined) {
+      this.#source.sawIndex(trees.index);
+      const deleting = deleteInParts(this.#context, trees, (part) =>
+        relay(gateway, phases, part, plan.rules),
+      );
+      // The database may be closed before a large tree is read.
+      const deleted = await deleting.catch(() => undefined);
+      if (deleted === undefined || deleted.problem !== undefined)
+        return this.#notStored(plan, deleted?.problem);
+      records = deleted.last.concat(records);
+    }
+    if (unclear.length > 0) this.#intents.addRepairs(unclear, 'unknown');
+    // Later phases compare what is here with the source.
+    const isUnread = plan.rules.every(({ phase }) => phase === 'dual');
+    if (isUnread && !this.#mutexes.isAwaited(plan.targets)) await this.#commits.next();
+    const relayed = relay(gateway, phases, records, plan.rules);
+    // Proposed at once, so that the intents end in the commit that has the records.
+    this.#intents.resolve(plan.targets.filter((target) => !unclear.includes(target)));
+    const problem = await relayed;
+    if (problem !== undefined) return this.#notStored(plan, problem);
+    const hereMs = gateway.monoMs();
+    for (const { key, stamp, value } of records.slice(0, acknowledgedMax)) {
+      evidence.acknowledged({
+        key,
+        index: stamp,
+        deleted: value === null,
+        sourceMs,
+        hereMs,
+        request: plan.request,
+        startedMs: plan.startedMs,
+      });
+    }
+  }
+
+  #notStored({ targets }: WritePlan, why: string | undefined): void {
+    this.#count.notStored();
+    this.#context.gateway.log.debug(
+      { why },
+      'a write that Consul has applied was not stored at this gateway',
+    );
+    this.#intents.addRepairs(targets, 'relay');
+  }
+
+  #noteOwn(records: Written['records']): void {
+    for (const { key, stamp, value } of records) {
+      this.#source.sawIndex(stamp);
+      this.ownWrites.note(key, { index: stamp, deleted: value === null });
+    }
+  }
+
+  /** Reads at the source what a write left behind whose answer does not tell. */
+  async #lookUp({ targets, request }: WritePlan): Promise<void> {
+    const { gateway, evidence } = this.#context;
+    const sourceMs = gateway.monoMs();
+    await Promise.all(
+      targets.map(async (target) => {
+        const problem = await this.repairer.lookUp(target);
+        if (problem === undefined) this.#intents.resolve([target]);
+        else this.#intents.addRepairs([target], 'plain');
+        const key = pathOf(target);
+        const row = problem === undefined && !isTree(target) ? gateway.view.get(Kind.kv, key) : undefined;
+        const index = (row && sourceIndexOf(this.#planContext.zones(), row)) ?? 0;
+        // The index may be that of a later write by somebody else, so it is not tied to when the request came.
+        evidence.acknowledged({
+          key,
+          index,
+          deleted: row?.value === null,
+          sourceMs,
+          hereMs: gateway.monoMs(),
+          request,
+        });
+      }),
+    );
+  }
+}
+
+/** Whether clients read here what they write. */
+function readsHere({ rules }: WritePlan): boolean {
+  return rules.some(({ phase }) => readerOf(phase) === 'here');
+}

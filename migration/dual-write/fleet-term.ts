@@ -1,0 +1,58 @@
+import { z } from 'zod';
+import type { GatewayPort } from '../ports/gateway-port.ts';
+import type { Phases } from '../ports/parts.ts';
+import type { RuleTerm } from '../consul/write/term-keys.ts';
+import { ruleAt } from '../fleet/replica-phases.ts';
+import type { WriteHolds } from '../routing/write-holds.ts';
+
+// Where the gateways' token may not use the term keys at the source, the other gateways tell whether this one missed a step. No
+// authority moves then, since that needs the term keys. So all that matters is what was decided before.
+
+const topic = 'rule-term';
+const askedSchema = z.object({ prefix: z.string().max(64 * 1024) });
+const toldSchema = z.object({ term: z.number(), isHeld: z.boolean() });
+const answerMsMax = 2000;
+
+/** Lets other gateways ask for the term of a rule here. */
+export function serveRuleTerms(
+  gateway: Pick<GatewayPort, 'serve'>,
+  phases: Phases,
+  holds: Pick<WriteHolds, 'held'>,
+): void {
+  gateway.serve(topic, async (body) => {
+    const { prefix } = askedSchema.parse(body);
+    if (!phases.known) throw new Error('it has just started');
+    return { term: ruleAt(phases, 'kv', prefix)?.term ?? 0, isHeld: holds.held('kv', prefix) !== undefined };
+  });
+}
+
+/**
+ * - `present`: no gateway knows a later term of the rule, and none holds its writes for a step;
+ * - `stale`: a gateway knows this later one;
+ * - `trouble`: not every gateway answered so.
+ */
+export type FleetTerm =
+  | { readonly kind: 'present' }
+  | { readonly kind: 'stale'; readonly term: number }
+  | { readonly kind: 'trouble'; readonly why: string };
+
+/** Asks all gateways that have not left. */
+export async function fleetTermOf(gateway: GatewayPort, { prefix, term }: RuleTerm): Promise<FleetTerm> {
+  const told = await Promise.all(
+    gateway.gateways().map(async ({ nodeName, alive }): Promise<FleetTerm> => {
+      if (!alive) return { kind: 'trouble', why: `${nodeName} is not reachable` };
+      try {
+        const answer = toldSchema.parse(await gateway.call(nodeName, topic, { prefix }, answerMsMax));
+        if (answer.term > term) return { kind: 'stale', term: answer.term };
+        return answer.isHeld ? { kind: 'trouble', why: 'a step is being made' } : { kind: 'present' };
+      } catch (error) {
+        const why = error instanceof Error ? error.message : String(error);
+        return { kind: 'trouble', why: `${nodeName}: ${why}` };
+      }
+    }),
+  );
+  return (
+    told.find(({ kind }) => kind === 'stale') ??
+    told.find(({ kind }) => kind === 'trouble') ?? { kind: 'present' }
+  );
+}

@@ -1,0 +1,212 @@
+import { Kind } from '../../src/state/kinds.ts';
+import type { LocalCommand } from '../../src/state/local-registers.ts';
+import { decodeValue, encodeValue } from '../../src/state/values.ts';
+import type { GatewayPort } from '../ports/gateway-port.ts';
+import { isTree, keyTarget, mayChangeBelow, pathOf, type WriteTarget } from './write-target.ts';
+
+/**
+ * Why a key is to be read at the source again, and stored here:
+ * - `crash`: a write of it was under way when this gateway ended;
+ * - `unknown`: the source may have taken a write, and did not say so;
+ * - `plain`: it was written without a transaction, and could not be read afterwards;
+ * - `relay`: the source has it, and this gateway could not store it;
+ * - `asked`: an operator wants it.
+ */
+export type RepairCause = (typeof repairCauses)[number];
+export const repairCauses = ['crash', 'unknown', 'plain', 'relay', 'asked'] as const;
+
+export interface Repair {
+  readonly cause: RepairCause;
+  /** Wall clock, milliseconds. */
+  readonly sinceMs: number;
+}
+
+/** How an intent or a repair is stored. */
+interface StoredEntry {
+  readonly cause: RepairCause | 'intent';
+  readonly sinceMs: number;
+}
+
+/** Repairs that may wait. Guess. */
+const repairsMax = 100_000;
+
+/** With more repairs than this the source is in trouble anyway, and `isOpen` does not look for trees among them. Guess. */
+const treesLookedAt = 256;
+
+/**
+ * How long an intent may stay in memory where clients read at the source, milliseconds: most writes are stored by then. After a
+ * crash before that a write is a change at the source like those of others, which the live tail finds. Guess.
+ */
+const unwrittenMsMax = 50;
+
+/**
+ * The write-ahead log of dual writes, in local registers: intents of writes that are under way, and repairs, which are keys
+ * to be read at the source again. Where clients read here, an intent is durable before its client is answered. Intents that
+ * are found at a start become repairs.
+ */
+export class IntentLog {
+  readonly #gateway: GatewayPort;
+  /** Whether they are in a register, or on their way there. */
+  readonly #intents = new Map<WriteTarget, boolean>();
+  #isTimed = false;
+  readonly #repairs = new Map<WriteTarget, Repair>();
+  #onRepair: () => void = () => undefined;
+  #dropped = 0;
+  readonly #countDropped: (by?: number) => void;
+
+  constructor(gateway: GatewayPort) {
+    this.#gateway = gateway;
+    const { metrics } = gateway;
+    metrics.gauge('dual.open', () => this.#intents.size);
+    metrics.gauge('dual.repairs', () => this.#repairs.size);
+    metrics.gauge('dual.repairs_oldest', () => this.repairsBelow('').oldestMs);
+    this.#countDropped = metrics.counter('dual.repairs_dropped');
+  }
+
+  /** Reads what an earlier run of this gateway left behind. */
+  load(): void {
+    for (const row of this.#gateway.view.range(Kind.openDualWrite, '', undefined)) {
+      if (row.value === null) continue;
+      const { cause, sinceMs } = decodeValue<StoredEntry>(row.value);
+      this.#repairs.set(row.key, { cause: cause === 'intent' ? 'crash' : cause, sinceMs });
+    }
+  }
+
+  get repairs(): ReadonlyMap<WriteTarget, Repair> {
+    return this.#repairs;
+  }
+
+  /** Repairs that may concern keys below a prefix: how many, and the age of the oldest in milliseconds. */
+  repairsBelow(prefix: string): { readonly keys: number; readonly oldestMs: number } {
+    let keys = 0;
+    let oldest = Infinity;
+    for (const [target, { sinceMs }] of this.#repairs) {
+      if (!mayChangeBelow(target, prefix)) continue;
+      keys += 1;
+      oldest = Math.min(oldest, sinceMs);
+    }
+    return { keys, oldestMs: keys === 0 ? 0 : Math.max(0, this.#gateway.clock.now() - oldest) };
+  }
+
+  /** Whether a write of the key is under way, or the key waits for a repair. */
+  isOpen(key: string): boolean {
+    const target = keyTarget(key);
+    if (this.#intents.has(target) || this.#repairs.has(target)) return true;
+    for (const tree of this.#trees()) if (key.startsWith(pathOf(tree))) return true;
+    return false;
+  }
+
+  *#trees(): Iterable<WriteTarget> {
+    for (const target of this.#intents.keys()) if (isTree(target)) yield target;
+    if (this.#repairs.size > treesLookedAt) return;
+    for (const target of this.#repairs.keys()) if (isTree(target)) yield target;
+  }
+
+  status(): object {
+    return {
+      open: this.#intents.size,
+      repairs: this.#repairs.size,
+      repairsOldestMs: this.repairsBelow('').oldestMs,
+      repairsDropped: this.#dropped,
+    };
+  }
+
+  /** Calls `listener` whenever repairs were added. */
+  onRepair(listener: () => void): void {
+    this.#onRepair = listener;
+  }
+
+  /** Resolves once the intents are durable. */
+  async begin(targets: readonly WriteTarget[]): Promise<void> {
+    const problem = await this.#write(targets);
+    if (problem !== undefined) throw new Error(`the intent of a write could not be stored: ${problem}`);
+  }
+
+  /** As `begin`, for a write whose client reads at the source: its intents go to disk only if it takes long. */
+  beginInMemory(targets: readonly WriteTarget[]): void {
+    for (const target of targets) if (!this.#intents.has(target)) this.#intents.set(target, false);
+    if (this.#isTimed) return;
+    this.#isTimed = true;
+    void this.#gateway.clock.sleep(unwrittenMsMax).then(() => {
+      this.#isTimed = false;
+      const unwritten = [...this.#intents].flatMap(([target, isWritten]) => (isWritten ? [] : [target]));
+      if (unwritten.length > 0) void this.#write(unwritten);
+    });
+  }
+
+  /** Answers why it could not; undefined: the intents are durable. */
+  #write(targets: readonly WriteTarget[]): Promise<string | undefined> {
+    for (const target of targets) this.#intents.set(target, true);
+    const sinceMs = this.#gateway.clock.now();
+    return this.#propose({ puts: targets.map((key) => put(key, { cause: 'intent', sinceMs })) });
+  }
+
+  /** Ends the intents of a write whose outcome is known and stored. Earlier repairs of its targets stay. */
+  resolve(targets: readonly WriteTarget[]): void {
+    const written = targets.filter((target) => this.#intents.get(target) === true);
+    for (const target of targets) this.#intents.delete(target);
+    this.#forget(written.filter((target) => !this.#repairs.has(target)));
+    this.#storeRepairs(targets.filter((target) => this.#repairs.has(target)));
+  }
+
+  /** Turns the intents of these targets into repairs, or adds repairs where there was no intent. */
+  addRepairs(targets: readonly WriteTarget[], cause: RepairCause): void {
+    const sinceMs = this.#gateway.clock.now();
+    const added: WriteTarget[] = [];
+    const dropped: WriteTarget[] = [];
+    for (const target of targets) {
+      this.#intents.delete(target);
+      if (!this.#repairs.has(target) && this.#repairs.size >= repairsMax) {
+        dropped.push(target);
+        continue;
+      }
+      if (!this.#repairs.has(target)) this.#repairs.set(target, { cause, sinceMs });
+      added.push(target);
+    }
+    // The live tail finds what these repairs would have found, later.
+    this.#dropped += dropped.length;
+    if (dropped.length > 0) this.#countDropped(dropped.length);
+    this.#storeRepairs(added);
+    this.#forget(dropped);
+    this.#onRepair();
+  }
+
+  /** Ends a repair that was made. */
+  repaired(target: WriteTarget): void {
+    this.#repairs.delete(target);
+    if (!this.#intents.has(target)) this.#forget([target]);
+  }
+
+  #storeRepairs(targets: readonly WriteTarget[]): void {
+    const puts = targets.flatMap((target) => {
+      const repair = this.#repairs.get(target);
+      return repair === undefined ? [] : [put(target, repair)];
+    });
+    if (puts.length > 0) void this.#propose({ puts });
+  }
+
+  #forget(targets: readonly WriteTarget[]): void {
+    if (targets.length === 0) return;
+    void this.#propose({ deletes: targets.map((key) => ({ kind: Kind.openDualWrite, key })) });
+  }
+
+  /** Answers why the change was refused; undefined: it is durable. */
+  async #propose(change: Partial<Pick<LocalCommand, 'puts' | 'deletes'>>): Promise<string | undefined> {
+    try {
+      const outcome = await this.#gateway.propose({
+        kind: 'local',
+        puts: [],
+        deletes: [],
+        catalog: [],
+        ...change,
+      });
+      return outcome.kind === 'refused' ? outcome.message : undefined;
+    } catch (error) {
+      return error instanceof Error ? error.message : String(error);
+    }
+  }
+}
+
+function put(target: WriteTarget, entry: StoredEntry): LocalCommand['puts'][number] {
+  return { kind: Kind.openDualWrite, key: target, value: encodeValue(entry) };
+}

@@ -1,0 +1,148 @@
+import type { Reply } from '../../compat/wire/http.ts';
+import type { PhaseRule } from '../../src/state/migration/phases.ts';
+import { unreachable } from '../consul/proxy/replies.ts';
+import { readKey, type KeyReading } from '../consul/read/read-key.ts';
+import { gatewayKeys } from '../consul/rules/gateway-keys.ts';
+import { isDenied, plainAnswerOf } from '../consul/write/consul-txn.ts';
+import { termKey } from '../consul/write/term-keys.ts';
+import { fleetTermOf } from './fleet-term.ts';
+import type { NotAcknowledged, SourceWriteContext } from './term-checked-txns.ts';
+import type { WritePlan } from './write-plans.ts';
+
+/**
+ * How long a gateway may write without a transaction after it has read that the term of a rule is its own, milliseconds.
+ * A move of authority waits for as long after the term key was raised, if a gateway does not take part.
+ */
+export const leaseMs = 500;
+
+const attemptsMax = 3;
+
+/** `untilMs`: monotonic. `refused`: why the gateway may not write now. */
+type Lease =
+  | { readonly kind: 'held'; readonly untilMs: number }
+  | { readonly kind: 'refused'; readonly reply: Reply };
+
+/**
+ * Sends writes as their clients sent them, where no transaction can check the term key: the value is too large, or the
+ * client's token may not use the key. A lease bounds them in time instead.
+ */
+export class LeasedWrites {
+  readonly #context: SourceWriteContext;
+  /** The gateway's own. */
+  readonly #token: string;
+  /** By prefix. */
+  readonly #leases = new Map<string, { readonly term: number; readonly untilMs: number }>();
+
+  constructor(context: SourceWriteContext, token: string) {
+    this.#context = context;
+    this.#token = token;
+  }
+
+  async send(
+    plan: WritePlan,
+  ): Promise<{ readonly kind: 'written'; readonly reply: Reply } | NotAcknowledged> {
+    const { source, gateway } = this.#context;
+    const lease = await this.#lease(plan.rules);
+    if (lease.kind === 'refused') return lease;
+    const sent = await source.passWhole(plan.plain());
+    if (sent.kind !== 'unsent' && gateway.monoMs() > lease.untilMs) {
+      // The write may have come after a cutover that did not wait for it.
+      const again = await this.#lease(plan.rules, true);
+      if (again.kind === 'refused') return { kind: 'unknown', reply: again.reply };
+    }
+    if (sent.kind !== 'answer') {
+      return { kind: sent.kind === 'unsent' ? 'refused' : 'unknown', reply: unreachable(sent.why) };
+    }
+    const body = sent.body.toString();
+    const contentType = sent.header('content-type');
+    const reply: Reply = { kind: 'reply', status: sent.status, body, contentType };
+    if (sent.status >= 500 && !isClientsFault(body)) return { kind: 'unknown', reply };
+    return { kind: plan.wrote(sent.status, body) ? 'written' : 'refused', reply };
+  }
+
+  /**
+   * The refusal for a read, where a term key shows that this gateway missed a step. Undefined: none does. Unlike a write, a read
+   * sets no term key, and goes on where it cannot read one.
+   */
+  async missedStep(rules: readonly PhaseRule[]): Promise<Reply | undefined> {
+    const { gateway, source, refuseMissedStep } = this.#context;
+    for (const rule of rules) {
+      if (this.#heldUntilMs(rule) !== undefined) continue;
+      const untilMs = gateway.monoMs() + leaseMs;
+      // oxlint-disable-next-line no-await-in-loop -- as a rule there is one
+      const term = termOf(await readKey(source, this.#token, termKey(rule.prefix)));
+      if (term > rule.term) return refuseMissedStep(rule, term);
+      if (term === rule.term) this.#leases.set(rule.prefix, { term, untilMs });
+    }
+    return undefined;
+  }
+
+  /** Undefined: this gateway has no lease for the rule. */
+  #heldUntilMs({ prefix, term }: PhaseRule): number | undefined {
+    const held = this.#leases.get(prefix);
+    return held?.term === term && held.untilMs > this.#context.gateway.monoMs() ? held.untilMs : undefined;
+  }
+
+  /** A lease for all of the rules. `anew`: held ones do not count. */
+  async #lease(rules: readonly PhaseRule[], anew = false): Promise<Lease> {
+    let untilMs = Infinity;
+    for (const rule of rules) {
+      const heldUntilMs = anew ? undefined : this.#heldUntilMs(rule);
+      if (heldUntilMs !== undefined) {
+        untilMs = Math.min(untilMs, heldUntilMs);
+        continue;
+      }
+      // oxlint-disable-next-line no-await-in-loop -- as a rule there is one
+      const lease = await this.#read(rule);
+      if (lease.kind === 'refused') return lease;
+      this.#leases.set(rule.prefix, { term: rule.term, untilMs: lease.untilMs });
+      untilMs = Math.min(untilMs, lease.untilMs);
+    }
+    return { kind: 'held', untilMs };
+  }
+
+  /** Takes a lease by a read of its own: one that is under way already may have been answered earlier. */
+  async #read(rule: PhaseRule): Promise<Lease> {
+    const { gateway, source, termKeys, refuseMissedStep } = this.#context;
+    const refused = (reply: Reply): Lease => ({ kind: 'refused', reply });
+    for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
+      // What is read is no older than this, however long the answer takes.
+      const untilMs = gateway.monoMs() + leaseMs;
+      // oxlint-disable-next-line no-await-in-loop -- a retry
+      const reading = await readKey(source, this.#token, termKey(rule.prefix));
+      if (reading.kind === 'trouble') {
+        return reading.denied ? this.#askFleet(rule, reading.why) : refused(unreachable(reading.why));
+      }
+      const term = termOf(reading);
+      if (term > rule.term) return refused(refuseMissedStep(rule, term));
+      if (term === rule.term) return { kind: 'held', untilMs };
+      // oxlint-disable-next-line no-await-in-loop -- a retry
+      const set = await termKeys.set(rule);
+      if (set.kind === 'stale') return refused(refuseMissedStep(rule, set.term));
+      if (set.kind === 'trouble') {
+        return set.denied ? this.#askFleet(rule, set.why) : refused(unreachable(set.why));
+      }
+    }
+    return refused(unreachable('the term key of its keys keeps changing'));
+  }
+
+  /** Takes a lease by the word of all gateways, where the source refuses the gateway's own token. */
+  async #askFleet(rule: PhaseRule, denied: string): Promise<Lease> {
+    const { gateway, refuseMissedStep } = this.#context;
+    const untilMs = gateway.monoMs() + leaseMs;
+    const told = await fleetTermOf(gateway, rule);
+    if (told.kind === 'present') return { kind: 'held', untilMs };
+    if (told.kind === 'stale') return { kind: 'refused', reply: refuseMissedStep(rule, told.term) };
+    const why = `the token of this gateway may not use ${gatewayKeys} at Consul (${denied}), and not every gateway can be asked`;
+    return { kind: 'refused', reply: unreachable(`${why}: ${told.why}`) };
+  }
+}
+
+function termOf(reading: KeyReading): number {
+  return reading.kind === 'entry' ? Number(Buffer.from(reading.entry.value).toString()) : 0;
+}
+
+/** Whether a 500 says what is wrong with the request: then nothing was written. */
+function isClientsFault(text: string): boolean {
+  return typeof plainAnswerOf(text) === 'string' || isDenied(text);
+}

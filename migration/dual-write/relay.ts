@@ -1,0 +1,86 @@
+import { scheduler } from '../../src/runtime/scheduler.ts';
+import type { PhaseRule } from '../../src/state/migration/phases.ts';
+import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
+import { keysBelow, scanKeys } from '../../src/state/scan-rows.ts';
+import type { GatewayPort } from '../ports/gateway-port.ts';
+import type { PartContext, Phases } from '../ports/parts.ts';
+import { kvAbsence } from '../consul/rules/kv-record.ts';
+
+/** Deletions of up to so many keys are stored in one command, so that no reader sees half of them. */
+const togetherMax = 256;
+/** The keys of a larger tree in one command. */
+const partMax = 64;
+
+/**
+ * Stores in one command what the source decided. Answers why it could not; undefined: all of it is durable.
+ *
+ * `asked`: the rules when the source was asked. If authority went away and came back since, the answer is out of date, and
+ * would count as the newest under the later term: it is not stored.
+ */
+export async function relay(
+  gateway: GatewayPort,
+  phases: Phases,
+  records: readonly MirrorRecord[],
+  asked: readonly PhaseRule[],
+): Promise<string | undefined> {
+  const { source } = phases;
+  if (source === undefined) return 'Consul has not been identified yet';
+  if (phases.rules !== asked && records.some(({ key }) => hasMoved(phases.ofKey(key), asked))) {
+    return 'the migration made a step during the request to Consul';
+  }
+  if (records.length === 0) return undefined;
+  try {
+    const outcome = await gateway.propose({
+      kind: 'mirror-apply',
+      source: source.id,
+      timeline: source.timeline,
+      cursors: {},
+      records,
+    });
+    if (outcome.kind === 'refused') return outcome.message;
+    if (outcome.kind !== 'mirror') return `unexpected outcome ${outcome.kind}`;
+    const [conflict] = outcome.conflicts;
+    return conflict && `${conflict.key} was written at the gateways under a higher term`;
+  } catch (error) {
+    return error instanceof Error ? error.message : String(error);
+  }
+}
+
+function hasMoved(now: PhaseRule | undefined, asked: readonly PhaseRule[]): boolean {
+  const then = asked.find(({ of, prefix }) => of === now?.of && prefix === now.prefix);
+  return now !== undefined && then?.term !== now.term;
+}
+
+/** At `index` the source had no keys below these prefixes but those to `keep`. */
+export interface DeletedTrees {
+  readonly prefixes: readonly string[];
+  readonly index: number;
+  readonly keep: (key: string) => boolean;
+}
+
+/**
+ * Has `store` delete the keys that are here of these trees, one part after the other: other writes wait for one part at most.
+ * Answers the last part, which is left to the caller, and the first problem that `store` answered.
+ */
+export async function deleteInParts(
+  { gateway, phases }: Pick<PartContext, 'gateway' | 'phases'>,
+  { prefixes, index, keep }: DeletedTrees,
+  store: (part: readonly MirrorRecord[]) => Promise<string | undefined>,
+): Promise<{ readonly last: readonly MirrorRecord[]; readonly problem: string | undefined }> {
+  const timeline = phases.source?.timeline;
+  const last: MirrorRecord[] = [];
+  let problem: string | undefined;
+  for (const prefix of prefixes) {
+    for await (const page of scheduler.paced(scanKeys(gateway.view, keysBelow(prefix)))) {
+      for (const row of page) if (row.live && !keep(row.key)) last.push(kvAbsence(row.key, index));
+      while (last.length > togetherMax && phases.source?.timeline === timeline) {
+        const found = await store(last.splice(0, partMax));
+        problem ??= found;
+      }
+      // The index means nothing in another history.
+      if (phases.source?.timeline !== timeline)
+        return { last: [], problem: 'Consul was restored or replaced' };
+    }
+  }
+  return { last, problem };
+}

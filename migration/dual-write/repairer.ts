@@ -1,0 +1,217 @@
+import { backoffMs } from '../../src/kernel/backoff.ts';
+import { TokenBucket } from '../../src/kernel/token-bucket.ts';
+import { Kind } from '../../src/state/kinds.ts';
+import { authorityOf } from '../../src/state/migration/phases.ts';
+import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
+import type { OwnWrites } from '../report/bypass/own-writes.ts';
+import type { GatewayPort } from '../ports/gateway-port.ts';
+import type { Phases } from '../ports/parts.ts';
+import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
+import { readKey, readNames } from '../consul/read/read-key.ts';
+import { isGatewayKey } from '../consul/rules/gateway-keys.ts';
+import { kvAbsence, kvRecord } from '../consul/rules/kv-record.ts';
+import { repairCauses, type IntentLog, type RepairCause } from './intent-log.ts';
+import type { KeyMutexes } from './key-mutexes.ts';
+import { deleteInParts, relay } from './relay.ts';
+import { isTree, keyTarget, pathOf, type WriteTarget } from './write-target.ts';
+
+export interface RepairerOptions {
+  readonly gateway: GatewayPort;
+  readonly phases: Phases;
+  readonly source: SourceAsker;
+  /** The gateway's own. */
+  readonly token: string;
+  readonly intents: IntentLog;
+  readonly mutexes: KeyMutexes;
+  readonly ownWrites: OwnWrites;
+}
+
+/** For each cause, so that many repairs of one cause do not keep the few of another waiting. Guess. */
+const limits = { perSecond: 50, burst: 25 };
+const atOnce = 4;
+const backoff = { firstMs: 500, ceilingMs: 60_000 };
+const sleepMsMax = 60_000;
+
+/**
+ * Makes the repairs of the intent log: reads each key at the source, consistently, and stores here what is there. A repair
+ * names a key and no operation, so it does not matter what happened in between.
+ */
+export class Repairer {
+  readonly #options: RepairerOptions;
+  readonly #buckets = new Map<RepairCause, TokenBucket>();
+  readonly #failed = new Map<WriteTarget, { readonly tries: number; readonly dueMs: number }>();
+  readonly #countDone: () => void;
+  readonly #countFailed: () => void;
+  #stopping = new AbortController();
+  #running: Promise<void> = Promise.resolve();
+  #wake: () => void = () => undefined;
+  #problem: string | undefined;
+
+  constructor(options: RepairerOptions) {
+    this.#options = options;
+    const { metrics } = options.gateway;
+    this.#countDone = metrics.counter('dual.repaired');
+    this.#countFailed = metrics.counter('dual.repair_failures');
+    options.intents.onRepair(() => this.#wake());
+  }
+
+  /** Why the last repair failed; undefined: it did not. */
+  get problem(): string | undefined {
+    return this.#problem;
+  }
+
+  start(): void {
+    this.#stopping = new AbortController();
+    this.#running = this.#run(this.#stopping.signal);
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    this.#wake();
+    await this.#running;
+  }
+
+  /**
+   * Reads a target at the source now, and stores here what is there. `isOwn`: a write of this gateway may have caused what
+   * is found. Answers why it could not be done; undefined: it is done.
+   */
+  async lookUp(target: WriteTarget, isOwn = true): Promise<string | undefined> {
+    return isTree(target) ? this.#lookUpTree(target, isOwn) : this.#lookUpKey(pathOf(target), isOwn);
+  }
+
+  async #run(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      const { due, waitMs } = this.#next();
+      if (due.length === 0) {
+        await this.#sleep(waitMs, signal);
+        continue;
+      }
+      await Promise.all(due.map((target) => this.#repair(target)));
+    }
+  }
+
+  #sleep(waitMs: number, signal: AbortSignal): Promise<void> {
+    const woken = new AbortController();
+    this.#wake = () => woken.abort();
+    if (signal.aborted) woken.abort();
+    return this.#options.gateway.clock.sleep(waitMs, woken.signal);
+  }
+
+  /** The next repairs that may be made, or how long until there is one. */
+  #next(): { readonly due: readonly WriteTarget[]; readonly waitMs: number } {
+    const { gateway, intents } = this.#options;
+    const nowMs = gateway.monoMs();
+    const due: WriteTarget[] = [];
+    let waitMs = sleepMsMax;
+    const spent = new Set<RepairCause>();
+    for (const [target, { cause }] of intents.repairs) {
+      if (due.length >= atOnce || spent.size === repairCauses.length) break;
+      if (spent.has(cause)) continue;
+      const failed = this.#failed.get(target);
+      if (failed !== undefined && failed.dueMs > nowMs) {
+        waitMs = Math.min(waitMs, failed.dueMs - nowMs);
+        continue;
+      }
+      const bucket = this.#buckets.get(cause) ?? new TokenBucket(limits.perSecond, limits.burst, nowMs);
+      this.#buckets.set(cause, bucket);
+      if (!bucket.tryTake(1, nowMs)) {
+        spent.add(cause);
+        waitMs = Math.min(waitMs, bucket.waitMs(nowMs));
+        continue;
+      }
+      due.push(target);
+    }
+    return { due, waitMs };
+  }
+
+  async #repair(target: WriteTarget): Promise<void> {
+    const { gateway, intents } = this.#options;
+    const problem = await this.#lookUpAlone(target);
+    if (problem !== undefined && this.#problem === undefined) {
+      gateway.log.warn({ why: problem }, 'a key could not be looked up at Consul: retrying');
+    }
+    this.#problem = problem;
+    if (problem === undefined) {
+      this.#failed.delete(target);
+      intents.repaired(target);
+      this.#countDone();
+      return;
+    }
+    const tries = (this.#failed.get(target)?.tries ?? 0) + 1;
+    const delayMs = backoffMs(tries - 1, backoff, gateway.random());
+    this.#failed.set(target, { tries, dueMs: gateway.monoMs() + delayMs });
+    this.#countFailed();
+  }
+
+  /** As `lookUp`, while no write of the target is under way. Never rejects. */
+  async #lookUpAlone(target: WriteTarget): Promise<string | undefined> {
+    const { intents, mutexes } = this.#options;
+    const release = await mutexes.take([target]);
+    if (release === undefined) return 'it keeps being written';
+    try {
+      return await this.lookUp(target, intents.repairs.get(target)?.cause !== 'asked');
+    } catch (error) {
+      return error instanceof Error ? error.message : String(error);
+    } finally {
+      release();
+    }
+  }
+
+  async #lookUpKey(key: string, isOwn: boolean): Promise<string | undefined> {
+    const { gateway, phases, source, token } = this.#options;
+    if (!this.#isSources(key)) return undefined;
+    const { rules } = phases;
+    const reading = await readKey(source, token, key);
+    if (reading.kind === 'trouble') return reading.why;
+    const record = reading.kind === 'entry' ? kvRecord(reading.entry) : kvAbsence(key, reading.index);
+    if (isOwn) this.#noteOwn(record);
+    return relay(gateway, phases, [record], rules);
+  }
+
+  /** Deletes here what is below a prefix and is not at the source. What is only there is left to the live tail. */
+  async #lookUpTree(target: WriteTarget, isOwn: boolean): Promise<string | undefined> {
+    const { gateway, phases, source, token, intents } = this.#options;
+    const prefix = pathOf(target);
+    const { rules } = phases;
+    const there = await readNames(source, token, prefix);
+    if (there === undefined) return 'the names below a prefix could not be read';
+    const keep = (key: string): boolean => there.names.has(key) || !this.#isSources(key);
+    const store = async (part: readonly MirrorRecord[]): Promise<string | undefined> => {
+      if (isOwn) for (const record of part) this.#noteOwn(record);
+      const problem = await relay(gateway, phases, part, rules);
+      if (problem !== undefined) return problem;
+      // The index of the list may be older than what is here: such keys are looked up one by one.
+      const left = part.filter(({ key }) => isLive(gateway, key)).map(({ key }) => keyTarget(key));
+      if (left.length > 0) intents.addRepairs(left, intents.repairs.get(target)?.cause ?? 'asked');
+      return undefined;
+    };
+    const deleted = await deleteInParts(
+      this.#options,
+      { prefixes: [prefix], index: there.index, keep },
+      store,
+    );
+    return deleted.problem ?? store(deleted.last);
+  }
+
+  /** Whether the source decides the key, and it is a key of clients. */
+  #isSources(key: string): boolean {
+    const rule = this.#options.phases.ofKey(key);
+    return rule !== undefined && authorityOf(rule.phase) === 'source' && !isGatewayKey(key);
+  }
+
+  /**
+   * Notes what became of a write of this gateway. The source does not tell when a key was deleted: that was some time after
+   * the entry that is here.
+   */
+  #noteOwn({ key, stamp, value }: MirrorRecord): void {
+    const { gateway, ownWrites } = this.#options;
+    const deleted = value === null;
+    const held = gateway.view.get(Kind.kv, key)?.stamp ?? 0;
+    if (deleted && held < stamp) ownWrites.note(key, { index: held + 1, deleted });
+    ownWrites.note(key, { index: stamp, deleted });
+  }
+}
+
+function isLive({ view }: GatewayPort, key: string): boolean {
+  return (view.get(Kind.kv, key)?.value ?? null) !== null;
+}

@@ -1,0 +1,179 @@
+import { createHash, randomUUID } from 'node:crypto';
+import { isJsonObject, type JsonObject } from '../../compat/wire/go-json.ts';
+import { failure, type Reply } from '../../compat/wire/http.ts';
+import type { GatewayPort } from '../ports/gateway-port.ts';
+import type { Phases } from '../ports/parts.ts';
+import { unreachable } from '../consul/proxy/replies.ts';
+import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
+import { isRateLimit } from '../consul/http/retry-policy.ts';
+import { gatewayKeys } from '../consul/rules/gateway-keys.ts';
+import {
+  isDenied,
+  readTxnAnswer,
+  txnBody,
+  txnBytesMax,
+  type IndexCheck,
+  type SetOp,
+  type TxnError,
+} from '../consul/write/consul-txn.ts';
+import { termKey, type TermKeys } from '../consul/write/term-keys.ts';
+import type { RefuseMissedStep } from './missed-step.ts';
+import { treesOf } from './write-target.ts';
+import type { TxnPlan } from './write-plans.ts';
+
+/** What came of a transaction at the source. */
+export type TxnOutcome =
+  /** `deletedIndex`: the index of the transaction; 0 where nothing was deleted. */
+  | { readonly kind: 'done'; readonly results: readonly JsonObject[]; readonly deletedIndex: number }
+  /** Operations of the client failed: nothing was written. */
+  | { readonly kind: 'failed'; readonly errors: readonly TxnError[] }
+  /** The write cannot be made as a transaction: nothing was written. */
+  | { readonly kind: 'no-txn' }
+  | NotAcknowledged;
+
+/** `refused`: nothing was written; `unknown`: the source may have written. */
+export interface NotAcknowledged {
+  readonly kind: 'refused' | 'unknown';
+  readonly reply: Reply;
+}
+
+/** What writes at the source are made with. */
+export interface SourceWriteContext {
+  readonly gateway: GatewayPort;
+  readonly phases: Phases;
+  readonly source: SourceProxy;
+  readonly termKeys: TermKeys;
+  readonly refuseMissedStep: RefuseMissedStep;
+}
+
+/** How long a token counts as one that may not use the gateways' keys at the source, milliseconds. */
+const withoutRightsMs = 60_000;
+const tokensMax = 10_000;
+const attemptsMax = 3;
+
+/**
+ * Writes at the source as transactions that check the term keys of their rules: the source itself refuses a gateway that
+ * missed a step.
+ */
+export class TermCheckedTxns {
+  readonly #gateway: GatewayPort;
+  readonly #phases: Phases;
+  readonly #source: SourceProxy;
+  readonly #termKeys: TermKeys;
+  readonly #refuseMissedStep: RefuseMissedStep;
+  /** Hashes of tokens that may not use the gateways' keys, and until when that is believed (monotonic). */
+  readonly #withoutRights = new Map<string, number>();
+
+  constructor({ gateway, phases, source, termKeys, refuseMissedStep }: SourceWriteContext) {
+    this.#gateway = gateway;
+    this.#phases = phases;
+    this.#source = source;
+    this.#termKeys = termKeys;
+    this.#refuseMissedStep = refuseMissedStep;
+  }
+
+  async send(plan: TxnPlan): Promise<TxnOutcome> {
+    const { ops, token, rules } = plan;
+    if (ops === undefined || this.#lacksRights(token)) return { kind: 'no-txn' };
+    for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
+      const checks: IndexCheck[] = [];
+      for (const rule of rules) {
+        const known = this.#termKeys.check(rule);
+        const outcome = known instanceof Promise ? await known : known;
+        if (outcome.kind === 'stale') {
+          return { kind: 'refused', reply: this.#refuseMissedStep(rule, outcome.term) };
+        }
+        if (outcome.kind === 'trouble') {
+          // The gateways' own token may not use the term key: a lease needs less.
+          if (outcome.denied) return { kind: 'no-txn' };
+          return { kind: 'refused', reply: unreachable(outcome.why) };
+        }
+        checks.push(outcome.check);
+      }
+      const restored = this.#restored(plan);
+      const behind: SetOp[] = [
+        ...restored.map(({ key, term }) => ({ key, value: String(term) })),
+        // Consul tells no index of a deletion: that of a key which is set beside it is the same.
+        ...(plan.deletes
+          ? [{ key: `${gatewayKeys}mark/${this.#gateway.nodeName}`, value: randomUUID() }]
+          : []),
+      ];
+      const body = txnBody(checks, ops, behind);
+      if (body.length > txnBytesMax) return { kind: 'no-txn' };
+      const answer = await this.#source.ask({ method: 'PUT', path: '/v1/txn', token, body });
+      if (answer.kind !== 'answer') {
+        const reply = unreachable(answer.why);
+        return { kind: answer.kind === 'unsent' ? 'refused' : 'unknown', reply };
+      }
+      const text = answer.body.toString();
+      if (isRateLimit(answer.status, text)) return { kind: 'refused', reply: failure(answer.status, text) };
+      if (answer.status >= 500) return { kind: 'unknown', reply: failure(answer.status, text) };
+      const said = readTxnAnswer(answer.status, text);
+      if (said.kind === 'other') {
+        if (answer.status === 200)
+          return { kind: 'unknown', reply: unreachable('its response is not valid') };
+        if (answer.status === 403 || isDenied(text)) this.#noteWithoutRights(token);
+        return { kind: 'no-txn' };
+      }
+      if (said.kind === 'done') {
+        const results = said.results.slice(checks.length, said.results.length - behind.length);
+        const behindResults = said.results.slice(said.results.length - behind.length);
+        for (const [at, { prefix, term }] of restored.entries()) {
+          const index = modifyIndexOf(behindResults[at]);
+          if (index === undefined) this.#termKeys.forget(prefix);
+          else this.#termKeys.learn({ prefix, term }, index);
+        }
+        const deletedIndex = plan.deletes ? modifyIndexOf(said.results.at(-1)) : 0;
+        if (deletedIndex === undefined)
+          return { kind: 'unknown', reply: unreachable('its response lacks an index') };
+        return { kind: 'done', results, deletedIndex };
+      }
+      const added = said.errors.filter(
+        ({ opIndex }) => opIndex < checks.length || opIndex >= checks.length + ops.length,
+      );
+      if (added.length === 0) {
+        return {
+          kind: 'failed',
+          errors: said.errors.map(({ opIndex, what }) => ({ opIndex: opIndex - checks.length, what })),
+        };
+      }
+      if (added.some(({ what }) => isDenied(what))) {
+        this.#noteWithoutRights(token);
+        return { kind: 'no-txn' };
+      }
+      for (const rule of rules) this.#termKeys.forget(rule.prefix);
+    }
+    return { kind: 'refused', reply: unreachable('the term keys of its keys keep changing') };
+  }
+
+  /** Term keys that lie in a tree which the transaction deletes: it sets them again. */
+  #restored({
+    targets,
+  }: TxnPlan): readonly { readonly prefix: string; readonly term: number; readonly key: string }[] {
+    const trees = treesOf(targets);
+    if (trees.length === 0) return [];
+    return this.#phases.rules
+      .filter(({ of, prefix }) => of === 'kv' && trees.some((tree) => termKey(prefix).startsWith(tree)))
+      .map(({ prefix, term }) => ({ prefix, term, key: termKey(prefix) }));
+  }
+
+  #lacksRights(token: string): boolean {
+    const untilMs = this.#withoutRights.get(hashOf(token));
+    return untilMs !== undefined && untilMs > this.#gateway.monoMs();
+  }
+
+  #noteWithoutRights(token: string): void {
+    if (this.#withoutRights.size >= tokensMax) this.#withoutRights.clear();
+    this.#withoutRights.set(hashOf(token), this.#gateway.monoMs() + withoutRightsMs);
+  }
+}
+
+function hashOf(token: string): string {
+  return token === '' ? '' : createHash('sha256').update(token).digest('base64');
+}
+
+function modifyIndexOf(result: JsonObject | undefined): number | undefined {
+  const kv = result?.['KV'];
+  const index = isJsonObject(kv) ? kv['ModifyIndex'] : undefined;
+  return typeof index === 'number' ? index : undefined;
+}

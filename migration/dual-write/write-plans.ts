@@ -1,0 +1,242 @@
+import { json, failure, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
+import { parseJson, renderJson, type JsonObject, type JsonValue } from '../../compat/wire/go-json.ts';
+import type { Command } from '../../src/state/command.ts';
+import { Kind } from '../../src/state/kinds.ts';
+import type { KvDelete, KvPut } from '../../src/state/kv/kv.ts';
+import { sourceIndexOf } from '../../src/state/migration/source-index.ts';
+import type { PhaseRule } from '../../src/state/migration/phases.ts';
+import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
+import type { TxnOp } from '../../src/state/kv/txn.ts';
+import type { Zones } from '../../src/state/zones/zones.ts';
+import type { GatewayPort } from '../ports/gateway-port.ts';
+import type { Phases } from '../ports/parts.ts';
+import { upstreamRequest, without, type UpstreamRequest } from '../consul/proxy/upstream-request.ts';
+import { isGatewayKey } from '../consul/rules/gateway-keys.ts';
+import { kvAbsence, kvRecord } from '../consul/rules/kv-record.ts';
+import {
+  deleteOp,
+  entryOf,
+  isDenied,
+  plainAnswerOf,
+  putOp,
+  type TxnError,
+} from '../consul/write/consul-txn.ts';
+import { changesOf, effectsOf, txnFailure, txnReply, withSourceIndexes } from './client-txn.ts';
+import type { DeletedTrees } from './relay.ts';
+import { keyTarget, treesOf, treeTarget, type WriteTarget } from './write-target.ts';
+
+// What the source is asked for a write, and what its answer means for the client and for what is stored here.
+
+export interface PlanContext {
+  readonly gateway: GatewayPort;
+  readonly phases: Phases;
+  readonly zones: () => Zones;
+}
+
+/** The operations of one write, or of several that share a transaction. */
+export interface TxnPlan {
+  /** The token that the source checks. */
+  readonly token: string;
+  readonly rules: readonly PhaseRule[];
+  /** The clients' operations as JSON; undefined: the write cannot be sent as a transaction. */
+  readonly ops: readonly string[] | undefined;
+  readonly targets: readonly WriteTarget[];
+  readonly deletes: boolean;
+}
+
+/** One write of a client: what is sent, what it may change, and how it is answered. */
+export interface WritePlan extends TxnPlan {
+  readonly request: ApiRequest;
+  /** When the request came (monotonic milliseconds). */
+  readonly startedMs: number;
+  /** The write is one operation that cannot fail: it may share a transaction with others like it. */
+  readonly shares: boolean;
+  /** `deletedIndex`: the index of the transaction; 0 where nothing was deleted. */
+  readonly done: (results: readonly JsonObject[], deletedIndex: number) => Written;
+  /** Undefined: the request is sent as it came, so that Consul words the refusal. */
+  readonly failed: (errors: readonly TxnError[]) => Reply | undefined;
+  /** The request as it came, with the source's own indexes. */
+  readonly plain: () => UpstreamRequest;
+  /** Whether the source's answer to `plain` says that something was written. */
+  readonly wrote: (status: number, body: string) => boolean;
+}
+
+/** What a transaction left behind at the source. */
+export interface Written {
+  readonly reply: Reply;
+  readonly records: readonly MirrorRecord[];
+  readonly trees?: DeletedTrees;
+  /** Targets of which the answer does not tell how they stand now. */
+  readonly unclear: readonly WriteTarget[];
+}
+
+/** Undefined: this command is no write of keys that could be sent to both sides. */
+export function planWrite(
+  context: PlanContext,
+  request: ApiRequest,
+  command: Command,
+  rules: readonly PhaseRule[],
+): WritePlan | undefined {
+  switch (command.kind) {
+    case 'kv-put':
+      return planPut(context, request, command, rules);
+    case 'kv-delete':
+    case 'kv-delete-tree':
+      return planDelete(context, request, command, rules);
+    case 'txn': {
+      const body = parseJson(Buffer.from(request.body).toString());
+      if (!body.ok || !Array.isArray(body.value)) return undefined;
+      return planTxn(context, request, body.value, command.ops, rules);
+    }
+    default:
+      return undefined;
+  }
+}
+
+const noKeys: ReadonlySet<string> = new Set();
+
+function planPut(
+  context: PlanContext,
+  request: ApiRequest,
+  command: KvPut,
+  rules: readonly PhaseRule[],
+): WritePlan {
+  const { key, mode, value } = command;
+  const index = mode.kind === 'cas' ? sourceIndex(context, key, mode.index) : 0n;
+  const pretty = request.query.has('pretty');
+  return {
+    request,
+    token: request.token,
+    startedMs: context.gateway.monoMs(),
+    rules,
+    ops: [putOp(command, index)],
+    targets: [keyTarget(key)],
+    shares: mode.kind === 'plain',
+    deletes: false,
+    done: ([result]) => {
+      const entry = entryOf(result, value);
+      return entry === undefined
+        ? { reply: json(true, pretty), records: [], unclear: [keyTarget(key)] }
+        : { reply: json(true, pretty), records: [kvRecord(entry)], unclear: [] };
+    },
+    failed: (errors) => singleFailure(errors, pretty),
+    plain: () => withCas(request, mode.kind === 'cas' ? index : undefined),
+    wrote: isTrue,
+  };
+}
+
+function planDelete(
+  context: PlanContext,
+  request: ApiRequest,
+  command: KvDelete,
+  rules: readonly PhaseRule[],
+): WritePlan {
+  const pretty = request.query.has('pretty');
+  const tree = command.kind === 'kv-delete-tree';
+  const cas = tree ? undefined : command.cas;
+  const index = tree || cas === undefined ? 0n : sourceIndex(context, command.key, cas);
+  return {
+    request,
+    token: request.token,
+    startedMs: context.gateway.monoMs(),
+    rules,
+    ops: [deleteOp(command, index)],
+    targets: [tree ? treeTarget(command.prefix) : keyTarget(command.key)],
+    shares: false,
+    deletes: true,
+    done: (_, deletedIndex) => ({
+      reply: json(true, pretty),
+      records: tree ? [] : [kvAbsence(command.key, deletedIndex)],
+      ...ofTrees(context, tree ? [command.prefix] : [], deletedIndex, noKeys),
+      unclear: [],
+    }),
+    failed: (errors) => singleFailure(errors, pretty),
+    plain: () => withCas(request, cas === undefined ? undefined : index),
+    wrote: isTrue,
+  };
+}
+
+/** `items`: the operations as they stand in the body; `ops`: the same ones, decoded. */
+function planTxn(
+  context: PlanContext,
+  request: ApiRequest,
+  items: readonly JsonValue[],
+  ops: readonly TxnOp[],
+  rules: readonly PhaseRule[],
+): WritePlan {
+  const pretty = request.query.has('pretty');
+  const { targets, deletes } = changesOf(ops);
+  const known = withSourceIndexes(items, (key, index) => sourceIndex(context, key, index));
+  const changed = known.some((item, at) => item !== items[at]);
+  return {
+    request,
+    token: request.token,
+    startedMs: context.gateway.monoMs(),
+    rules,
+    targets,
+    deletes,
+    ops: known.map((item) => renderJson(item)),
+    shares: false,
+    done: (results, deletedIndex) => {
+      const effects = effectsOf(ops, results);
+      const set = new Set(effects.entries.map(({ key }) => key));
+      return {
+        reply: txnReply(results, pretty),
+        ...ofTrees(context, treesOf(targets), deletedIndex, set),
+        records: [
+          ...effects.deleted.map((key) => kvAbsence(key, deletedIndex)),
+          ...effects.entries.map(kvRecord),
+        ],
+        unclear: effects.unclear.map(keyTarget),
+      };
+    },
+    failed: (errors) => (errors.some(({ what }) => isDenied(what)) ? undefined : txnFailure(errors, pretty)),
+    plain: () => {
+      const upstream = upstreamRequest(request, Infinity);
+      return changed ? { ...upstream, body: Buffer.from(renderJson(known)) } : upstream;
+    },
+    wrote: (status) => status === 200,
+  };
+}
+
+/** Deletions of all keys below these prefixes but those that the same transaction has `set`. */
+function ofTrees(
+  { phases }: PlanContext,
+  prefixes: readonly string[],
+  index: number,
+  set: ReadonlySet<string>,
+): Pick<Written, 'trees'> {
+  if (prefixes.length === 0) return {};
+  const keep = (key: string): boolean => set.has(key) || isGatewayKey(key) || phases.ofKey(key) === undefined;
+  return { trees: { prefixes, index, keep } };
+}
+
+/** The source's ModifyIndex of a key where this gateway showed `index` for it; any other index as it is. */
+function sourceIndex({ gateway, phases, zones }: PlanContext, key: string, index: bigint): bigint {
+  const row = gateway.view.get(Kind.kv, key);
+  if (row === undefined || row.value === null || BigInt(row.modifyIndex) !== index) return index;
+  // The source's history was replaced since: its old index means nothing there any more.
+  if (row.timeline < (phases.source?.timeline ?? 0)) return index;
+  const known = sourceIndexOf(zones(), row);
+  return known === undefined ? index : BigInt(known);
+}
+
+/** The request with the source's index in place of the one that its client knows. */
+function withCas(request: ApiRequest, index: bigint | undefined): UpstreamRequest {
+  const upstream = upstreamRequest(request, Infinity);
+  if (index === undefined || request.query.get('cas') === String(index)) return upstream;
+  const path = upstream.path.split('?', 1)[0] as string;
+  const rest = without(request.query.raw, 'cas');
+  return { ...upstream, path: `${path}?${rest === '' ? '' : `${rest}&`}cas=${index}` };
+}
+
+function isTrue(status: number, body: string): boolean {
+  return status === 200 && body.trim() === 'true';
+}
+
+function singleFailure(errors: readonly TxnError[], pretty: boolean): Reply | undefined {
+  const [error] = errors;
+  const answer = error === undefined ? undefined : plainAnswerOf(error.what);
+  if (answer === undefined) return undefined;
+  return answer === false ? json(false, pretty) : failure(500, answer);
+}

@@ -1,0 +1,55 @@
+import type { GatewayMember, GatewayPort } from '../ports/gateway-port.ts';
+import type { Copier } from '../ports/parts.ts';
+
+/** Undefined: that gateway has not been asked yet. */
+type HasSource = (nodeId: string) => boolean | undefined;
+
+/**
+ * Chooses the gateway that copies from the source: the owner of the root zone (or its leader) if it lives and has a source, else the first
+ * by name that does. Gateways choose without agreement: two that copy at once do no harm.
+ */
+export class CopierChoice implements Copier {
+  readonly #gateway: GatewayPort;
+  readonly #hasSource: HasSource;
+  readonly #listeners = new Set<() => void>();
+  #chosen: GatewayMember | undefined;
+  isProvisional = false;
+
+  constructor(gateway: GatewayPort, hasSource: HasSource) {
+    this.#gateway = gateway;
+    this.#hasSource = hasSource;
+  }
+
+  get isHere(): boolean {
+    return this.#chosen?.nodeId === this.#gateway.nodeId;
+  }
+
+  get nodeName(): string | undefined {
+    return this.#chosen?.nodeName;
+  }
+
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  /** Chooses anew: to be called when membership changed, or a gateway told whether it has a source. */
+  choose(): void {
+    const before = this.#chosen?.nodeId;
+    this.#chosen = this.#first((nodeId) => this.#hasSource(nodeId) === true);
+    const possible = this.#first((nodeId) => this.#hasSource(nodeId) !== false);
+    this.isProvisional = possible?.nodeId !== this.#chosen?.nodeId;
+    if (this.#chosen?.nodeId === before) return;
+    for (const listener of this.#listeners) listener();
+  }
+
+  #first(isAble: (nodeId: string) => boolean): GatewayMember | undefined {
+    const able = this.#gateway.gateways().filter(({ alive, nodeId }) => alive && isAble(nodeId));
+    // During an election the choice stays as it is.
+    const rootOwner = this.#gateway.ownerOf('') ?? this.#chosen?.nodeId;
+    return (
+      able.find(({ nodeId }) => nodeId === rootOwner) ??
+      able.toSorted((a, b) => (a.nodeName < b.nodeName ? -1 : 1))[0]
+    );
+  }
+}

@@ -1,0 +1,52 @@
+import { z } from 'zod';
+import type { GatewayPort } from '../ports/gateway-port.ts';
+import type { TailControl } from '../ports/parts.ts';
+import { NewestValue } from './newest-value.ts';
+
+const schema = z.object({
+  atMs: z.number(),
+  /** Why nothing is copied; null: copying goes on. */
+  reason: z.string().max(4096).nullable(),
+});
+
+/** Whether copying is paused. Every gateway holds it, since any of them may be the next copier. */
+export class CopyingPause {
+  readonly #gateway: GatewayPort;
+  readonly #tail: Pick<TailControl, 'pause' | 'resume'> | undefined;
+  readonly #newest: NewestValue<z.infer<typeof schema>>;
+
+  constructor(gateway: GatewayPort, tail: Pick<TailControl, 'pause' | 'resume'> | undefined) {
+    this.#gateway = gateway;
+    this.#tail = tail;
+    this.#newest = new NewestValue(gateway, {
+      key: 'pause',
+      topic: 'paused',
+      schema,
+      onNew: ({ reason }) => this.#apply(reason),
+    });
+  }
+
+  /** `reason`: null ends the pause. Answers the names of living gateways that could not be told. */
+  set(reason: string | null): Promise<readonly string[]> {
+    // The clock of the gateway that set the value before may be ahead.
+    const atMs = Math.max(this.#gateway.clock.now(), (this.#newest.last()?.atMs ?? 0) + 1);
+    return this.#newest.set({ atMs, reason });
+  }
+
+  start(): void {
+    const reason = this.#newest.last()?.reason ?? null;
+    if (reason !== null) this.#apply(reason);
+    this.#newest.start();
+  }
+
+  stop(): void {
+    this.#newest.stop();
+  }
+
+  #apply(reason: string | null): void {
+    if (reason === null) this.#gateway.log.info({}, 'replication from Consul is resumed');
+    else this.#gateway.log.info({ reason }, 'replication from Consul is paused');
+    if (reason === null) this.#tail?.resume();
+    else this.#tail?.pause(reason);
+  }
+}

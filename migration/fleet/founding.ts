@@ -1,0 +1,115 @@
+import type { MigrationSource, SourceAcl } from '../../src/state/migration/phases.ts';
+import { getAcl } from '../../src/state/acl/values.ts';
+import type { Command } from '../../src/state/command.ts';
+import type { MigrationPart, PartContext } from '../ports/parts.ts';
+import { isFinished } from '../ports/is-over.ts';
+import { isKnownCluster, serverIds } from '../consul/cluster/same-cluster.ts';
+import { sourceIdentity } from '../consul/cluster/cluster-id.ts';
+import { storedDatacenter } from '../consul/cluster/source-fit.ts';
+import type { ConsulReader } from '../consul/read/consul-reader.ts';
+import { ruleAt } from './replica-phases.ts';
+
+export interface FoundingSource {
+  readonly reader: ConsulReader;
+  readonly acl: () => Promise<SourceAcl>;
+}
+
+/** How often the configured source is looked at until the fleet has agreed on one, and afterwards, milliseconds. */
+const foundEveryMs = 2000;
+const checkEveryMs = 15_000;
+
+/**
+ * Writes which source a fleet migrates from, and its first rules: everything is passthrough. The copier does it once, and
+ * goes on to check that the source which it has configured is the one that the fleet agreed on.
+ * `source`: undefined: this gateway has none.
+ */
+export function openFounding(context: PartContext, source: FoundingSource | undefined): MigrationPart {
+  const { gateway, phases, settings, copier } = context;
+  const abort = new AbortController();
+  let running: Promise<void> | undefined;
+  let problem: string | undefined;
+  let seenId: string | undefined;
+
+  const hasOwnAcls = (): boolean => getAcl(gateway.view, 'bootstrap', '') !== undefined;
+
+  const found = async ({ reader, acl }: FoundingSource): Promise<void> => {
+    const id = settings.sourceId ?? (await sourceIdentity(reader, await reader.self()));
+    const datacenter = storedDatacenter({ id, timeline: 0 }) ?? gateway.datacenter;
+    if (id !== seenId && datacenter !== gateway.datacenter) {
+      gateway.log.warn(
+        { consul: datacenter, gateways: gateway.datacenter },
+        "Consul's datacenter has another name, so no step forward can be made: see the gate source-datacenter",
+      );
+    }
+    seenId = id;
+    const agreed = phases.source;
+    const isAgreed =
+      agreed?.id === id || isKnownCluster(agreed?.servers ?? [], serverIds(await reader.servers()));
+    // Imported ACLs keep the default policy that they had.
+    const known = agreed === undefined || (isAgreed && !hasOwnAcls()) ? await acl() : agreed.acl;
+    if (agreed === undefined) {
+      await propose(context, { kind: 'migration-source', source: withAcl({ id, timeline: 0 }, known) });
+    } else if (!isAgreed) {
+      throw new Error(
+        `migration.source names the cluster ${id}, but this fleet migrates from ${agreed.id}: correct ` +
+          'migration.source, or keep the identity with migration.source_id if only servers were replaced',
+      );
+    } else if (agreed.acl !== known) {
+      await propose(context, { kind: 'migration-source', source: withAcl(agreed, known) });
+    }
+    for (const kind of ['kv', 'catalog'] as const) {
+      if ((ruleAt(phases, kind, '')?.step ?? 0) > 0) continue;
+      // oxlint-disable-next-line no-await-in-loop -- two
+      await propose(context, {
+        kind: 'migration-step',
+        of: kind,
+        prefix: '',
+        phase: 'passthrough',
+        expectStep: 0,
+        reason: 'the first start with a source',
+        overridden: [],
+        fences: [],
+      });
+    }
+  };
+
+  const run = async (from: FoundingSource): Promise<void> => {
+    while (!abort.signal.aborted) {
+      try {
+        // oxlint-disable-next-line no-await-in-loop -- one round after the other
+        if (copier.isHere && !isFinished(context)) await found(from);
+        problem = undefined;
+      } catch (error) {
+        const text = error instanceof Error ? error.message : String(error);
+        if (text !== problem && !abort.signal.aborted)
+          gateway.log.warn({ problem: text }, 'the source of the migration');
+        problem = text;
+      }
+      const isFounded = phases.source !== undefined && problem === undefined;
+      // oxlint-disable-next-line no-await-in-loop -- as above
+      await gateway.clock.sleep(isFounded ? checkEveryMs : foundEveryMs, abort.signal);
+    }
+  };
+
+  return {
+    start: () => {
+      if (source !== undefined) running = run(source);
+    },
+    stop: async () => {
+      abort.abort();
+      await running;
+    },
+    status: () => ({ seenId: seenId ?? null, problem: problem ?? null }),
+  };
+}
+
+/** Rejects where the command is refused. */
+async function propose({ gateway }: PartContext, command: Command): Promise<void> {
+  const outcome = await gateway.propose(command);
+  if (outcome.kind === 'refused') throw new Error(outcome.message);
+  if (outcome.kind === 'not-owned') throw new Error('the owner of the root zone cannot be reached');
+}
+
+function withAcl({ id, timeline }: MigrationSource, acl: SourceAcl | undefined): MigrationSource {
+  return acl === undefined ? { id, timeline } : { id, timeline, acl };
+}

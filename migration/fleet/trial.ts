@@ -1,0 +1,53 @@
+import type { MigrationPort } from '../../compat/routes/grapevine/migration-port.ts';
+import type { Phase, PhaseRule } from '../../src/state/migration/phases.ts';
+import type { MigrationPart, PartContext, TailControl } from '../ports/parts.ts';
+
+// A trial (`grapevine try`) is one gateway whose source is read-only. It replicates Consul and compares reads as in `shadow`,
+// and has none of the parts that write to Consul: clients' writes are forwarded unchanged, and come back by replication.
+
+const lookEveryMs = 100;
+
+/** Takes every rule to `shadow` as soon as its initial copy is complete. No gate applies, since no client can notice a step. */
+export function openTrialSteps({ gateway, phases }: PartContext, tail: TailControl): MigrationPart {
+  const abort = new AbortController();
+  let running: Promise<void> | undefined;
+
+  const nextPhase = ({ of, prefix, phase }: PhaseRule): Phase | undefined => {
+    if (phase === 'passthrough') return 'mirror';
+    if (phase === 'mirror') return tail.progress(of, prefix)?.backfilled === true ? 'dual' : undefined;
+    return phase === 'dual' ? 'shadow' : undefined;
+  };
+  const step = async (rule: PhaseRule): Promise<void> => {
+    const phase = nextPhase(rule);
+    if (phase === undefined) return;
+    const { of, prefix, step: expectStep } = rule;
+    const order = { of, prefix, phase, expectStep, reason: 'a trial', overridden: [], fences: [] };
+    // A refused step is made again at the next look.
+    await gateway.propose({ kind: 'migration-step', ...order });
+  };
+  const run = async (): Promise<void> => {
+    while (!abort.signal.aborted) {
+      // oxlint-disable-next-line no-await-in-loop -- one round after the other
+      await Promise.all([...phases.rules.map(step), gateway.clock.sleep(lookEveryMs, abort.signal)]);
+    }
+  };
+
+  return {
+    start: () => void (running = run()),
+    stop: async () => {
+      abort.abort();
+      await running;
+    },
+    status: () => ({}),
+  };
+}
+
+/** Operators may look at a trial and verify it, and nothing else. */
+export function withoutSteps(port: MigrationPort): MigrationPort {
+  const body =
+    'this gateway is a trial (`grapevine try`), which only compares reads. To migrate, start `grapevine agent` with -migration-source';
+  return {
+    ask: (...question) => port.ask(...question),
+    order: async (what, ...rest) => (what === 'verify' ? port.order(what, ...rest) : { status: 409, body }),
+  };
+}

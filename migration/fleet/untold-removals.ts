@@ -1,0 +1,25 @@
+import type { CatalogExportPart } from '../reverse/catalog/catalog-export.ts';
+import type { Copier, Phases } from '../ports/parts.ts';
+import type { Peers } from './peers.ts';
+
+/** How far the clocks of two gateways may be apart, microseconds. Guess, far above what they are. */
+const skewUs = 60_000_000;
+
+/**
+ * After the cutover of the catalog its tombstones tell the source what was deregistered. Each gateway may be the next copier, so
+ * all of them keep the tombstones that the source was not told of, however long it is away.
+ *
+ * Answers the index from which tombstones are needed; undefined: none is.
+ */
+export function untoldRemovalsFrom(
+  { phases, copier }: { readonly phases: Phases; readonly copier: Copier },
+  peers: Peers,
+  exported: Pick<CatalogExportPart, 'toldThrough'> | undefined,
+): number | undefined {
+  if (phases.catalog?.phase !== 'cutover') return undefined;
+  if (copier.isHere) return exported?.toldThrough ?? 0;
+  const facts = peers.list().find(({ member }) => member.nodeName === copier.nodeName)?.facts;
+  if (facts === undefined) return 0;
+  // A copier of an earlier release does not tell.
+  return facts.catalogTold === undefined ? undefined : Math.max(0, facts.catalogTold - skewUs);
+}

@@ -1,0 +1,251 @@
+import { z } from 'zod';
+import {
+  phases,
+  type MigrationKind,
+  type Phase,
+  type PhaseRule,
+} from '../../src/state/migration/phases.ts';
+import type { CatalogExportPart } from '../reverse/catalog/catalog-export.ts';
+import type { KeyCopyBack } from '../reverse/keys/key-copy-back.ts';
+import type { Copier, PartContext, TailControl } from '../ports/parts.ts';
+import { sumUncopied, uncopiedReasons } from '../consul/rules/uncopied-keys.ts';
+import type { AskVerdicts } from '../acl/fleet-verdicts.ts';
+import { readUnreadable, type SourceFit } from './source-gates.ts';
+import type { ClientRequests } from '../client-requests.ts';
+import { lastMoveMs } from '../fleet/last-move.ts';
+import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
+import type { Peer, Peers } from '../fleet/peers.ts';
+import type { AccessFact, Gate, GateFacts, ReverseFact } from './gates.ts';
+import { readFederation } from '../steps/federation.ts';
+import { isDnsTokenless, readLeftBehind } from '../steps/left-behind.ts';
+import { lostLocks } from '../locks/lost-locks.ts';
+
+export interface GateFactParts {
+  readonly peers: Peers;
+  readonly requests: ClientRequests;
+  /** Copies from the source; undefined: this gateway has none. */
+  readonly tail: TailControl | undefined;
+  readonly reverse: KeyCopyBack;
+  readonly rehearsals: LastRehearsal;
+  /** Copies the catalog back; undefined: this gateway has no source. */
+  readonly exported: CatalogExportPart | undefined;
+  /** The gates of the report for a step. */
+  readonly evidence: (
+    of: MigrationKind,
+    prefix: string,
+    to: Phase,
+    evidenceMs?: number,
+  ) => Promise<readonly Gate[]>;
+  /** Answers why the source cannot be asked; undefined: it can. */
+  readonly askSource: () => Promise<string | undefined>;
+  /** Asks the source about its ACLs; undefined: it does not answer. */
+  readonly askAccess: () => Promise<AccessFact | undefined>;
+  readonly askFit: () => Promise<SourceFit>;
+  readonly askVerdicts: AskVerdicts;
+  /** Asks the source which rights copying back lacks; undefined: it does not tell. */
+  readonly askRights: (of: MigrationKind, prefix: string) => Promise<readonly string[] | undefined>;
+}
+
+/** The state of a rule before a step. */
+export interface RuleBefore {
+  readonly phase: Phase;
+  /** Undefined: the prefix is in the phase of the rule around it. */
+  readonly rule: PhaseRule | undefined;
+}
+
+/** JSON and MessagePack have null where a fact is missing. */
+const maybe = <T extends z.ZodType>(schema: T) =>
+  schema.nullish().transform((value): z.infer<T> | undefined => value ?? undefined);
+const text = z.string().max(4096);
+const uncopied = z.object({
+  count: z.number(),
+  some: z
+    .array(z.object({ key: z.string(), why: z.enum(uncopiedReasons) }))
+    .max(100)
+    .readonly(),
+});
+
+/** What one gateway knows of a rule, as gateways tell each other and `status` shows it. */
+const ownGateFactsSchema = z.object({
+  repairs: z.object({ keys: z.number(), oldestMs: z.number() }),
+  highestIndex: z.number(),
+  sourceIndex: z.number(),
+  /** DNS has no token, while Consul denies by default. */
+  dnsTokenless: z.boolean().optional(),
+  /** Why copying is paused. */
+  paused: maybe(text),
+  rehearsal: maybe(z.object({ atMs: z.number(), ok: z.boolean(), term: z.number() })),
+  reverse: maybe(
+    z.object({
+      pending: z.number(),
+      lagMs: z.number().or(z.literal(Infinity)),
+      /** Contested keys. */
+      quarantined: z.number(),
+      lost: z.boolean(),
+      uncopied: maybe(uncopied).optional(),
+      problem: maybe(text),
+    }),
+  ),
+  tail: maybe(
+    z.object({
+      backfilled: z.boolean(),
+      items: z.number(),
+      bytes: z.number(),
+      itemsTotal: maybe(z.number()),
+      itemsPerSecond: z.number(),
+      lagMs: z.number().or(z.literal(Infinity)),
+      etaMs: maybe(z.number()),
+      throttledBy: z.array(text).max(100).readonly(),
+      breaker: maybe(text),
+      problem: maybe(text),
+      verifiedThroughIndex: z.number(),
+      uncopied: maybe(uncopied).optional(),
+    }),
+  ),
+});
+
+export type OwnGateFacts = z.infer<typeof ownGateFactsSchema>;
+
+export function ownGateFacts(
+  context: PartContext,
+  { requests, tail, exported, reverse, rehearsals }: GateFactParts,
+  of: MigrationKind,
+  prefix: string,
+): OwnGateFacts {
+  const { gateway, proxy } = context;
+  const catalogBack = exported?.state();
+  return {
+    repairs: requests.intents.repairsBelow(prefix),
+    highestIndex: gateway.view.highestIndex(),
+    tail: tail?.progress(of, prefix),
+    paused: tail?.paused,
+    // The catalog has no versions to compare: its last writer wins, and nothing in it is contested.
+    reverse:
+      of === 'kv' ? reverse.state(prefix) : catalogBack && { ...catalogBack, quarantined: 0, lost: false },
+    sourceIndex: proxy?.highWater ?? 0,
+    dnsTokenless: isDnsTokenless(context),
+    rehearsal: rehearsals.last(),
+  };
+}
+
+const answerMsMax = 3000;
+
+/** Gathers from all gateways everything that the gates of a step are judged by. */
+export async function gatherGateFacts(
+  context: PartContext,
+  parts: GateFactParts,
+  {
+    of,
+    prefix,
+    to,
+    without,
+    evidenceMs,
+  }: {
+    of: MigrationKind;
+    prefix: string;
+    to: Phase;
+    without: readonly string[];
+    evidenceMs?: number | undefined;
+  },
+  before: RuleBefore,
+  /** How old a comparison with Consul's verdicts may be. A step makes a new one. */
+  verdictsAgeMsMax = 0,
+): Promise<GateFacts> {
+  const { gateway, settings, copier } = context;
+  const step = before.rule?.step ?? 0;
+  const isForward = phases.indexOf(to) > phases.indexOf(before.phase);
+  const startsServing = isForward && (to === 'local-reads' || to === 'cutover');
+  // These may take seconds, so they come before the facts that change by the moment.
+  const verdicts = startsServing ? await parts.askVerdicts(verdictsAgeMsMax, without) : undefined;
+  const evidence = startsServing ? await parts.evidence(of, prefix, to, evidenceMs) : [];
+  await parts.peers.ask();
+  const peers = parts.peers.list();
+  const told = new Map<string, OwnGateFacts>();
+  await Promise.all(
+    peers
+      .filter(({ member }) => member.alive && !without.includes(member.nodeName))
+      .map(async ({ member: { nodeName } }) => {
+        const answer = await gateway
+          .call(nodeName, 'facts', { of, prefix }, answerMsMax)
+          .catch(() => undefined);
+        const facts = ownGateFactsSchema.safeParse(answer);
+        if (facts.success) told.set(nodeName, facts.data);
+      }),
+  );
+  const all = [...told.values()];
+  const isLeavingConsul = to === 'final' || (to === 'cutover' && before.phase !== 'final');
+  const ofCopier = copier.nodeName === undefined ? undefined : told.get(copier.nodeName);
+  const [rehearsal] = all.flatMap((facts) => facts.rehearsal ?? []).toSorted((a, b) => b.atMs - a.atMs);
+  return {
+    of,
+    prefix,
+    step,
+    to,
+    from: before.phase,
+    gateways: peers.map(({ member, facts, problem }) => {
+      const acted = facts?.rules.find((rule) => rule.of === of && rule.prefix === prefix);
+      return {
+        name: member.nodeName,
+        alive: member.alive,
+        without: without.includes(member.nodeName),
+        problem,
+        enforcesAcl: facts?.enforcesAcl === true,
+        // A rule that is new has no step that a gateway could have missed.
+        step: step === 0 && facts !== undefined ? 0 : acted?.step,
+        older: acted?.older ?? 0,
+      };
+    }),
+    sourceProblem: await parts.askSource(),
+    access: await parts.askAccess(),
+    fit: isForward ? await parts.askFit() : undefined,
+    verdicts,
+    unreadable: startsServing && of === 'catalog' ? await readUnreadable(context) : undefined,
+    missingRights: to === 'cutover' ? await parts.askRights(of, prefix) : [],
+    tail: ofCopier?.tail && {
+      ...ofCopier.tail,
+      problem: ofCopier.tail.problem ?? (of === 'catalog' ? uncopiedQueries(peers, copier) : undefined),
+    },
+    paused: ofCopier?.paused,
+    lagMsMax: settings.lagMsMax,
+    repairs: {
+      keys: all.reduce((sum, { repairs }) => sum + repairs.keys, 0),
+      oldestMs: Math.max(0, ...all.map(({ repairs }) => repairs.oldestMs)),
+    },
+    locked:
+      of === 'kv' ? lostLocks(context, { prefix, from: before.phase, to }, peers) : { count: 0, some: [] },
+    rehearsal: rehearsal && {
+      atMs: rehearsal.atMs,
+      ok: rehearsal.ok,
+      current: rehearsal.atMs >= (before.rule === undefined ? 0 : lastMoveMs(before.rule)),
+    },
+    reverse: copyBackOfAll(all.flatMap((facts) => facts.reverse ?? [])),
+    indexes: {
+      source: Math.max(0, ...all.map(({ sourceIndex }) => sourceIndex)),
+      lowestHere: Math.min(Infinity, ...all.map(({ highestIndex }) => highestIndex)),
+    },
+    federation: isLeavingConsul ? await readFederation(context) : undefined,
+    leftBehind: isLeavingConsul && of === 'catalog' ? await readLeftBehind(context) : undefined,
+    dnsTokenless: [...told].filter(([, facts]) => facts.dnsTokenless === true).map(([name]) => name),
+    evidence,
+  };
+}
+
+function uncopiedQueries(peers: readonly Peer[], { nodeName }: Copier): string | undefined {
+  const facts = peers.find(({ member }) => member.nodeName === nodeName)?.facts;
+  return facts?.copiesQueries === false
+    ? `${nodeName} copies the catalog, and is of an earlier release, which leaves out prepared queries: upgrade it first`
+    : undefined;
+}
+
+/** Each gateway copies back the keys of its own zones. Undefined: none does. */
+export function copyBackOfAll(facts: readonly ReverseFact[]): ReverseFact | undefined {
+  if (facts.length === 0) return undefined;
+  return {
+    pending: facts.reduce((sum, { pending }) => sum + pending, 0),
+    lagMs: Math.max(...facts.map(({ lagMs }) => lagMs)),
+    quarantined: facts.reduce((sum, { quarantined }) => sum + quarantined, 0),
+    lost: facts.some(({ lost }) => lost),
+    uncopied: sumUncopied(facts.flatMap((each) => each.uncopied ?? [])),
+    problem: facts.find(({ problem }) => problem !== undefined)?.problem,
+  };
+}

@@ -1,0 +1,356 @@
+import {
+  phases,
+  type MigrationKind,
+  type Phase,
+  type SourceAcl,
+} from '../../src/state/migration/phases.ts';
+import type { VerdictsFact } from '../acl/fleet-verdicts.ts';
+import { judgeVerdicts } from '../acl/verdicts-gate.ts';
+import { judgeCatalogPermissions, judgeDatacenter, judgeEdition, type SourceFit } from './source-gates.ts';
+import { reportGateNames } from '../report/gate-names.ts';
+import type { TailProgress } from '../ports/parts.ts';
+import type { UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
+import {
+  clientAgentsVerdict,
+  dnsTokenVerdict,
+  meshVerdict,
+  serversVerdict,
+  uncopiedKeysVerdict,
+  type LeftBehind,
+} from '../steps/left-behind.ts';
+import { federationVerdict, type Federation } from '../steps/federation.ts';
+import { lostLocksVerdict, type LostLocks } from '../locks/lost-locks.ts';
+import type { Gate, Verdict } from './gate.ts';
+
+export type { Gate, Verdict };
+
+/** What the gates of a step are judged by, gathered from all gateways. */
+export interface GateFacts {
+  readonly of: MigrationKind;
+  readonly prefix: string;
+  readonly from: Phase;
+  readonly to: Phase;
+  /** The step that the rule is at now. */
+  readonly step: number;
+  readonly gateways: readonly GatewayFact[];
+  /** Why the source cannot be asked; undefined: it can. */
+  readonly sourceProblem: string | undefined;
+  /** The source's ACLs; undefined: nobody could find out about them. */
+  readonly access: AccessFact | undefined;
+  /** Whether the gateways can stand in for this Consul. Read only for a forward step. */
+  readonly fit?: SourceFit | undefined;
+  /** The gateways' verdicts beside Consul's. Read only for a forward step into `local-reads` or `cutover`. */
+  readonly verdicts?: VerdictsFact | undefined;
+  /** Rules that the migration token lacks to see the whole catalog. Read for the same steps, of the catalog. */
+  readonly unreadable?: readonly string[] | undefined;
+  /** Rights that copying back after a cutover needs and the gateways' token lacks; undefined: the source does not tell. */
+  readonly missingRights: readonly string[] | undefined;
+  /** How far the copier is; undefined: it copies nothing of this, or there is no copier. */
+  readonly tail: TailProgress | undefined;
+  /** Why copying is paused; undefined: it is not. */
+  readonly paused: string | undefined;
+  readonly lagMsMax: number;
+  readonly repairs: { readonly keys: number; readonly oldestMs: number };
+  /** The locks that the step would harm. */
+  readonly locked: LostLocks;
+  /** The last rehearsal. `current`: authority has not moved since. */
+  readonly rehearsal: { readonly atMs: number; readonly ok: boolean; readonly current: boolean } | undefined;
+  /** Copying back; undefined: no gateway does it. */
+  readonly reverse: ReverseFact | undefined;
+  /** The highest index that the source has shown, and the lowest that a gateway would show. */
+  readonly indexes: { readonly source: number; readonly lowestHere: number };
+  /** Read only for a step into `cutover` or `final`. */
+  readonly federation?: Federation | undefined;
+  /** Read only for such a step of the catalog. */
+  readonly leftBehind?: LeftBehind | undefined;
+  /** Gateways whose DNS has no token, while Consul denies by default. */
+  readonly dnsTokenless?: readonly string[];
+  /** The gates of the report; empty: there is none. */
+  readonly evidence: readonly Gate[];
+}
+
+export interface GatewayFact {
+  readonly name: string;
+  readonly alive: boolean;
+  /** The operator left it out, with a reason. */
+  readonly without: boolean;
+  /** The step of the rule that it acts on; undefined: it did not answer. */
+  readonly step: number | undefined;
+  /** Requests under way there that were routed before that step. */
+  readonly older: number;
+  readonly problem: string | undefined;
+  readonly enforcesAcl: boolean;
+}
+
+export interface AccessFact {
+  readonly acl: SourceAcl;
+  /** Whether the gateways' own token may read policies there. */
+  readonly policiesReadable: boolean;
+}
+
+export interface ReverseFact {
+  /** Entries that wait to be copied back. */
+  readonly pending: number;
+  readonly lagMs: number;
+  /** Contested keys. */
+  readonly quarantined: number;
+  /** Too many keys waited: the way back needs a new copy. */
+  readonly lost: boolean;
+  /** Left out for the catalog, and by gateways of earlier releases. */
+  readonly uncopied?: UncopiedKeys | undefined;
+  readonly problem: string | undefined;
+}
+
+/** Names of gates whose override changes what a step does. */
+export const heldLocks = 'no-held-locks';
+export const writesPastGateways = 'no-writes-past-the-gateways';
+
+type Step = Pick<GateFacts, 'of' | 'from' | 'to'>;
+
+type GateRule = {
+  readonly name: string;
+  /** Which forward steps have the gate. */
+  readonly forward: (step: Step) => boolean;
+  readonly judge: (facts: GateFacts) => Verdict;
+} & (
+  | { readonly passedBy?: undefined; readonly rollback?: (step: Step) => boolean }
+  // `-override` must always get an operator back, so a gate that it does not pass has no say in a rollback.
+  | { readonly passedBy: 'skip' | 'nothing'; readonly rollback?: undefined }
+);
+
+const always = (): boolean => true;
+const never = (): boolean => false;
+const into =
+  (...some: readonly Phase[]) =>
+  ({ to }: Step): boolean =>
+    some.includes(to);
+/** Steps into `first` and the later phases, up to the cutover. */
+const upToCutover = (first: Phase) => into(...phases.slice(phases.indexOf(first), phases.indexOf('final')));
+const ofKind =
+  (kind: MigrationKind, has: (step: Step) => boolean) =>
+  (step: Step): boolean =>
+    step.of === kind && has(step);
+const outOfCutover = ({ from, to }: Step): boolean => from === 'cutover' && to === 'local-reads';
+
+/** All gates but the report's, in the order in which they are shown. A new gate is a row here and a field of `GateFacts`. */
+const gateRules: readonly GateRule[] = [
+  { name: 'gateways-act-on-this-step', forward: always, rollback: always, judge: gatewaysGate },
+  { name: 'source-reachable', forward: upToCutover('mirror'), rollback: outOfCutover, judge: sourceGate },
+  {
+    name: 'source-datacenter',
+    forward: always,
+    passedBy: 'nothing',
+    judge: ({ fit }) => judgeDatacenter(fit),
+  },
+  {
+    name: 'source-edition',
+    forward: upToCutover('mirror'),
+    passedBy: 'nothing',
+    judge: ({ fit }) => judgeEdition(fit),
+  },
+  { name: 'mirror-complete', forward: upToCutover('dual'), judge: mirrorGate },
+  { name: 'mirror-lag', forward: upToCutover('dual'), judge: lagGate },
+  { name: 'mass-delete-breaker', forward: upToCutover('dual'), judge: breakerGate },
+  { name: 'copying-runs', forward: upToCutover('dual'), judge: pausedGate },
+  { name: 'repair-queue-empty', forward: upToCutover('shadow'), judge: repairGate },
+  {
+    name: 'all-keys-copied',
+    forward: ofKind('kv', into('local-reads', 'cutover', 'final')),
+    passedBy: 'skip',
+    judge: ({ from, tail, reverse }) => uncopiedKeysVerdict((from === 'cutover' ? reverse : tail)?.uncopied),
+  },
+  { name: 'access-control', forward: upToCutover('local-reads'), judge: accessGate },
+  {
+    name: 'acl-verdicts',
+    forward: upToCutover('local-reads'),
+    passedBy: 'skip',
+    judge: ({ verdicts }) => judgeVerdicts(verdicts),
+  },
+  {
+    name: 'catalog-readable',
+    forward: (step) => step.of === 'catalog' && upToCutover('local-reads')(step),
+    judge: ({ unreadable }) => judgeCatalogPermissions(unreadable),
+  },
+  { name: 'way-back', forward: never, rollback: outOfCutover, judge: wayBackGate },
+  { name: writesPastGateways, forward: into('final'), rollback: outOfCutover, judge: bypassGate },
+  {
+    name: heldLocks,
+    forward: into('local-reads', 'cutover', 'final'),
+    rollback: outOfCutover,
+    judge: ({ locked, to }) => lostLocksVerdict(locked, to),
+  },
+  { name: 'indexes-grow', forward: into('cutover'), judge: indexGate },
+  { name: 'way-back-rights', forward: into('cutover'), judge: rightsGate },
+  { name: 'rollback-rehearsed', forward: into('cutover'), judge: rehearsalGate },
+  {
+    name: 'dns-token',
+    forward: ofKind('catalog', upToCutover('mirror')),
+    judge: ({ dnsTokenless = [] }) => dnsTokenVerdict(dnsTokenless),
+  },
+  {
+    name: 'no-client-agents',
+    forward: ofKind('catalog', into('cutover', 'final')),
+    judge: ({ leftBehind }) => clientAgentsVerdict(leftBehind),
+  },
+  {
+    name: 'no-service-mesh',
+    forward: ofKind('catalog', into('cutover', 'final')),
+    judge: ({ leftBehind }) => meshVerdict(leftBehind),
+  },
+  {
+    name: 'no-other-datacenters',
+    forward: into('cutover', 'final'),
+    judge: ({ federation, to }) => federationVerdict(federation, to),
+  },
+  {
+    name: 'consul-servers',
+    forward: ofKind('catalog', into('final')),
+    judge: ({ leftBehind }) => serversVerdict(leftBehind),
+  },
+];
+
+/** Every name that a gate of some step can have. */
+export const gateNames: readonly string[] = [
+  ...gateRules.map(({ name }) => name),
+  'report',
+  ...reportGateNames.map((name) => `report-${name}`),
+];
+
+/** The gates of a step, in the order in which they are shown. */
+export function gatesOf(facts: GateFacts): readonly Gate[] {
+  const isForward = phases.indexOf(facts.to) > phases.indexOf(facts.from);
+  const gates = gateRules
+    .filter(({ forward, rollback = never }) => (isForward ? forward : rollback)(facts))
+    .map(({ name, passedBy, judge }): Gate => ({ name, ...judge(facts), ...(passedBy && { passedBy }) }));
+  if (!isForward) return gates;
+  if (facts.to === 'local-reads') return [...gates, ...facts.evidence];
+  return facts.to === 'cutover' ? [...gates, ...evidenceGates(facts)] : gates;
+}
+
+/** The names of gates that are not green. */
+export function notGreen(gates: readonly Gate[]): readonly string[] {
+  return gates.filter(({ state }) => state !== 'green').map(({ name }) => name);
+}
+
+const green = (detail: string): Verdict => ({ state: 'green', detail });
+const red = (detail: string): Verdict => ({ state: 'red', detail });
+const unknown = (detail: string): Verdict => ({ state: 'unknown', detail });
+
+function gatewaysGate({ gateways, step }: GateFacts): Verdict {
+  const missing = gateways
+    .filter(({ without }) => !without)
+    .map((one) => {
+      if (!one.alive) return `${one.name} is not reachable`;
+      if (one.step === undefined)
+        return `${one.name} does not respond${one.problem === undefined ? '' : ` (${one.problem})`}`;
+      if (one.step < step) return `${one.name} is still at step ${one.step}`;
+      return one.older > 0 ? `${one.name} still serves ${one.older} requests of an older step` : undefined;
+    })
+    .filter((each) => each !== undefined);
+  if (missing.length > 0) {
+    return red(
+      `${missing.join('; ')}: start it again, or remove it with "force-leave", or leave it out with -without and a reason`,
+    );
+  }
+  const left = gateways.filter(({ without }) => without).map((one) => one.name);
+  const all = gateways.length - left.length;
+  return green(left.length === 0 ? `all ${all}` : `${all}, without ${left.join(', ')}`);
+}
+
+function sourceGate({ sourceProblem }: GateFacts): Verdict {
+  return sourceProblem === undefined ? green('it answers') : red(sourceProblem);
+}
+
+/** A step must not open what the source denies. */
+function accessGate({ access, gateways, of, prefix }: GateFacts): Verdict {
+  if (access?.acl === 'off') return green('Consul has no ACLs');
+  const open = gateways.filter(({ enforcesAcl }) => !enforcesAcl).map((one) => one.name);
+  if (open.length > 0) {
+    const opens = of === 'catalog' ? of : `${prefix}*`;
+    const detail =
+      `${open.join(', ')} would serve everybody: enforcing ACLs needs this release on every gateway. No -skip ` +
+      `passes that, only "-opens '${opens}'"`;
+    return { ...red(detail), opens };
+  }
+  if (access === undefined) return unknown("Consul's ACLs are not known");
+  if (!access.policiesReadable) {
+    return red(
+      "the migration token lacks acl:read at Consul, so the gateways cannot look up clients' permissions",
+    );
+  }
+  return green("the gateways enforce Consul's ACLs");
+}
+
+function mirrorGate({ tail, prefix }: GateFacts): Verdict {
+  if (tail === undefined) return unknown('no gateway replicates it yet');
+  if (tail.problem !== undefined) return red(tail.problem);
+  if (tail.backfilled && tail.items === 0 && prefix !== '') {
+    return {
+      ...green(`0 keys below ${JSON.stringify(prefix)} at Consul: check the spelling of the prefix`),
+      warns: true,
+    };
+  }
+  return tail.backfilled ? green(`${tail.items} entries`) : red(`${tail.items} entries copied so far`);
+}
+
+function lagGate({ tail, lagMsMax }: GateFacts): Verdict {
+  if (tail === undefined || tail.lagMs === Infinity) return unknown('not known');
+  const text = `${Math.round(tail.lagMs)} ms, ${lagMsMax} ms are allowed`;
+  return tail.lagMs <= lagMsMax ? green(text) : red(text);
+}
+
+function breakerGate({ tail }: GateFacts): Verdict {
+  return tail?.breaker === undefined ? green('asks nothing') : red(tail.breaker);
+}
+
+function pausedGate({ paused }: GateFacts): Verdict {
+  return paused === undefined ? green('it runs') : red(`paused: ${paused}`);
+}
+
+function repairGate({ repairs }: GateFacts): Verdict {
+  if (repairs.keys === 0) return green('empty');
+  return red(`${repairs.keys} keys, the oldest for ${Math.round(repairs.oldestMs)} ms`);
+}
+
+function indexGate({ indexes }: GateFacts): Verdict {
+  const { source, lowestHere } = indexes;
+  if (source === 0) return unknown("Consul's index is not known");
+  const text = `Consul is at ${source}, the lowest gateway at ${lowestHere}`;
+  return lowestHere > source
+    ? green(text)
+    : red(`${text}: clients that wait would see indexes fall, and start over`);
+}
+
+function rightsGate({ missingRights }: GateFacts): Verdict {
+  if (missingRights === undefined) return unknown('Consul does not say what the migration token may do');
+  if (missingRights.length === 0)
+    return green('the migration token may write all that reverse replication writes');
+  return red(`reverse replication would fail: give the migration token ${missingRights.join(' and ')}`);
+}
+
+function rehearsalGate({ rehearsal }: GateFacts): Verdict {
+  if (rehearsal === undefined) return red('never: run "grapevine migrate rehearse"');
+  const at = new Date(rehearsal.atMs).toISOString();
+  if (!rehearsal.ok) return red(`failed at ${at}`);
+  return rehearsal.current
+    ? green(`at ${at}`)
+    : red(`at ${at}, before the last cutover or rollback: rehearse again`);
+}
+
+function evidenceGates({ evidence }: GateFacts): readonly Gate[] {
+  return evidence.length > 0 ? evidence : [{ name: 'report', ...unknown('there is no report') }];
+}
+
+function wayBackGate({ reverse }: GateFacts): Verdict {
+  if (reverse === undefined) return unknown('reverse replication is not running');
+  if (reverse.lost) return red('too many keys wait for reverse replication');
+  if (reverse.problem !== undefined) return red(reverse.problem);
+  return green(`${reverse.pending} keys wait for reverse replication`);
+}
+
+function bypassGate({ reverse }: GateFacts): Verdict {
+  if (reverse === undefined || reverse.quarantined === 0) return green('none');
+  return red(
+    `${reverse.quarantined} keys were written directly at Consul: see "grapevine migrate quarantine"`,
+  );
+}

@@ -1,0 +1,93 @@
+import type { SourceContext } from '../ports/parts.ts';
+import { enterpriseProblem, readDatacenter, storedDatacenter } from '../consul/cluster/source-fit.ts';
+import { sharedReader, sharedRequester } from '../consul/read/shared-reader.ts';
+import { hidesSilently } from '../replication/rules/catalog-decision.ts';
+import { aclOfSource } from '../acl/acl-origin.ts';
+import { unnamed } from '../acl/ask-servers.ts';
+import type { Verdict } from './gate.ts';
+
+// Gates about Consul itself. They are red only for what is known: whether Consul responds is another gate's business, and a
+// migration whose Consul has died must still reach `final`.
+
+export interface SourceFit {
+  readonly ownDatacenter: string;
+  /** Undefined: Consul does not respond, and the fleet has not stored it. */
+  readonly datacenter: string | undefined;
+  /** Why this Consul Enterprise cannot be migrated. */
+  readonly enterprise: string | undefined;
+}
+
+export async function readSourceFit({ gateway, phases, proxy, settings }: SourceContext): Promise<SourceFit> {
+  const consul = proxy && sharedRequester(proxy, settings.source?.token ?? '');
+  const [datacenter, enterprise] = await Promise.all(
+    [readDatacenter, enterpriseProblem].map(async (read) => consul && read(consul).catch(() => undefined)),
+  );
+  return {
+    ownDatacenter: gateway.datacenter,
+    datacenter: datacenter ?? storedDatacenter(phases.source),
+    enterprise,
+  };
+}
+
+export function judgeDatacenter(fit: SourceFit | undefined): Verdict {
+  if (fit?.datacenter === undefined)
+    return { state: 'green', detail: 'not compared, since Consul does not tell' };
+  const { datacenter, ownDatacenter } = fit;
+  if (datacenter === ownDatacenter) return { state: 'green', detail: `both are ${datacenter}` };
+  return {
+    state: 'red',
+    detail:
+      `Consul's datacenter is ${datacenter} and the gateways' is ${ownDatacenter}, so scoped policies, DNS names and ?dc= would ` +
+      `mean the wrong one. Roll back to passthrough, then start the gateways with -datacenter=${datacenter} and empty data directories`,
+  };
+}
+
+export function judgeEdition(fit: SourceFit | undefined): Verdict {
+  return fit?.enterprise === undefined
+    ? { state: 'green', detail: 'no namespaces or partitions were found' }
+    : { state: 'red', detail: fit.enterprise };
+}
+
+/**
+ * The rules that the migration token lacks to see the whole catalog, if Consul does not say when it leaves entries out. Where
+ * it does, replication notices it. Undefined: Consul could not be asked.
+ */
+export async function readUnreadable({
+  phases,
+  proxy,
+  settings,
+}: SourceContext): Promise<readonly string[] | undefined> {
+  const acl = phases.source?.acl;
+  if (acl === 'off') return [];
+  if (proxy === undefined || acl === undefined) return undefined;
+  const token = settings.source?.token ?? '';
+  try {
+    const { version } = await sharedReader(proxy, token).self();
+    if (!hidesSilently({ aclsEnabled: true, tokenGiven: token !== '', version })) return [];
+    const told = await aclOfSource(proxy, token).verdicts(token, acl);
+    const denied = told?.verdicts.filter(
+      ({ resource, access, allowed }) =>
+        (resource === 'node' || resource === 'service') && access === 'read' && !allowed,
+    );
+    return denied?.map(({ resource, name }) =>
+      name.endsWith(unnamed)
+        ? `${resource}_prefix ${JSON.stringify(name.slice(0, -unnamed.length))}`
+        : `${resource} ${JSON.stringify(name)}`,
+    );
+  } catch {
+    return undefined;
+  }
+}
+
+export function judgeCatalogPermissions(unreadable: readonly string[] | undefined): Verdict {
+  if (unreadable === undefined)
+    return { state: 'unknown', detail: 'Consul does not tell what the migration token may read' };
+  if (unreadable.length === 0) return { state: 'green', detail: 'Consul hides nothing without saying so' };
+  return {
+    state: 'red',
+    namesCatalog: true,
+    detail:
+      `the migration token may not read ${unreadable.slice(0, 5).join(', ')}, and this Consul does not say when it leaves ` +
+      'entries out, so the gateways may lack them: give the token read on all nodes and services',
+  };
+}

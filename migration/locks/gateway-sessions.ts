@@ -1,0 +1,200 @@
+import type { ProxiedReply } from '../../compat/http/interceptor.ts';
+import { askingNode } from '../../compat/routes/asking-node.ts';
+import { decodeSession } from '../../compat/routes/session/decode.ts';
+import { isJsonObject, renderJson } from '../../compat/wire/go-json.ts';
+import type { ApiRequest } from '../../compat/wire/http.ts';
+import { decodeJsonBody } from '../../compat/wire/json-body.ts';
+import { getCheck } from '../../src/state/catalog/catalog.ts';
+import { sessionCheckIds } from '../../src/state/sessions/health.ts';
+import { sessionIdProblem } from '../../src/state/sessions/id.ts';
+import type { PartContext } from '../ports/parts.ts';
+import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
+import { upstreamRequest, without, type UpstreamRequest } from '../consul/proxy/upstream-request.ts';
+import { gatewayHealthCheck, gatewayNodePrefix, ownNodeName } from '../consul/rules/gateway-nodes.ts';
+import { SourceEntries } from '../reverse/catalog/source-entries.ts';
+import { gatewayNode, lightAgentNode } from '../reverse/rules/wanted-nodes.ts';
+import type { SourceSessions } from './source-sessions.ts';
+
+/** Consul's refusals of a session whose node or checks it does not have, or has with an outdated status. */
+const unregistered = /Missing (node|check)|is in critical state/;
+
+/** A session on a gateway's node, as Consul must be asked for it. */
+interface GatewaySession {
+  readonly nodeName: string;
+  readonly body: Uint8Array;
+  /** The client named neither a node nor a check of the agent, so Consul could also put it on a node of its own. */
+  readonly isImplicit: boolean;
+}
+
+/**
+ * Forwards requests about sessions to Consul, so that a session belongs to the node of the gateway or light agent that
+ * the client asked, as it would to a Consul agent's.
+ *
+ * Consul knows the node NAME as `grapevine-NAME`. A token that is scoped to its host has permissions on NAME only. So each
+ * request goes out with the client's token first. If Consul denies it, and the token has the permission on NAME, it goes out
+ * again with the migration token.
+ */
+export class GatewaySessions {
+  readonly #context: PartContext;
+  readonly #proxy: SourceProxy;
+  readonly #sessions: SourceSessions;
+  readonly #entries: SourceEntries;
+
+  constructor(context: PartContext, proxy: SourceProxy, sessions: SourceSessions) {
+    this.#context = context;
+    this.#proxy = proxy;
+    this.#sessions = sessions;
+    this.#entries = new SourceEntries(context, proxy);
+  }
+
+  forward(request: ApiRequest, signal: AbortSignal): Promise<ProxiedReply> {
+    const asked = upstreamRequest(request, this.#proxy.highWater);
+    const [, action, name = ''] = /^\/v1\/session\/([a-z]+)\/?(.*)$/s.exec(request.path) ?? [];
+    if (action === 'list') return this.#proxy.pass(asked, signal);
+    // These replies are read here, so Consul must not compress them.
+    const upstream = { ...asked, headers: { ...asked.headers, 'accept-encoding': 'identity' } };
+    if (action === 'create') return this.#create(request, upstream, signal);
+    if (action === 'node') return this.#ofNode(request, upstream, name, signal);
+    if (sessionIdProblem(name) !== undefined) return this.#proxy.pass(upstream, signal);
+    return this.#ofSession(request, upstream, name, signal);
+  }
+
+  async #create(request: ApiRequest, upstream: UpstreamRequest, signal: AbortSignal): Promise<ProxiedReply> {
+    const session = this.#onGatewayNode(request);
+    if (session === undefined) return this.#proxy.pass(upstream, signal);
+    const renamed = { ...upstream, body: session.body };
+    const attempt = async (): Promise<ProxiedReply> => {
+      const reply = await this.#proxy.pass(renamed, signal);
+      const isScoped = reply.status === 403 && allows(request, session.nodeName, 'write');
+      return isScoped ? this.#proxy.pass(this.#withOwnToken(renamed), signal) : reply;
+    };
+    let reply = await attempt();
+    if (isUnregistered(reply) && (await this.#register(session.nodeName))) reply = await attempt();
+    const isRefused = reply.status === 403 || isUnregistered(reply);
+    return isRefused && session.isImplicit ? this.#proxy.pass(upstream, signal) : reply;
+  }
+
+  #ofNode(
+    request: ApiRequest,
+    upstream: UpstreamRequest,
+    node: string,
+    signal: AbortSignal,
+  ): Promise<ProxiedReply> {
+    const nodeName = ownNodeName(node, this.#context.gateway);
+    if (nodeName === undefined) return this.#proxy.pass(upstream, signal);
+    const path = upstream.path.replace(
+      /^[^?]*/,
+      () => `/v1/session/node/${encodeURIComponent(gatewayNodePrefix + nodeName)}`,
+    );
+    const renamed = { ...upstream, path };
+    return this.#proxy.pass(
+      allows(request, nodeName, 'read') ? this.#withOwnToken(renamed) : renamed,
+      signal,
+    );
+  }
+
+  /** Renews, destroys or shows a session. Consul denies the first two with 403, and the last with an empty list. */
+  async #ofSession(
+    request: ApiRequest,
+    upstream: UpstreamRequest,
+    id: string,
+    signal: AbortSignal,
+  ): Promise<ProxiedReply> {
+    const reply = await this.#proxy.pass(upstream, signal);
+    const isRead = request.method === 'GET';
+    const isDenied = isRead ? reply.status === 200 && !textOf(reply).includes('{') : reply.status === 403;
+    if (!isDenied || !hasAcls(request)) return reply;
+    const found = await this.#sessions.info(id);
+    const node = found.kind === 'sessions' ? (found.sessions[0]?.node ?? '') : '';
+    const nodeName = node.startsWith(gatewayNodePrefix)
+      ? ownNodeName(node, this.#context.gateway)
+      : undefined;
+    if (nodeName === undefined || !allows(request, nodeName, isRead ? 'read' : 'write')) return reply;
+    return this.#proxy.pass(this.#withOwnToken(upstream), signal);
+  }
+
+  /** Undefined: it is for another node, names checks that this gateway does not have, or is invalid, which Consul will say. */
+  #onGatewayNode(request: ApiRequest): GatewaySession | undefined {
+    const { gateway } = this.#context;
+    const { body } = request;
+    const decoded = decodeSession(body, {
+      id: '',
+      node: askingNode(request, { gateway }),
+      ttlMsMin: 1,
+    });
+    const nodeName = decoded.ok ? ownNodeName(decoded.value.node, gateway) : undefined;
+    if (!decoded.ok || nodeName === undefined) return undefined;
+    const ownChecks = sessionCheckIds(decoded.value).filter((id) => !isMemberCheck(id));
+    // An agent of Consul may have the same name. Checks that are unknown here are its own.
+    if (!ownChecks.every((id) => getCheck(gateway.view, nodeName, id) !== undefined)) return undefined;
+    const parsed = body.length === 0 ? undefined : decodeJsonBody(body);
+    const given = Object.entries(parsed?.ok === true && isJsonObject(parsed.value) ? parsed.value : {});
+    const { checks = [], nodeChecks } = decoded.value;
+    const ids = [
+      ...new Set(
+        [...checks, ...(nodeChecks ?? [])].map((id) => (isMemberCheck(id) ? gatewayHealthCheck : id)),
+      ),
+    ];
+    const renamed = {
+      ...Object.fromEntries(given.filter(([name]) => !/^(node|checks|nodechecks)$/i.test(name))),
+      Node: gatewayNodePrefix + nodeName,
+      // Both have `serfHealth` by default.
+      Checks: ids,
+      NodeChecks: ids,
+    };
+    const isImplicit = ownChecks.length === 0 && !given.some(([name]) => name.toLowerCase() === 'node');
+    return { nodeName, isImplicit, body: Buffer.from(renderJson(renamed)) };
+  }
+
+  /** Registers a gateway's node at Consul now. From then on the export of the catalog keeps it up to date. */
+  async #register(nodeName: string): Promise<boolean> {
+    const { gateway } = this.#context;
+    const member = gateway.gateways().find((each) => each.nodeName === nodeName);
+    const wanted =
+      member === undefined ? lightAgentNode(gateway.view, nodeName) : gatewayNode(gateway.view, member);
+    if (wanted === undefined) return false;
+    this.#entries.verify();
+    try {
+      await this.#entries.registerNode(wanted);
+      return true;
+    } catch (error) {
+      gateway.log.warn(
+        { why: String(error), node: wanted.name },
+        'cannot register the node of a session at Consul',
+      );
+      return false;
+    }
+  }
+
+  #withOwnToken(upstream: UpstreamRequest): UpstreamRequest {
+    const { authorization: _, ...headers } = upstream.headers;
+    const path = upstream.path.replace(/\?(.*)$/s, (__, query: string) => `?${without(query, 'token')}`);
+    return {
+      ...upstream,
+      path,
+      headers: { ...headers, 'x-consul-token': this.#context.settings.source?.token ?? '' },
+    };
+  }
+}
+
+function isMemberCheck(id: string): boolean {
+  return ['serfhealth', gatewayHealthCheck].includes(id.toLowerCase());
+}
+
+/** False also where the gateway cannot tell the caller's permissions. The migration token is then never lent. */
+function hasAcls({ caller }: ApiRequest): boolean {
+  return caller.shares !== '' && caller.refusal === undefined;
+}
+
+function allows(request: ApiRequest, nodeName: string, access: 'read' | 'write'): boolean {
+  return hasAcls(request) && request.caller.rights.allows('session', nodeName, access);
+}
+
+function isUnregistered(reply: ProxiedReply): boolean {
+  return reply.status === 500 && unregistered.test(textOf(reply));
+}
+
+/** Of a short reply. A long one is a stream, and is no refusal. */
+function textOf({ body }: ProxiedReply): string {
+  return body instanceof Uint8Array ? Buffer.from(body).toString('utf8') : '{';
+}

@@ -1,0 +1,26 @@
+import { Kind } from '../../src/state/kinds.ts';
+import { sessionValue } from '../../src/state/sessions/health.ts';
+import { getSession } from '../../src/state/sessions/sessions.ts';
+import type { ReadView } from '../../src/state/store.ts';
+
+/** A key whose lock a session holds. */
+export interface HeldLock {
+  readonly key: string;
+  readonly session: string;
+}
+
+/** The keys below a prefix whose lock a session holds, as a replica has them. */
+export function locksBelow(view: ReadView, prefix: string): readonly HeldLock[] {
+  const locks: HeldLock[] = [];
+  for (const { key, value, ix } of view.indexed(Kind.kv)) {
+    if (value !== null && ix !== null && ix !== '' && key.startsWith(prefix))
+      locks.push({ key, session: ix });
+  }
+  return locks;
+}
+
+/** Whether the source has a session, too: its end there is its end here. */
+export function isAtSource(view: ReadView, session: string): boolean {
+  const row = getSession(view, session);
+  return row !== undefined && sessionValue(row).paired === true;
+}

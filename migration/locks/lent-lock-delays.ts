@@ -1,0 +1,62 @@
+import type { Command, CommandOutcome } from '../../src/state/command.ts';
+import { lockDelayMsMax } from '../../src/state/kv/lock-delays.ts';
+import { topic } from '../../src/state/topics.ts';
+import { readZones } from '../../src/state/zones/zones.ts';
+import type { GatewayPort } from '../ports/gateway-port.ts';
+import { delayRefusal, wantedLocks } from './lock-refusal.ts';
+
+/** The delays of an older grant have ended, even where clocks disagree by minutes. They do not run again at each start. */
+export const grantAgeMsMax = 10 * lockDelayMsMax;
+
+/**
+ * The lock-delays that ran when their keys went back to the source. The source does not know them, so every gateway refuses
+ * these locks itself. The time counts from when the grant arrives here, or from the start of this process.
+ */
+export class LentLockDelays {
+  readonly #gateway: GatewayPort;
+  /** By key: the term of the grant, and the end on the monotonic clock. */
+  readonly #delays = new Map<string, { readonly term: number; readonly endMs: number }>();
+  #lastEndMs = 0;
+  #stop: (() => void) | undefined;
+
+  constructor(gateway: GatewayPort) {
+    this.#gateway = gateway;
+  }
+
+  start(): void {
+    this.#stop = this.#gateway.onCommit((touched) => {
+      if (touched.has(topic.zones)) this.#look();
+    });
+    this.#look();
+  }
+
+  stop(): void {
+    this.#stop?.();
+  }
+
+  get isAnyRunning(): boolean {
+    return this.#delays.size > 0 && this.#gateway.monoMs() < this.#lastEndMs;
+  }
+
+  /** What Consul answers to a command that takes a lock during its delay; undefined for all others. */
+  refusal(command: Command): CommandOutcome | undefined {
+    const runs = (key: string): boolean => this.#gateway.monoMs() < (this.#delays.get(key)?.endMs ?? 0);
+    return delayRefusal(
+      command,
+      wantedLocks(command).filter(({ key }) => runs(key)),
+    );
+  }
+
+  #look(): void {
+    const { view, clock, monoMs } = this.#gateway;
+    for (const { lent, term, atMs = 0, lockDelays = [] } of readZones(view)) {
+      if (lent !== true || clock.now() - atMs > grantAgeMsMax) continue;
+      for (const { key, leftMs } of lockDelays) {
+        if (this.#delays.get(key)?.term === term) continue;
+        const endMs = monoMs() + Math.min(leftMs, lockDelayMsMax);
+        this.#delays.set(key, { term, endMs });
+        this.#lastEndMs = Math.max(this.#lastEndMs, endMs);
+      }
+    }
+  }
+}

@@ -1,0 +1,102 @@
+import { getKv } from '../../src/state/kv/kv.ts';
+import { lockDelayMsMax } from '../../src/state/kv/lock-delays.ts';
+import { authorityOf, type PhaseRule } from '../../src/state/migration/phases.ts';
+import { inTime } from '../ports/in-time.ts';
+import type { PartContext } from '../ports/parts.ts';
+import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
+import { putOp, readTxnAnswer, txnBody } from '../consul/write/consul-txn.ts';
+import { lastMoveMs } from '../fleet/last-move.ts';
+import { grantAgeMsMax } from './lent-lock-delays.ts';
+import type { WantedLock } from './lock-refusal.ts';
+
+/** How long a lock waits for Consul, and for the keeper. It must end within the write pause of a rollback. */
+const waitMs = 1000;
+const noSession = '00000000-0000-0000-0000-000000000000';
+
+/**
+ * Decides whether a lock may be granted in the minute after a cutover, which is the longest lock-delay. It may not while
+ *
+ * - a lock-delay runs at Consul. Consul's API shows none, and a key looks the same whether its holder released it or died. But
+ *   a transaction that locks it with a session that does not exist fails with `lock delay` before it fails with `invalid
+ *   session`, and changes nothing;
+ * - the keeper has not taken the lock at Consul yet, where a contender could then get it too.
+ *
+ * The minute counts from when the step arrives here, or from the start of this process.
+ */
+export class LocksAfterCutover {
+  readonly #context: PartContext;
+  /** By prefix: the term of the cutover, and the end of its minute on the monotonic clock. */
+  readonly #minutes = new Map<string, { readonly term: number; readonly endMs: number }>();
+  #lastEndMs = 0;
+  #stop: (() => void) | undefined;
+
+  constructor(context: PartContext) {
+    this.#context = context;
+  }
+
+  start(): void {
+    this.#stop = this.#context.phases.onChange(() => this.#look());
+    this.#look();
+  }
+
+  stop(): void {
+    this.#stop?.();
+  }
+
+  /** Whether `isDelayed` must be asked before a lock is granted. */
+  isInDoubt({ key, session }: WantedLock): boolean {
+    const { gateway, phases } = this.#context;
+    const nowMs = gateway.monoMs();
+    const rule = nowMs < this.#lastEndMs ? phases.ofKey(key) : undefined;
+    if (rule === undefined || nowMs >= (this.#minutes.get(rule.prefix)?.endMs ?? 0)) return false;
+    return getKv(gateway.view, key)?.ix !== session.toLowerCase();
+  }
+
+  async isDelayed({ key }: WantedLock): Promise<boolean> {
+    const { gateway, phases, proxy } = this.#context;
+    const [atConsul, isKept] = await Promise.all([
+      proxy === undefined ? 'free' : inTime(gateway, waitMs, this.#askConsul(proxy, key)),
+      this.#untilKept(key),
+    ]);
+    // After `final` Consul may be turned off at any time.
+    const isSilent = atConsul === undefined && phases.ofKey(key)?.phase !== 'final';
+    if (atConsul !== 'delayed' && !isSilent && isKept) return false;
+    const why = isSilent ? 'Consul does not respond' : isKept ? 'a lock-delay runs' : 'it awaits the keeper';
+    gateway.log.info({ key, why }, 'a lock is not granted yet after the cutover');
+    return true;
+  }
+
+  /** Undefined: Consul does not tell. */
+  async #askConsul(source: SourceAsker, key: string): Promise<'free' | 'delayed' | undefined> {
+    const mode = { kind: 'acquire', session: noSession } as const;
+    const op = putOp({ kind: 'kv-put', key, flags: 0n, value: new Uint8Array(), mode }, 0n);
+    const token = this.#context.settings.source?.token ?? '';
+    const answer = await source.ask({ method: 'PUT', path: '/v1/txn', token, body: txnBody([], [op], []) });
+    const said = answer.kind === 'answer' ? readTxnAnswer(answer.status, answer.body.toString()) : undefined;
+    const what = said?.kind === 'failed' ? (said.errors[0]?.what ?? '') : '';
+    if (what.endsWith(' due to lock delay')) return 'delayed';
+    return what.startsWith('invalid session') ? 'free' : undefined;
+  }
+
+  /** True also if the key's owner does not respond: it then grants no lock either, or is of a release without a keeper. */
+  async #untilKept(key: string): Promise<boolean> {
+    const { gateway } = this.#context;
+    const ownerId = gateway.ownerOf(key);
+    const owner = gateway.gateways().find(({ nodeId, alive }) => nodeId === ownerId && alive);
+    if (owner === undefined) return true;
+    const answer = await gateway.call(owner.nodeName, 'kept', { key, waitMs }, 2 * waitMs).catch(() => true);
+    return answer !== false;
+  }
+
+  #look(): void {
+    const { gateway, phases } = this.#context;
+    const isRecent = (rule: PhaseRule): boolean => gateway.clock.now() - lastMoveMs(rule) <= grantAgeMsMax;
+    for (const rule of phases.rules) {
+      const { of, prefix, phase, term } = rule;
+      if (of !== 'kv' || authorityOf(phase) !== 'here' || !isRecent(rule)) continue;
+      if (this.#minutes.get(prefix)?.term === term) continue;
+      this.#lastEndMs = gateway.monoMs() + lockDelayMsMax;
+      this.#minutes.set(prefix, { term, endMs: this.#lastEndMs });
+    }
+  }
+}

@@ -1,0 +1,14 @@
+import { authorityOf } from '../../src/state/migration/phases.ts';
+import type { PartContext } from '../ports/parts.ts';
+import type { MovingFacts } from './rules/moved-session.ts';
+
+/** What this gateway knows now of what decides where a session moves. */
+export function movingFacts({ gateway, copier, phases }: PartContext): MovingFacts {
+  return {
+    view: gateway.view,
+    gateways: gateway.gateways(),
+    copier: copier.nodeName ?? '',
+    servers: phases.source?.servers ?? [],
+    ownsCatalog: authorityOf(phases.catalog?.phase ?? 'passthrough') === 'here',
+  };
+}

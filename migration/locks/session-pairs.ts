@@ -1,0 +1,387 @@
+import type { ProxiedRequest, ProxiedReply } from '../../compat/http/interceptor.ts';
+import type { ApiRequest } from '../../compat/wire/http.ts';
+import { batchesOf } from '../../src/kernel/batches.ts';
+import { scheduler } from '../../src/runtime/scheduler.ts';
+import { getAcl } from '../../src/state/acl/values.ts';
+import { topic } from '../../src/state/topics.ts';
+import { Kind } from '../../src/state/kinds.ts';
+import { canonicalSessionId, sessionIdProblem } from '../../src/state/sessions/id.ts';
+import { sessionValue } from '../../src/state/sessions/health.ts';
+import { getSession } from '../../src/state/sessions/sessions.ts';
+import type { SessionValue } from '../../src/state/values.ts';
+import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
+import { keeperName } from '../consul/rules/keeper.ts';
+import type { MigrationPart, PartContext } from '../ports/parts.ts';
+import { locksBelow } from './held-locks.ts';
+import { movedSession } from './rules/moved-session.ts';
+import { sessionModeOf, type SessionMode } from './rules/session-mode.ts';
+import { GatewaySessions } from './gateway-sessions.ts';
+import { movingFacts } from './moving-facts.ts';
+import { SourceSessions, type SourceSession } from './source-sessions.ts';
+import { startTtls, withStoppedTtl } from './ttl-starts.ts';
+import { Twins } from './twins.ts';
+
+/** Bounds the size of a commit that stores Consul's sessions. */
+const sessionsPerCommit = 128;
+
+/** Answers requests about sessions while keys move. */
+export interface SessionStrategy {
+  /** For `/v1/session/*`. Undefined: this gateway's own routes answer. */
+  intercept(request: ApiRequest): ProxiedRequest | undefined;
+  /** To be called before a lock is taken here with a session. Resolves once the session is here, if the source has it. */
+  adopt(id: string): Promise<void>;
+}
+
+export interface SessionPairs extends SessionStrategy, MigrationPart {
+  /** Resolves once every session of the source has its twin here. Rejects after `waitMs` with a text for people. */
+  ready(waitMs: number): Promise<void>;
+  /**
+   * For the write pause of a cutover: gives the session of each lock below the prefix a twin. Resolves to false if Consul no
+   * longer has one of them.
+   */
+  pairHolders(prefix: string): Promise<boolean>;
+  /** How many twins this gateway is ending. */
+  readonly ending: number;
+}
+
+/** The pause after trouble, or after a list that proves nothing. Guess. */
+const pauseMs = 1000;
+const canaryName = 'grapevine canary';
+
+/**
+ * Sessions while some locks are at the source and some are here. Each session of the source has a *twin* here under the same id,
+ * with which locks can be taken here, so that a client sees one session. The source's TTL and checks decide when a session ends;
+ * its twin ends with it. When the last prefix is `final`, the twins get that TTL and those checks, and the source is not asked any
+ * more.
+ *
+ * `paused` resolves when the write pause of a step is over; undefined: there is none. No twin ends during one. Its end would not
+ * touch keys that Consul still owns, and the cutover would then find a lock without knowing whether to release or delete it.
+ */
+export function openSessionPairs(
+  context: PartContext,
+  proxy: SourceProxy,
+  paused: () => Promise<void> | undefined = () => undefined,
+): SessionPairs {
+  return new Pairs(context, proxy, paused);
+}
+
+class Pairs implements SessionPairs {
+  readonly #context: PartContext;
+  readonly #requests: GatewaySessions;
+  readonly #source: SourceSessions;
+  readonly #twins: Twins;
+  readonly #paused: () => Promise<void> | undefined;
+  readonly #stops: (() => void)[] = [];
+  #mode: SessionMode = 'none';
+  #looping: Promise<void> | undefined;
+  #wake = (): void => {};
+  #stopped = false;
+  #canary: string | undefined;
+  /** The index of the last list of which all sessions have twins. */
+  #pairedAt: number | undefined;
+  /** Until the next round says otherwise. A crash may have left some. */
+  #hasStoppedTtls = true;
+  #problem: string | undefined;
+  ending = 0;
+
+  constructor(context: PartContext, proxy: SourceProxy, paused: () => Promise<void> | undefined) {
+    this.#context = context;
+    this.#paused = paused;
+    this.#source = new SourceSessions(proxy, context.settings.source?.token ?? '');
+    this.#requests = new GatewaySessions(context, proxy, this.#source);
+    this.#twins = new Twins(context.gateway.view);
+    this.#stops.push(context.gateway.onCommit((touched) => this.#twins.committed(touched)));
+    context.gateway.metrics.gauge('sessions.paired', () => this.#twins.ids.size);
+  }
+
+  start(): void {
+    const { gateway, phases, copier } = this.#context;
+    const look = (): void => {
+      this.#mode = sessionModeOf(phases.rules, getAcl(gateway.view, 'bootstrap', '') !== undefined);
+      if (this.#mode !== 'paired') this.#pairedAt = undefined;
+      this.#wake();
+      if (this.#isAtWork()) this.#looping ??= this.#loop();
+    };
+    const afterCommit = (touched: ReadonlySet<string>): void => {
+      // A twin may arrive after the last step.
+      const isLateTwin = this.#mode === 'here' && this.#looping === undefined && touched.has(topic.sessions);
+      if (isLateTwin || touched.has(topic.acl)) look();
+    };
+    this.#stops.push(phases.onChange(look), copier.onChange(look), gateway.onCommit(afterCommit));
+    look();
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    for (const stop of this.#stops.splice(0)) stop();
+    this.#wake();
+    await this.#looping;
+  }
+
+  status(): object {
+    return {
+      mode: this.#mode,
+      paired: this.#twins.ids.size,
+      complete: this.#pairedAt !== undefined,
+      problem: this.#problem ?? null,
+    };
+  }
+
+  async ready(waitMs: number): Promise<void> {
+    const { gateway } = this.#context;
+    const endMs = gateway.monoMs() + waitMs;
+    const askedAt = gateway.view.highestIndex();
+    const list = await this.#source.list(0);
+    if (list.kind === 'untrusted') throw new Error(`the sessions of Consul cannot be read: ${list.why}`);
+    await this.#makeTwins(list.sessions, askedAt);
+    if (gateway.monoMs() > endMs)
+      throw new Error('the sessions of Consul did not reach this gateway in time');
+  }
+
+  async pairHolders(prefix: string): Promise<boolean> {
+    const { gateway, phases } = this.#context;
+    // Rules below the prefix are not part of its cutover.
+    const locks = locksBelow(gateway.view, prefix).filter(({ key }) => phases.ofKey(key)?.prefix === prefix);
+    const unpaired = (): readonly string[] =>
+      [...new Set(locks.map(({ session }) => session))].filter((id) => !getSession(gateway.view, id));
+    if (unpaired().length === 0) return true;
+    const askedAt = gateway.view.highestIndex();
+    const list = await this.#source.list(0);
+    if (list.kind === 'untrusted') throw new Error(`the sessions of Consul cannot be read: ${list.why}`);
+    const wanted = new Set(unpaired());
+    // A keeper holds a lock only if a rollback could not take it away. Its twin ends with it like any other.
+    await this.#makeTwins(
+      list.sessions.filter(({ id }) => wanted.has(id)),
+      askedAt,
+      [],
+    );
+    return unpaired().length === 0;
+  }
+
+  async adopt(id: string): Promise<void> {
+    if (this.#mode !== 'paired' || sessionIdProblem(id) !== undefined) return;
+    if (getSession(this.#context.gateway.view, id) !== undefined) return;
+    const askedAt = this.#context.gateway.view.highestIndex();
+    const list = await this.#source.info(canonicalSessionId(id));
+    if (list.kind === 'sessions') await this.#makeTwins(list.sessions, askedAt);
+  }
+
+  intercept(request: ApiRequest): ProxiedRequest | undefined {
+    if (this.#mode === 'none' || this.#isServedHere(request.path)) return undefined;
+    const gone = new AbortController();
+    const passed = this.#requests.forward(request, gone.signal);
+    const reply = this.#mode === 'paired' ? this.#paired(request, passed) : passed;
+    return { kind: 'proxied', reply, cancel: () => gone.abort() };
+  }
+
+  #isServedHere(path: string): boolean {
+    const [, action, id] = /^\/v1\/session\/(renew|destroy|info)\/(.*)$/.exec(path) ?? [];
+    const isId = id !== undefined && sessionIdProblem(id) === undefined;
+    const row = isId ? getSession(this.#context.gateway.view, id) : undefined;
+    if (row === undefined) return this.#mode === 'here';
+    // The source does not know a session that was made here.
+    if (sessionValue(row).paired !== true) return true;
+    // The time of a twin runs at the source until it has a TTL of its own. Only the source can promise that it lives on.
+    return this.#mode === 'here' && action !== 'renew';
+  }
+
+  async #paired(request: ApiRequest, passed: Promise<ProxiedReply>): Promise<ProxiedReply> {
+    const reply = await passed;
+    const { path, method } = request;
+    if (method !== 'PUT') return reply;
+    if (path === '/v1/session/create' && reply.status === 200) await this.#created(reply);
+    const [, action, id] = /^\/v1\/session\/(renew|destroy)\/(.*)$/.exec(path) ?? [];
+    if (action === undefined || id === undefined || sessionIdProblem(id) !== undefined) return reply;
+    const isGone = action === 'destroy' ? reply.status === 200 : reply.status === 404;
+    if (isGone) await this.#end([canonicalSessionId(id)]);
+    return reply;
+  }
+
+  /** Makes the twin of a session before the client hears of it, since it may take a lock here at once. */
+  async #created(reply: ProxiedReply): Promise<void> {
+    if (!(reply.body instanceof Uint8Array)) return;
+    const text = Buffer.from(reply.body).toString('utf8');
+    const id = /"ID"\s*:\s*"([0-9a-fA-F-]{36})"/.exec(text)?.[1];
+    if (id !== undefined) await this.adopt(id);
+  }
+
+  #isAtWork(): boolean {
+    // Each gateway moves the sessions of its own node. The copier does all else.
+    if (this.#stopped || (!this.#context.copier.isHere && this.#mode !== 'here')) return false;
+    if (this.#mode === 'paired' || this.#twins.ids.size > 0) return true;
+    return this.#mode === 'here' && this.#hasStoppedTtls;
+  }
+
+  async #loop(): Promise<void> {
+    let index = 0;
+    while (this.#isAtWork()) {
+      // oxlint-disable-next-line no-await-in-loop -- one list after the other, each from where the last one ended
+      index = await this.#round(index).catch((error: unknown) => this.#troubled(String(error)));
+      // oxlint-disable-next-line no-await-in-loop
+      if (index === 0) await this.#pause();
+    }
+    if (this.#canary !== undefined) await this.#source.destroy(this.#canary);
+    this.#canary = undefined;
+    this.#looping = undefined;
+  }
+
+  /** Resolves to the index to wait from next. 0: read at once, after a pause. */
+  async #round(index: number): Promise<number> {
+    if (this.#mode === 'here') return this.#move();
+    this.#canary ??= await this.#source.create(canaryName);
+    const woken = new AbortController();
+    this.#wake = () => woken.abort();
+    const askedAt = this.#context.gateway.view.highestIndex();
+    const list = await this.#source.list(index, woken.signal);
+    if (woken.signal.aborted) return 0;
+    if (list.kind === 'untrusted') return this.#troubled(list.why);
+    // Where the source seems to decide all keys, twins stay all the same: this gateway may have missed a cutover.
+    if (this.#mode === 'paired') await this.#makeTwins(list.sessions, askedAt);
+    await this.#endMissing(list.sessions);
+    this.#problem = undefined;
+    if (this.#mode === 'paired') this.#pairedAt = list.index;
+    // A lower index does not tell what changed meanwhile.
+    return list.index >= index ? list.index : 0;
+  }
+
+  /** Turns twins into sessions of the gateways, with their TTL and checks. It needs no Consul, which may have died. */
+  async #move(): Promise<number> {
+    const { gateway, copier } = this.#context;
+    const listed = copier.isHere && this.#twins.ids.size > 0 ? await this.#lastList() : undefined;
+    const facts = movingFacts(this.#context);
+    for (const id of [...this.#twins.ids]) {
+      const row = getSession(gateway.view, id);
+      if (row === undefined || !this.#twins.ids.has(id)) continue;
+      // A twin that an earlier release made lacks the TTL and the checks.
+      const known = listed?.get(id);
+      const moved = movedSession(
+        known === undefined ? sessionValue(row) : twinOf(known, gateway.nodeName),
+        facts,
+      );
+      // oxlint-disable-next-line no-await-in-loop -- few, once
+      if (moved === 'ended') await this.#end(copier.isHere ? [id] : []);
+      // oxlint-disable-next-line no-await-in-loop -- few, once
+      else if (moved?.writer === gateway.nodeName) await this.#replace(moved.session);
+    }
+    const waiting = await startTtls(gateway, this.#source);
+    this.#hasStoppedTtls = waiting !== undefined;
+    return waiting === undefined ? 0 : this.#troubled(waiting);
+  }
+
+  /** A twin whose check has failed ends, as Consul would end it if it were still there. */
+  async #replace(session: SessionValue): Promise<void> {
+    const outcome = await this.#context.gateway.propose({
+      kind: 'session-create',
+      session: withStoppedTtl(session, this.#context.gateway),
+    });
+    if (outcome.kind !== 'refused') return;
+    if (outcome.message.includes('critical state')) await this.#end([session.id]);
+    else this.#troubled(`session ${session.id} cannot move from Consul: ${outcome.message}`);
+  }
+
+  /** Consul's sessions by id, after ending the twins of those that are gone. Undefined: Consul does not tell. */
+  async #lastList(): Promise<ReadonlyMap<string, SourceSession> | undefined> {
+    this.#canary ??= await this.#source.create(canaryName);
+    const list = await this.#source.list(0);
+    if (list.kind === 'untrusted') return void this.#troubled(list.why);
+    this.#problem = undefined;
+    await this.#endMissing(list.sessions);
+    return new Map(list.sessions.map((session) => [session.id, session]));
+  }
+
+  /** `askedAt`: the highest index here when the source was asked. Its answer may still have a session that has ended since. */
+  async #makeTwins(
+    sessions: readonly SourceSession[],
+    askedAt: number,
+    ownNames = [canaryName, keeperName],
+  ): Promise<void> {
+    const { view, nodeName } = this.#context.gateway;
+    const isMissing = ({ id }: SourceSession): boolean => {
+      const row = view.get(Kind.session, id);
+      return row === undefined || (row.value === null && row.modifyIndex <= askedAt);
+    };
+    const unpaired = sessions.filter(({ id, name }) => !ownNames.includes(name) && !this.#twins.ids.has(id));
+    for await (const batch of scheduler.paced(batchesOf(unpaired, sessionsPerCommit))) {
+      await Promise.all(batch.filter(isMissing).map((session) => this.#put(twinOf(session, nodeName))));
+    }
+  }
+
+  /**
+   * Ends the twins of sessions that the list lacks. The list must have the session that this gateway keeps there for this purpose
+   * (the canary), and a read of the single session must agree.
+   */
+  async #endMissing(sessions: readonly SourceSession[]): Promise<void> {
+    const listed = new Set(sessions.map(({ id }) => id));
+    const missing = [...this.#twins.ids].filter((id) => !listed.has(id));
+    if (missing.length === 0) return;
+    if (this.#canary === undefined || !listed.has(this.#canary)) {
+      this.#canary = undefined;
+      this.#troubled('the list of sessions lacks our own: nothing is ended by it');
+      return;
+    }
+    for (const id of missing) {
+      // oxlint-disable-next-line no-await-in-loop -- few, and each is asked about by itself
+      const look = await this.#source.info(id);
+      // oxlint-disable-next-line no-await-in-loop
+      if (look.kind === 'sessions' && look.sessions.length === 0) await this.#end([id]);
+    }
+  }
+
+  async #put(session: SessionValue): Promise<void> {
+    const outcome = await this.#context.gateway.propose({ kind: 'session-create', session });
+    if (outcome.kind === 'refused') this.#troubled(`no twin of session ${session.id}: ${outcome.message}`);
+  }
+
+  async #end(ids: readonly string[]): Promise<void> {
+    for (const id of ids) {
+      // oxlint-disable-next-line no-await-in-loop -- one pause may follow another
+      for (let pause = this.#paused(); pause !== undefined; pause = this.#paused()) await pause;
+      this.ending += 1;
+      // oxlint-disable-next-line no-await-in-loop -- few
+      await this.#destroy(id).finally(() => (this.ending -= 1));
+    }
+  }
+
+  async #destroy(id: string): Promise<void> {
+    const { gateway } = this.#context;
+    const row = getSession(gateway.view, id);
+    if (row === undefined) return;
+    const outcome = await gateway.propose({ kind: 'session-destroy', id });
+    if (outcome.kind !== 'not-owned') return;
+    // The gateway that made the twin is gone. This gateway makes it again, and may then end it.
+    await this.#put({ ...sessionValue(row), node: gateway.nodeName });
+    await gateway.propose({ kind: 'session-destroy', id });
+  }
+
+  #troubled(why: string): number {
+    if (this.#problem !== why) this.#context.gateway.log.warn({ why }, 'sessions cannot be paired');
+    this.#problem = why;
+    return 0;
+  }
+
+  async #pause(): Promise<void> {
+    if (this.#stopped) return;
+    const woken = new AbortController();
+    this.#wake = () => woken.abort();
+    await this.#context.gateway.clock.sleep(pauseMs, woken.signal);
+    this.#wake = () => {};
+  }
+}
+
+/** `node`: of the gateway that writes it. The twin has no TTL and no checks of its own. */
+function twinOf(session: SourceSession, node: string): SessionValue {
+  const { id, name, lockDelayNs, behavior, ttl, nodeChecks, serviceChecks } = session;
+  return {
+    id,
+    name,
+    node,
+    lockDelayNs,
+    behavior,
+    ttl: '',
+    nodeChecks: [],
+    serviceChecks: null,
+    paired: true,
+    atSource: { ttl, nodeChecks, serviceChecks },
+    ...(session.node === '' ? {} : { sourceNode: session.node }),
+  };
+}

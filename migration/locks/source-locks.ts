@@ -1,0 +1,354 @@
+import { getKv } from '../../src/state/kv/kv.ts';
+import { sessionValue } from '../../src/state/sessions/health.ts';
+import { getSession } from '../../src/state/sessions/sessions.ts';
+import { decodeKv, type KvValue } from '../../src/state/values.ts';
+import type { KvEntry } from '../consul/read/consul-reader.ts';
+import { opsToKeep, opsToRestore, type LockOps, type LockState } from './rules/lock-ops.ts';
+import { sameContent, type Content } from '../reverse/rules/verdict.ts';
+import { Keeper } from './keeper.ts';
+import { isAtSource, locksBelow } from './held-locks.ts';
+import { Trouble, type SourceContinuityOptions } from '../reverse/keys/source-continuity.ts';
+import type { Write } from '../reverse/keys/source-writes.ts';
+
+export interface SourceLocksOptions extends Pick<
+  SourceContinuityOptions,
+  'gateway' | 'rule' | 'source' | 'token' | 'reader' | 'store' | 'isOwn'
+> {
+  /** Resolves once no gateway reads the rule's keys at Consul any more, or those that may have had their time. */
+  readonly untilApplied: () => Promise<unknown>;
+  /** Called when there is something to do. */
+  readonly wake: () => void;
+}
+
+/**
+ * - `keep`: the keeper holds the kept locks;
+ * - `prepare`: the same, and `LockIndex` is counted up until one transaction for each key is left;
+ * - `restore`: Consul has each lock as the gateways have it.
+ */
+type Goal = 'keep' | 'prepare' | 'restore';
+
+/** A contender at Consul waits for the end of the same delay. */
+const delayRetryMs = 250;
+const retryMs = 5000;
+/** In base64, with 60 operations beside it, a longer value fits in no transaction. */
+const valueBytesMax = 370 * 1024;
+/** A higher `LockIndex` would take more than 3,500 transactions. */
+const lockIndexMax = 100_000;
+/** Bounds the memory for a key that is written all the time while the keeper cannot take it. */
+const contentsMax = 8;
+const noKeeper =
+  'Consul does not create a session for the migration token: give it session_prefix "" { policy = "write" }';
+const free: LockState = { session: '', lockIndex: 0 };
+const empty: Content = { value: new Uint8Array(), flags: 0n };
+
+/**
+ * The locks of one rule at Consul, from a cutover until a rollback. It says what is to be written, and `RuleCopyBack` writes it
+ * like any change of a key, so a transaction whose answer is lost is resolved in the same way.
+ *
+ *                     gateways    Consul
+ *     local-reads     H           H
+ *     cutover         H           keeper    a contender that still waits at Consul cannot take the lock
+ *     a failover      deleted, B  keeper    a kept key is not deleted at Consul
+ *     rollback        B           B         with the gateways' LockIndex
+ *
+ * Nothing of this is stored. After a restart the kept locks are those that are held here, and those that a sweep finds at Consul.
+ */
+export class SourceLocks {
+  readonly #options: SourceLocksOptions;
+  readonly #keeper: Keeper;
+  #goal: Goal = 'keep';
+  /** Keys that the keeper is to hold. */
+  readonly #kept = new Set<string>();
+  /** Other keys whose `LockIndex` may differ at Consul. */
+  readonly #miscounted = new Set<string>();
+  /** Keys that may not be at their goal, and when to look at them (monotonic milliseconds). */
+  readonly #due = new Map<string, number>();
+  /** Why Consul refused the last write of a key that is due. */
+  readonly #refusals = new Map<string, string>();
+  /** The keys of writes under way that reach the goal. */
+  readonly #last = new Set<string>();
+  /** In a rollback that may lose locks: those that it frees. Undefined: it must not lose any. */
+  #lost: Set<string> | undefined;
+  /** By key that may be locked at Consul: what it may be there once the session has ended. Null: deleted. */
+  readonly #leftBehind = new Map<string, readonly (Content | null)[]>();
+  #applied: 'unasked' | 'asked' | 'yes' = 'unasked';
+
+  constructor(options: SourceLocksOptions) {
+    this.#options = options;
+    this.#keeper = new Keeper(options.source, options.token, options.reader);
+    for (const { key, session } of this.#heldHere()) {
+      this.#kept.add(key);
+      this.#due.set(key, 0);
+      this.#note(key, this.#here(key) ?? null, session);
+    }
+  }
+
+  /** Whether only its lock has changed a key at Consul. That is no write that bypasses the gateways, whatever its index. */
+  explains(key: string, there: Content | null): boolean {
+    const isThere = (left: Content | null): boolean =>
+      left === null || there === null ? left === there : sameContent(left, there);
+    return this.#leftBehind.get(key)?.some(isThere) === true;
+  }
+
+  /** Whether the key must not be deleted at Consul, which would open its lock there. */
+  keeps(key: string): boolean {
+    return this.#kept.has(key);
+  }
+
+  /** Whether the keeper is about to take a lock. Until then a contender at Consul may get it. */
+  awaitsKeeper(key: string): boolean {
+    const refusal = this.#refusals.get(key);
+    return this.#kept.has(key) && this.#due.has(key) && (refusal === undefined || isDelay(refusal));
+  }
+
+  /** Whether all locks are at their goal, or Consul has refused that. */
+  get isSettled(): boolean {
+    return this.#due.size === this.#refusals.size;
+  }
+
+  get isRollingBack(): boolean {
+    return this.#goal !== 'keep';
+  }
+
+  /** When `take` has keys next, in monotonic milliseconds. */
+  get nextMs(): number {
+    let nextMs = Infinity;
+    if (this.#goal === 'keep' && this.#applied === 'asked') return nextMs;
+    for (const dueMs of this.#due.values()) nextMs = Math.min(nextMs, dueMs);
+    return nextMs;
+  }
+
+  /** For `migrate status`. */
+  get status(): object {
+    const [refusal] = this.#refusals;
+    const problem = refusal && `the lock ${JSON.stringify(refusal[0])}: ${refusal[1]}`;
+    return { kept: this.#kept.size, waiting: this.#due.size, problem: problem ?? null };
+  }
+
+  /** To be called with each key that was read at Consul. */
+  saw(key: string, there: KvEntry | undefined): void {
+    const { session, lockIndex } = there ?? free;
+    if (session !== '') this.#kept.add(key);
+    if (!this.#kept.has(key)) {
+      if (lockIndex !== (this.#here(key) ?? free).lockIndex) this.#miscounted.add(key);
+    } else if (session !== this.#keeper.id && !this.#due.has(key)) {
+      this.#due.set(key, 0);
+      this.#options.wake();
+    }
+  }
+
+  /** To be called with each key that is about to be replicated. A plain write resets its `LockIndex` at Consul. */
+  changed(key: string, here: LockState | undefined): void {
+    if ((here?.lockIndex ?? 0) > 0) this.#miscounted.add(key);
+    else this.#miscounted.delete(key);
+    if (this.#goal === 'restore') this.#lookAgain(key);
+  }
+
+  /** The write of a value, in the form that leaves the keeper's count as it is. */
+  keeping(write: Write): Write {
+    const { key, content } = write;
+    const keeper = this.#keeper.id;
+    if (!this.#kept.has(key) || content === null) return write;
+    this.#note(key, content, '');
+    const isHeld = keeper !== undefined && this.#goal !== 'restore' && !this.#due.has(key);
+    return isHeld && content.value.length <= valueBytesMax
+      ? { ...write, ops: [{ verb: 'lock', session: keeper }] }
+      : write;
+  }
+
+  /** The keys to look at now. */
+  async take(countMax: number): Promise<readonly string[]> {
+    const { gateway, untilApplied, wake } = this.#options;
+    const nowMs = gateway.monoMs();
+    if (this.nextMs > nowMs) return [];
+    if (this.#goal === 'keep' && this.#applied === 'unasked') {
+      // A holder that still reads at Consul would see the keeper's id, and give up its lock.
+      this.#applied = 'asked';
+      void untilApplied().then(() => {
+        this.#applied = 'yes';
+        return wake();
+      });
+      return [];
+    }
+    if ((await this.#keeper.find()) === undefined && this.isRollingBack)
+      gateway.log.warn({ why: noKeeper }, 'LockIndex cannot be restored at Consul');
+    this.#last.clear();
+    const keys: string[] = [];
+    for (const [key, dueMs] of this.#due) if (dueMs <= nowMs && keys.push(key) === countMax) break;
+    return keys;
+  }
+
+  /** The next write of a key that `take` returned. It keeps the value that Consul has. Undefined: none is needed, or possible. */
+  writeOf(key: string, there: KvEntry | null): Write | undefined {
+    const here = this.#here(key);
+    const index = there?.modifyIndex ?? 0;
+    const isContested = this.#options.store.isContested(key);
+    if (this.#goal === 'restore' && here === undefined && (there === null || !isContested)) {
+      if (there === null) return this.#settle(key);
+      this.#last.add(key);
+      this.#note(key, null, '');
+      return { key, content: null, index };
+    }
+    const next = this.#opsOf(key, there ?? free, this.#wanted(key, here, there ?? free, isContested));
+    if (next === undefined) return this.refused(key, noKeeper);
+    if (next.ops.length === 0) {
+      if (there !== null && !isContested && this.#kept.has(key)) this.#note(key, there, '');
+      return this.#settle(key);
+    }
+    const content = there ?? here ?? empty;
+    if (content.value.length > valueBytesMax)
+      return this.refused(key, 'its value is too long for a transaction: shorten it, or delete the key');
+    if (next.isLast) this.#last.add(key);
+    else this.#kept.add(key);
+    if (!isContested) this.#note(key, content, this.#goal === 'restore' ? (here?.session ?? '') : '');
+    return { key, content, index, ops: next.ops };
+  }
+
+  /** To be called when Consul has made writes. */
+  written(writes: readonly Write[]): void {
+    for (const { key, content, ops } of writes) {
+      const last = ops?.at(-1);
+      const isKept = last?.verb === 'lock' && last.session === this.#keeper.id;
+      if (isKept && this.explains(key, content)) this.#leftBehind.set(key, [content]);
+      else if (this.#goal === 'prepare' && !this.#kept.has(key)) this.#leftBehind.delete(key);
+      if (this.#last.delete(key)) this.#settle(key);
+    }
+  }
+
+  /** To be called when a write of `writeOf` or `keeping` cannot be made. */
+  refused(key: string, why: string): undefined {
+    const { gateway } = this.#options;
+    const keeper = this.#keeper.id;
+    if (keeper !== undefined && why.includes('invalid session') && why.includes(keeper)) {
+      this.#keeper.forget();
+      for (const each of [key, ...this.#kept]) this.#lookAgain(each);
+    } else if (this.#lost?.has(key) === false) {
+      this.#lost.add(key);
+      this.#lookAgain(key);
+    } else {
+      if (this.#refusals.get(key) !== why && !isDelay(why))
+        gateway.log.warn({ key, why }, 'cannot change a lock at Consul');
+      this.#refusals.set(key, why);
+      this.#due.set(key, gateway.monoMs() + (isDelay(why) ? delayRetryMs : retryMs));
+    }
+  }
+
+  /** In place of `writeOf`, for a key that must not or cannot be written at Consul. */
+  leaveOut(key: string): void {
+    this.#kept.delete(key);
+    this.#miscounted.delete(key);
+    if (this.#goal === 'restore' && (this.#here(key) ?? free).session !== '')
+      this.refused(key, 'the key cannot be replicated to Consul');
+    else this.#settle(key);
+  }
+
+  /** Begins the part of a rollback that needs no write pause. */
+  prepare(): void {
+    this.#aim('prepare', [...this.#kept, ...this.#miscounted]);
+  }
+
+  /**
+   * Begins to give each lock back to its holder. `mayLose`: those that Consul does not accept are freed.
+   * @throws Trouble naming a lock whose session Consul does not have
+   */
+  restore(mayLose: boolean): void {
+    const held = this.#heldHere();
+    const unknown = held.filter(({ session }) => !isAtSource(this.#options.gateway.view, session));
+    const [first] = unknown;
+    if (first !== undefined && !mayLose)
+      throw notTaken(first.key, `Consul does not know session ${first.session}`);
+    this.#aim('restore', [...this.#kept, ...this.#miscounted, ...held.map(({ key }) => key)]);
+    if (mayLose) this.#lost = new Set(unknown.map(({ key }) => key));
+  }
+
+  /** @throws Trouble naming a lock that `restore` must not leave as it is at Consul */
+  assertRestored(): void {
+    if (this.#goal !== 'restore') throw new Trouble('the rollback was aborted');
+    for (const [key, why] of this.#refusals) {
+      // Of a lock that is free on both sides, as it is at Consul during a delay, only LockIndex is at stake.
+      const isHeld = (this.#here(key) ?? free).session !== '' || (this.#kept.has(key) && !isDelay(why));
+      if (isHeld && this.#lost === undefined) throw notTaken(key, why);
+      this.#options.gateway.log.warn({ key, why }, 'a lock is not the same at Consul after the rollback');
+    }
+  }
+
+  /** Ends `prepare`, or calls `restore` off: the locks that Consul has by now go to the keeper. */
+  keep(): void {
+    if (this.#goal === 'restore') for (const { key } of this.#heldHere()) this.#kept.add(key);
+    const keys =
+      this.#goal === 'restore' ? this.#kept : [...this.#due.keys()].filter((key) => this.keeps(key));
+    this.#aim('keep', keys);
+  }
+
+  #aim(goal: Goal, keys: Iterable<string>): void {
+    this.#goal = goal;
+    this.#lost = undefined;
+    this.#due.clear();
+    this.#refusals.clear();
+    this.#last.clear();
+    for (const key of keys) this.#due.set(key, 0);
+    this.#options.wake();
+  }
+
+  /** What Consul is to have after a rollback. */
+  #wanted(key: string, here: LockState | undefined, there: LockState, isContested: boolean): LockState {
+    const { session, lockIndex } = here ?? free;
+    const isCounted = lockIndex <= lockIndexMax && (session !== '' || !isContested);
+    const holder = this.#lost?.has(key) === true ? '' : session;
+    if (lockIndex > lockIndexMax && this.#goal === 'restore')
+      this.#options.gateway.log.warn({ key, lockIndex }, 'LockIndex is too high to be restored at Consul');
+    const isNew = holder !== '' && holder !== there.session;
+    return { session: holder, lockIndex: isCounted ? lockIndex : there.lockIndex + Number(isNew) };
+  }
+
+  /** Undefined: they need a keeper, and there is none. */
+  #opsOf(key: string, there: LockState, wanted: LockState): LockOps | undefined {
+    const keeper = this.#keeper.id;
+    const restoring = opsToRestore(there, wanted, keeper);
+    if (this.#goal === 'restore' || (this.#goal === 'prepare' && !restoring.isLast)) return restoring;
+    if (this.#kept.has(key))
+      return keeper === undefined ? undefined : { ops: opsToKeep(there.session, keeper), isLast: true };
+    // A free lock that is right now costs no time in the write pause.
+    const isFree = this.#goal === 'prepare' && wanted.session === '' && there.session === '';
+    return isFree ? restoring : { ops: [], isLast: true };
+  }
+
+  #lookAgain(key: string): void {
+    this.#refusals.delete(key);
+    this.#last.delete(key);
+    this.#due.set(key, 0);
+  }
+
+  #settle(key: string): undefined {
+    // A later change of the key calls `changed`.
+    if (this.#goal === 'prepare' && (this.#here(key) ?? free).session === '') this.#miscounted.delete(key);
+    this.#due.delete(key);
+    this.#refusals.delete(key);
+  }
+
+  /** `session`: who may hold the key at Consul, if its end may delete the key. */
+  #note(key: string, content: Content | null, session: string): void {
+    const row = session === '' ? undefined : getSession(this.#options.gateway.view, session);
+    const deletes = row !== undefined && sessionValue(row).behavior === 'delete';
+    const added = [content, ...(deletes ? [null] : [])].filter((each) => !this.explains(key, each));
+    this.#leftBehind.set(key, [...(this.#leftBehind.get(key) ?? []), ...added].slice(-contentsMax));
+  }
+
+  #here(key: string): KvValue | undefined {
+    const value = getKv(this.#options.gateway.view, key)?.value;
+    return value ? decodeKv(value) : undefined;
+  }
+
+  #heldHere(): ReturnType<typeof locksBelow> {
+    const { gateway, rule, isOwn } = this.#options;
+    return locksBelow(gateway.view, rule.prefix).filter(({ key }) => isOwn(key));
+  }
+}
+
+function isDelay(why: string): boolean {
+  return why.endsWith(' due to lock delay');
+}
+
+function notTaken(key: string, why: string): Trouble {
+  return new Trouble(`the lock ${JSON.stringify(key)} cannot be taken at Consul: ${why}`);
+}

@@ -1,0 +1,140 @@
+import { z } from 'zod';
+import { err, ok, type Result } from '../../src/kernel/result.ts';
+import type { SessionValue } from '../../src/state/values.ts';
+import { canonicalSessionId, sessionIdProblem } from '../../src/state/sessions/id.ts';
+import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
+import { decodeInSlices } from '../consul/read/decode-in-slices.ts';
+
+/** A session as Consul 1.8 and later show it. */
+const sessionForm = z.object({
+  ID: z.string().refine((id) => sessionIdProblem(id) === undefined, 'not the id of a session'),
+  Name: z
+    .string()
+    .max(64 * 1024)
+    .default(''),
+  Node: z
+    .string()
+    .max(64 * 1024)
+    .default(''),
+  LockDelay: z.number().nonnegative().default(0),
+  Behavior: z.enum(['release', 'delete']).default('release'),
+  TTL: z.string().max(64).default(''),
+  Checks: z.array(z.string()).nullish(),
+  NodeChecks: z.array(z.string()).nullish(),
+  ServiceChecks: z.array(z.object({ ID: z.string() })).nullish(),
+});
+
+const listForm = z.array(sessionForm);
+
+export interface SourceSession {
+  readonly id: string;
+  readonly name: string;
+  readonly node: string;
+  /** Nanoseconds. */
+  readonly lockDelayNs: number;
+  readonly behavior: SessionValue['behavior'];
+  readonly ttl: string;
+  readonly nodeChecks: readonly string[];
+  readonly serviceChecks: readonly string[];
+}
+
+export type SessionList =
+  | { readonly kind: 'sessions'; readonly sessions: readonly SourceSession[]; readonly index: number }
+  /** The answer does not prove that other sessions are gone. */
+  | { readonly kind: 'untrusted'; readonly why: string };
+
+const waitMs = 20_000;
+
+/** Reads and writes sessions of the source with this gateway's token. */
+export class SourceSessions {
+  readonly #proxy: SourceAsker;
+  readonly #token: string;
+
+  constructor(proxy: SourceAsker, token: string) {
+    this.#proxy = proxy;
+    this.#token = token;
+  }
+
+  /** All sessions. With an index above 0 it waits for a change, but not for ever. */
+  list(index: number, signal?: AbortSignal): Promise<SessionList> {
+    const blocks = index > 0 ? `&index=${index}&wait=${waitMs / 1000}s` : '';
+    return this.#read(`/v1/session/list?consistent${blocks}`, index > 0 ? waitMs : undefined, signal);
+  }
+
+  /** One session, or none. */
+  info(id: string): Promise<SessionList> {
+    return this.#read(`/v1/session/info/${id}?consistent`);
+  }
+
+  /** Resolves to the new session's id. Undefined: the source refuses. `node`: left out, that of the agent that is asked. */
+  async create(name: string, node?: string): Promise<string | undefined> {
+    const body = JSON.stringify({ Name: name, Node: node, LockDelay: '0s', Checks: [], NodeChecks: [] });
+    const answer = await this.#proxy.ask({
+      method: 'PUT',
+      path: '/v1/session/create',
+      token: this.#token,
+      body,
+    });
+    if (answer.kind !== 'answer' || answer.status !== 200) return undefined;
+    const parsed = z.object({ ID: sessionForm.shape.ID }).safeParse(jsonOf(answer.body.toString()));
+    return parsed.success ? canonicalSessionId(parsed.data.ID) : undefined;
+  }
+
+  async destroy(id: string): Promise<boolean> {
+    const answer = await this.#proxy.ask({
+      method: 'PUT',
+      path: `/v1/session/destroy/${id}`,
+      token: this.#token,
+    });
+    return answer.kind === 'answer' && answer.status === 200;
+  }
+
+  async #read(path: string, blocksMs?: number, signal?: AbortSignal): Promise<SessionList> {
+    const answer = await this.#proxy.ask({
+      method: 'GET',
+      path,
+      token: this.#token,
+      ...(blocksMs === undefined ? {} : { blocksMs }),
+      ...(signal === undefined ? {} : { signal }),
+    });
+    if (answer.kind !== 'answer') return untrusted(`no answer (${answer.why})`);
+    if (answer.status !== 200) return untrusted(`status ${answer.status}`);
+    const index = Number(answer.header('x-consul-index') ?? Number.NaN);
+    if (!(index > 0)) return untrusted('an answer without an index');
+    if (answer.header('x-consul-knownleader') === 'false') return untrusted('no leader is known');
+    if (answer.header('x-consul-results-filtered-by-acls') === 'true') {
+      return untrusted('the token may not see all sessions: give it session_prefix "" { policy = "read" }');
+    }
+    const sessions = await decodeInSlices(answer.body, decodeSessions);
+    return sessions.ok ? { kind: 'sessions', sessions: sessions.value, index } : untrusted(sessions.error);
+  }
+}
+
+function decodeSessions(text: string): Result<readonly SourceSession[], string> {
+  const parsed = listForm.safeParse(jsonOf(text));
+  if (!parsed.success) return err('an answer that is no list of sessions');
+  return ok(
+    parsed.data.map(({ ID, Name, Node, LockDelay, Behavior, TTL, Checks, NodeChecks, ServiceChecks }) => ({
+      node: Node,
+      id: canonicalSessionId(ID),
+      name: Name,
+      lockDelayNs: LockDelay,
+      behavior: Behavior,
+      ttl: TTL,
+      nodeChecks: [...new Set([...(Checks ?? []), ...(NodeChecks ?? [])])],
+      serviceChecks: (ServiceChecks ?? []).map((check) => check.ID),
+    })),
+  );
+}
+
+function untrusted(why: string): SessionList {
+  return { kind: 'untrusted', why };
+}
+
+function jsonOf(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,317 @@
+import type { AccessControl } from '../compat/acl/access-control.ts';
+import type { Interceptor } from '../compat/http/interceptor.ts';
+import type { MigrationPort } from '../compat/routes/grapevine/migration-port.ts';
+import { callerOf } from '../compat/routes/rights.ts';
+import type { Reply } from '../compat/wire/http.ts';
+import { Kind } from '../src/state/kinds.ts';
+import { topic } from '../src/state/topics.ts';
+import { sourceIndexOf } from '../src/state/migration/source-index.ts';
+import { migrationSource, phaseRules } from '../src/state/migration/rules.ts';
+import { readerOf } from '../src/state/migration/phases.ts';
+import { openCatalogExport } from './reverse/catalog/catalog-export.ts';
+import { missingRights } from './reverse/rights.ts';
+import { openKeyCopyBack } from './reverse/keys/key-copy-back.ts';
+import { sharedReader } from './consul/read/shared-reader.ts';
+import { openSessionPairs } from './locks/session-pairs.ts';
+import { openTail } from './replication/tail.ts';
+import { openBypass } from './report/bypass/bypass.ts';
+import { openShadow, type Shadow, type ShadowOptions } from './report/shadow/shadow.ts';
+import type { GatewayPort } from './ports/gateway-port.ts';
+import { isTrial, type MigrationPart, type MigrationSettings, type PartContext } from './ports/parts.ts';
+import { SourceDatacenters } from './consul/read/source-datacenters.ts';
+import { SourceProxy } from './consul/proxy/source-proxy.ts';
+import { mayReadPolicies, readSourceAcl } from './acl/read-acl.ts';
+import { gatewayKeys } from './consul/rules/gateway-keys.ts';
+import { ClientRequests } from './client-requests.ts';
+import { CopierChoice } from './fleet/copier.ts';
+import { CopyingPause } from './fleet/copying-pause.ts';
+import { currentZones } from './fleet/current-zones.ts';
+import { openFounding } from './fleet/founding.ts';
+import { LastRehearsal } from './fleet/last-rehearsal.ts';
+import { learnPhases } from './fleet/learn-phases.ts';
+import { PanickedRules } from './fleet/panicked-rules.ts';
+import { Peers } from './fleet/peers.ts';
+import { ProvisionalRules } from './fleet/provisional-rules.ts';
+import { ReplicaPhases } from './fleet/replica-phases.ts';
+import { openTrialSteps, withoutSteps } from './fleet/trial.ts';
+import { untoldRemovalsFrom } from './fleet/untold-removals.ts';
+import { openFleetReport } from './report/fleet/fleet-report.ts';
+import { openOperatorPort } from './operators/operator-port.ts';
+import { finishPanics } from './operators/panic.ts';
+import { openRehearsalCleanup } from './operators/rehearse.ts';
+import { aclOfPeers, serveAcl, someoneHasSource } from './acl/acl-of-peers.ts';
+import { aclOfSource } from './acl/acl-origin.ts';
+import { openPeers } from './acl/open-peers.ts';
+import { SourceAccess } from './acl/source-access.ts';
+import { openFleetVerdicts } from './acl/fleet-verdicts.ts';
+import { checkTakeOver } from './acl/take-over-check.ts';
+import { VerdictCheck } from './acl/verdict-check.ts';
+import { askSourceForDns } from './routing/dns-at-source.ts';
+import { WriteHolds } from './routing/write-holds.ts';
+import type { AccessFact } from './gates/gates.ts';
+import { readSourceFit } from './gates/source-gates.ts';
+import { StepCoordinator, type StepCoordinatorParts } from './steps/step-coordinator.ts';
+import { serveStepCalls } from './steps/step-participant.ts';
+import { openTermKeyRestore } from './steps/term-key-restore.ts';
+import { untilApplied } from './steps/until-applied.ts';
+
+/** The migration of one gateway. */
+export interface Migrator {
+  /** Says of each HTTP request which side answers it. */
+  readonly interceptor: Interceptor;
+  readonly port: MigrationPort;
+  /** What the source's ACLs allow the callers of this gateway. */
+  readonly access: AccessControl;
+  /** Reads a datacenter's catalog at the source, for DNS; undefined where the source is not asked for it. */
+  catalogElsewhere(datacenter: string): ((path: string, clientIp?: string) => Promise<Reply>) | undefined;
+  /** The other datacenters as the source reaches them; undefined: nothing is migrated from a source. */
+  datacentersElsewhere(): Pick<SourceDatacenters, 'names' | 'ask'> | undefined;
+  /** The index from which the source needs tombstones; undefined: it needs none. They are not to be removed before. */
+  tombstonesNeededFrom(): number | undefined;
+  /** To be called once the gateway takes commands, and before it listens. */
+  start(): void;
+  /** To be called before the state machine ends. */
+  stop(): Promise<void>;
+}
+
+/** What a migration needs of the process around it. */
+export interface MigratorHost extends ShadowOptions {
+  /** Of this program. */
+  readonly version: string;
+  /** The migration is loaded while the gateway already answers clients. Left out: while the gateway starts. */
+  readonly isLate?: boolean;
+}
+
+/** Makes the parts of a migration and connects them. Nothing runs before `start()`. */
+export function openMigrator(
+  gateway: GatewayPort,
+  settings: MigrationSettings,
+  host: MigratorHost,
+): Migrator {
+  const hasSource = settings.source !== undefined;
+  const token = settings.source?.token ?? '';
+  const proxy = settings.source && new SourceProxy(gateway, settings.source);
+  const reader = proxy && sharedReader(proxy, token, settings.source?.addresses[0] ?? '');
+  const datacenters = proxy && new SourceDatacenters(gateway, proxy, token);
+  const provisional = new ProvisionalRules(gateway, hasSource);
+  const panicked = new PanickedRules(gateway);
+  const phases = new ReplicaPhases(() =>
+    panicked.over(
+      provisional.over({ rules: phaseRules(gateway.view), source: migrationSource(gateway.view) }),
+    ),
+  );
+  const holds = new WriteHolds();
+  const zones = currentZones(gateway);
+  const peers = new Peers({
+    gateway,
+    phases,
+    hasSource,
+    older: (of, prefix, step) => requests.interceptor.older(of, prefix, step),
+    catalogTold: () => exported?.toldThrough ?? 0,
+  });
+  const copier = new CopierChoice(gateway, (nodeId) => peers.hasSource(nodeId));
+  const context: PartContext = {
+    gateway,
+    phases,
+    settings,
+    copier,
+    proxy,
+    datacenters,
+    openGateways: openPeers(phases, peers),
+    callerOf: (secret) => {
+      const resolution = access.resolve(secret);
+      return resolution instanceof Promise ? resolution.then(callerOf) : callerOf(resolution);
+    },
+    // The shadow reads are made with this context, too.
+    evidence: {
+      wants: (request, rules) => shadow.wants?.(request, rules) !== false,
+      observed: (read) => shadow.observed(read),
+      acknowledged: (write) => shadow.acknowledged(write),
+      mark: (what, detail) => shadow.mark(what, detail),
+    },
+  };
+
+  const writer = isTrial(context) ? undefined : proxy;
+  const sessions = writer && openSessionPairs(context, writer, () => holds.held('kv', ''));
+  const requests = new ClientRequests(context, { holds, zones, sessions });
+  const isOpen = (key: string): boolean => requests.intents.isOpen(key);
+  const bypass = openBypass(context, { own: requests.dual?.ownWrites, isOpen });
+  const tail = proxy && openTail(context, { isOpen, applying: (records) => bypass.applying(records) });
+  const reverse = openKeyCopyBack(context, (rule) => untilApplied(gateway, rule));
+  const exported =
+    writer &&
+    openCatalogExport(context, writer, {
+      isDecidedHere: (row) => row.term > 0 && sourceIndexOf(zones(), row) === undefined,
+    });
+  const shadow: Shadow = openShadow(context, host);
+  /** By the names that `status` shows. Started in this order, and stopped in the opposite one. */
+  const named: Readonly<Record<string, MigrationPart>> = {
+    ...(sessions && { sessions }),
+    dual: requests,
+    // In a trial every write reaches the gateway by replication, and none bypasses it.
+    ...(isTrial(context) ? tail && { trial: openTrialSteps(context, tail) } : { bypass }),
+    ...(tail && { tail }),
+    reverse,
+    shadow,
+    ...(exported && { catalog: exported }),
+    fences: openTermKeyRestore(context, holds, zones),
+    founding: openFounding(context, reader && proxy && { reader, acl: () => readSourceAcl(proxy, token) }),
+  };
+
+  const rehearsals = new LastRehearsal(gateway);
+  const cleanup = openRehearsalCleanup(context, rehearsals);
+  const pause = new CopyingPause(gateway, tail);
+  const report = openFleetReport(context, {
+    shadow,
+    peers,
+    requests,
+    bypass,
+    tail,
+    reverse,
+    rehearsals,
+    zones,
+    reader,
+    version: host.version,
+  });
+  const ownAcl = proxy && aclOfSource(proxy, token, settings.source?.addresses);
+  if (ownAcl !== undefined) serveAcl(gateway, ownAcl);
+  const origin = ownAcl ?? aclOfPeers(gateway, peers);
+  const access = new SourceAccess({
+    gateway,
+    phases,
+    acl: settings.acl,
+    origin,
+    hasSource: () => hasSource || someoneHasSource(peers),
+  });
+  const askVerdicts = openFleetVerdicts(
+    context,
+    new VerdictCheck(access, origin, gateway.monoMs, () => requests.interceptor.hasTokenlessClients),
+  );
+  const coordinatorParts: StepCoordinatorParts = {
+    peers,
+    requests,
+    tail,
+    reverse,
+    rehearsals,
+    exported,
+    zones,
+    evidence: (...step) => report.gates(...step),
+    askSource: () => sourceProblem(proxy, token),
+    askAccess: () => accessFact(proxy, token),
+    askFit: () => readSourceFit(context),
+    askVerdicts,
+    askRights: async (of, prefix) => proxy && missingRights(proxy, token, of, prefix),
+    sessionsReady: async (waitMs) => sessions?.ready(waitMs),
+    pairHolders: async (prefix) => sessions?.pairHolders(prefix) ?? true,
+  };
+  const coordinator = new StepCoordinator(context, coordinatorParts);
+  const port = openOperatorPort(context, {
+    ...coordinatorParts,
+    coordinator,
+    phases,
+    panicked,
+    reader,
+    pause,
+    report,
+    named: { ...named, reporting: report },
+    checkTakeOver: () => checkTakeOver(context, origin, askVerdicts),
+    acceptSource: () => tail?.acceptOtherCluster() ?? false,
+    sweep: (of, prefix, onDone) => shadow.verify(of, prefix, onDone),
+  });
+  const stops: (() => void)[] = [];
+  const federated = (): SourceDatacenters | undefined =>
+    phases.rules.length === 0 ? undefined : datacenters;
+
+  return {
+    access,
+    interceptor: requests.interceptor,
+    port: isTrial(context) ? withoutSteps(port) : port,
+    catalogElsewhere: (datacenter) => {
+      const rule = phases.catalog;
+      if (datacenter !== gateway.datacenter) return federated()?.catalogOf(datacenter, settings.acl.dnsToken);
+      if (proxy === undefined || rule === undefined || readerOf(rule.phase) === 'here') return undefined;
+      return (path, clientIp) => askSourceForDns(context, proxy, path, clientIp);
+    },
+    datacentersElsewhere: federated,
+    tombstonesNeededFrom: () => {
+      const needed = [untoldRemovalsFrom(context, peers, exported), reverse.tombstonesNeededFrom()].filter(
+        (index) => index !== undefined,
+      );
+      return needed.length === 0 ? undefined : Math.min(...needed);
+    },
+    start: () => {
+      let rulesIndex = -1;
+      const refreshPhases = (): void => {
+        const index = gateway.view.tableIndex(Kind.migration);
+        if (index === rulesIndex) return;
+        rulesIndex = index;
+        phases.refresh();
+      };
+      stops.push(
+        serveStepCalls(context, {
+          holds,
+          interceptor: requests.interceptor,
+          tail,
+          reverse,
+          exported,
+          sessions,
+        }),
+        gateway.onCommit(refreshPhases),
+        finishPanics(gateway, phases, panicked),
+        peers.onHeard(() => copier.choose()),
+        gateway.onGatewaysChanged(() => copier.choose()),
+        gateway.onCommit((touched) => {
+          if (touched.has(topic.groups)) copier.choose();
+        }),
+      );
+      refreshPhases();
+      copier.choose();
+      peers.start();
+      // The owner of the root zone writes the first rules of a fleet with a source: they are on their way here.
+      const awaitsRules = (): boolean => hasSource && phases.rules.length === 0 && !provisional.hasOwnData;
+      stops.push(
+        learnPhases(gateway, phases, peers, { hasSource, awaitsRules, isLate: host.isLate === true }),
+      );
+      // Before anything is copied.
+      pause.start();
+      for (const part of Object.values(named)) part.start();
+      report.start();
+      rehearsals.start();
+      cleanup.start();
+    },
+    stop: async () => {
+      holds.releaseAll();
+      await cleanup.stop();
+      rehearsals.stop();
+      pause.stop();
+      await report.stop();
+      for (const part of Object.values(named).toReversed()) {
+        // oxlint-disable-next-line no-await-in-loop -- a part ends before those that it is built on
+        await part.stop();
+      }
+      peers.stop();
+      proxy?.close();
+      for (const stop of stops.splice(0)) stop();
+    },
+  };
+}
+
+/** Why the source cannot be asked; undefined: it can. */
+async function sourceProblem(proxy: SourceProxy | undefined, token: string): Promise<string | undefined> {
+  if (proxy === undefined) return 'this gateway has no migration.source';
+  const path = `/v1/kv/${gatewayKeys}absent?consistent`;
+  const answer = await proxy.ask({ method: 'GET', path, token });
+  if (answer.kind !== 'answer') return `it does not respond: ${answer.why}`;
+  if (answer.status === 200 || answer.status === 404) return undefined;
+  return `it responds ${answer.status} ${answer.body.toString().slice(0, 200)}`;
+}
+
+async function accessFact(proxy: SourceProxy | undefined, token: string): Promise<AccessFact | undefined> {
+  if (proxy === undefined) return undefined;
+  try {
+    const acl = await readSourceAcl(proxy, token);
+    return { acl, policiesReadable: acl === 'off' || (await mayReadPolicies(proxy, token)) };
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,323 @@
+import { atOnce } from '../../src/kernel/steps.ts';
+import type { JsonObject, JsonValue } from '../../compat/wire/go-json.ts';
+import { compareUtf8 } from '../../src/kernel/utf8-order.ts';
+import { canonicalCatalogValue, type CatalogKind } from '../consul/rules/canonical.ts';
+import { digestCatalog } from '../consul/rules/digest.ts';
+import {
+  absenceIndex,
+  agreeOnCatalog,
+  compareCatalog,
+  hidesSilently,
+  type CatalogDifference,
+  type CatalogSource,
+} from '../replication/rules/catalog-decision.ts';
+import type { ForkEvidence } from '../replication/rules/leaf-decision.ts';
+import { isNodeNameMirrored } from '../consul/rules/key-rules.ts';
+import type { Held, Listed } from '../replication/rules/held.ts';
+import type { CatalogEntry, NodeReading, ReadMeta } from '../consul/read/consul-reader.ts';
+import { heldUnder } from './target.ts';
+import { asHeld } from './copy-kv.ts';
+import { done, type CopyRun, type LeafEnd } from './copy-run.ts';
+import { inOrder } from '../consul/read/in-order.ts';
+
+const kinds = ['node', 'service', 'check'] as const;
+
+type HeldByKind = Record<CatalogKind, readonly Held[]>;
+
+type Item = Listed & { readonly created: number; readonly value: JsonObject };
+
+/** What is to be copied of one node. */
+type NodeItems = {
+  readonly items: Record<CatalogKind, readonly Item[]>;
+  /** Keys of entries that the source has and that are not copied. They do not count as absent. */
+  readonly left: Record<CatalogKind, ReadonlySet<string>>;
+  readonly index: Record<CatalogKind, number | null>;
+};
+
+/** Copies nodes, services and checks, node by node, in the order of their keys at the target. */
+export async function copyCatalog(run: CopyRun): Promise<LeafEnd> {
+  const { source } = run.options;
+  const heldByNode = await heldCatalog(run);
+  const first = await source.nodes();
+  const names = new Set(first.names.filter((name) => isCopied(run, name)));
+  const gone = [...heldByNode.keys()].filter((name) => !names.has(name) && !first.names.includes(name));
+
+  const order = [...names].toSorted((a, b) => compareUtf8(`${a}/`, `${b}/`));
+  const startedAt = run.position?.prefix ?? null;
+  const todo = order.filter((name) => startedAt === null || compareUtf8(`${name}/`, startedAt) > 0);
+  let finished = order.length - todo.length;
+  for await (const { name, reading } of inOrder(todo, run.options.leavesAhead ?? 4, async (node) => ({
+    name: node,
+    reading: await source.node(node),
+  }))) {
+    if (run.interrupted) return done;
+    if (reading.node === null) gone.push(name);
+    else {
+      const end = await copyNode(run, name, reading, heldByNode.get(name) ?? noneHeld());
+      if (end.kind === 'fork') return end;
+    }
+    finished += 1;
+    run.settled({ prefix: `${name}/`, tree: true });
+    await run.leafDone();
+    run.options.onProgress?.({
+      phase: 'catalog',
+      done: finished,
+      total: order.length,
+      bytes: run.bytes,
+      where: name,
+    });
+  }
+  return deleteGoneNodes(run, gone, first.meta, heldByNode);
+}
+
+async function copyNode(
+  run: CopyRun,
+  name: string,
+  reading: NodeReading,
+  held: HeldByKind,
+): Promise<LeafEnd> {
+  const first = itemsOf(run, name, reading);
+  const differences = compareAll(run, held, first);
+  let items = first;
+  let plan = kinds.map((kind) => ({
+    kind,
+    difference: differences[kind],
+    tombstones: [] as { key: string; stamp: number }[],
+  }));
+  if (kinds.some((kind) => differences[kind].absent.length > 0 || differences[kind].suspects.length > 0)) {
+    const again = await run.options.source.node(name);
+    // The node was removed between the two readings. The next run finds that.
+    if (again.node === null) return done;
+    items = itemsOf(run, name, again);
+    const evidence: ForkEvidence[] = [];
+    plan = kinds.map((kind) => {
+      const seen = { items: items.items[kind], index: items.index[kind] };
+      const verdict = atOnce(
+        agreeOnCatalog(run.timeline, 0, without(held[kind], items.left[kind]), differences[kind], seen),
+      );
+      if (verdict.kind === 'fork') {
+        evidence.push(...verdict.evidence);
+        return { kind, difference: differences[kind], tombstones: [] };
+      }
+      return { kind, difference: verdict.difference, tombstones: [...verdict.tombstones] };
+    });
+    if (evidence.length > 0) return { kind: 'fork', evidence };
+  }
+  const deletes = plan.flatMap(({ kind, tombstones }) =>
+    tombstones.map((tombstone) => ({ kind, ...tombstone })),
+  );
+  const absent = plan.flatMap(({ kind, difference }) => difference.absent.map((key) => ({ kind, key })));
+  await sendDeletes(run, name, deletes, absent, liveIn(held));
+  for (const { kind, difference } of plan) await sendUpserts(run, kind, difference, items, held[kind]);
+  for (const kind of kinds) run.counts[kind].skipped += items.left[kind].size;
+  noteNode(run, name, items, reading);
+  return done;
+}
+
+/** Deletes nodes that the target has and the source's list of nodes lacks, if a second list lacks them, too. */
+async function deleteGoneNodes(
+  run: CopyRun,
+  gone: readonly string[],
+  firstMeta: ReadMeta,
+  heldByNode: ReadonlyMap<string, HeldByKind>,
+): Promise<LeafEnd> {
+  const live = gone.filter((name) => liveIn(heldByNode.get(name) ?? noneHeld()) > 0);
+  if (live.length === 0) return done;
+  const second = await run.options.source.nodes();
+  const back = new Set(second.names);
+  const index = provenIndex(run, firstMeta) === null ? null : provenIndex(run, second.meta);
+  const deletes: { kind: CatalogKind; key: string; stamp: number }[] = [];
+  const absent: { kind: CatalogKind; key: string }[] = [];
+  const evidence: ForkEvidence[] = [];
+  for (const name of live) {
+    if (back.has(name)) continue;
+    const held = heldByNode.get(name) ?? noneHeld();
+    for (const kind of kinds) {
+      const difference = atOnce(compareCatalog(run.timeline, 0, held[kind], []));
+      const verdict = atOnce(agreeOnCatalog(run.timeline, 0, held[kind], difference, { items: [], index }));
+      absent.push(...difference.absent.map((key) => ({ kind, key })));
+      if (verdict.kind === 'fork') evidence.push(...verdict.evidence);
+      else deletes.push(...verdict.tombstones.map((tombstone) => ({ kind, ...tombstone })));
+    }
+  }
+  if (evidence.length > 0) return { kind: 'fork', evidence };
+  const total = [...heldByNode.values()].reduce((sum, held) => sum + liveIn(held), 0);
+  await sendDeletes(run, 'the catalog', deletes, absent, total);
+  return done;
+}
+
+async function sendDeletes(
+  run: CopyRun,
+  where: string,
+  deletes: readonly { kind: CatalogKind; key: string; stamp: number }[],
+  absent: readonly { kind: CatalogKind; key: string }[],
+  live: number,
+): Promise<void> {
+  const examples = deletes.slice(0, 5).map(({ kind, key }) => `${kind} ${key}`);
+  const goAhead = await run.mayDelete({ where, deletes: deletes.length, live, examples });
+  const proved = new Set(deletes.map(({ kind, key }) => `${kind} ${key}`));
+  for (const { kind, key } of absent) {
+    if (proved.has(`${kind} ${key}`)) continue;
+    run.counts[kind].withheld += 1;
+    run.notice('delete-unproved', 'withheld', kind, key);
+  }
+  // Checks go before services, and services before nodes: no reader sees a check without its service.
+  for (const { kind, key, stamp } of deletes.toReversed()) {
+    if (goAhead) await run.send({ kind, key, stamp, deleted: true }, 'deleted');
+    else {
+      run.counts[kind].withheld += 1;
+      run.notice('delete-withheld', 'withheld', kind, key);
+    }
+  }
+}
+
+async function sendUpserts(
+  run: CopyRun,
+  kind: CatalogKind,
+  difference: CatalogDifference,
+  items: NodeItems,
+  held: readonly Held[],
+): Promise<void> {
+  const byKey = new Map(items.items[kind].map((item) => [item.key, item]));
+  const heldByKey = new Map(held.map((entry) => [entry.key, entry]));
+  // What only one reading contradicts is left for the next run.
+  run.counts[kind].unchanged += difference.unchanged.length + difference.suspects.length;
+  for (const key of difference.kept) {
+    run.counts[kind].kept += 1;
+    run.notice('written-here', 'kept', kind, key);
+  }
+  for (const key of difference.upserts) {
+    const item = byKey.get(key);
+    if (item === undefined) continue;
+    const known = heldByKey.get(key);
+    const same = known !== undefined && !known.deleted && known.digest === item.digest;
+    const record = { kind, key, stamp: item.stamp, created: item.created, value: item.value };
+    await run.send(record, same ? 'unchanged' : 'copied');
+  }
+}
+
+function itemsOf(run: CopyRun, name: string, reading: NodeReading): NodeItems {
+  const items: Record<CatalogKind, Item[]> = { node: [], service: [], check: [] };
+  const left: Record<CatalogKind, Set<string>> = { node: new Set(), service: new Set(), check: new Set() };
+  const add = (kind: CatalogKind, key: string, entry: CatalogEntry): void => {
+    const value = canonicalCatalogValue(kind, entry.raw);
+    const digest = digestCatalog(kind, value);
+    items[kind].push({ key, stamp: entry.modifyIndex, created: entry.createIndex, value, digest });
+  };
+  if (reading.node !== null) add('node', name, reading.node);
+  for (const [id, entry] of reading.services) {
+    if (isServerService(entry.raw['Service'])) left.service.add(`${name}/${id}`);
+    else add('service', `${name}/${id}`, entry);
+  }
+  for (const [id, entry] of reading.checks) {
+    if (isServerService(entry.raw['ServiceName'])) left.check.add(`${name}/${id}`);
+    else add('check', `${name}/${id}`, entry);
+  }
+  const services = provenIndex(run, reading.servicesMeta);
+  const checks = provenIndex(run, reading.checksMeta);
+  return { items, left, index: { node: services, service: services, check: checks } };
+}
+
+function compareAll(
+  run: CopyRun,
+  held: HeldByKind,
+  items: NodeItems,
+): Record<CatalogKind, CatalogDifference> {
+  const difference = (kind: CatalogKind): CatalogDifference =>
+    atOnce(compareCatalog(run.timeline, 0, without(held[kind], items.left[kind]), items.items[kind]));
+  return { node: difference('node'), service: difference('service'), check: difference('check') };
+}
+
+function noteNode(run: CopyRun, name: string, items: NodeItems, reading: NodeReading): void {
+  for (const key of items.left.service) run.notice('source-server', 'skipped', 'service', key);
+  for (const key of items.left.check) run.notice('source-server', 'skipped', 'check', key);
+  for (const item of items.items.service) {
+    const meshKind = item.value['Kind'];
+    const mesh =
+      meshKind !== undefined || item.value['Proxy'] !== undefined || item.value['Connect'] !== undefined;
+    if (mesh) run.notice('mesh-service', 'copied', 'service', item.key);
+  }
+  if (reading.servicesMeta.filtered || reading.checksMeta.filtered) {
+    run.notice('filtered-by-acl', 'withheld', 'node', name);
+  }
+}
+
+/** The index at which entries that the answer lacks are absent. Null: the answer does not prove that. */
+function provenIndex(run: CopyRun, meta: ReadMeta): number | null {
+  return hidesSilently(sourceOf(run)) ? null : absenceIndex(meta);
+}
+
+function sourceOf({ options }: CopyRun): CatalogSource {
+  return { ...options.sourceSelf, tokenGiven: options.tokenGiven };
+}
+
+/** The service under which Consul's servers list themselves. */
+function isServerService(name: unknown): boolean {
+  return name === 'consul';
+}
+
+function isCopied(run: CopyRun, name: string): boolean {
+  const own = run.gatewayNodes.has(name.toLowerCase());
+  if (!own && isNodeNameMirrored(name)) return true;
+  // A run that goes on within the catalog has counted them before.
+  if (run.position === null) {
+    run.notice(own ? 'gateway-node' : 'odd-node-name', 'skipped', 'node', name);
+    run.counts.node.skipped += 1;
+  }
+  return false;
+}
+
+async function heldCatalog(run: CopyRun): Promise<Map<string, HeldByKind>> {
+  const { target, sourceId } = run.options;
+  const byNode = new Map<string, Record<CatalogKind, Held[]>>();
+  for (const kind of kinds) {
+    for await (const entry of heldUnder(target, { source: sourceId, kind, prefix: '' })) {
+      const slash = entry.key.indexOf('/');
+      const name = slash === -1 ? entry.key : entry.key.slice(0, slash);
+      let held = byNode.get(name);
+      if (held === undefined) byNode.set(name, (held = { node: [], service: [], check: [] }));
+      held[kind].push(asHeld(entry));
+    }
+  }
+  // A gateway's agent alone decides what is on the gateway's node.
+  for (const name of byNode.keys()) if (run.gatewayNodes.has(name.toLowerCase())) byNode.delete(name);
+  return byNode;
+}
+
+function noneHeld(): HeldByKind {
+  return { node: [], service: [], check: [] };
+}
+
+function liveIn(held: HeldByKind): number {
+  return kinds.reduce(
+    (sum, kind) => sum + held[kind].filter((entry) => !entry.deleted && entry.term === 0).length,
+    0,
+  );
+}
+
+function without(held: readonly Held[], left: ReadonlySet<string>): readonly Held[] {
+  return left.size === 0 ? held : held.filter((entry) => !left.has(entry.key));
+}
+
+/** Names the source's sessions in the summary. They are not copied. */
+export async function listSessions(run: CopyRun): Promise<void> {
+  try {
+    for (const session of await run.options.source.sessions()) {
+      const detail = [textOf(session['Name']), textOf(session['Node'])].filter((part) => part !== '');
+      run.notice('session', 'skipped', 'session', textOf(session['ID']), detail.join(' on '));
+    }
+  } catch (error) {
+    if (run.interrupted) return;
+    run.notice(
+      'sessions-unseen',
+      'skipped',
+      'session',
+      '',
+      error instanceof Error ? error.message : String(error),
+    );
+  }
+}
+
+function textOf(value: JsonValue | undefined): string {
+  return typeof value === 'string' ? value : '';
+}

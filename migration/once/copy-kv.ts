@@ -1,0 +1,348 @@
+import { compareUtf8 } from '../../src/kernel/utf8-order.ts';
+import { digestKv } from '../consul/rules/digest.ts';
+import {
+  decideLeaf,
+  decideProof,
+  type ForkEvidence,
+  type LeafAnswer,
+  type LeafPlan,
+} from '../replication/rules/leaf-decision.ts';
+import { isUnnameable } from '../consul/http/connection.ts';
+import { hasTrueName } from '../consul/rules/key-rules.ts';
+import { isDone, splitLeaves, type Leaf, type PlannedLeaf } from '../consul/rules/leaves.ts';
+import type { Held } from '../replication/rules/held.ts';
+import { screenKv } from '../replication/rules/screening.ts';
+import { valueBytesMax } from './batch.ts';
+import type { ConsulReader, KvEntry, ReadMeta } from '../consul/read/consul-reader.ts';
+import { heldUnder, type HeldEntry, type MirrorTarget } from './target.ts';
+import { done, type CopyRun, type LeafEnd } from './copy-run.ts';
+import { inOrder } from '../consul/read/in-order.ts';
+import { LeafSizer, namesOfReader, planLeaves, type NameSource } from '../consul/read/plan-leaves.ts';
+
+/** What a leaf should come to. Consul builds each answer whole in memory. */
+const leafBytesAim = 1.5 * 1024 * 1024;
+const leafNamesMax = 8192;
+/** More names of the target are read in pieces. */
+const namesPerPlanMax = 400_000;
+
+type Fetched =
+  | { readonly kind: 'too-large'; readonly leaf: PlannedLeaf }
+  /** No request can name the leaf's keys (`hasTrueName`), or the source takes none that does. */
+  | { readonly kind: 'nameless'; readonly leaf: PlannedLeaf }
+  | {
+      readonly kind: 'leaf';
+      readonly leaf: PlannedLeaf;
+      readonly held: readonly Held[];
+      readonly answer: LeafAnswer;
+      readonly entries: ReadonlyMap<string, KvEntry>;
+      /** The token may not read the one key of this leaf. */
+      readonly denied: boolean;
+    };
+
+/** Copies the selected keys, leaf by leaf in bytewise order. */
+export async function copyKv(run: CopyRun): Promise<LeafEnd> {
+  const { source, target, sourceId } = run.options;
+  const sizer = new LeafSizer(leafBytesAim, leafNamesMax);
+  const tally = { done: 0, total: 0 };
+  const startedAt = run.position;
+  const sides = [namesOfReader(source), namesOfTarget(target, sourceId)].map((side) =>
+    undone(side, startedAt),
+  );
+  const leaves = async function* (): AsyncGenerator<PlannedLeaf, void, undefined> {
+    for (const prefix of run.options.prefixes) {
+      yield* planLeaves(prefix, sides, sizer.namesMax, (count) => (tally.total += count));
+    }
+  };
+  return copyLeaves({ run, sizer, tally, startedAt }, leaves());
+}
+
+type KvWork = {
+  readonly run: CopyRun;
+  readonly sizer: LeafSizer;
+  readonly tally: { done: number; readonly total: number };
+  /** The last leaf of the interrupted run that this one goes on from. Its keys are done, and counted. */
+  readonly startedAt: Leaf | null;
+};
+
+async function copyLeaves(
+  work: KvWork,
+  leaves: AsyncIterable<PlannedLeaf> | Iterable<PlannedLeaf>,
+): Promise<LeafEnd> {
+  const { run, tally } = work;
+  const leavesAhead = run.options.leavesAhead ?? 4;
+  for await (const fetched of inOrder(leaves, leavesAhead, (leaf) => fetchLeaf(work, leaf))) {
+    if (run.interrupted) return done;
+    const { leaf } = fetched;
+    if (fetched.kind === 'too-large') {
+      const pieces = splitLeaves(leaf.prefix, leaf.names, () => Math.ceil(leaf.names.length / 4));
+      const single = { prefix: leaf.names[0] ?? leaf.prefix, tree: false, names: leaf.names };
+      const end = await copyLeaves(work, leaf.names.length === 1 ? [single] : pieces);
+      if (end.kind === 'fork') return end;
+      continue;
+    }
+    if (fetched.kind === 'nameless') leaveBehind(run, leaf);
+    else {
+      const end = await copyLeaf(run, fetched);
+      if (end.kind === 'fork') return end;
+    }
+    tally.done += leaf.names.length;
+    run.settled({ prefix: leaf.prefix, tree: leaf.tree });
+    await run.leafDone();
+    run.options.onProgress?.({
+      phase: 'kv',
+      done: tally.done,
+      total: Math.max(tally.total, tally.done),
+      bytes: run.bytes,
+      where: leaf.prefix,
+    });
+  }
+  return done;
+}
+
+/** Reads what the target holds first: then all of it was there before the source answered, and may be held against the answer. */
+async function fetchLeaf(work: KvWork, leaf: PlannedLeaf): Promise<Fetched> {
+  try {
+    return await readBoth(work, leaf);
+  } catch (error) {
+    if (!isUnnameable(error)) throw error;
+    return { kind: 'nameless', leaf };
+  }
+}
+
+async function readBoth(work: KvWork, leaf: PlannedLeaf): Promise<Fetched> {
+  const { run, sizer, startedAt } = work;
+  const { source, target, sourceId } = run.options;
+  if (!hasTrueName(leaf.prefix)) return { kind: 'nameless', leaf };
+  const timeline = run.timeline;
+  const held: Held[] = [];
+  for await (const entry of heldUnder(target, { source: sourceId, kind: 'kv', prefix: leaf.prefix })) {
+    if (!leaf.tree && entry.key !== leaf.prefix) break;
+    if (!isDone(startedAt, entry.key)) held.push(asHeld(entry));
+  }
+  if (!leaf.tree) return fetchKey(source, leaf, held, timeline);
+  const list = await source.list(leaf.prefix);
+  if (list.kind === 'too-large') {
+    sizer.learn(leaf.names.length, 16 * 1024 * 1024);
+    return { kind: 'too-large', leaf };
+  }
+  sizer.learn(list.entries.length, list.bytes);
+  const found = list.entries.filter((entry) => !isDone(startedAt, entry.key));
+  const answer = leafAnswer(timeline, list.meta, list.indexIsTable, found);
+  const entries = new Map(found.map((entry) => [entry.key, entry]));
+  return { kind: 'leaf', leaf, held, answer, entries, denied: false };
+}
+
+/** Keys that no request can name are not copied. The summary has the names that Consul listed for them. */
+function leaveBehind(run: CopyRun, leaf: PlannedLeaf): void {
+  for (const name of leaf.names) {
+    run.counts.kv.skipped += 1;
+    run.notice(hasTrueName(name) ? 'unnameable' : 'not-utf8', 'skipped', 'kv', name);
+  }
+}
+
+async function fetchKey(
+  source: ConsulReader,
+  leaf: PlannedLeaf,
+  held: readonly Held[],
+  timeline: number,
+): Promise<Fetched> {
+  const read = await source.get(leaf.prefix);
+  const meta = read.kind === 'denied' ? { index: null, knownLeader: true, filtered: true } : read.meta;
+  const found = read.kind === 'read' && read.entry !== null ? [read.entry] : [];
+  const answer = leafAnswer(timeline, meta, true, found);
+  const entries = new Map(found.map((entry) => [entry.key, entry]));
+  return { kind: 'leaf', leaf, held, answer, entries, denied: read.kind === 'denied' };
+}
+
+function leafAnswer(
+  timeline: number,
+  meta: ReadMeta,
+  indexIsTable: boolean,
+  entries: readonly KvEntry[],
+): LeafAnswer {
+  const items = entries.map((entry) => ({
+    key: entry.key,
+    stamp: entry.modifyIndex,
+    digest: digestKv(entry.value, entry.flags),
+  }));
+  return { ...meta, timeline, askedAt: 1, indexIsTable, items };
+}
+
+/** What becomes of one key. */
+type Outcome =
+  | { readonly key: string; readonly kind: 'present'; readonly entry: KvEntry; readonly changed: boolean }
+  | { readonly key: string; readonly kind: 'tombstone'; readonly stamp: number }
+  | { readonly key: string; readonly kind: 'kept' }
+  | {
+      readonly key: string;
+      readonly kind: 'withheld';
+      readonly code: 'delete-withheld' | 'delete-unproved';
+      readonly detail?: string;
+    };
+
+async function copyLeaf(run: CopyRun, fetched: Extract<Fetched, { kind: 'leaf' }>): Promise<LeafEnd> {
+  const { leaf, held, answer } = fetched;
+  const decision = decideLeaf({
+    timeline: run.timeline,
+    termOf: () => 0,
+    held,
+    answer,
+    proveEveryAbsence: run.options.sourceSelf.aclsEnabled || run.options.tokenGiven,
+  });
+  if (decision.kind === 'fork') return decision;
+  if (decision.kind === 'outdated') return done;
+
+  const heldByKey = new Map(held.map((entry) => [entry.key, entry]));
+  const outcomes: Outcome[] = [];
+  for (const [key, entry] of fetched.entries) outcomes.push({ key, kind: 'present', entry, changed: false });
+  const changed = new Set(decision.upserts);
+  const kept = new Set(decision.kept);
+  const absences = await proveAbsences(run, decision, heldByKey);
+  if (absences.kind === 'fork') return absences;
+
+  const live = held.filter((entry) => !entry.deleted).length;
+  const deletes = absences.outcomes.filter((outcome) => outcome.kind === 'tombstone');
+  const examples = deletes.slice(0, 5).map((outcome) => outcome.key);
+  const goAhead = await run.mayDelete({ where: leaf.prefix, deletes: deletes.length, live, examples });
+  for (const outcome of absences.outcomes) {
+    if (goAhead || outcome.kind !== 'tombstone') outcomes.push(outcome);
+    else outcomes.push({ key: outcome.key, kind: 'withheld', code: 'delete-withheld' });
+  }
+  if (decision.absenceIgnored === 'filtered-by-acl') {
+    run.notice('filtered-by-acl', 'withheld', fetched.denied ? 'kv' : 'prefix', leaf.prefix);
+  }
+
+  for (const outcome of outcomes.toSorted((a, b) => compareUtf8(a.key, b.key))) {
+    await settle(run, outcome, {
+      changed: changed.has(outcome.key) || (outcome.kind === 'present' && outcome.changed),
+      kept: kept.has(outcome.key),
+      held: heldByKey.get(outcome.key),
+    });
+    run.settled({ prefix: outcome.key, tree: false });
+  }
+  return done;
+}
+
+/** Turns every key that the answer lacks into an outcome. Reads those alone of which the answer proves nothing. */
+async function proveAbsences(
+  run: CopyRun,
+  plan: LeafPlan,
+  held: ReadonlyMap<string, Held>,
+): Promise<{ kind: 'outcomes'; outcomes: Outcome[] } | { kind: 'fork'; evidence: readonly ForkEvidence[] }> {
+  const outcomes: Outcome[] = plan.tombstones.map(({ key, stamp }) => ({ key, kind: 'tombstone', stamp }));
+  const proofs = inOrder(plan.proofs, 16, async (key) => {
+    try {
+      return { key, read: await run.options.source.get(key) };
+    } catch (error) {
+      if (isUnnameable(error)) return { key, read: { kind: 'denied' } as const };
+      throw error;
+    }
+  });
+  for await (const { key, read } of proofs) {
+    const known = held.get(key);
+    if (known === undefined) continue;
+    const unproved = (detail: string): void => {
+      outcomes.push({ key, kind: 'withheld', code: 'delete-unproved', detail });
+    };
+    if (read.kind === 'denied') {
+      unproved('the token may not read it');
+      continue;
+    }
+    const { entry } = read;
+    const item = entry === null ? null : itemOf(entry);
+    const verdict = decideProof(run.timeline, 0, known, {
+      ...read.meta,
+      timeline: run.timeline,
+      askedAt: 1,
+      item,
+    });
+    if (verdict.kind === 'fork') return { kind: 'fork', evidence: [verdict.evidence] };
+    if (verdict.kind === 'tombstone') outcomes.push({ key, kind: 'tombstone', stamp: verdict.stamp });
+    else if (verdict.kind === 'kept') outcomes.push({ key, kind: 'kept' });
+    else if (verdict.kind === 'unproved') unproved('the response proves nothing');
+    else if (entry !== null)
+      outcomes.push({ key, kind: 'present', entry, changed: verdict.kind === 'upsert' });
+  }
+  return { kind: 'outcomes', outcomes };
+}
+
+/** Sends one key's outcome to the target, and counts it. */
+async function settle(
+  run: CopyRun,
+  outcome: Outcome,
+  facts: { readonly changed: boolean; readonly kept: boolean; readonly held: Held | undefined },
+): Promise<void> {
+  const counts = run.counts.kv;
+  if (outcome.kind === 'tombstone') {
+    await run.send({ kind: 'kv', key: outcome.key, stamp: outcome.stamp, deleted: true }, 'deleted');
+    return;
+  }
+  if (outcome.kind !== 'present') {
+    counts[outcome.kind] += 1;
+    if (outcome.kind === 'withheld') run.notice(outcome.code, 'withheld', 'kv', outcome.key, outcome.detail);
+    return;
+  }
+  const { key, entry } = outcome;
+  run.bytes += entry.value.length;
+  const screening = screenKv(entry, valueBytesMax);
+  if (facts.kept) counts.kept += 1;
+  else if (!screening.copy) counts.skipped += 1;
+  else if (!facts.changed) counts.unchanged += 1;
+  else {
+    const same =
+      facts.held !== undefined &&
+      !facts.held.deleted &&
+      facts.held.digest === digestKv(entry.value, entry.flags);
+    const { createIndex, modifyIndex, value, flags } = entry;
+    await run.send(
+      { kind: 'kv', key, stamp: modifyIndex, created: createIndex, value, flags },
+      same ? 'unchanged' : 'copied',
+    );
+  }
+  // After `send`, which may commit a batch: the cursor in it must not have this key's notices yet.
+  if (facts.kept) run.notice('written-here', 'kept', 'kv', key);
+  for (const remark of screening.remarks) {
+    run.notice(remark, screening.copy ? 'copied' : 'skipped', 'kv', key);
+  }
+}
+
+function itemOf(entry: KvEntry): { key: string; stamp: number; digest: string } {
+  return { key: entry.key, stamp: entry.modifyIndex, digest: digestKv(entry.value, entry.flags) };
+}
+
+export function asHeld(entry: HeldEntry): Held {
+  return { ...entry, storedAt: 0 };
+}
+
+/** Without the names that an interrupted run has done. */
+function undone(side: NameSource, last: Leaf | null): NameSource {
+  if (last === null) return side;
+  const filter = (names: readonly string[] | null): readonly string[] | null =>
+    names?.filter((name) => !isDone(last, name)) ?? null;
+  // A child such as `a/` stays: keys below it may be undone although `a/` itself is done.
+  return { names: async (prefix) => filter(await side.names(prefix)), children: side.children };
+}
+
+/** The live keys of the target. With them in the plan, keys that the source has deleted are compared, too. */
+function namesOfTarget(target: MirrorTarget, source: string): NameSource {
+  return {
+    names: async (prefix) => {
+      const names: string[] = [];
+      for await (const entry of heldUnder(target, { source, kind: 'kv', prefix })) {
+        if (entry.deleted) continue;
+        names.push(entry.key);
+        if (names.length > namesPerPlanMax) return null;
+      }
+      return names;
+    },
+    children: async (prefix) => {
+      const children = new Set<string>();
+      for await (const entry of heldUnder(target, { source, kind: 'kv', prefix })) {
+        if (entry.deleted) continue;
+        const slash = entry.key.indexOf('/', prefix.length);
+        children.add(slash === -1 ? entry.key : entry.key.slice(0, slash + 1));
+      }
+      return [...children];
+    },
+  };
+}

@@ -1,0 +1,79 @@
+import { isRehearsalRule } from '../../src/state/migration/phases.ts';
+import { getAcl } from '../../src/state/acl/values.ts';
+import { isOver } from '../ports/is-over.ts';
+import type { MigrationPart, PartContext } from '../ports/parts.ts';
+import { ownGateFacts, type GateFactParts } from '../gates/gate-facts.ts';
+import type { StepCoordinator } from '../steps/step-coordinator.ts';
+import { openHostCounts } from './hosts.ts';
+
+export interface FleetStatusParts extends GateFactParts {
+  readonly coordinator: StepCoordinator;
+  /** The parts that `status` shows, by the names that it shows. */
+  readonly named: Readonly<Record<string, Pick<MigrationPart, 'status'>>>;
+}
+
+const topic = 'control-status';
+const answerMsMax = 5000;
+
+/** Serves the status of this gateway to the others. Answers how to read the status of the fleet, as `migrate status` shows it. */
+export function openFleetStatus(context: PartContext, parts: FleetStatusParts): () => Promise<object> {
+  const { gateway, phases, copier } = context;
+
+  const own = (): object => ({
+    node: gateway.nodeName,
+    runner: copier.nodeName ?? null,
+    hasSource: context.proxy !== undefined,
+    known: phases.known,
+    rules: phases.rules.map(({ of, prefix, phase, step }) => {
+      const { tail, ...facts } = ownGateFacts(context, parts, of, prefix);
+      const { interceptor } = parts.requests;
+      return {
+        kind: of,
+        prefix,
+        phase,
+        step,
+        open: interceptor.openWrites(of, prefix),
+        older: interceptor.older(of, prefix, step),
+        ...facts,
+        // JSON knows no infinity.
+        tail: tail === undefined ? null : { ...tail, lagMs: Number.isFinite(tail.lagMs) ? tail.lagMs : null },
+      };
+    }),
+    parts: Object.fromEntries(Object.entries(parts.named).map(([name, part]) => [name, part.status()])),
+    steps: parts.coordinator.status,
+  });
+  gateway.serve(topic, () => Promise.resolve(own()));
+
+  const readHosts = openHostCounts(context);
+
+  return async () => {
+    const hosts = phases.rules.length === 0 || isOver(phases) ? null : readHosts();
+    const gateways = await Promise.all(
+      gateway.gateways().map(async ({ nodeName: name, alive }) => {
+        try {
+          const status = await gateway.call(name, topic, {}, answerMsMax);
+          return { name, alive, status, problem: null };
+        } catch (error) {
+          const problem = error instanceof Error ? error.message : String(error);
+          return { name, alive, status: null, problem };
+        }
+      }),
+    );
+    return {
+      source: phases.source ?? null,
+      /** The fleet has taken the source's ACLs over: its own count. */
+      ownAcls: getAcl(gateway.view, 'bootstrap', '') !== undefined,
+      /** Gateways that answer everybody though the source has ACLs. */
+      openGateways: context.openGateways?.names() ?? [],
+      runner: copier.nodeName ?? null,
+      rules: phases.rules.map((rule) => ({
+        ...rule,
+        kind: rule.of,
+        ...(isRehearsalRule(rule) ? { rehearsal: true } : {}),
+      })),
+      rehearsal: parts.rehearsals.last() ?? null,
+      hosts: await hosts,
+      gateways,
+    };
+  };
+}

@@ -1,0 +1,65 @@
+import { z } from 'zod';
+import type { Phase } from '../../src/state/migration/phases.ts';
+import { missingHostRights } from '../reverse/rights.ts';
+import type { PartContext } from '../ports/parts.ts';
+import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
+import { stringOf } from '../consul/read/decode.ts';
+import { readSessionNames } from '../consul/read/inventory.ts';
+import { readSourceNode } from '../consul/read/read-node.ts';
+import { gatewayNodePrefix } from '../consul/rules/gateway-nodes.ts';
+
+// What `grapevine swap` asks about its host. The host's own token may not read it at Consul, so a gateway does.
+
+export const hostOrder = z.strictObject({
+  node: z.string().min(1).max(512),
+  /** The names of the host's services. */
+  services: z.array(z.string().max(512)).max(10_000).default([]),
+});
+
+export interface HostFacts {
+  readonly node: string;
+  /** Of the catalog. Null: it has no rule. */
+  readonly phase: Phase | null;
+  /** Null: Consul does not tell. */
+  readonly consul: {
+    /** Whether Consul counts its agent of this name as alive. */
+    readonly isAgentAlive: boolean;
+    /** The names of the sessions on that agent's node. They end when it leaves. */
+    readonly sessions: readonly string[];
+    /** Rules that the migration token lacks to register the host's services at Consul. */
+    readonly missingRights: readonly string[];
+    /** What Consul shows for the light agent: ids of services, and the status of checks by id. */
+    readonly services: readonly string[];
+    readonly checks: Readonly<Record<string, string>>;
+  } | null;
+}
+
+export async function readHostFacts(
+  { phases, settings }: PartContext,
+  proxy: SourceProxy,
+  { node, services }: z.infer<typeof hostOrder>,
+): Promise<HostFacts> {
+  const token = settings.source?.token ?? '';
+  const [agent, shown, sessions, missingRights] = await Promise.all([
+    readSourceNode(proxy, token, node),
+    readSourceNode(proxy, token, gatewayNodePrefix + node),
+    readSessionNames({ source: proxy, token }, node),
+    missingHostRights(proxy, token, gatewayNodePrefix + node, services),
+  ]);
+  const phase = phases.catalog?.phase ?? null;
+  if (agent === undefined || shown === undefined || !sessions.ok || missingRights === undefined)
+    return { node, phase, consul: null };
+  const statusOf = (checks: typeof agent.checks): Readonly<Record<string, string>> =>
+    Object.fromEntries([...checks].map(([id, { raw }]) => [id, stringOf(raw, 'Status')]));
+  return {
+    node,
+    phase,
+    consul: {
+      isAgentAlive: statusOf(agent.checks)['serfHealth'] === 'passing',
+      sessions: sessions.value,
+      missingRights,
+      services: [...shown.services.keys()],
+      checks: statusOf(shown.checks),
+    },
+  };
+}

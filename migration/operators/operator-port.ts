@@ -1,0 +1,295 @@
+import type { z } from 'zod';
+import { unrestricted, type Caller } from '../../compat/acl/access-control.ts';
+import type {
+  MigrationAnswer,
+  MigrationOrder,
+  MigrationPort,
+  MigrationQuestion,
+} from '../../compat/routes/grapevine/migration-port.ts';
+import { authorityOf, rehearsalPrefix } from '../../src/state/migration/phases.ts';
+import { groupHeads } from '../ports/leadership.ts';
+import type { PartContext } from '../ports/parts.ts';
+import type { ConsulReader } from '../consul/read/consul-reader.ts';
+import { keyTarget } from '../dual-write/write-target.ts';
+import { lacksForKeys, shownTo } from '../acl/shown-to.ts';
+import type { TakeOverCheck } from '../acl/take-over-check.ts';
+import type { CopyingPause } from '../fleet/copying-pause.ts';
+import { callLong, serveLong } from '../fleet/long-call.ts';
+import type { PanickedRules } from '../fleet/panicked-rules.ts';
+import type { ReplicaPhases } from '../fleet/replica-phases.ts';
+import { ownGateFacts } from '../gates/gate-facts.ts';
+import { ruleCall, stepOrder } from '../steps/step-messages.ts';
+import type { FleetReport } from '../report/fleet/fleet-report.ts';
+import { hostOrder, readHostFacts } from './host-facts.ts';
+import { openFleetStatus, type FleetStatusParts } from './fleet-status.ts';
+import { GateOverview } from '../gates/gate-overview.ts';
+import {
+  acceptSourceOrder,
+  breakerOrder,
+  keepHereOrder,
+  panicCall,
+  panicOrder,
+  pauseOrder,
+  probeOrder,
+  rehearseOrder,
+  repairOrder,
+  restartOrder,
+  resumeOrder,
+  schemaProblem,
+  verifyOrder,
+} from './orders.ts';
+import { panic, panicHere } from './panic.ts';
+import { planMigration, type PlanProgress } from './plan.ts';
+import { showRules } from '../report/fleet/rule-metrics.ts';
+import { rehearse } from './rehearse.ts';
+import { verify, type SweepRule } from '../report/fleet/verify.ts';
+
+export interface OperatorPortParts extends FleetStatusParts {
+  readonly phases: ReplicaPhases;
+  readonly panicked: PanickedRules;
+  /** Undefined: this gateway has no source. */
+  readonly reader: ConsulReader | undefined;
+  readonly pause: CopyingPause;
+  /** Takes another cluster that answers at the source's address as the source. False: none does. */
+  readonly acceptSource: () => boolean;
+  readonly checkTakeOver: () => Promise<TakeOverCheck>;
+  readonly report: FleetReport;
+  readonly sweep: SweepRule;
+}
+
+type Query = Readonly<Record<string, string>>;
+
+interface Asked {
+  readonly body: unknown;
+  /** Another gateway handed the order on to this one. */
+  readonly handedOn: boolean;
+}
+
+const noSource: MigrationAnswer = { status: 409, body: 'no live gateway has migration.source' };
+const noOwner: MigrationAnswer = {
+  status: 409,
+  body: 'the gateway that owns the zone of this prefix is no member, or its group has no leader: see "grapevine status"',
+};
+const takenOver = 'has taken over this task: try again';
+/** How long an order waits for a group to elect its leader, milliseconds. */
+const electionMsMax = 7000;
+/** For orders that read all of the source, milliseconds. */
+const orderMsMax = 600_000;
+const answerMsMax = 5000;
+const contestedShown = 1000;
+
+const done = (body: unknown = {}): MigrationAnswer => ({ status: 200, body });
+
+/** What operators ask and order, over HTTP and through other gateways. */
+export function openOperatorPort(context: PartContext, parts: OperatorPortParts): MigrationPort {
+  const { gateway, copier, proxy } = context;
+  const { phases, coordinator, reader, tail, reverse, report, requests } = parts;
+  const overview = new GateOverview(context, parts, () => report.gathered());
+  const fleetStatus = openFleetStatus(context, parts);
+  showRules(context, parts, () => overview.read());
+
+  /** Lets the gateway of this name do what is asked. `here`: does it at this one. */
+  const doAt = async (
+    nodeName: string | undefined,
+    what: MigrationOrder | MigrationQuestion,
+    { body, handedOn }: Asked,
+    here: () => Promise<MigrationAnswer>,
+  ): Promise<MigrationAnswer> => {
+    if (nodeName === undefined) return noSource;
+    if (nodeName === gateway.nodeName) return here();
+    if (handedOn) {
+      // Two gateways that each take the other for the right one must not hand an order to and fro. Any gateway with a source
+      // may do what only reads.
+      if (reader !== undefined && (what === 'plan' || what === 'verify')) return here();
+      return { status: 409, body: `${nodeName} ${takenOver}` };
+    }
+    try {
+      return (await callLong(gateway, nodeName, 'order', { what, body }, orderMsMax)) as MigrationAnswer;
+    } catch (error) {
+      return { status: 500, body: error instanceof Error ? error.message : String(error) };
+    }
+  };
+  /** As `doAt`, at the owner of a prefix. An election only delays the order: until a leader takes it, nothing of it is done. */
+  const atOwner = async (
+    prefix: string,
+    what: MigrationOrder | MigrationQuestion,
+    asked: Asked,
+    here: () => Promise<MigrationAnswer>,
+    dueMs = gateway.monoMs() + electionMsMax,
+  ): Promise<MigrationAnswer> => {
+    const id = gateway.ownerOf(prefix);
+    const owner = gateway.gateways().find(({ nodeId }) => nodeId === id)?.nodeName;
+    const answer = owner === undefined ? noOwner : await doAt(owner, what, asked, here);
+    const { status, body } = answer;
+    const isUntaken =
+      status === 409 && typeof body === 'string' && (body === noOwner.body || body.endsWith(takenOver));
+    if (!isUntaken || asked.handedOn || gateway.monoMs() >= dueMs) return answer;
+    await gateway.clock.sleep(100);
+    return atOwner(prefix, what, asked, here, dueMs);
+  };
+
+  const setPause = async (reason: string | null): Promise<MigrationAnswer> => {
+    const copierName = copier.nodeName;
+    if (copierName === undefined) return noSource;
+    const untold = await parts.pause.set(reason);
+    return untold.includes(copierName)
+      ? { status: 500, body: `${copierName}, which replicates from Consul, could not be notified: try again` }
+      : done();
+  };
+
+  const orders: Readonly<Record<MigrationOrder, (asked: Asked) => Promise<MigrationAnswer>>> = {
+    step: checked(stepOrder, (order, asked) =>
+      atOwner(order.prefix, 'step', asked, async () => {
+        const result = await coordinator.step(order);
+        return 'refused' in result ? { status: result.status, body: result.refused } : done(result);
+      }),
+    ),
+    panic: checked(panicOrder, (order) => panic(gateway, phases, parts.panicked, order)),
+    pause: checked(pauseOrder, ({ reason }) => setPause(reason)),
+    resume: checked(resumeOrder, () => setPause(null)),
+    'accept-source': checked(acceptSourceOrder, ({ reason }, asked) =>
+      doAt(copier.nodeName, 'accept-source', asked, async () => {
+        if (!parts.acceptSource())
+          return { status: 404, body: "no other cluster responds at Consul's address" };
+        gateway.log.warn({ reason }, 'another cluster was accepted as the Consul to migrate');
+        return done();
+      }),
+    ),
+    breaker: checked(breakerOrder, ({ prefix, allow }, asked) =>
+      doAt(copier.nodeName, 'breaker', asked, async () =>
+        tail?.answerBreaker(prefix, allow) === false
+          ? { status: 404, body: 'no deletes wait for an answer under this prefix' }
+          : done(),
+      ),
+    ),
+    verify: checked(verifyOrder, async (order, asked) => {
+      if (order.kind === 'catalog' && order.prefix !== '')
+        return { status: 400, body: 'the catalog has one rule, and its prefix is empty' };
+      return doAt(copier.nodeName, 'verify', asked, async () =>
+        reader === undefined ? noSource : done(await verify(context, parts.sweep, order)),
+      );
+    }),
+    repair: checked(repairOrder, async ({ keys }) => {
+      const copied = keys.filter((key) => {
+        const rule = phases.ofKey(key);
+        return rule !== undefined && rule.phase !== 'passthrough' && authorityOf(rule.phase) === 'source';
+      });
+      requests.intents.addRepairs(copied.map(keyTarget), 'asked');
+      return done({ queued: copied.length, passedOver: keys.length - copied.length });
+    }),
+    rehearse: checked(rehearseOrder, (_, asked) =>
+      atOwner(rehearsalPrefix, 'rehearse', asked, async () =>
+        reader === undefined
+          ? noSource
+          : done(await rehearse(context, { coordinator, rehearsals: parts.rehearsals, reader })),
+      ),
+    ),
+    host: checked(hostOrder, (order, asked) =>
+      doAt(proxy === undefined ? copier.nodeName : gateway.nodeName, 'host', asked, async () =>
+        proxy === undefined ? noSource : done(await readHostFacts(context, proxy, order)),
+      ),
+    ),
+    'report-restart': checked(restartOrder, (order) => report.restart(order)),
+    'report-probe': checked(probeOrder, (order) => report.probe(order)),
+    'quarantine-drop': checked(keepHereOrder, ({ keys }, asked) =>
+      atOwner(keys[0] ?? '', 'quarantine-drop', asked, async () => {
+        await reverse.keepHere(keys);
+        return done({ keys: keys.length });
+      }),
+    ),
+  };
+
+  /** Endpoints that clients of all gateways used and that are refused here, with how often. */
+  const unsupportedEndpoints = async (): Promise<Readonly<Record<string, number>>> => {
+    const sums: Record<string, number> = {};
+    const alive = gateway.gateways().filter((member) => member.alive);
+    await Promise.all(
+      alive.map(async ({ nodeName }) => {
+        const counts = await gateway.call(nodeName, 'used-endpoints', {}, answerMsMax).catch(() => ({}));
+        for (const [path, count] of Object.entries(counts as Record<string, number>)) {
+          sums[path] = (sums[path] ?? 0) + count;
+        }
+      }),
+    );
+    return sums;
+  };
+
+  let planned: PlanProgress | undefined;
+  const questions: Readonly<
+    Record<MigrationQuestion, (query: Query, handedOn: boolean, caller: Caller) => Promise<MigrationAnswer>>
+  > = {
+    status: async () => done(await fleetStatus()),
+    gates: async () => done(await overview.read()),
+    // With `progress` it answers how far a plan is that somebody else waits for.
+    plan: async (query, handedOn, caller) => {
+      const answer = await doAt(copier.nodeName, 'plan', { body: query, handedOn }, async () => {
+        if (query['progress'] !== undefined) return done(planned ?? null);
+        if (reader === undefined) return noSource;
+        const endpoints = await unsupportedEndpoints();
+        const plan = planMigration(context, reader, endpoints, (progress) => (planned = progress));
+        return done(await plan.finally(() => (planned = undefined)));
+      });
+      if (handedOn || answer.status !== 200 || query['progress'] !== undefined) return answer;
+      return done({ ...(answer.body as object), usage: await report.usage(caller, 'short') });
+    },
+    quarantine: (query, handedOn) => {
+      const { prefix = '', after = '' } = query;
+      return atOwner(prefix, 'quarantine', { body: query, handedOn }, async () =>
+        done(reverse.contested(prefix, after, contestedShown)),
+      );
+    },
+    'acl-check': (query, handedOn) =>
+      doAt(
+        reader === undefined ? copier.nodeName : gateway.nodeName,
+        'acl-check',
+        { body: query, handedOn },
+        async () => done(await parts.checkTakeOver()),
+      ),
+    usage: async (_query, _handedOn, caller) => done(await report.usage(caller, 'full')),
+    report: (query, _, caller) => report.answer('report', query, caller),
+    samples: (query, _, caller) => report.answer('samples', query, caller),
+  };
+
+  serveLong(gateway, 'order', async (body) => {
+    const { what, body: inner } = body as { readonly what: string; readonly body: unknown };
+    if (Object.hasOwn(orders, what)) return orders[what as MigrationOrder]({ body: inner, handedOn: true });
+    if (Object.hasOwn(questions, what)) {
+      return questions[what as MigrationQuestion]((inner ?? {}) as Query, true, unrestricted);
+    }
+    throw new Error('it does not know this order');
+  });
+  gateway.serve('panic', async (body) => {
+    panicHere(phases, parts.panicked, panicCall.parse(body).prefix);
+    return {};
+  });
+  gateway.serve('used-endpoints', async () => requests.interceptor.unsupportedEndpoints);
+  gateway.serve('head', async () => ({ groupHeads: await groupHeads(gateway), ...gateway.ownHead() }));
+  gateway.serve('facts', async (body) => {
+    const { of, prefix } = ruleCall.parse(body);
+    return ownGateFacts(context, parts, of, prefix);
+  });
+
+  return {
+    ask: async (what, query, caller) => shownTo(caller, what, await questions[what](query, false, caller)),
+    order: async (what, body, caller) => {
+      const named = what === 'quarantine-drop' ? keepHereOrder.safeParse(body).data : undefined;
+      const refusal = lacksForKeys(caller, named?.keys ?? []);
+      if (refusal !== undefined) return { status: 403, body: refusal };
+      const answer = await orders[what]({ body, handedOn: false }).finally(
+        () => what === 'host' || overview.forget(),
+      );
+      return shownTo(caller, what, answer);
+    },
+  };
+}
+
+/** An order whose body has to fit a schema. */
+function checked<S extends z.ZodType>(
+  schema: S,
+  run: (order: z.infer<S>, asked: Asked) => Promise<MigrationAnswer>,
+): (asked: Asked) => Promise<MigrationAnswer> {
+  return async (asked) => {
+    const order = schema.safeParse(asked.body);
+    return order.success ? run(order.data, asked) : { status: 400, body: schemaProblem(order.error) };
+  };
+}

@@ -1,0 +1,115 @@
+import type { MigrationAnswer } from '../../compat/routes/grapevine/migration-port.ts';
+import { authorityOf, type PhaseRule } from '../../src/state/migration/phases.ts';
+import type { GatewayPort } from '../ports/gateway-port.ts';
+import type { PanickedRules } from '../fleet/panicked-rules.ts';
+import { ruleAt, type ReplicaPhases } from '../fleet/replica-phases.ts';
+
+const answerMsMax = 5000;
+
+/**
+ * Puts every rule below a prefix that the source decides into passthrough: here at once, then at all other gateways, then
+ * in the registers.
+ */
+export async function panic(
+  gateway: GatewayPort,
+  phases: ReplicaPhases,
+  panicked: PanickedRules,
+  { prefix, reason }: { readonly prefix: string; readonly reason: string },
+): Promise<MigrationAnswer> {
+  const rules = panicHere(phases, panicked, prefix);
+  const others = gateway.gateways().filter(({ alive, nodeId }) => alive && nodeId !== gateway.nodeId);
+  const untold = await Promise.all(
+    others.map(({ nodeName }) =>
+      gateway.call(nodeName, 'panic', { prefix, reason }, answerMsMax).then(
+        () => undefined,
+        (error: unknown) => `${nodeName}: ${error instanceof Error ? error.message : String(error)}`,
+      ),
+    ),
+  );
+  const unstored = await Promise.all(rules.map((rule) => storePassthrough(gateway, rule, reason)));
+  const here = phases.rules.filter(
+    (rule) => rule.prefix.startsWith(prefix) && authorityOf(rule.phase) === 'here',
+  );
+  return {
+    status: 200,
+    body: {
+      passthrough: rules.map((rule) => ({ kind: rule.of, prefix: rule.prefix })),
+      problems: [...untold, ...unstored].filter((problem) => problem !== undefined),
+      stillHere: here.map((rule) => ({ kind: rule.of, prefix: rule.prefix, phase: rule.phase })),
+      message:
+        here.length === 0
+          ? 'everything below the prefix goes to Consul'
+          : `prefixes that the gateways own need a rollback first: "grapevine migrate phase PREFIX ${wayBack(here)}", then panic again`,
+    },
+  };
+}
+
+/** Puts the rules below a prefix that the source decides into passthrough at this gateway, at once. Answers those rules. */
+export function panicHere(
+  phases: ReplicaPhases,
+  panicked: PanickedRules,
+  prefix: string,
+): readonly PhaseRule[] {
+  const rules = phases.rules.filter(
+    (rule) =>
+      rule.prefix.startsWith(prefix) &&
+      (rule.of === 'kv' || prefix === '') &&
+      rule.phase !== 'passthrough' &&
+      authorityOf(rule.phase) === 'source',
+  );
+  // It counts already while it is stored.
+  void panicked.add(rules);
+  phases.refresh();
+  return rules;
+}
+
+/**
+ * Makes the steps that a panic could not make, as soon as the owners of their zones can be reached. Until then gateways that were
+ * not told answer from a copy that a copier in passthrough does not keep up. Answers how to stop.
+ */
+export function finishPanics(
+  gateway: GatewayPort,
+  phases: ReplicaPhases,
+  panicked: PanickedRules,
+): () => void {
+  let due: readonly PhaseRule[] = [];
+  const timer = setInterval(() => {
+    const open = phases.rules.filter((rule) => panicked.has(rule));
+    // The gateway that got the order has one period to make the step, with the operator's reason.
+    for (const rule of open) {
+      if (ruleAt({ rules: due }, rule.of, rule.prefix)?.step !== rule.step) continue;
+      void storePassthrough(gateway, rule, 'a panic that could not be stored at once');
+    }
+    due = open;
+  }, answerMsMax);
+  return () => clearInterval(timer);
+}
+
+/** Answers why the step could not be made; undefined: it is made, or the rule has no register yet. */
+async function storePassthrough(
+  gateway: GatewayPort,
+  { of, prefix, step }: PhaseRule,
+  reason: string,
+): Promise<string | undefined> {
+  if (step === 0) return undefined;
+  const outcome = await gateway.propose({
+    kind: 'migration-step',
+    of,
+    prefix,
+    phase: 'passthrough',
+    expectStep: step,
+    reason,
+    overridden: [],
+    fences: [],
+  });
+  if (outcome.kind === 'migration') return undefined;
+  const why = 'message' in outcome ? outcome.message : 'the owner of its zone cannot be reached';
+  return `${of} ${JSON.stringify(prefix)}: ${why}`;
+}
+
+/** What to order in place of PHASE. A final rule is not copied back: it has to go to cutover first. */
+function wayBack(rules: readonly PhaseRule[]): string {
+  return rules.some(({ phase }) => phase === 'final')
+    ? 'cutover" (from final), then "… local-reads'
+    : 'local-reads';
+}

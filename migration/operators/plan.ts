@@ -1,0 +1,298 @@
+import { isJsonObject, type JsonObject } from '../../compat/wire/go-json.ts';
+import { forEach } from '../../src/kernel/steps.ts';
+import { scheduler } from '../../src/runtime/scheduler.ts';
+import { keyOddities } from '../consul/rules/key-rules.ts';
+import { readAclWarnings } from '../once/acl-warnings.ts';
+import { screenKv } from '../replication/rules/screening.ts';
+import { bodyText, ConsulRequests, metaOf } from '../consul/read/consul-requests.ts';
+import { decodeObjects, stringOf } from '../consul/read/decode.ts';
+import { defaultBounds } from '../consul/read/http-consul-reader.ts';
+import { queriesPath } from '../consul/read/read-queries.ts';
+import { sharedRequester } from '../consul/read/shared-reader.ts';
+import { nameOfQuery } from '../consul/rules/prepared-query.ts';
+import { queryRemark } from '../consul/rules/query-remarks.ts';
+import { LeafSizer, namesOfReader, planLeaves } from '../consul/read/plan-leaves.ts';
+import type { PlannedLeaf } from '../consul/rules/leaves.ts';
+import { copiedValueBytesMax } from '../consul/rules/uncopied-keys.ts';
+import type { UsageSummary } from '../report/usage/usage-model.ts';
+import { plural } from '../terminal/format.ts';
+import type { Phase } from '../../src/state/migration/phases.ts';
+import { missingRights } from '../reverse/rights.ts';
+import { mayReadPolicies, readSourceAcl } from '../acl/read-acl.ts';
+import { judgeDatacenter, judgeEdition, readSourceFit } from '../gates/source-gates.ts';
+import { datacenterText, readFederation } from '../steps/federation.ts';
+import { leftBehindLines } from '../steps/left-behind.ts';
+import type { ConsulReader, KvEntry } from '../consul/read/consul-reader.ts';
+import { isTrial, type SourceContext } from '../ports/parts.ts';
+
+/** What there is to move at the source, as far as the gateway's token may see it. */
+export interface Plan {
+  readonly source: { readonly address: string; readonly datacenter: string; readonly version: string };
+  /** The source's access control and what the gateways make of it, in sentences. */
+  readonly access: readonly string[];
+  readonly keys: number;
+  /** Bytes of all values. */
+  readonly bytesEstimated: number;
+  /** What was read: everything that the token may see. */
+  readonly sample: { readonly keys: number; readonly bytes: number; readonly tookMs: number };
+  /** How many keys begin with the same first part; the largest first. */
+  readonly prefixes: readonly { readonly prefix: string; readonly keys: number }[];
+  readonly services: number;
+  readonly nodes: number;
+  readonly sessions: number;
+  readonly preparedQueries: number;
+  /** What steps need that is not so yet, in the order of the steps. Gateways of earlier releases do not say it. */
+  readonly needs?: readonly { readonly phase: Phase; readonly what: string }[];
+  /** What no step moves, and what to do about it. Gateways of earlier releases do not say it. */
+  readonly leftBehind?: readonly string[];
+  /** The other datacenters of Consul's federation and their state, a line each. Left out by earlier releases. */
+  readonly datacenters?: readonly string[];
+  /** Who uses which keys, and the zones that would suit them. The gateway that was asked adds it. */
+  readonly usage?: UsageSummary;
+  /** What is odd about keys: how often, and a few of them. */
+  readonly remarks: readonly {
+    readonly what: string;
+    readonly count: number;
+    readonly some: readonly string[];
+  }[];
+  /** Endpoints that clients used through the gateways and that are refused here, with how often. */
+  readonly refusedEndpoints: Readonly<Record<string, number>>;
+  readonly backfillMsEstimated: number;
+  /** What the token may not see, and what could not be read. */
+  readonly blind: readonly string[];
+}
+
+/** What an answer should come to, and the most keys in one. Guesses: a cluster in use can bear them, one after the other. */
+const bytesAim = 1024 * 1024;
+const namesMax = 4096;
+const prefixesShown = 20;
+const someShown = 5;
+
+/** How many keys were read, of how many that are known by now. */
+export interface PlanProgress {
+  readonly done: number;
+  readonly total: number;
+}
+
+/** Reads all keys, one list after the other. */
+export async function planMigration(
+  context: SourceContext,
+  reader: ConsulReader,
+  refusedEndpoints: Readonly<Record<string, number>>,
+  onProgress: (progress: PlanProgress) => void = () => undefined,
+  onEntry: (entry: KvEntry) => void = () => undefined,
+): Promise<Plan> {
+  const { gateway } = context;
+  const blind: string[] = [];
+  const tried = async <T>(what: string, work: () => Promise<T>, otherwise: T): Promise<T> => {
+    try {
+      return await work();
+    } catch (error) {
+      blind.push(`${what}: ${error instanceof Error ? error.message : String(error)}`);
+      return otherwise;
+    }
+  };
+  const self = await tried('agent/self', () => reader.self(), {
+    datacenter: '',
+    nodeName: '',
+    version: '',
+    aclsEnabled: false,
+  });
+  const remarks = new Map<string, { count: number; some: string[] }>();
+  const note = (what: string, key: string): void => {
+    const held = remarks.get(what) ?? { count: 0, some: [] };
+    held.count += 1;
+    if (held.some.length < someShown) held.some.push(key);
+    remarks.set(what, held);
+  };
+  let keys = 0;
+  const byPrefix = new Map<string, number>();
+  const sample = { keys: 0, bytes: 0, tookMs: 0 };
+  let locks = 0;
+  let total = 0;
+  const sizer = new LeafSizer(bytesAim, namesMax);
+  const startMs = gateway.monoMs();
+  const look = (entry: KvEntry): void => {
+    onEntry(entry);
+    sample.keys += 1;
+    sample.bytes += entry.value.length;
+    if (entry.session !== '') locks += 1;
+    const oddities = new Set<string>(keyOddities(entry.key));
+    for (const remark of screenKv(entry, copiedValueBytesMax).remarks)
+      if (!oddities.has(remark)) note(remark, entry.key);
+  };
+  const countName = (name: string): void => {
+    const first = name.slice(0, name.indexOf('/') + 1);
+    byPrefix.set(first, (byPrefix.get(first) ?? 0) + 1);
+    for (const oddity of keyOddities(name)) note(oddity, name);
+  };
+  const readRegion = async ({ prefix, tree, names }: PlannedLeaf): Promise<void> => {
+    const answer = tree ? await reader.list(prefix) : undefined;
+    if (answer?.kind === 'list') {
+      sizer.learn(answer.entries.length, answer.bytes);
+      if (answer.meta.filtered)
+        blind.push(`the token sees only some of the keys below ${JSON.stringify(prefix)}`);
+      await scheduler.run('planning a migration', forEach(answer.entries, look));
+      return;
+    }
+    for (const name of names) {
+      // oxlint-disable-next-line no-await-in-loop -- large values, one by one
+      const read = await reader.get(name);
+      if (read.kind === 'read' && read.entry !== null) look(read.entry);
+    }
+  };
+  await tried(
+    'keys',
+    async () => {
+      const regions = planLeaves('', [namesOfReader(reader)], sizer.namesMax, (many) => (total += many));
+      for await (const region of regions) {
+        keys += region.names.length;
+        await tried(`keys below ${JSON.stringify(region.prefix)}`, () => readRegion(region), undefined);
+        onProgress({ done: keys, total: Math.max(keys, total) });
+        await scheduler.run('planning a migration', forEach(region.names, countName));
+      }
+    },
+    undefined,
+  );
+  sample.tookMs = Math.round(gateway.monoMs() - startMs);
+  const listed = await tried('catalog', () => reader.nodes(), undefined);
+  const nodes = listed?.names ?? [];
+  if (listed?.meta.filtered === true) blind.push('the token sees only some of the nodes');
+  const sessions = await tried('sessions', () => reader.sessions(), []);
+  const services = await tried('services', () => countServices(context, blind), 0);
+  const queries = await tried('prepared queries', () => readQueries(context, blind), []);
+  for (const query of queries) {
+    const remark = queryRemark(query);
+    if (remark !== undefined) {
+      note(remark, nameOfQuery({ id: stringOf(query, 'ID'), name: stringOf(query, 'Name') }));
+    }
+  }
+  const federation = await readFederation(context);
+  const share = sample.keys === 0 ? 0 : keys / sample.keys;
+  return {
+    source: { address: reader.address, datacenter: self.datacenter, version: self.version },
+    access: await tried('access control', () => describeAccess(context), []),
+    keys,
+    bytesEstimated: Math.round(sample.bytes * share),
+    sample,
+    prefixes: [...byPrefix]
+      .map(([prefix, count]) => ({ prefix, keys: count }))
+      .toSorted((a, b) => b.keys - a.keys)
+      .slice(0, prefixesShown),
+    services,
+    nodes: nodes.length,
+    sessions: sessions.length,
+    preparedQueries: queries.length,
+    needs: await needsOf(context, {
+      locks,
+      prefixes: [...byPrefix.keys()].slice(0, prefixesShown),
+      acl: self.aclsEnabled,
+    }),
+    leftBehind: await leftBehindLines(context, federation),
+    datacenters: federation?.ok === true ? federation.value.map(datacenterText) : [],
+    remarks: [...remarks].map(([what, { count, some }]) => ({ what, count, some })),
+    refusedEndpoints,
+    // Reading takes the time: entries are stored while the next ones are read.
+    backfillMsEstimated: Math.round(sample.tookMs * share),
+    blind,
+  };
+}
+
+/** What is to be done before a step, beside what its gates tell when it is there. */
+async function needsOf(
+  context: SourceContext,
+  {
+    locks,
+    prefixes,
+    acl,
+  }: { readonly locks: number; readonly prefixes: readonly string[]; readonly acl: boolean },
+): Promise<NonNullable<Plan['needs']>> {
+  const { proxy, settings, phases } = context;
+  const needs: { readonly phase: Phase; readonly what: string }[] = [];
+  const fit = await readSourceFit(context);
+  for (const { state, detail } of [judgeDatacenter(fit), judgeEdition(fit)])
+    if (state === 'red') needs.push({ phase: 'mirror', what: detail });
+  if (locks > 0) {
+    const what = `${plural(locks, 'lock')} held by a session (held-lock): each holder must use a gateway by then, and keeps its lock`;
+    needs.push({ phase: 'cutover', what });
+  }
+  if (proxy === undefined || !acl || isTrial(context)) return needs;
+  const token = settings.source?.token ?? '';
+  const lacking = new Set<string>();
+  const moved = [
+    ...new Set([...prefixes, ...phases.rules.filter(({ of }) => of === 'kv').map(({ prefix }) => prefix)]),
+  ];
+  for (const prefix of moved) {
+    // oxlint-disable-next-line no-await-in-loop -- a few short questions
+    for (const rule of (await missingRights(proxy, token, 'kv', prefix)) ?? []) lacking.add(rule);
+  }
+  for (const rule of (await missingRights(proxy, token, 'catalog', '')) ?? []) lacking.add(rule);
+  for (const rule of lacking) {
+    needs.push({
+      phase: 'cutover',
+      what: `a rollback needs ${rule} for the migration token, if those keys are migrated`,
+    });
+  }
+  return needs;
+}
+
+async function countServices({ proxy, settings }: SourceContext, blind: string[]): Promise<number> {
+  if (proxy === undefined) return 0;
+  const answer = await proxy.ask({
+    method: 'GET',
+    path: '/v1/catalog/services',
+    token: settings.source?.token ?? '',
+  });
+  if (answer.kind !== 'answer') throw new Error(answer.why);
+  if (answer.status !== 200) throw new Error(`${answer.status} ${answer.body.toString().slice(0, 200)}`);
+  if (metaOf(answer).filtered) blind.push('the token sees only some of the services');
+  const body: unknown = JSON.parse(answer.body.toString());
+  return typeof body === 'object' && body !== null && isJsonObject(body as never)
+    ? Object.keys(body).length
+    : 0;
+}
+
+/** Adds to `blind` which of them the token may not see: a source may not say so. */
+async function readQueries(
+  { proxy, settings }: SourceContext,
+  blind: string[],
+): Promise<readonly JsonObject[]> {
+  if (proxy === undefined) return [];
+  const requests = new ConsulRequests(sharedRequester(proxy, settings.source?.token ?? ''));
+  const answer = await requests.getWhole(queriesPath, defaultBounds.other);
+  const needed = [
+    { Resource: 'query', Segment: '', Access: 'read' },
+    { Resource: 'acl', Segment: '', Access: 'write' },
+  ];
+  const told = await requests.authorize(needed, defaultBounds.other);
+  if (told.kind === 'answer' && told.status === 200) {
+    const allowed = requests.decode(decodeObjects(bodyText(told)), queriesPath);
+    const [mayRead, mayAll] = allowed.map(({ Allow }) => Allow === true);
+    if (mayRead === false) blind.push('prepared queries: the token lacks query:read');
+    else if (mayAll === false) {
+      blind.push(
+        'prepared queries without a name, and tokens of prepared queries: the token lacks acl:write',
+      );
+    }
+  }
+  return requests.decode(decodeObjects(bodyText(answer)), queriesPath);
+}
+
+async function describeAccess({ proxy, settings }: SourceContext): Promise<readonly string[]> {
+  if (proxy === undefined) return [];
+  const token = settings.source?.token ?? '';
+  const acl = await readSourceAcl(proxy, token);
+  if (acl === 'off') return ['Consul has no ACLs: whoever reaches a gateway may read and write.'];
+  const enforced =
+    `Consul has ACLs, and ${acl === 'deny' ? 'denies' : 'allows'} what no rule names. The gateways enforce them, ` +
+    'also after a cutover.';
+  if (await mayReadPolicies(proxy, token)) {
+    const warnings = await readAclWarnings(sharedRequester(proxy, token));
+    return [enforced, ...warnings.map((line) => `${line}.`)];
+  }
+  return [
+    enforced,
+    'The migration token lacks acl:read. Until it has that permission, Consul responds instead of the gateways, ' +
+      'and services cannot be registered at them.',
+  ];
+}

@@ -1,0 +1,235 @@
+import { getKv } from '../../src/state/kv/kv.ts';
+import { rehearsalPrefix, type Phase } from '../../src/state/migration/phases.ts';
+import type { ReadView } from '../../src/state/store.ts';
+import { decodeKv } from '../../src/state/values.ts';
+import { keyPairs } from '../reverse/keys/key-pairs.ts';
+import type { MigrationPart, PartContext } from '../ports/parts.ts';
+import type { ConsulReader } from '../consul/read/consul-reader.ts';
+import { encodeKeyPath } from '../consul/rules/key-rules.ts';
+import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
+import { ruleAt } from '../fleet/replica-phases.ts';
+import type { StepCoordinator, StepResult } from '../steps/step-coordinator.ts';
+import type { StepOrder } from '../steps/step-messages.ts';
+
+export interface RehearsalReport {
+  readonly ok: boolean;
+  /** What was done, or what went wrong. */
+  readonly text: string;
+  readonly steps: readonly { readonly what: string; readonly tookMs: number }[];
+}
+
+export interface RehearsalParts {
+  readonly coordinator: StepCoordinator;
+  readonly rehearsals: LastRehearsal;
+  readonly reader: ConsulReader;
+}
+
+const keysCount = 40;
+/** How long both sides may need until they are equal, milliseconds. */
+const equalMsMax = 30_000;
+const forgetMsMax = 5000;
+const stepAttemptsMax = 6;
+const cleanupMs = 2000;
+
+/** Walks a prefix of its own to a cutover and back, with the code that walks every other, and compares both ends. */
+export async function rehearse(context: PartContext, parts: RehearsalParts): Promise<RehearsalReport> {
+  const { gateway, phases } = context;
+  const { coordinator, rehearsals, reader } = parts;
+  const steps: { what: string; tookMs: number }[] = [];
+  let term = 0;
+
+  const timed = async (what: string, work: () => Promise<void>): Promise<void> => {
+    const startMs = gateway.monoMs();
+    await work().catch((error: unknown) => {
+      throw new Error(`${what}: ${error instanceof Error ? error.message : String(error)}`);
+    });
+    steps.push({ what, tookMs: Math.round(gateway.monoMs() - startMs) });
+  };
+  const step = (phase: Phase): Promise<void> =>
+    timed(phase, async () => {
+      const result = await makeStep(context, coordinator, phase);
+      if ('refused' in result) throw new Error(result.refused);
+      if (result.result !== 'done') throw new Error(result.message);
+      term = Math.max(term, result.rule?.term ?? 0);
+    });
+  const equal = (what: string, expected: number): Promise<void> =>
+    timed(what, () => untilEqual(context, reader, expected));
+  const finish = async (ok: boolean, text: string): Promise<RehearsalReport> => {
+    const by = gateway.nodeName;
+    await rehearsals.set({ atMs: gateway.clock.now(), ok, term, text: text.slice(0, 4096), by });
+    context.evidence.mark('rehearsal', ok ? 'a cutover and a rollback succeeded' : `failed: ${text}`);
+    return { ok, text, steps };
+  };
+  /** Undefined unless an earlier rehearsal failed. */
+  const phaseNow = (): Phase | undefined => ruleAt(phases, 'kv', rehearsalPrefix)?.phase;
+
+  try {
+    if (phaseNow() === 'final') await step('cutover');
+    if (phaseNow() === 'cutover') await step('local-reads');
+    if (phaseNow() !== 'passthrough') await step('passthrough');
+    await timed('keys at Consul', async () => {
+      await writeAtSource(context, 'DELETE', rehearsalPrefix);
+      for (let i = 0; i < keysCount; i += 1) {
+        // oxlint-disable-next-line no-await-in-loop -- a few
+        await writeAtSource(context, 'PUT', `${rehearsalPrefix}${i % 4}/${i}`, `before ${i}`);
+      }
+    });
+    await step('mirror');
+    await equal('the gateways have everything', keysCount);
+    await step('dual');
+    await step('shadow');
+    await step('local-reads');
+    await step('cutover');
+    await equal('nothing changed with the cutover', keysCount);
+    await timed('writes at the gateways', async () => {
+      await writeHere(context, `${rehearsalPrefix}0/0`, 'changed here');
+      await writeHere(context, `${rehearsalPrefix}new`, 'made here');
+      await writeHere(context, `${rehearsalPrefix}1/1`, null);
+    });
+    await equal('Consul has them', keysCount);
+    await step('local-reads');
+    await equal('nothing changed with the rollback', keysCount);
+    await timed('a write at Consul', () =>
+      writeAtSource(context, 'PUT', `${rehearsalPrefix}0/0`, 'changed at Consul'),
+    );
+    await equal('the gateways have it', keysCount);
+    await timed('the keys are removed', () => writeAtSource(context, 'DELETE', rehearsalPrefix));
+    await equal('they are gone at the gateways', 0);
+    await step('passthrough');
+    await forgetRule(context);
+    return await finish(true, 'a cutover and a rollback were made, and both sides were equal after each');
+  } catch (error) {
+    return await finish(false, error instanceof Error ? error.message : String(error));
+  }
+}
+
+/** Makes a step of the rehearsal. It has no report, and is not rehearsed itself: only gates of gateways and source count. */
+async function makeStep(
+  { gateway }: PartContext,
+  coordinator: StepCoordinator,
+  phase: Phase,
+): Promise<StepResult> {
+  const order: StepOrder = {
+    prefix: rehearsalPrefix,
+    phase,
+    kind: 'kv',
+    dryRun: false,
+    reason: 'rehearsal',
+    skip: [],
+    override: false,
+    without: [],
+  };
+  for (let attempt = 1; ; attempt += 1) {
+    // oxlint-disable-next-line no-await-in-loop -- one attempt after the other
+    const result = await coordinator.step(
+      order,
+      ({ name }) => !name.startsWith('gateways-') && !name.startsWith('source-'),
+    );
+    // A gate may be red for a moment: the copying of a new prefix has to begin first.
+    const isOpen = !('refused' in result) && ['blocked', 'called-off'].includes(result.result);
+    if (!isOpen || attempt >= stepAttemptsMax) return result;
+    // oxlint-disable-next-line no-await-in-loop -- as above
+    await gateway.clock.sleep(500);
+  }
+}
+
+/** Resolves once both sides have the same keys, and `expected` of them. */
+async function untilEqual({ gateway }: PartContext, reader: ConsulReader, expected: number): Promise<void> {
+  const dueMs = gateway.monoMs() + equalMsMax;
+  for (;;) {
+    // oxlint-disable-next-line no-await-in-loop -- until it is so
+    const { equal, compared } = await compareKeys(reader, gateway.view);
+    if (equal === compared && compared === expected) return;
+    if (gateway.monoMs() > dueMs) {
+      throw new Error(`${compared - equal} of ${compared} keys differ, and ${expected} were expected`);
+    }
+    // oxlint-disable-next-line no-await-in-loop -- as above
+    await gateway.clock.sleep(100);
+  }
+}
+
+/** One look at the rehearsal's keys. A sweep would wait for its later looks, and leave evidence in the report. */
+async function compareKeys(
+  reader: ConsulReader,
+  view: ReadView,
+): Promise<{ equal: number; compared: number }> {
+  let [equal, compared] = [0, 0];
+  for await (const pairs of keyPairs(reader, view, rehearsalPrefix)) {
+    for (const { key, there } of pairs) {
+      const value = getKv(view, key)?.value;
+      compared += 1;
+      if (value && there && Buffer.compare(decodeKv(value).value, there.value) === 0) equal += 1;
+    }
+  }
+  return { equal, compared };
+}
+
+/** Writes a key, or deletes it or all keys below a prefix. */
+async function writeAtSource(
+  { proxy, settings }: PartContext,
+  method: 'PUT' | 'DELETE',
+  key: string,
+  body?: string,
+): Promise<void> {
+  if (proxy === undefined) throw new Error('this gateway has no migration.source');
+  const recurse = method === 'DELETE' && key.endsWith('/') ? '?recurse' : '';
+  const path = `/v1/kv/${encodeKeyPath(key)}${recurse}`;
+  const token = settings.source?.token ?? '';
+  const answer = await proxy.ask({ method, path, token, ...(body === undefined ? {} : { body }) });
+  if (answer.kind !== 'answer') throw new Error(answer.why);
+  if (answer.status !== 200) throw new Error(`${answer.status} ${answer.body.toString().slice(0, 200)}`);
+}
+
+/** `value`: null deletes the key. */
+async function writeHere({ gateway }: PartContext, key: string, value: string | null): Promise<void> {
+  const outcome = await gateway.propose(
+    value === null
+      ? { kind: 'kv-delete', key }
+      : { kind: 'kv-put', key, value: Buffer.from(value), flags: 0n, mode: { kind: 'plain' } },
+  );
+  if (outcome.kind !== 'kv') throw new Error('message' in outcome ? outcome.message : outcome.kind);
+}
+
+/** Earlier releases kept the rule after a rehearsal that went well. This removes such a rule. */
+export function openRehearsalCleanup(
+  context: PartContext,
+  rehearsals: LastRehearsal,
+): Pick<MigrationPart, 'start' | 'stop'> {
+  const { gateway, phases } = context;
+  const stopped = new AbortController();
+  const isLeftOver = (): boolean => {
+    const [rule, last] = [ruleAt(phases, 'kv', rehearsalPrefix), rehearsals.last()];
+    const isOver = rule?.phase === 'passthrough' && last?.ok === true && rule.sinceMs <= last.atMs;
+    return isOver && phases.known && gateway.ownerOf(rehearsalPrefix) === gateway.nodeId;
+  };
+  const run = async (): Promise<void> => {
+    while (!stopped.signal.aborted) {
+      // oxlint-disable-next-line no-await-in-loop -- the zone may come to this gateway at any time
+      if (isLeftOver()) await forgetRule(context);
+      // oxlint-disable-next-line no-await-in-loop -- as above
+      await gateway.clock.sleep(cleanupMs, stopped.signal);
+    }
+  };
+  let running: Promise<void> | undefined;
+  return {
+    start: () => void (running = run()),
+    stop: async () => {
+      stopped.abort();
+      await running;
+    },
+  };
+}
+
+/** Removes the rule of the rehearsal. */
+async function forgetRule({ gateway, phases }: PartContext): Promise<void> {
+  const expectStep = ruleAt(phases, 'kv', rehearsalPrefix)?.step ?? 0;
+  await gateway.propose({ kind: 'migration-forget', of: 'kv', prefix: rehearsalPrefix, expectStep });
+  const heads = [gateway.ownHead(), ...(gateway.leaderships?.() ?? []).map((each) => each.head())];
+  const others = gateway.gateways().filter(({ alive, nodeId }) => alive && nodeId !== gateway.nodeId);
+  // A gateway that still had the rule would take the first step of the next rehearsal for one that it acts on already.
+  await Promise.all(
+    others.map(({ nodeName }) =>
+      gateway.call(nodeName, 'heads', { heads, waitMs: forgetMsMax }, forgetMsMax).catch(() => undefined),
+    ),
+  );
+}

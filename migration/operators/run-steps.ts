@@ -1,0 +1,98 @@
+import { err, ok, type Result } from '../../src/kernel/result.ts';
+import {
+  phases,
+  rehearsalPrefix,
+  type MigrationKind,
+  type Phase,
+} from '../../src/state/migration/phases.ts';
+import type { Gate } from '../gates/gates.ts';
+
+// What `migrate run` does next. It keeps no state, so a run can be interrupted and repeated.
+
+/** The keys below a prefix, or the catalog. */
+export interface Subject {
+  readonly kind: MigrationKind;
+  readonly prefix: string;
+}
+
+export interface RuleAt extends Subject {
+  readonly phase: Phase;
+}
+
+/** Without prefixes a run covers every rule. A prefix covers the rules below it, too. */
+export function subjectsOf(
+  rules: readonly RuleAt[],
+  prefixes: readonly string[],
+  kind: MigrationKind | undefined,
+): readonly Subject[] {
+  const roots = prefixes.length === 0 ? [''] : prefixes;
+  const below = rules
+    .filter(
+      (rule) =>
+        rule.kind === 'kv' &&
+        rule.prefix !== rehearsalPrefix &&
+        roots.some((root) => rule.prefix.startsWith(root)),
+    )
+    .map(({ prefix }) => prefix);
+  const keys = [...new Set([...roots, ...below])]
+    .toSorted()
+    .map((prefix) => ({ kind: 'kv', prefix }) as const);
+  const catalog = { kind: 'catalog', prefix: '' } as const;
+  if (kind === 'catalog') return [catalog];
+  return kind === undefined && prefixes.length === 0 ? [...keys, catalog] : keys;
+}
+
+/**
+ * The next step toward a phase; undefined: all subjects are there. The one that is farthest away moves first, so that no
+ * cutover happens before everything has reached `local-reads`.
+ */
+export function nextStep(
+  rules: readonly RuleAt[],
+  subjects: readonly Subject[],
+  to: Phase,
+): Result<RuleAt | undefined, string> {
+  const goal = phases.indexOf(to);
+  const open = subjects
+    .map((subject) => ({ subject, at: phases.indexOf(phaseOf(rules, subject)) }))
+    .filter(({ at }) => at !== goal)
+    .toSorted((a, b) => Math.abs(b.at - goal) - Math.abs(a.at - goal));
+  const [behind, ahead] = [open.find(({ at }) => at < goal), open.find(({ at }) => at > goal)];
+  if (behind !== undefined && ahead !== undefined) {
+    return err(
+      `${subjectText(behind.subject)} would move forward to ${to}, and ${subjectText(ahead.subject)} would roll back. ` +
+        'Name the prefixes, or use -kind',
+    );
+  }
+  const [first] = open;
+  return ok(first && { ...first.subject, phase: phases[first.at + Math.sign(goal - first.at)] ?? to });
+}
+
+/** A prefix without a rule is in the phase of the rule around it. */
+function phaseOf(rules: readonly RuleAt[], { kind, prefix }: Subject): Phase {
+  const around = rules.filter((rule) => rule.kind === kind && prefix.startsWith(rule.prefix));
+  return around.toSorted((a, b) => b.prefix.length - a.prefix.length)[0]?.phase ?? 'passthrough';
+}
+
+export function subjectText({ kind, prefix }: Subject): string {
+  if (kind === 'catalog') return 'the catalog';
+  return prefix === '' ? 'all keys' : `keys below ${JSON.stringify(prefix)}`;
+}
+
+/** Gates that turn green by themselves while all is well. */
+const passing: ReadonlySet<string> = new Set([
+  'gateways-act-on-this-step',
+  'mirror-complete',
+  'mirror-lag',
+  'repair-queue-empty',
+  'report-repair-oldest',
+  'report-repair-queue',
+  'report-tail-lag',
+  'report-window',
+]);
+
+/** What turns a gate green: a command that the run gives, time, or only an operator. */
+export function remedyOf({ name, state }: Gate): 'rehearse' | 'verify' | 'wait' | 'operator' {
+  if (name === 'rollback-rehearsed' || name === 'report-rehearsed') return 'rehearse';
+  if (name === 'report-sweep') return 'verify';
+  return state === 'unknown' || passing.has(name) ? 'wait' : 'operator';
+}

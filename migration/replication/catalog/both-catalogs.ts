@@ -1,0 +1,121 @@
+import { rowDigest } from '../../../compat/routes/grapevine/mirror-digest.ts';
+import { isJsonObject, type JsonObject } from '../../../compat/wire/go-json.ts';
+import type { Version } from '../../../src/crdt/version.ts';
+import { forEach, type Steps } from '../../../src/kernel/steps.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
+import { Kind, ownNodeTerm } from '../../../src/state/kinds.ts';
+import { mirrorName } from '../../../src/state/migration/mirror.ts';
+import { sourceTimelineOf } from '../../../src/state/catalog/own-node-version.ts';
+import { rowsInPages } from '../../../src/state/scan-rows.ts';
+import type { ReadView, Row } from '../../../src/state/store.ts';
+import type { ReadMeta } from '../../consul/read/consul-reader.ts';
+import type { CatalogKind } from '../../consul/rules/canonical.ts';
+import { mirrorDigest } from '../../consul/rules/digest.ts';
+import { gatewayNodeMeta } from '../../consul/rules/gateway-nodes.ts';
+import { absenceIndex } from '../rules/catalog-decision.ts';
+import type { Held } from '../rules/held.ts';
+import type { TailReader } from '../reader/tail-reader.ts';
+import { entriesOf, type CatalogEntry } from './catalog-entries.ts';
+import type { Instances } from './instances.ts';
+
+export const catalogKinds = ['node', 'service', 'check'] as const;
+
+export type ByKind<T> = Readonly<Record<CatalogKind, T>>;
+
+export function byKind<T>(of: (kind: CatalogKind) => T): ByKind<T> {
+  return { node: of('node'), service: of('service'), check: of('check') };
+}
+
+const task = 'replicating the catalog';
+
+/** As `byKind`, for work in steps. */
+export async function byKindInSteps<T>(
+  of: (kind: CatalogKind) => Steps<T>,
+  signal?: AbortSignal,
+): Promise<ByKind<T>> {
+  const node = await scheduler.run(task, of('node'), signal);
+  const service = await scheduler.run(task, of('service'), signal);
+  return { node, service, check: await scheduler.run(task, of('check'), signal) };
+}
+
+export const kindNumbers = { node: Kind.node, service: Kind.service, check: Kind.check } as const;
+
+/** All entries of one kind. */
+export interface CatalogReading {
+  readonly entries: readonly CatalogEntry[];
+  /** The index at which entries that are missing here are absent or hidden. Null: the source did not show all. */
+  readonly index: number | null;
+  readonly meta: ReadMeta;
+}
+
+/** Reads the source's catalog without the nodes that are not copied. */
+export async function readCatalog(
+  reader: TailReader,
+  instances: Instances,
+  isCopied: (node: string) => boolean,
+  signal: AbortSignal,
+): Promise<ByKind<CatalogReading>> {
+  const services = await instances.read(signal);
+  const checks = await reader.checks({ signal });
+  const nodes = await reader.nodes({ signal });
+  function* copied(): Steps<ByKind<readonly CatalogEntry[]>> {
+    const entries = byKind((): CatalogEntry[] => []);
+    // The nodes were read last. An entry without its node was just registered or removed, and is seen the next time.
+    const known = new Set<string>();
+    yield* entriesOf('node', nodes.items, (entry) => {
+      if (isOfGateway(entry.value) || !isCopied(entry.node)) return;
+      known.add(entry.node);
+      entries.node.push(entry);
+    });
+    yield* forEach(services.entries, (entry) => {
+      if (known.has(entry.node)) entries.service.push(entry);
+    });
+    yield* entriesOf('check', checks.items, (entry) => {
+      if (known.has(entry.node) && entry.value['ServiceName'] !== 'consul') entries.check.push(entry);
+    });
+    return entries;
+  }
+  const entries = await scheduler.run(task, copied(), signal);
+  const metas = { node: nodes.meta, service: services.meta, check: checks.meta };
+  return byKind((kind) => ({ entries: entries[kind], meta: metas[kind], index: absenceIndex(metas[kind]) }));
+}
+
+/** What this replica has of the nodes that are copied. `term`: what `SourceTermOf` says of the catalog. */
+export function heldCatalog(
+  view: ReadView,
+  term: number,
+  isCopied: (node: string) => boolean,
+  signal: AbortSignal,
+): Promise<ByKind<readonly Held[]>> {
+  return byKindInSteps(function* (kind) {
+    const held: Held[] = [];
+    yield* forEach(rowsInPages(view, kindNumbers[kind]), (row) => {
+      const key = mirrorName(row);
+      const node = kind === 'node' ? key : key.slice(0, key.indexOf('/'));
+      if (!isCopied(node)) return;
+      const { timeline, stamp, term: heldTerm } = heldVersion(row, term);
+      const deleted = row.value === null;
+      const digest = deleted ? '' : rowDigest(kind, row, mirrorDigest);
+      held.push({ key, term: heldTerm, timeline, stamp, deleted, digest, storedAt: 0 });
+    });
+    return held;
+  }, signal);
+}
+
+/**
+ * The version of a row in the source's terms. A gateway's own node has a term above all zones'. After the gateway has left its
+ * name to an agent of the source, the source decides the node again.
+ */
+function heldVersion(row: Row, term: number): Version {
+  if (row.term !== ownNodeTerm) return row;
+  const timeline = sourceTimelineOf(row);
+  return timeline === undefined
+    ? { term: term - 1, timeline: 0, stamp: 0 }
+    : { term, timeline, stamp: row.stamp };
+}
+
+/** Whether a gateway registered the node at the source to show its own services there. */
+function isOfGateway(node: JsonObject): boolean {
+  const meta = node['Meta'];
+  return isJsonObject(meta) && Object.hasOwn(meta, gatewayNodeMeta);
+}

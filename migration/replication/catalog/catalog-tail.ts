@@ -1,0 +1,326 @@
+import { scheduler } from '../../../src/runtime/scheduler.ts';
+import { ownNodes } from '../../consul/rules/gateway-nodes.ts';
+import type { PhaseRule } from '../../../src/state/migration/phases.ts';
+import type { ReadOptions } from '../../consul/read/consul-reader.ts';
+import type { CatalogKind } from '../../consul/rules/canonical.ts';
+import { isNodeNameMirrored } from '../../consul/rules/key-rules.ts';
+import { plural } from '../../terminal/format.ts';
+import { tripsBreaker } from '../rules/breaker.ts';
+import { agreeOnCatalog, compareCatalog, hidesSilently } from '../rules/catalog-decision.ts';
+import type { Held } from '../rules/held.ts';
+import type { ForkEvidence } from '../rules/leaf-decision.ts';
+import { Committer, Outdated } from '../committer.ts';
+import type { TailDeps } from '../deps.ts';
+import { describe, isUnreachable, orAborted, pauseAfterFailure, wasInterrupted } from '../errors.ts';
+import { noCounts, type TailCounts } from '../keys/kv-cursor.ts';
+import type { BreakerQuestion } from '../keys/leaf-state.ts';
+import { untilOthersCaughtUp } from '../replication-backlog.ts';
+import {
+  byKind,
+  byKindInSteps,
+  catalogKinds,
+  heldCatalog,
+  readCatalog,
+  type ByKind,
+} from './both-catalogs.ts';
+import { hiddenEntries } from './hidden-entries.ts';
+import { Instances } from './instances.ts';
+import { PreparedQueryCopy } from './prepared-query-copy.ts';
+import { catalogRecords, type CatalogPlan, type CatalogRecords } from './catalog-records.ts';
+
+const filteredText =
+  'Consul hides some nodes, services or checks from the migration token, so the gateways lack them: give it read on all ' +
+  'nodes and services';
+
+/**
+ * Copies the catalog, and then each change. It waits by four blocking queries, whatever the number of services: for the nodes,
+ * for all checks, for the names of services, and for prepared queries. The status of checks, which changes most, comes whole with one of them.
+ * Instances have no list of their own, so those services are read that have changed.
+ */
+export class CatalogTail {
+  readonly rule: PhaseRule;
+  readonly counts: TailCounts = noCounts();
+  /** Entries that the source has. */
+  items = 0;
+  problem: string | undefined;
+  question: BreakerQuestion | undefined;
+  /** Everything was compared at least once in this timeline. */
+  compared = false;
+  /** When the last reading that was compared began. -1: there was none. */
+  comparedAtMs = -1;
+  verifiedThroughIndex = 0;
+  /** Since when a change is known that is not here yet. */
+  pendingSinceMs: number | undefined;
+  /** Entries that two readings lacked, without a proof that they are gone. */
+  withheld = 0;
+  /** Consul said that it left entries out of the last reading. They may never have been copied. */
+  #isFiltered = false;
+  readonly #deps: TailDeps;
+  readonly #commits: Committer;
+  readonly #instances: Instances;
+  readonly #queries: PreparedQueryCopy;
+  readonly #stop = new AbortController();
+  /** The indexes to wait from. */
+  readonly #indexes: Record<CatalogKind, number> = { node: 0, service: 0, check: 0 };
+  #running: Promise<void> | undefined;
+  /** How many deletes an operator allowed, and the entries whose deletion an operator forbade. */
+  #allowed = 0;
+  #denied: ReadonlySet<string> = new Set();
+  #interrupt: () => void = () => undefined;
+
+  constructor(rule: PhaseRule, deps: TailDeps) {
+    this.rule = rule;
+    this.#deps = deps;
+    this.#instances = new Instances(deps.reader);
+    this.#queries = new PreparedQueryCopy(deps);
+    this.#commits = new Committer({
+      propose: (command) => deps.gateway.propose(command),
+      sourceId: () => deps.source().id,
+      timeline: deps.timeline,
+      cursors: () => ({}),
+      recordsMax: deps.limits.batchRecordsMax,
+      bytesMax: deps.limits.batchBytesMax,
+      ready: () => untilOthersCaughtUp(deps.gateway, deps.throttles, this.#stop.signal),
+    });
+  }
+
+  start(): void {
+    this.#running = this.#run();
+  }
+
+  async stop(): Promise<void> {
+    this.#stop.abort();
+    await this.#running;
+    await this.#commits.idle();
+  }
+
+  /** Why the copy may differ from the source although the source answers. Undefined: it does not. */
+  get uncertainty(): string | undefined {
+    if (this.withheld === 0) return this.#isFiltered ? filteredText : this.#queries.uncertainty;
+    return (
+      `${plural(this.withheld, 'entry', 'entries')} of the catalog are no longer in Consul's responses, and not ` +
+      "known to be gone: the gateways' token may not read them there (it needs read on all nodes and services)"
+    );
+  }
+
+  /** Compares everything anew, because a new timeline began. */
+  rebase(): void {
+    this.compared = false;
+    this.comparedAtMs = -1;
+    this.verifiedThroughIndex = 0;
+    this.#instances.forget();
+    this.#interrupt();
+  }
+
+  /** An operator allows or forbids the deletes that are held back. False: there are none. */
+  answerBreaker(allow: boolean): boolean {
+    if (this.question === undefined) return false;
+    if (allow) this.#allowed = this.question.deletes;
+    else this.#denied = new Set(this.question.keys);
+    this.question = undefined;
+    this.#interrupt();
+    return true;
+  }
+
+  /** Resolves once a reading that began after this call was compared. Unless writes are held, it asks for every service. */
+  async compareNow(waitMs: number, isHeld: boolean): Promise<{ entries: number; changed: number }> {
+    const { gateway } = this.#deps;
+    const startMs = gateway.monoMs();
+    const before = this.counts.copied + this.counts.deleted;
+    if (!isHeld) this.#instances.forget();
+    this.#interrupt();
+    while (this.comparedAtMs < startMs) {
+      if (gateway.monoMs() - startMs > waitMs || this.#stop.signal.aborted) {
+        const slow = isHeld ? 'it is large, or Consul is slow (-hold 10s gives it longer)' : 'Consul is slow';
+        throw new Error(`the catalog was not compared in time: ${this.problem ?? slow}`);
+      }
+      await gateway.clock.sleep(20, this.#stop.signal);
+    }
+    return { entries: this.items, changed: this.counts.copied + this.counts.deleted - before };
+  }
+
+  async #run(): Promise<void> {
+    const { gateway, limits, throttles } = this.#deps;
+    let tries = 0;
+    while (!this.#stop.signal.aborted) {
+      const own = new AbortController();
+      this.#interrupt = () => own.abort();
+      const signal = AbortSignal.any([this.#stop.signal, own.signal]);
+      await orAborted(this.#deps.paused(), this.#stop.signal);
+      try {
+        if (this.question !== undefined) {
+          throttles.note('mass delete held back in the catalog', 2 * limits.coldPollMs);
+          await gateway.clock.sleep(limits.coldPollMs, signal);
+          continue;
+        }
+        const startMs = gateway.monoMs();
+        await this.#compare(signal);
+        this.problem = undefined;
+        tries = 0;
+        const costMs = gateway.monoMs() - startMs;
+        await gateway.clock.sleep(Math.max(limits.catalogMinMs, Math.min(4 * costMs, 2000)), signal);
+        if (!signal.aborted) await this.#change(signal);
+      } catch (error) {
+        if (this.#stop.signal.aborted) return;
+        if (
+          error instanceof Outdated ||
+          (own.signal.aborted && (error === signal.reason || wasInterrupted(error)))
+        )
+          continue;
+        if (isUnreachable(error)) this.#deps.recheckSource();
+        this.problem = describe(error);
+        await pauseAfterFailure(tries, gateway, signal);
+        tries += 1;
+      }
+    }
+  }
+
+  /** Resolves when the catalog changed, or after the time of a blocking query. */
+  async #change(signal: AbortSignal): Promise<void> {
+    const { reader, limits } = this.#deps;
+    const enough = new AbortController();
+    const from = (index: number): ReadOptions => ({
+      waiting: { index, waitMs: limits.waitMs },
+      signal: AbortSignal.any([signal, enough.signal]),
+    });
+    const waits = [
+      reader.nodes(from(this.#indexes.node)),
+      reader.serviceNames(from(this.#indexes.service)),
+      reader.checks(from(this.#indexes.check)),
+      reader.preparedQueries(from(this.#queries.index)),
+    ];
+    try {
+      await Promise.race(waits);
+    } finally {
+      enough.abort();
+      await Promise.allSettled(waits);
+    }
+  }
+
+  /** Reads the catalog, twice where entries are missing or contradict what is held, and commits what differs. */
+  async #compare(signal: AbortSignal): Promise<void> {
+    const { gateway, phases, reader, source } = this.#deps;
+    const timeline = this.#deps.timeline();
+    const term = this.#deps.catalogTerm();
+    const gatewayNodes = ownNodes(gateway);
+    const isCopied = (node: string): boolean =>
+      !gatewayNodes.has(node.toLowerCase()) && isNodeNameMirrored(node);
+    // Before the source is asked, so that its answer can be held against all of it.
+    const held = await heldCatalog(gateway.view, term, isCopied, signal);
+    const startMs = gateway.monoMs();
+    const first = await readCatalog(reader, this.#instances, isCopied, signal);
+    this.#isFiltered = catalogKinds.some((kind) => first[kind].meta.filtered);
+    for (const kind of catalogKinds) this.#indexes[kind] = first[kind].meta.index ?? 0;
+    const differences = await byKindInSteps((kind) =>
+      compareCatalog(timeline, term, held[kind], first[kind].entries),
+    );
+    let readings = first;
+    let plan = byKind((kind): CatalogPlan => ({ difference: differences[kind], deletes: [] }));
+    if (
+      catalogKinds.some((kind) => differences[kind].absent.length + differences[kind].suspects.length > 0)
+    ) {
+      const missing = byKind((kind) => differences[kind].absent);
+      const findHidden = async (): Promise<ByKind<ReadonlySet<string>>> =>
+        hidesSilently(source())
+          ? hiddenEntries(reader, gateway.view, missing, signal)
+          : byKind(() => new Set<string>());
+      // A contradiction counts only if the source says it twice.
+      if (differences.service.suspects.length > 0) this.#instances.forget();
+      // Before and after the second reading: the token had the rights while it was made.
+      const before = await findHidden();
+      const second = await readCatalog(reader, this.#instances, isCopied, signal);
+      const after = await findHidden();
+      readings = second;
+      const evidence: ForkEvidence[] = [];
+      plan = await byKindInSteps(function* (kind) {
+        const index = first[kind].index === null ? null : second[kind].index;
+        const hidden = new Set([...before[kind], ...after[kind]]);
+        const seen = { items: second[kind].entries, index, hidden };
+        const verdict = yield* agreeOnCatalog(timeline, term, held[kind], differences[kind], seen);
+        if (verdict.kind === 'plan') return { difference: verdict.difference, deletes: verdict.tombstones };
+        evidence.push(...verdict.evidence);
+        return { difference: differences[kind], deletes: [] };
+      });
+      if (evidence.length > 0) {
+        await this.#deps.fork(timeline, evidence);
+        throw new Outdated('forked');
+      }
+    }
+    const mayGoOn = (): boolean => {
+      if (timeline !== this.#deps.timeline() || phases.catalog?.step !== this.rule.step)
+        throw new Outdated('over');
+      return this.#deps.paused() === undefined;
+    };
+    if (!mayGoOn()) return;
+    this.withheld = sumOf((kind) => {
+      const deleted = new Set(plan[kind].deletes.map(({ key }) => key));
+      const missingFirst = new Set(differences[kind].absent);
+      return plan[kind].difference.absent.filter((key) => missingFirst.has(key) && !deleted.has(key)).length;
+    });
+    const allowed = this.#weighed(plan, held);
+    if (allowed === undefined) return;
+    const records = await scheduler.run(
+      'replicating the catalog',
+      catalogRecords(allowed, readings, held, gatewayNodes, (kind, key, why) =>
+        gateway.log.warn({ kind, key, why }, 'left at Consul'),
+      ),
+    );
+    if (!mayGoOn()) return;
+    await this.#commit(timeline, records);
+    this.#allowed = 0;
+    await this.#commit(timeline, await this.#queries.compare(timeline, term, signal));
+    this.items = sumOf((kind) => readings[kind].entries.length) + this.#queries.items;
+    this.compared = true;
+    this.comparedAtMs = startMs;
+    const indexes = catalogKinds.map((kind) => first[kind].meta.index ?? 0);
+    this.verifiedThroughIndex = Math.max(this.verifiedThroughIndex, ...indexes);
+  }
+
+  async #commit(timeline: number, { records, copied }: CatalogRecords): Promise<void> {
+    const { gateway } = this.#deps;
+    if (records.length > 0) {
+      this.pendingSinceMs ??= gateway.monoMs();
+      await this.#commits.add({
+        timeline,
+        records,
+        count: (part, undo) => {
+          for (const record of part) {
+            if (record.value === null) this.counts.deleted += undo ? -1 : 1;
+            else if (copied.has(record)) this.counts.copied += undo ? -1 : 1;
+          }
+        },
+        complete: () => () => undefined,
+      });
+      this.#deps.noteLag(gateway.monoMs() - this.pendingSinceMs);
+    }
+    this.pendingSinceMs = undefined;
+  }
+
+  /** The plan without deletes that an operator forbade. Undefined: the breaker waits for an operator. */
+  #weighed(plan: ByKind<CatalogPlan>, held: ByKind<readonly Held[]>): ByKind<CatalogPlan> | undefined {
+    const allowed = byKind((kind) => ({
+      ...plan[kind],
+      deletes: plan[kind].deletes.filter(({ key }) => !this.#denied.has(`${kind} ${key}`)),
+    }));
+    const names = catalogKinds.flatMap((kind) => allowed[kind].deletes.map(({ key }) => `${kind} ${key}`));
+    const live = sumOf((kind) => held[kind].filter(({ deleted }) => !deleted).length);
+    if (names.length <= this.#allowed || !tripsBreaker(names.length, live)) return allowed;
+    const { gateway, evidence } = this.#deps;
+    this.question = {
+      where: 'the catalog',
+      deletes: names.length,
+      live,
+      sinceMs: gateway.clock.now(),
+      examples: names.slice(0, 5),
+      keys: names,
+    };
+    const text = `${names.length} of ${live} entries of the catalog are gone at Consul`;
+    gateway.log.warn({ deletes: names.length, live }, `mass delete held back: ${text}`);
+    evidence.mark('mass-delete', text);
+    return undefined;
+  }
+}
+
+function sumOf(of: (kind: CatalogKind) => number): number {
+  return catalogKinds.reduce((sum, kind) => sum + of(kind), 0);
+}

@@ -1,0 +1,146 @@
+import { atOnce } from '../../../src/kernel/steps.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
+import { preparedQueryValue } from '../../../src/state/catalog/prepared-queries.ts';
+import type { ReadView } from '../../../src/state/store.ts';
+import { sourceQueries, type SourceQueries } from '../../consul/read/read-queries.ts';
+import {
+  digestQuery,
+  goneQueryRecord,
+  queryRecord,
+  type SourceQuery,
+} from '../../consul/rules/prepared-query.ts';
+import { plural } from '../../terminal/format.ts';
+import { absenceIndex, agreeOnCatalog, compareCatalog } from '../rules/catalog-decision.ts';
+import type { Held } from '../rules/held.ts';
+import type { TailDeps } from '../deps.ts';
+import type { CatalogResource } from '../reader/tail-reader.ts';
+import type { CatalogRecords } from './catalog-records.ts';
+
+const someShown = 3;
+
+/**
+ * Compares the source's prepared queries with those here. They come whole in one list. What they say of the source's history is
+ * left to the nodes, services and checks.
+ */
+export class PreparedQueryCopy {
+  /** Queries that the source has. */
+  items = 0;
+  /** The index to wait from. */
+  index = 1;
+  readonly #deps: TailDeps;
+  #left: readonly string[] = [];
+  #withheld = 0;
+  #isFiltered = false;
+
+  constructor(deps: TailDeps) {
+    this.#deps = deps;
+  }
+
+  /** Why queries may differ from those of the source although it answers. Undefined: they do not. */
+  get uncertainty(): string | undefined {
+    const count = this.#left.length;
+    if (count > 0) {
+      const some = this.#left.slice(0, someShown).join('; ');
+      const rest = count > someShown ? `; and ${count - someShown} more` : '';
+      return `${plural(count, 'prepared query', 'prepared queries')} of Consul cannot be copied: ${some}${rest}`;
+    }
+    if (this.#isFiltered) {
+      return "Consul hides prepared queries from the gateways' token: it needs query:read there";
+    }
+    if (this.#withheld === 0) return undefined;
+    return (
+      `Consul does not show ${plural(this.#withheld, 'prepared query', 'prepared queries')} any more, and may only ` +
+      "hide them: the gateways' token needs query:read there, and acl:write for those without a name"
+    );
+  }
+
+  /** What is to be stored here. `term`: what `SourceTermOf` says of the catalog. */
+  async compare(timeline: number, term: number, signal: AbortSignal): Promise<CatalogRecords> {
+    const held = heldQueries(this.#deps.gateway.view);
+    const first = await this.#read(signal);
+    const difference = atOnce(compareCatalog(timeline, term, held, first.queries));
+    const absent = difference.absent.filter((key) => !first.left.has(key));
+    const deletes = absent.length === 0 ? [] : await this.#gone(timeline, term, held, absent, signal);
+    const gone = new Set(deletes.map(({ key }) => key));
+    this.#withheld = absent.filter((key) => !gone.has(key)).length;
+    this.#left = [...first.left.values()];
+    this.#isFiltered = first.meta.filtered;
+    this.items = first.queries.length + first.left.size;
+    const heldByKey = new Map(held.map((entry) => [entry.key, entry]));
+    const upserts = new Set(difference.upserts);
+    const written = first.queries.filter(({ key }) => upserts.has(key));
+    const records = written.map(queryRecord);
+    const isSame = (query: SourceQuery | undefined): boolean => {
+      const known = query && heldByKey.get(query.key);
+      return known !== undefined && !known.deleted && known.digest === query?.digest;
+    };
+    // Deletions go first: another query may have taken the name.
+    return {
+      records: [...deletes, ...records],
+      copied: new Set(records.filter((_, i) => !isSame(written[i]))),
+    };
+  }
+
+  /** Deletions of what a second reading lacks as well, if the token may read it. */
+  async #gone(
+    timeline: number,
+    term: number,
+    held: readonly Held[],
+    absent: readonly string[],
+    signal: AbortSignal,
+  ): Promise<readonly MirrorRecord[]> {
+    // Before and after the second reading: the token had the rights while it was made.
+    const before = await this.#hidden(absent, signal);
+    const second = await this.#read(signal);
+    const after = await this.#hidden(absent, signal);
+    const verdict = atOnce(
+      agreeOnCatalog(
+        timeline,
+        term,
+        held,
+        { upserts: [], unchanged: [], kept: [], absent, suspects: [] },
+        {
+          items: second.queries,
+          index: absenceIndex(second.meta),
+          hidden: new Set([...before, ...after, ...second.left.keys()]),
+        },
+      ),
+    );
+    if (verdict.kind === 'fork') return [];
+    return verdict.tombstones.map(({ key, stamp }) => goneQueryRecord(key, stamp));
+  }
+
+  async #hidden(keys: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
+    const { gateway, reader, source } = this.#deps;
+    if (!source().aclsEnabled) return [];
+    const needed = keys.map((key): CatalogResource => {
+      const row = gateway.view.get(Kind.preparedQuery, key);
+      const name = row?.value ? preparedQueryValue(row).name : '';
+      return name === '' ? { resource: 'acl', name: '', access: 'write' } : { resource: 'query', name };
+    });
+    const allowed = await reader.mayRead(needed, { signal });
+    return keys.filter((_, i) => allowed[i] !== true);
+  }
+
+  async #read(signal: AbortSignal): Promise<SourceQueries> {
+    const { items, meta } = await this.#deps.reader.preparedQueries({ signal });
+    this.index = Math.max(1, meta.index ?? 0);
+    return sourceQueries(
+      items.map(({ raw }) => raw),
+      meta,
+    );
+  }
+}
+
+function heldQueries(view: ReadView): readonly Held[] {
+  return [...view.range(Kind.preparedQuery, '', undefined)].map((row) => ({
+    key: row.key,
+    term: row.term,
+    timeline: row.timeline,
+    stamp: row.stamp,
+    storedAt: 0,
+    deleted: row.value === null,
+    digest: row.value === null ? '' : digestQuery(preparedQueryValue(row)),
+  }));
+}

@@ -1,0 +1,54 @@
+import type { Slots } from '../../src/kernel/slots.ts';
+import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
+import type { GatewayPort } from '../ports/gateway-port.ts';
+import type { EvidenceSink, Phases } from '../ports/parts.ts';
+import type { CatalogSource } from './rules/catalog-decision.ts';
+import type { SourceTermOf } from './rules/held.ts';
+import type { ForkEvidence } from './rules/leaf-decision.ts';
+import type { RequestCounter } from './keys/held-cache.ts';
+import type { TailLimits } from './limits.ts';
+import type { TailReader } from './reader/tail-reader.ts';
+import type { Throttles } from './throttles.ts';
+
+/** The source as the fleet agreed on it. */
+export interface SourceFacts extends CatalogSource {
+  readonly id: string;
+}
+
+/** What the tails of all rules share while this gateway is the copier. */
+export interface TailDeps {
+  readonly gateway: GatewayPort;
+  readonly phases: Phases;
+  readonly reader: TailReader;
+  readonly limits: TailLimits;
+  readonly evidence: EvidenceSink;
+  readonly throttles: Throttles;
+  readonly requests: RequestCounter;
+  /** Aborted when this gateway is no longer the copier. */
+  readonly signal: AbortSignal;
+  readonly source: () => SourceFacts;
+  readonly timeline: () => number;
+  readonly termOf: SourceTermOf;
+  /** `termOf` for the catalog. */
+  readonly catalogTerm: () => number;
+  /** Changes whenever the answers of `termOf` may have changed. */
+  readonly termsVersion: () => number;
+  /** To be called when the source contradicts what it said in `timeline`. Resolves when the next timeline is agreed on. */
+  readonly fork: (timeline: number, evidence: readonly ForkEvidence[]) => Promise<void>;
+  /** Resolves when copying may go on. Undefined: it may now. */
+  readonly paused: () => Promise<void> | undefined;
+  /** To be called when the source does not answer. Copying pauses until the source is known to be the same cluster. */
+  readonly recheckSource: () => void;
+  /** How many blocking queries each rule may have. */
+  readonly hotMax: () => number;
+  /** Bounds how many leaves are listed at once. */
+  readonly listSlots: Slots;
+  /** The same for leaves in which a change was seen: they do not wait for the first copy of another rule. */
+  readonly changeSlots: Slots;
+  /** To be called with how long a change took to get here. */
+  readonly noteLag: (ms: number) => void;
+  /** Whether a dual write of the key is under way here, or waits for a repair. */
+  readonly isOpen: (key: string) => boolean;
+  /** To be called before records of keys are stored. */
+  readonly applying: (records: readonly MirrorRecord[]) => void;
+}

@@ -1,0 +1,44 @@
+import { backoffMs } from '../../src/kernel/backoff.ts';
+import type { GatewayPort } from '../ports/gateway-port.ts';
+import { ConnectionError } from '../consul/http/connection.ts';
+import { backoffs } from '../consul/http/retry-policy.ts';
+
+/** Waits before the next attempt: longer after each one that failed. `tries`: how many failed before this one. */
+export function pauseAfterFailure(
+  tries: number,
+  { clock, random }: Pick<GatewayPort, 'clock' | 'random'>,
+  signal: AbortSignal,
+): Promise<void> {
+  return clock.sleep(backoffMs(tries, backoffs.background, random()), signal);
+}
+
+/** An error in words for status. The source's address is left out, since status has it beside. */
+export function describe(error: unknown): string {
+  const text = error instanceof Error ? error.message : String(error);
+  if (/No cluster leader/i.test(text)) return 'Consul has no leader';
+  if (error instanceof ConnectionError && error.kind === 'denied') {
+    return `Consul refuses the token of this gateway: ${text.slice(text.indexOf('/v1/')).slice(0, 300)}`;
+  }
+  if (/\b429\b/.test(text)) return 'Consul answers 429 (too many requests)';
+  return text.slice(0, 300);
+}
+
+/** Whether the request was aborted by this process. */
+export function wasInterrupted(error: unknown): boolean {
+  return error instanceof ConnectionError && error.kind === 'aborted';
+}
+
+/** Whether the source did not answer. Another cluster may be at its address when it answers again. */
+export function isUnreachable(error: unknown): boolean {
+  return error instanceof ConnectionError && error.kind === 'unreachable';
+}
+
+/** Resolves with the promise, or when the signal is aborted. */
+export async function orAborted(waiting: Promise<void> | undefined, signal: AbortSignal): Promise<void> {
+  if (waiting === undefined || signal.aborted) return;
+  let end = (): void => undefined;
+  const aborted = new Promise<void>((resolve) => (end = resolve));
+  signal.addEventListener('abort', end, { once: true });
+  await Promise.race([waiting, aborted]);
+  signal.removeEventListener('abort', end);
+}

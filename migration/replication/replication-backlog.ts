@@ -1,0 +1,32 @@
+import type { GatewayPort } from '../ports/gateway-port.ts';
+import type { Throttles } from './throttles.ts';
+
+/** What other gateways may not have acknowledged. Replication drops what is beyond its own bounds, and repairs it later. */
+const messagesMax = 2048;
+const bytesMax = 2 * 1024 * 1024;
+/** The longest wait before a batch: one slow gateway must not stop the copying for all. */
+const waitMsMax = 500;
+const lookMs = 10;
+const reason = 'gossip backlog: other gateways do not keep up with replication';
+
+/** Resolves when the other gateways have most of what was written here, or after 500 ms. Undefined: they have it now. */
+export function untilOthersCaughtUp(
+  { backlog, clock, monoMs }: Pick<GatewayPort, 'backlog' | 'clock' | 'monoMs'>,
+  throttles: Throttles,
+  signal: AbortSignal,
+): Promise<void> | undefined {
+  const isBehind = (): boolean => {
+    const { messages, bytes } = backlog?.() ?? { messages: 0, bytes: 0 };
+    return messages > messagesMax || bytes > bytesMax;
+  };
+  if (!isBehind()) return undefined;
+  throttles.note(reason, 3000);
+  return (async () => {
+    const dueMs = monoMs() + waitMsMax;
+    while (isBehind() && monoMs() < dueMs && !signal.aborted) {
+      // oxlint-disable-next-line no-await-in-loop -- a look after the other
+      await clock.sleep(lookMs, signal);
+    }
+    throttles.note(reason, 3000);
+  })();
+}

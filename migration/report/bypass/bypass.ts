@@ -1,0 +1,231 @@
+import { z } from 'zod';
+import { Kind } from '../../../src/state/kinds.ts';
+import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
+import type { MigrationPart, PartContext } from '../../ports/parts.ts';
+import { gatewayKeys } from '../../consul/rules/gateway-keys.ts';
+import { FoundWrites, nameOf, type BypassWrite, type OpenWrite } from './found-writes.ts';
+import type { OwnWrite, OwnWrites } from './own-writes.ts';
+import { WatchedRules } from './watched-rules.ts';
+
+export interface BypassControl {
+  /** Writes below a prefix that any gateway found in the last ten minutes, and not before `fromMs`, the newest first. */
+  bypass(prefix: string, fromMs?: number): { readonly count: number; readonly some: readonly BypassWrite[] };
+}
+
+export interface BypassPart extends MigrationPart, BypassControl {
+  /** Called with what is copied from the source, in this order, before it is stored. */
+  applying(records: readonly MirrorRecord[]): void;
+}
+
+export interface BypassOptions {
+  /** What this gateway wrote at the source; undefined: it writes nothing there. */
+  readonly own: Pick<OwnWrites, 'latest'> | undefined;
+  /** Whether a write of the key by this gateway is under way, or its outcome is not known yet. */
+  readonly isOpen: (key: string) => boolean;
+  /** In place of the defaults, for tests. */
+  readonly graceMs?: number;
+  readonly patienceMs?: number;
+}
+
+/** A write at the source of which no gateway has said yet that it is its own. Times are monotonic milliseconds. */
+interface UnexplainedWrite {
+  readonly key: string;
+  readonly index: number;
+  readonly deleted: boolean;
+  readonly sinceMs: number;
+  /** When the gateways are asked next. */
+  dueMs: number;
+}
+
+const topic = 'bypass-known';
+/** A gateway may take so long from the source's answer until it knows its own write. */
+const defaultGraceMs = 2000;
+/** How long a write is kept open for gateways that do not answer, or do not know the outcome of their own. */
+const defaultPatienceMs = 30_000;
+const askMs = 3000;
+const recentMs = 600_000;
+/** Bounds. Guesses. */
+const unexplainedMax = 100_000;
+const shownMax = 100;
+const batchMax = 500;
+
+const requestSchema = z.array(z.object({ key: z.string().max(65_536), index: z.number() })).max(batchMax);
+/** For each key of the request: the latest write of the asked gateway up to that index. */
+const replySchema = z.array(z.object({ index: z.number(), deleted: z.boolean(), open: z.boolean() }));
+type LatestWrite = z.infer<typeof replySchema>[number];
+
+/**
+ * Finds clients that still write to the source past the gateways. Whatever the copier brings from the source must have been
+ * written by a gateway; all gateways are asked whose write it was. Two kinds of writes need no explanation: those of the
+ * source itself, which frees or deletes keys when a session ends, and those from before all gateways wrote to both sides.
+ */
+export function openBypass(context: PartContext, { own, isOpen, ...options }: BypassOptions): BypassPart {
+  const { gateway, phases, evidence, copier } = context;
+  const { graceMs = defaultGraceMs, patienceMs = defaultPatienceMs } = options;
+  const countFound = gateway.metrics.counter('bypass.writes');
+  const countNotLookedAt = gateway.metrics.counter('bypass.not_looked_at');
+  const rules = new WatchedRules(context);
+  const unexplained = new Map<string, UnexplainedWrite>();
+  /** Names of writes that this gateway has copied: that it logged their records does not make them its own. */
+  const copied = new Set<string>();
+  const stored = new FoundWrites(gateway, recentMs);
+  /** Found, and not stored yet. */
+  let found: readonly BypassWrite[] = [];
+  let total = 0;
+  /** When each gateway was seen alive last: one that is started again just now cannot be asked, and may have written. */
+  const lastAliveMs = new Map<string, number>();
+  let stopping = new AbortController();
+  let running: Promise<unknown> = Promise.resolve();
+
+  /** What this gateway wrote before it was started again, as its store says. */
+  const ownStored = (key: string, index: number): OwnWrite | undefined => {
+    const row = gateway.view.get(Kind.kv, key);
+    if (row === undefined || row.stamp > index || copied.has(nameOf({ key, index: row.stamp })))
+      return undefined;
+    const writer = gateway.view.origins().find(({ ref }) => ref === row.origin);
+    if (writer?.nodeId !== gateway.nodeId) return undefined;
+    return { index: row.stamp, deleted: row.value === null };
+  };
+
+  gateway.serve(topic, (body) =>
+    Promise.resolve(
+      requestSchema.parse(body).map(({ key, index }): LatestWrite => {
+        const known = own?.latest(key, index);
+        const latest = (known?.index === index ? known : ownStored(key, index)) ?? known;
+        return { index: latest?.index ?? 0, deleted: latest?.deleted ?? false, open: isOpen(key) };
+      }),
+    ),
+  );
+
+  const recent = (): readonly BypassWrite[] => [...stored.found(), ...found];
+  gateway.metrics.gauge('bypass.recent', () => recent().length);
+
+  /** The replies of all live gateways. Undefined: a gateway did not answer. */
+  const ask = (writes: readonly UnexplainedWrite[]): Promise<(readonly LatestWrite[] | undefined)[]> => {
+    const body = writes.map(({ key, index }) => ({ key, index }));
+    const alive = gateway.gateways().filter((member) => member.alive);
+    return Promise.all(
+      alive.map(async ({ nodeName }) => {
+        const reply = await gateway.call(nodeName, topic, body, askMs).catch(() => undefined);
+        return replySchema.length(writes.length).safeParse(reply).data;
+      }),
+    );
+  };
+
+  const isGatewayAway = (nowMs: number): boolean =>
+    [...lastAliveMs.values()].some((lastMs) => lastMs < nowMs - graceMs && nowMs - lastMs < patienceMs);
+
+  const explain = async (writes: readonly UnexplainedWrite[]): Promise<void> => {
+    const replies = await ask(writes);
+    const nowMs = gateway.monoMs();
+    for (const [at, write] of writes.entries()) {
+      const told = replies.map((reply) => reply?.[at]);
+      const latest = told.reduce((a, b) => ((b?.index ?? 0) > (a?.index ?? 0) ? b : a), undefined);
+      const isGateways = write.deleted
+        ? latest?.deleted === true
+        : latest?.index === write.index && !latest.deleted;
+      const isUncertain = isGatewayAway(nowMs) || told.some((one) => one === undefined || one.open);
+      if (!isGateways && isUncertain && nowMs - write.sinceMs < patienceMs) {
+        write.dueMs = nowMs + graceMs;
+        continue;
+      }
+      unexplained.delete(nameOf(write));
+      if (!isGateways) report(write);
+    }
+  };
+
+  const report = ({ key, index, deleted }: UnexplainedWrite): void => {
+    found = [...found, { key, index, deleted, atMs: gateway.clock.now() }];
+    total += 1;
+    countFound();
+    // Reports travel further than keys may: only `status` and the log name the key.
+    const where = JSON.stringify(phases.ofKey(key)?.prefix ?? '');
+    evidence.mark(
+      'bypass',
+      `a key below ${where} was ${deleted ? 'deleted' : 'written'} directly at Consul (index ${index})`,
+    );
+    gateway.log.warn({ key, index, deleted }, 'a key was written directly at Consul');
+  };
+
+  const lookAt = (write: OpenWrite): void => {
+    const nowMs = gateway.monoMs();
+    const name = nameOf(write);
+    copied.add(name);
+    // The oldest one: sets keep the order in which they were filled.
+    for (const oldest of copied) {
+      if (copied.size <= unexplainedMax) break;
+      copied.delete(oldest);
+    }
+    if (unexplained.size >= unexplainedMax) countNotLookedAt();
+    else unexplained.set(name, { ...write, sinceMs: nowMs, dueMs: nowMs + graceMs });
+  };
+
+  const store = async (): Promise<void> => {
+    const fresh = found;
+    await stored.store(
+      fresh,
+      // Writes of this gateway itself need no answer, and after a restart it would not know them.
+      [...unexplained.values()].filter(({ key, index }) => own?.latest(key, index)?.index !== index),
+    );
+    found = found.slice(fresh.length);
+  };
+
+  /** Goes on with what an earlier copier left unexplained, this gateway before its restart among them. */
+  const adopt = (): void => {
+    for (const write of stored.open()) if (!copied.has(nameOf(write))) lookAt(write);
+  };
+
+  const run = async (signal: AbortSignal): Promise<void> => {
+    while (!signal.aborted) {
+      await gateway.clock.sleep(graceMs / 4, signal);
+      const nowMs = gateway.monoMs();
+      for (const { nodeId, alive } of gateway.gateways()) if (alive) lastAliveMs.set(nodeId, nowMs);
+      for (const [nodeId, lastMs] of lastAliveMs)
+        if (nowMs - lastMs >= patienceMs) lastAliveMs.delete(nodeId);
+      const due: UnexplainedWrite[] = [];
+      for (const write of unexplained.values()) {
+        if (due.length >= batchMax) break;
+        if (write.dueMs <= nowMs) due.push(write);
+      }
+      if (due.length > 0 && !signal.aborted) await explain(due);
+      if (copier.isHere) adopt();
+      await store();
+    }
+  };
+
+  return {
+    applying: (records) => {
+      for (const { kind, key, stamp, value, ix } of records) {
+        if (kind !== Kind.kv || key.startsWith(gatewayKeys) || !rules.isWatched(key, stamp)) continue;
+        const held = gateway.view.get(Kind.kv, key);
+        const wasLocked = held?.value !== null && held?.ix !== null && held?.ix !== undefined;
+        // When a session ends, the source itself frees or deletes the key that it held.
+        if (wasLocked && ix === null) continue;
+        lookAt({ key, index: stamp, deleted: value === null });
+      }
+    },
+    bypass: (prefix, fromMs = 0) => {
+      const below = recent().filter(({ key, atMs }) => key.startsWith(prefix) && atMs >= fromMs);
+      return { count: below.length, some: below.slice(-shownMax).toReversed() };
+    },
+    start: () => {
+      stopping = new AbortController();
+      adopt();
+      stored.start();
+      rules.start();
+      running = Promise.allSettled([run(stopping.signal)]);
+    },
+    stop: async () => {
+      stopping.abort();
+      stored.stop();
+      await Promise.all([running, rules.stop()]);
+    },
+    status: () => ({
+      looksAt: rules.names,
+      waiting: unexplained.size,
+      total,
+      recent: recent().length,
+      some: recent().slice(-shownMax).toReversed(),
+    }),
+  };
+}

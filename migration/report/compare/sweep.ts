@@ -1,0 +1,370 @@
+import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
+import type { Clock } from '../../ports/clock.ts';
+import { ConnectionError, isUnnameable } from '../../consul/http/connection.ts';
+import type { ConsulReader } from '../../consul/read/consul-reader.ts';
+import { inOrder } from '../../consul/read/in-order.ts';
+import { LeafSizer, namesOfReader, planLeaves } from '../../consul/read/plan-leaves.ts';
+import { hasTrueName, isNodeNameMirrored } from '../../consul/rules/key-rules.ts';
+import { splitLeaves, type PlannedLeaf } from '../../consul/rules/leaves.ts';
+import type { MirrorKind } from '../../consul/rules/canonical.ts';
+import type { LeftOut } from '../rules/ignore-rules.ts';
+import { startRecheck } from '../rules/recheck.ts';
+import { differenceOf, judgeLook, lookAgain, type Difference, type Look } from './look.ts';
+import { SideReader, type Entries } from './side-reader.ts';
+import { Tally } from './tally.ts';
+
+export type SweepOptions = {
+  readonly source: ConsulReader;
+  readonly target: ConsulReader;
+  /** Node name of the gateway that is asked. */
+  readonly targetNode: string;
+  readonly prefixes: readonly string[];
+  readonly kv: boolean;
+  readonly catalog: boolean;
+  /** When a difference is looked at again, counted from the first look; empty: it counts at once. */
+  readonly recheckDelaysMs: readonly number[];
+  /** Keep values in clear, for a report that may show them. */
+  readonly reveal: boolean;
+  readonly clock: Clock;
+  readonly signal?: AbortSignal;
+  readonly onProgress?: (progress: SweepProgress) => void;
+  /** Differences beyond this many are counted without a second look, to bound memory. */
+  readonly openMax?: number;
+  /** How many leaves are read at a time. */
+  readonly leavesAhead?: number;
+};
+
+export type SweepProgress = {
+  readonly phase: 'kv' | 'catalog' | 'recheck';
+  readonly done: number;
+  readonly total: number;
+  readonly differing: number;
+};
+
+export type SideCounts = Record<MirrorKind, number>;
+
+export type SweepResult = {
+  readonly tally: Tally;
+  readonly seen: { readonly source: SideCounts; readonly target: SideCounts };
+  readonly bytes: { readonly source: number; readonly target: number };
+  readonly filtered: { readonly source: boolean; readonly target: boolean };
+  /** Entries or nodes left out, by the name of the rule. */
+  readonly ignored: Readonly<Record<string, number>>;
+  readonly leaves: number;
+};
+
+type Side = 'source' | 'target';
+
+/** Where an entry can be read again: a key in its leaf, or everything of a node. */
+type Place =
+  | { readonly kind: 'kv'; readonly leaf: PlannedLeaf }
+  | { readonly kind: 'node'; readonly names: Readonly<Record<Side, string>> };
+
+/** A difference that is still to be looked at again. */
+type Open = {
+  readonly id: string;
+  readonly entry: MirrorKind;
+  readonly key: string;
+  readonly place: Place;
+  difference: Difference;
+};
+
+const leafBytesAim = 1.5 * 1024 * 1024;
+const leafNamesMax = 8192;
+/** From this many differences in one leaf on, the leaf is read again as a whole. */
+const leafReadFrom = 16;
+
+/**
+ * Compares all entries of two sides, leaf by leaf. Each leaf is planned from the names of both sides, so that what only
+ * one side has is found too. An entry that differs is read once more at the source, then again after the delays.
+ */
+export class Sweep {
+  readonly #options: SweepOptions;
+  readonly #sides: Readonly<Record<Side, SideReader>>;
+  readonly #tally = new Tally();
+  readonly #open = new Map<string, Open>();
+  readonly #seen = { source: emptySide(), target: emptySide() };
+  readonly #bytes = { source: 0, target: 0 };
+  readonly #ignored: Record<string, number> = {};
+  #leaves = 0;
+  #done = 0;
+  #total = 0;
+
+  constructor(options: SweepOptions) {
+    const { source, target, reveal } = options;
+    this.#options = options;
+    this.#sides = {
+      source: new SideReader({ reader: source, skipServers: true, reveal }),
+      target: new SideReader({ reader: target, skipServers: false, reveal }),
+    };
+  }
+
+  /** Rejects with a ConnectionError when a side does not answer, or the signal aborts. */
+  async run(): Promise<SweepResult> {
+    if (this.#options.kv) await this.#sweepKv();
+    if (this.#options.catalog) await this.#sweepCatalog();
+    await this.#recheckAll();
+    const { source, target } = this.#sides;
+    return {
+      tally: this.#tally,
+      seen: this.#seen,
+      bytes: this.#bytes,
+      filtered: { source: source.filtered, target: target.filtered },
+      ignored: this.#ignored,
+      leaves: this.#leaves,
+    };
+  }
+
+  async #sweepKv(): Promise<void> {
+    const { source, target, prefixes } = this.#options;
+    const sizer = new LeafSizer(leafBytesAim, leafNamesMax);
+    const sides = [namesOfReader(source), namesOfReader(target)];
+    for (const prefix of prefixes) {
+      const leaves = planLeaves(prefix, sides, sizer.namesMax, (count) => (this.#total += count));
+      await this.#sweepLeaves(leaves, sizer);
+    }
+  }
+
+  async #sweepLeaves(
+    leaves: AsyncIterable<PlannedLeaf> | Iterable<PlannedLeaf>,
+    sizer: LeafSizer,
+  ): Promise<void> {
+    const read = async (
+      leaf: PlannedLeaf,
+    ): Promise<{ leaf: PlannedLeaf; source: Entries | null; target: Entries | null; isLeftOut?: true }> => {
+      if (!hasTrueName(leaf.prefix)) return { leaf, source: null, target: null };
+      try {
+        const source = await this.#sides.source.leaf(leaf, sizer);
+        const target = source === null ? null : await this.#sides.target.leaf(leaf, sizer);
+        return { leaf, source, target };
+      } catch (error) {
+        if (!isUnnameable(error)) throw error;
+        return { leaf, source: null, target: null, isLeftOut: true };
+      }
+    };
+    for await (const { leaf, source, target, isLeftOut } of inOrder(
+      leaves,
+      this.#options.leavesAhead ?? 4,
+      read,
+    )) {
+      this.#stopIfAborted();
+      if (isLeftOut === true) {
+        this.#ignore('unnameable-keys', leaf.names.length);
+        this.#done += leaf.names.length;
+        continue;
+      }
+      if (!hasTrueName(leaf.prefix)) {
+        await this.#judgeNameless(leaf);
+        continue;
+      }
+      if (source === null || target === null) {
+        const single = [{ prefix: leaf.names[0] ?? leaf.prefix, tree: false, names: leaf.names }];
+        const pieces = splitLeaves(leaf.prefix, leaf.names, () => Math.ceil(leaf.names.length / 4));
+        await this.#sweepLeaves(leaf.names.length <= 1 ? single : pieces, sizer);
+        continue;
+      }
+      await this.#judgeLeaf({ kind: 'kv', leaf }, source, target, async () => {
+        const again = await this.#sides.source.leaf(leaf, sizer);
+        return again ?? source;
+      });
+      this.#done += leaf.names.length;
+      this.#progress('kv');
+    }
+  }
+
+  /** Keys that were listed and cannot be asked for. One that no read finds is at the source, and not at the target. */
+  async #judgeNameless(leaf: PlannedLeaf): Promise<void> {
+    this.#leaves += 1;
+    for (const key of leaf.names) {
+      const look = await this.#lookAtKey(key);
+      if (isUnfindable(key, look)) {
+        this.#seen.source.kv += 1;
+        const recheck = startRecheck(this.#options.clock.now(), []);
+        const difference: Difference = { kind: 'missing', source: undefined, target: undefined, recheck };
+        this.#tally.settled('persistent', 'kv', key, difference, 0);
+      } else if (judgeLook(look).kind === 'equal') this.#tally.matched('kv', key);
+      else this.#differs(`kv ${key}`, 'kv', key, { kind: 'kv', leaf }, look);
+    }
+    this.#done += leaf.names.length;
+    this.#progress('kv');
+  }
+
+  async #sweepCatalog(): Promise<void> {
+    const { source, target } = this.#sides;
+    const listed = { source: await source.nodeNames(), target: await target.nodeNames() };
+    // A fleet's gateways list themselves as Consul's servers do, and each has a node.
+    const servers = await this.#options.target.servers();
+    const gateways = new Set(
+      [this.#options.targetNode, ...servers.map(({ node }) => node)].map((name) => name.toLowerCase()),
+    );
+    const nodes = new Map<string, Record<Side, string>>();
+    for (const side of ['source', 'target'] as const) {
+      for (const name of listed[side]) {
+        const id = name.toLowerCase();
+        if (gateways.has(id)) this.#ignore('target-own-node');
+        else if (!isNodeNameMirrored(name)) this.#ignore('unnameable-nodes');
+        else nodes.set(id, { source: name, target: name, ...nodes.get(id), [side]: name });
+      }
+    }
+    this.#total += nodes.size;
+    const ordered = [...nodes].toSorted(([a], [b]) => compareUtf8(a, b)).map(([, names]) => names);
+    const read = async (
+      names: Record<Side, string>,
+    ): Promise<{ names: Record<Side, string>; before: Entries; there: Entries }> => ({
+      names,
+      before: await source.node(names.source),
+      there: await target.node(names.target),
+    });
+    for await (const { names, before, there } of inOrder(ordered, this.#options.leavesAhead ?? 4, read)) {
+      this.#stopIfAborted();
+      await this.#judgeLeaf({ kind: 'node', names }, before, there, () => source.node(names.source));
+      this.#done += 1;
+      this.#progress('catalog');
+    }
+  }
+
+  /** Counts what is equal, and opens a difference for what is not. `again` reads the source once more. */
+  async #judgeLeaf(
+    place: Place,
+    source: Entries,
+    target: Entries,
+    again: () => Promise<Entries>,
+  ): Promise<void> {
+    this.#leaves += 1;
+    this.#count('source', source);
+    this.#count('target', target);
+    let after: Entries | null = null;
+    for (const id of new Set([...source.keys(), ...target.keys()])) {
+      await scheduler.pause();
+      const [before, there] = [source.get(id), target.get(id)];
+      const { kind, key } = before ?? there ?? { kind: 'kv', key: id };
+      if (judgeLook({ before, target: there, after: before }).kind === 'equal') {
+        this.#tally.matched(kind, key);
+        continue;
+      }
+      after ??= await again();
+      const look = { before, target: there, after: after.get(id) };
+      if (judgeLook(look).kind === 'equal') this.#tally.matched(kind, key);
+      else this.#differs(id, kind, key, place, look);
+    }
+  }
+
+  #differs(id: string, entry: MirrorKind, key: string, place: Place, look: Look): void {
+    const { clock, recheckDelaysMs, openMax = 50_000 } = this.#options;
+    const difference = differenceOf(look, clock.now(), recheckDelaysMs);
+    if (recheckDelaysMs.length === 0) {
+      const outcome = judgeLook(look).kind === 'moving' ? 'indeterminate' : 'persistent';
+      this.#tally.settled(outcome, entry, key, difference, 0);
+    } else if (this.#open.size >= openMax) {
+      this.#tally.settled('unchecked', entry, key, difference, 0);
+    } else {
+      this.#open.set(id, { id, entry, key, place, difference });
+    }
+  }
+
+  async #recheckAll(): Promise<void> {
+    const { clock, signal } = this.#options;
+    while (this.#open.size > 0) {
+      this.#stopIfAborted();
+      const now = clock.now();
+      const due = [...this.#open.values()].filter(({ difference }) => difference.recheck.dueMs <= now);
+      if (due.length === 0) {
+        const next = Math.min(...[...this.#open.values()].map(({ difference }) => difference.recheck.dueMs));
+        this.#progress('recheck');
+        await clock.sleep(next - now, signal);
+        continue;
+      }
+      await this.#recheckDue(due);
+      this.#progress('recheck');
+    }
+  }
+
+  async #recheckDue(due: readonly Open[]): Promise<void> {
+    const groups = new Map<Place, Open[]>();
+    for (const open of due) {
+      const group = groups.get(open.place);
+      if (group === undefined) groups.set(open.place, [open]);
+      else group.push(open);
+    }
+    for await (const looks of inOrder(groups, 4, ([place, group]) => this.#readAgain(place, group))) {
+      for (const { open, look } of looks) this.#onLook(open, look);
+    }
+  }
+
+  async #readAgain(place: Place, group: readonly Open[]): Promise<{ open: Open; look: Look }[]> {
+    if (place.kind === 'kv' && group.length < leafReadFrom) {
+      try {
+        return await Promise.all(
+          group.map(async (open) => ({ open, look: await this.#lookAtKey(open.key) })),
+        );
+      } catch (error) {
+        // The list that it was in still has it.
+        if (!isUnnameable(error)) throw error;
+      }
+    }
+    const read = (side: Side): Promise<Entries> =>
+      place.kind === 'node'
+        ? this.#sides[side].node(place.names[side])
+        : this.#sides[side].wholeLeaf(place.leaf);
+    const before = await read('source');
+    const target = await read('target');
+    const after = await read('source');
+    return group.map((open) => ({
+      open,
+      look: { before: before.get(open.id), target: target.get(open.id), after: after.get(open.id) },
+    }));
+  }
+
+  #onLook(open: Open, look: Look): void {
+    const { clock, recheckDelaysMs } = this.#options;
+    const { id, entry, key, difference } = open;
+    if (entry === 'kv' && isUnfindable(key, look)) {
+      this.#open.delete(id);
+      const openMs = clock.now() - difference.recheck.openSinceMs;
+      this.#tally.settled('persistent', entry, key, difference, openMs);
+      return;
+    }
+    const step = lookAgain(difference, look, clock.now(), recheckDelaysMs);
+    if (step.outcome === 'again') {
+      open.difference = step.difference;
+      return;
+    }
+    this.#open.delete(id);
+    this.#tally.settled(step.outcome, entry, key, step.difference, step.openMs);
+  }
+
+  async #lookAtKey(key: string): Promise<Look> {
+    const { source, target } = this.#sides;
+    return { before: await source.key(key), target: await target.key(key), after: await source.key(key) };
+  }
+
+  #count(side: Side, entries: Entries): void {
+    for (const entry of entries.values()) {
+      this.#seen[side][entry.kind] += 1;
+      this.#bytes[side] += entry.length;
+    }
+  }
+
+  #ignore(what: LeftOut, count = 1): void {
+    this.#ignored[what] = (this.#ignored[what] ?? 0) + count;
+  }
+
+  #stopIfAborted(): void {
+    if (this.#options.signal?.aborted === true) throw new ConnectionError('aborted', 'interrupted');
+  }
+
+  #progress(phase: SweepProgress['phase']): void {
+    const total = Math.max(this.#total, this.#done);
+    this.#options.onProgress?.({ phase, done: this.#done, total, differing: this.#open.size });
+  }
+}
+
+/** Whether a listed name cannot be asked for, and no read found it: that it differs can no longer be disproved. */
+function isUnfindable(key: string, { before, target, after }: Look): boolean {
+  return !hasTrueName(key) && before === undefined && target === undefined && after === undefined;
+}
+
+function emptySide(): SideCounts {
+  return { kv: 0, node: 0, service: 0, check: 0 };
+}

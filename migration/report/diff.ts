@@ -1,0 +1,189 @@
+import { count, plural } from '../terminal/format.ts';
+import { differencesOf, keyText, lastingCount } from './differences.ts';
+import { isFundamental, loadNotes, phasesOf, obstaclesTo, type Obstacle } from './obstacles.ts';
+import type { Metric, MetricVerdict } from './judge-metric.ts';
+import { metricsOf } from './metrics.ts';
+import type { Report, ReportDifference } from './model.ts';
+import { contains, remainder } from './remainder.ts';
+import type { DiffLimits, Thresholds } from './thresholds.ts';
+
+const diffSchemaName = 'readconsistency-diff/1';
+
+/** 0 no regression, 1 regression, 3 not comparable, 4 too little data. The command uses 2 for I/O errors. */
+export type DiffExitCode = 0 | 1 | 3 | 4;
+
+export type KeySets =
+  | { readonly known: false; readonly why: string }
+  | {
+      readonly known: true;
+      readonly appeared: readonly ShownSample[];
+      readonly gone: readonly ShownSample[];
+      readonly same: readonly ShownSample[];
+    };
+
+export type ShownSample = { readonly key: string; readonly hmac: string; readonly mismatch: string };
+
+export type Comparison = {
+  readonly schema: typeof diffSchemaName;
+  readonly result: MetricVerdict | 'incomparable';
+  readonly exitCode: DiffExitCode;
+  /** The reports are not comparable, and were compared all the same. Whatever shows the result says so. */
+  readonly forced: boolean;
+  readonly obstacles: readonly Obstacle[];
+  readonly a: RunRef;
+  readonly b: RunRef;
+  readonly metrics: readonly Metric[];
+  readonly keys: KeySets;
+  /** Lasting differences that B has and A has not. */
+  readonly newDifferences: readonly ReportDifference[];
+  readonly reasons: readonly string[];
+  /** What a reader should know, and what does not decide the result. */
+  readonly notes: readonly string[];
+};
+
+export type RunRef = {
+  readonly id: string;
+  readonly startedAt: string;
+  readonly finishedAt: string;
+  readonly verdict: string;
+  readonly compared: number;
+  /** The phase of each rule, in words. */
+  readonly phases: string;
+};
+
+/** The two windows that are compared. Where one report contains the other, its place is taken by the rest of it. */
+export function windowsOf(a: Report, b: Report): readonly [before: Report, after: Report] {
+  if (contains(b, a)) return [a, remainder(b, a)];
+  return contains(a, b) ? [remainder(a, b), b] : [a, b];
+}
+
+/**
+ * Says what changed from report A to report B. B is worse where it has a new lasting difference, however little data there
+ * is, or where one metric is worse. It is unknown where nothing is worse and lasting differences cannot be judged. Reports
+ * that were not made alike give no other result than a new lasting difference, unless `force` is set.
+ */
+export function compareReports(
+  first: Report,
+  second: Report,
+  thresholds: Thresholds,
+  options: { readonly force: boolean } = { force: false },
+): Comparison {
+  const limits = thresholds.diff;
+  const [a, b] = windowsOf(first, second);
+  const obstacles = obstaclesTo(a, b);
+  const forced = obstacles.length > 0 && options.force;
+  const notes = [
+    ...(a === first && b === second
+      ? []
+      : ['One report contains the other: the shorter one is compared with the rest of the longer one.']),
+    ...loadNotes(a, b, limits),
+  ];
+  const shared = { schema: diffSchemaName, forced, obstacles, a: refOf(a), b: refOf(b), notes } as const;
+  const newDifferences = newDifferencesOf(a, b);
+  const isNew = newDifferences.length > 0 || (lastingCount(a) === 0 && lastingCount(b) > 0);
+  const isRefused = obstacles.length > 0 && !forced;
+  if (isRefused && (!isNew || obstacles.some(isFundamental))) {
+    const reasons = obstacles.map((each) => `${each.what}: ${each.a} against ${each.b}`);
+    const keys = { known: false, why: 'The reports are not comparable.' } as const;
+    return { ...shared, result: 'incomparable', exitCode: 3, metrics: [], keys, newDifferences: [], reasons };
+  }
+  const metrics = metricsOf(a, b, limits)
+    .filter(({ name }) => !isRefused || name === 'persistent')
+    .map((metric) =>
+      isNew && metric.name === 'persistent' ? asWorse(metric, a, b, newDifferences.length) : metric,
+    );
+  const { result, reasons } = overall(a, b, metrics, limits);
+  const exitCode = result === 'worse' ? 1 : result === 'unknown' ? 4 : 0;
+  return { ...shared, result, exitCode, metrics, keys: keySets(a, b), newDifferences, reasons };
+}
+
+function asWorse(metric: Metric, a: Report, b: Report, entries: number): Metric {
+  const [before, after] = [lastingCount(a), lastingCount(b)];
+  const change =
+    after > before
+      ? `${count(before)} before, ${count(after)} after`
+      : `${plural(entries, 'entry', 'entries')} that did not differ before`;
+  return { ...metric, verdict: 'worse', change, why: '', isAbsent: false, isMinor: false };
+}
+
+/** Empty also where that cannot be told: A has lasting differences, and its keys cannot be matched or are not all listed. */
+function newDifferencesOf(a: Report, b: Report): readonly ReportDifference[] {
+  const [before, after] = [differencesOf(a), differencesOf(b)];
+  if (before.length + lastingCount(a) === 0) return after;
+  const listed = before.reduce((sum, { reads }) => sum + Math.max(1, reads ?? 1), 0);
+  if (whyApart(a, b) !== undefined || listed < lastingCount(a)) return [];
+  const known = new Set(before.map(idOf));
+  return after.filter((each) => !known.has(idOf(each)));
+}
+
+function idOf({ entry, key }: ReportDifference): string {
+  return `${entry} ${key.hmac}`;
+}
+
+function overall(
+  a: Report,
+  b: Report,
+  metrics: readonly Metric[],
+  limits: DiffLimits,
+): { result: MetricVerdict; reasons: readonly string[] } {
+  const of = (verdict: MetricVerdict): readonly Metric[] =>
+    metrics.filter((each) => each.verdict === verdict);
+  const worse = of('worse').map((each) => `${each.title}: ${each.change}`);
+  if (worse.length > 0) return { result: 'worse', reasons: worse };
+  if (metrics.every((each) => each.verdict === 'same' || each.isAbsent) && a.run.id === b.run.id)
+    return { result: 'same', reasons: [] };
+  const few = Math.min(a.totals.compared, b.totals.compared);
+  const isCensus = a.run.mode === 'sweep' && b.run.mode === 'sweep';
+  if (few < (isCensus ? 1 : limits.comparisonsMin)) {
+    const reason = `One side has ${plural(few, 'comparison')}, and each needs ${count(isCensus ? 1 : limits.comparisonsMin)}.`;
+    return { result: 'unknown', reasons: [reason] };
+  }
+  const unknown = of('unknown').filter((each) => !each.isAbsent && !each.isMinor);
+  if (unknown.length > 0)
+    return { result: 'unknown', reasons: unknown.map((each) => `${each.title}: ${each.why}`) };
+  const better = of('better').map((each) => `${each.title}: ${each.change}`);
+  return { result: better.length > 0 ? 'better' : 'same', reasons: better };
+}
+
+function keySets(a: Report, b: Report): KeySets {
+  const why = whyApart(a, b);
+  if (why !== undefined) return { known: false, why };
+  const [before, after] = [persistentOf(a), persistentOf(b)];
+  const only = (of: ReadonlyMap<string, ShownSample>, has: (id: string) => boolean): readonly ShownSample[] =>
+    [...of].filter(([id]) => has(id)).map(([, shown]) => shown);
+  return {
+    known: true,
+    appeared: only(after, (id) => !before.has(id)),
+    gone: only(before, (id) => !after.has(id)),
+    same: only(after, (id) => before.has(id)),
+  };
+}
+
+function whyApart(a: Report, b: Report): string | undefined {
+  const [x, y] = [a.run.redaction, b.run.redaction];
+  if (x.secretId !== undefined && y.secretId !== undefined)
+    return x.secretId === y.secretId ? undefined : 'Keys were hashed under different secrets.';
+  if (x.secret === y.secret && x.secret !== 'per-run' && x.secret !== 'several') return undefined;
+  return 'Keys were not hashed under one named secret.';
+}
+
+function persistentOf(report: Report): ReadonlyMap<string, ShownSample> {
+  return new Map(
+    differencesOf(report).map((each) => [
+      idOf(each),
+      { key: keyText(each), hmac: each.key.hmac, mismatch: each.mismatch },
+    ]),
+  );
+}
+
+function refOf(report: Report): RunRef {
+  const { run, verdict, totals } = report;
+  return {
+    id: run.id,
+    startedAt: run.startedAt,
+    finishedAt: run.finishedAt,
+    verdict: verdict.result,
+    compared: totals.compared,
+    phases: phasesOf(report),
+  };
+}

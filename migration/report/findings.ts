@@ -1,0 +1,195 @@
+import { count, plural } from '../terminal/format.ts';
+import { clientText } from './client-text.ts';
+import { differencesOf } from './differences.ts';
+import { upperOf } from './gates.ts';
+import type { Report, ReportDifference } from './model.ts';
+import { msText } from './number-text.ts';
+
+// What clients would notice, in sentences that need no statistics.
+
+/** A figure that rests on fewer samples is not stated. */
+export const samplesMin = 30;
+
+export function findingsOf(report: Report): readonly string[] {
+  const sentences =
+    report.run.mode === 'sweep'
+      ? [entriesText(report)]
+      : [
+          readsText(report),
+          briefText(report),
+          spreadText(report),
+          sessionsText(report),
+          ownChecksText(report),
+          coverageText(report),
+        ];
+  return sentences.filter((sentence) => sentence !== '');
+}
+
+/** `1 read in 1,800`: the highest share of differing reads that is plausible. Undefined: too few reads bound it. */
+export function boundText({ totals }: Report): string | undefined {
+  const every = Math.floor(1 / upperOf(totals.rate));
+  if (totals.compared < samplesMin || every < 2) return undefined;
+  const unit = 10 ** Math.max(0, String(every).length - 2);
+  return `1 read in ${count(every - (every % unit))}`;
+}
+
+/** Within how long 99 % of the measured changes were visible. `withinMs` Infinity: never. Undefined: too few were measured. */
+export function spreadOf({
+  tvis = [],
+  probes,
+}: Report): { readonly withinMs: number; readonly of: string } | undefined {
+  const bins = tvis.filter(({ where }) => where === 'all');
+  const measured = Math.max(0, ...bins.map(({ n, unknown }) => n + unknown));
+  if (measured >= samplesMin) {
+    const withinMs = bins.find(({ fresh }) => fresh >= 0.99 * measured)?.tMs ?? Infinity;
+    return { withinMs, of: `${count(measured)} measurements` };
+  }
+  if (probes === undefined || probes.writes.p99 === null || probes.writes.n < samplesMin) return undefined;
+  return { withinMs: probes.writes.p99, of: `${count(probes.writes.n)} test writes` };
+}
+
+function entriesText({ totals }: Report): string {
+  if (totals.compared === 0) return 'Nothing was compared.';
+  return `${totals.persistent === 0 ? 'None' : count(totals.persistent)} of ${count(totals.compared)} entries differ.`;
+}
+
+function readsText(report: Report): string {
+  const { compared, persistent, open = 0 } = report.totals;
+  if (compared === 0) return "None of the clients' reads was compared.";
+  const bound = boundText(report);
+  return [
+    persistent === 0
+      ? `No lasting difference in ${plural(compared, 'read')}.`
+      : `${count(persistent)} of ${plural(compared, 'read')} met a lasting difference.`,
+    open > 0 && `${plural(open, 'difference is', 'differences are')} still being re-checked.`,
+    bound !== undefined && `With 95 % confidence fewer than ${bound} would differ.`,
+  ]
+    .filter((sentence) => sentence !== false)
+    .join(' ');
+}
+
+function briefText({ totals, histograms }: Report): string {
+  const { transient, errors } = totals;
+  const longest = histograms === undefined ? '' : `, for ${msText(histograms.open.max)} at most`;
+  return [
+    transient > 0 && `${plural(transient, 'read')} differed briefly${longest}.`,
+    errors !== undefined && errors.target > 0 && `${plural(errors.target, 'read')} failed at the gateways.`,
+  ]
+    .filter((sentence) => sentence !== false)
+    .join(' ');
+}
+
+function spreadText(report: Report): string {
+  const spread = spreadOf(report);
+  if (spread === undefined)
+    return (report.coverage.gateways ?? 0) > 1
+      ? 'Too few writes were seen to say how soon changes reach all gateways.'
+      : '';
+  if (spread.withinMs === Infinity)
+    return `More than 1 % of changes did not reach a gateway within a minute (${spread.of}).`;
+  return `Changes reach all gateways within ${msText(spread.withinMs)} (99 % of ${spread.of}).`;
+}
+
+function sessionsText({ sessions }: Report): string {
+  if (sessions === undefined) return '';
+  const one = (of: typeof sessions.readYourWrites, kept: string, broken: string): readonly string[] => {
+    const checks = `(${plural(of.checked, 'check')})`;
+    if (of.violations > 0) return [`${broken} ${plural(of.violations, 'time')} ${checks}`];
+    return of.checked < samplesMin ? [] : [`${kept} ${checks}`];
+  };
+  const parts = [
+    ...one(sessions.readYourWrites, 'always read their own writes', 'missed their own write'),
+    ...one(sessions.monotonicReads, 'never saw an older value again', 'saw an older value again'),
+  ];
+  return parts.length === 0 ? '' : `Clients ${parts.join(' and ')}.`;
+}
+
+function ownChecksText({ coverage, probes }: Report): string {
+  const sweeps = (coverage.sweeps ?? []).filter(({ failure }) => failure === '');
+  const sum = (of: 'compared' | 'persistent'): number => sweeps.reduce((all, sweep) => all + sweep[of], 0);
+  const differ = (many: number): string => (many === 0 ? 'none differed' : `${count(many)} differed`);
+  return [
+    sweeps.length > 0 &&
+      `A full comparison covered ${plural(sum('compared'), 'entry', 'entries')}: ${differ(sum('persistent'))}.`,
+    probes !== undefined &&
+      probes.repeated > 0 &&
+      `The gateways repeated ${plural(probes.repeated, 'request')} of clients: ${differ(probes.differed)}.`,
+  ]
+    .filter((sentence) => sentence !== false)
+    .join(' ');
+}
+
+function coverageText({ coverage: { shares } }: Report): string {
+  const parts = (
+    [
+      [shares?.requests, 'distinct request'],
+      [shares?.clients, 'client'],
+      [shares?.keys, 'key'],
+    ] as const
+  ).flatMap(([share, what]) =>
+    share === undefined || share.seen === 0
+      ? []
+      : [`${count(share.compared)} of ${plural(share.seen, what)}`],
+  );
+  return parts.length === 0 ? '' : `Compared: ${parts.join(', ')}.`;
+}
+
+const mismatchTexts: Readonly<Record<string, string>> = {
+  missing: 'missing at the gateways',
+  extra: 'only at the gateways',
+  value: 'another value',
+  flags: 'other flags',
+  session: 'another lock holder',
+  order: 'another order',
+  status: 'another status',
+  header: 'another header',
+  'metadata-only': 'another index',
+  'target-newer': 'newer at the gateways',
+  access: 'refused or hidden on one side',
+  'read-your-writes': 'own write not read',
+  'monotonic-reads': 'older value read again',
+};
+
+export function mismatchText({ mismatch }: Pick<ReportDifference, 'mismatch'>): string {
+  return Object.hasOwn(mismatchTexts, mismatch) ? (mismatchTexts[mismatch] ?? mismatch) : mismatch;
+}
+
+export function whenText({ state, beganAt, lastSeenAt, endedAt }: ReportDifference): string {
+  if (beganAt === undefined) return '';
+  if (state === 'ongoing') return `since ${timeText(beganAt)}, still differs`;
+  const last = endedAt ?? lastSeenAt ?? beganAt;
+  if (last === beganAt) return `at ${timeText(beganAt)}`;
+  const until = last.slice(0, 10) === beganAt.slice(0, 10) ? timeText(last).slice(11) : timeText(last);
+  return `${timeText(beganAt)}, ${endedAt === undefined ? 'last seen' : 'equal again by'} ${until}`;
+}
+
+export function whoText({ reads, clients, foundBy }: ReportDifference): string {
+  if (clients.length === 0) return foundBy === 'read' ? '' : 'no client read it';
+  const others = clients.length > 3 ? ' and others' : '';
+  return `${plural(reads ?? 0, 'read')} by ${clients.slice(0, 3).map(clientText).join(', ')}${others}`;
+}
+
+/** The window of a report, with its restarts. */
+export function windowTexts({ run }: Report): readonly string[] {
+  const evidence = run.window?.evidenceMs;
+  const asked = evidence === undefined ? '' : `, judged with -evidence ${msText(evidence)}`;
+  return [
+    `${timeText(run.startedAt)} to ${timeText(run.finishedAt)} UTC (${msText(run.durationMs)})${asked}`,
+    ...(run.window?.restarts ?? []).map(({ rule, at, by, reason }) => {
+      const of =
+        rule === undefined
+          ? ''
+          : ` for ${rule.of === 'catalog' ? 'the catalog' : JSON.stringify(rule.prefix)}`;
+      return `Restarted${of} at ${timeText(at)} through ${by}: ${reason}`;
+    }),
+  ];
+}
+
+/** Whether the keys of the differences are shown as hashes. */
+export function isHashed(report: Report): boolean {
+  return differencesOf(report).some(({ key }) => key.key === undefined);
+}
+
+function timeText(at: string): string {
+  return at.slice(0, 19).replace('T', ' ');
+}

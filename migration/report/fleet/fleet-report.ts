@@ -1,0 +1,347 @@
+import type { z } from 'zod';
+import type { Caller } from '../../../compat/acl/access-control.ts';
+import type { MigrationAnswer } from '../../../compat/routes/grapevine/migration-port.ts';
+import {
+  isRehearsalRule,
+  isCompared,
+  type MigrationKind,
+  type Phase,
+  type PhaseRule,
+} from '../../../src/state/migration/phases.ts';
+import type { Zones } from '../../../src/state/zones/zones.ts';
+import type { EvidenceSnapshot } from '../evidence/snapshot.ts';
+import { isSameRule, type EvidenceWindow } from '../evidence/window.ts';
+import type { Report } from '../model.ts';
+import type { RunFacts } from '../run-facts.ts';
+import { buildReport } from '../build.ts';
+import { localReadsGates } from '../gates.ts';
+import { reportQuery, type ReportQuery } from '../query.ts';
+import { defaultThresholds, type Thresholds } from '../thresholds.ts';
+import type { Shadow } from '../shadow/shadow.ts';
+import { isFinished } from '../../ports/is-over.ts';
+import { isTrial, type MigrationPart, type PartContext } from '../../ports/parts.ts';
+import type { ConsulReader } from '../../consul/read/consul-reader.ts';
+import type { Peers } from '../../fleet/peers.ts';
+import type { Gate } from '../../gates/gates.ts';
+import { ChangedSinceSweep, ofThisHistory } from './changed-since-sweep.ts';
+import { openFleetUsage, type FleetUsage } from './fleet-usage.ts';
+import { LagSamples } from './lag-samples.ts';
+import { schemaProblem, type probeOrder, type restartOrder } from '../../operators/orders.ts';
+import { Probes } from './probes.ts';
+import { mayRead, withDescriptions } from './report-clients.ts';
+import { isInForce, WindowRestarts } from './report-windows.ts';
+import { openReportFacts, operationsOf, type ReportFactParts } from './report-facts.ts';
+
+export interface FleetReportParts extends Omit<ReportFactParts, 'lags' | 'windowStartMs' | 'refusedBefore'> {
+  readonly shadow: Shadow;
+  readonly peers: Peers;
+  readonly zones: () => Zones;
+  /** Undefined: this gateway has no source. */
+  readonly reader: Pick<ConsulReader, 'self'> | undefined;
+}
+
+/** One rule that a report is about. */
+interface Scope {
+  readonly of: MigrationKind;
+  readonly prefix: string;
+}
+
+/** Makes the report on a migration as it stands, from what all gateways know. */
+export interface FleetReport extends MigrationPart {
+  /** The evidence of all gateways in the windows that gates judge, without sweeps of an earlier history of the source. */
+  gathered(): Promise<EvidenceSnapshot>;
+  /** Answers an operator with the report, or with its samples as one JSON object a line. */
+  answer(
+    what: 'report' | 'samples',
+    query: Readonly<Record<string, string>>,
+    caller: Caller,
+  ): Promise<MigrationAnswer>;
+  readonly usage: FleetUsage;
+  restart(order: z.infer<typeof restartOrder>): Promise<MigrationAnswer>;
+  probe(order: z.infer<typeof probeOrder>): Promise<MigrationAnswer>;
+  /** The gates of the report for a step to `local-reads` or `cutover`. With `evidenceMs` a cutover probes first. */
+  gates(of: MigrationKind, prefix: string, to: Phase, evidenceMs?: number): Promise<readonly Gate[]>;
+}
+
+/** Gates of a report that a step has itself, with the values of the moment. */
+const gatesOfSteps = new Set(['rehearsed', 'held-locks', 'repair-queue']);
+/** Gates that are about keys, and off in a report on the catalog. */
+const withoutKeyGates = {
+  violationsMax: null,
+  stalenessP99MsMax: null,
+  bypassWritesMax: null,
+  heldLocksMax: null,
+  repairQueueMax: null,
+  repairOldestMsMax: null,
+} as const;
+/** How often the source is asked which node and version it is, and how long a report waits for that. */
+const selfEveryMs = 60_000;
+const selfMsMax = 1000;
+const lagEveryMs = 1000;
+const restartsShown = 5;
+/** Covers the first two re-checks of a difference. */
+const stepSettleMs = 6000;
+
+export function openFleetReport(context: PartContext, parts: FleetReportParts): FleetReport {
+  const { gateway, phases, settings, copier } = context;
+  const lags = new LagSamples();
+  const usage = openFleetUsage(context, parts.requests.usage);
+  const probes = new Probes(context, parts.shadow);
+  /** The calls of refused endpoints that had been counted when this process heard of a restart, by its time. */
+  let refused = new Map<number, Readonly<Record<string, number>>>();
+  const restarts = new WindowRestarts(gateway, (all) => {
+    const times = all.filter((each) => isInForce(each, all)).map(({ atMs }) => atMs);
+    refused = new Map(
+      times.map((ms) => [ms, refused.get(ms) ?? { ...parts.requests.interceptor.unsupportedEndpoints }]),
+    );
+    parts.shadow.splitAt(times);
+  });
+  const gatherFacts = openReportFacts(context, {
+    ...parts,
+    lags,
+    // The call does not tell the catalog from the rule of all keys: the later restart of the two counts.
+    windowStartMs: (prefix) =>
+      Math.max(restarts.startMs({ of: 'kv', prefix }), restarts.startMs({ of: 'catalog', prefix })),
+    refusedBefore: (startMs) => refused.get(startMs) ?? {},
+  });
+  const changed = new ChangedSinceSweep({
+    view: gateway.view,
+    zones: parts.zones,
+    monoMs: gateway.monoMs,
+    ruleOf: (key) => phases.ofKey(key),
+  });
+  let timer: NodeJS.Timeout | undefined;
+
+  /** As the source last answered: a report needs no source that answers now. */
+  let self: { readonly nodeName: string; readonly version: string } | undefined;
+  let selfDueMs = 0;
+  const sourceSelf = async (): Promise<typeof self> => {
+    if (parts.reader === undefined || gateway.monoMs() < selfDueMs || isFinished(context)) return self;
+    selfDueMs = gateway.monoMs() + selfEveryMs;
+    const asked = parts.reader.self().then((answer) => (self = answer));
+    await Promise.race([asked.catch(() => undefined), gateway.clock.sleep(selfMsMax)]);
+    return self;
+  };
+
+  const rulesOf = (scope: Scope | undefined): readonly PhaseRule[] =>
+    phases.rules.filter((rule) => !isRehearsalRule(rule) && (scope === undefined || isSameRule(rule, scope)));
+  const comparedOf = (scope: Scope | undefined): readonly PhaseRule[] =>
+    rulesOf(scope).filter(({ phase }) => isCompared(phase));
+
+  /** The window that an operator chose, or else the one that gates judge. */
+  const windowOf = (scope: Scope | undefined, { since, from, to }: ReportQuery): EvidenceWindow => {
+    const nowMs = gateway.clock.now();
+    if ((since ?? from ?? to) !== undefined) {
+      const fromMs = Math.max(0, Math.floor(from ?? nowMs - (since ?? nowMs)));
+      return { fromMs, toMs: to !== undefined && to < nowMs ? to : null, restarts: [] };
+    }
+    const compared = comparedOf(scope);
+    const starts = (compared.length > 0 ? compared : rulesOf(scope)).map((rule) => restarts.startMs(rule));
+    return { fromMs: starts.length === 0 ? 0 : Math.min(...starts), toMs: null, restarts: restarts.all() };
+  };
+
+  const gathered = async (window = windowOf(undefined, {}), settleMs = 0): Promise<EvidenceSnapshot> =>
+    ofThisHistory(
+      gateway.view,
+      await parts.shadow.gatherEvidence(window, settleMs),
+      phases.source?.timeline ?? 0,
+    );
+
+  /** `scope`: of one rule alone. `caller`: who asks for keys in clear. */
+  const report = async (scope: Scope | undefined, query: ReportQuery, caller?: Caller): Promise<Report> => {
+    const window = windowOf(scope, query);
+    const isChosen = (query.since ?? query.from ?? query.to) !== undefined;
+    const [evidence, told] = await Promise.all([
+      gathered(window, query.settle),
+      gatherFacts(scope?.prefix ?? ''),
+      parts.peers.ask(),
+    ]);
+    const rules = rulesOf(undefined);
+    const changedSinceSweep = await changed.count(evidence, rulesOf(scope));
+    const source = await sourceSelf();
+    const atMs = gateway.clock.now();
+    const facts: RunFacts = {
+      id: `${gateway.nodeName}-${atMs}`,
+      atMs,
+      toolVersion: parts.version,
+      isTrial: isTrial(context),
+      source: {
+        address: settings.source?.addresses.join(' ') ?? 'none',
+        datacenter: phases.source?.id.replace(/-[0-9a-f]{16}$/, '') ?? '',
+        node: source?.nodeName ?? '',
+        version: source?.version ?? '',
+      },
+      target: {
+        address: '',
+        datacenter: gateway.datacenter,
+        node: gateway.nodeName,
+        version: parts.version,
+      },
+      sourceId: phases.source?.id ?? '',
+      timeline: phases.source?.timeline ?? 0,
+      rules: rules.map((rule) => {
+        const { of, prefix, phase, step, term, sinceMs, reason } = rule;
+        const comparedSinceMs = Math.max(firstComparedMs(rule), isChosen ? 0 : restarts.startMs(rule));
+        return { of, prefix, phase, step, term, sinceMs, reason, comparedSinceMs };
+      }),
+      window: {
+        kind: isChosen ? 'chosen' : 'current',
+        isPast: window.toMs !== null,
+        restarts: restarts
+          .all()
+          .filter(({ rule }) => rule === null || scope === undefined || isSameRule(rule, scope))
+          .filter(
+            (each) => !isChosen || (each.atMs >= window.fromMs && each.atMs <= (window.toMs ?? Infinity)),
+          )
+          .slice(-restartsShown),
+      },
+      mayReveal: (of, name) => caller !== undefined && query.reveal === true && mayRead(caller, of, name),
+      keys: scope?.of === 'catalog' ? 0 : Math.max(0, ...[...told.values()].map(({ keys }) => keys ?? 0)),
+      ...(scope === undefined ? {} : { scope }),
+      gateways: gateway.gateways().map(({ nodeId, nodeName, region, alive }) => ({
+        id: nodeId,
+        name: nodeName,
+        region,
+        alive,
+        version: told.get(nodeName)?.version ?? '',
+      })),
+      clockSkewMsMax: null,
+      overrides: overridesOf(context),
+      operations: { ...operationsOf(phases.rules, parts.peers, [...told.values()]), changedSinceSweep },
+      marks: [],
+      notes: comparedOf(scope).flatMap((rule) => probes.problemsOf(rule)),
+    };
+    const limits: Thresholds = {
+      ...defaultThresholds,
+      gate: {
+        ...defaultThresholds.gate,
+        windowMsMin: settings.reportWindowMs,
+        evidenceMs: query.evidence ?? null,
+        ...(scope?.of === 'catalog' ? withoutKeyGates : {}),
+      },
+    };
+    return buildReport(evidence, facts, limits);
+  };
+
+  const probe = async (scope: Scope | undefined, evidenceMs: number): Promise<readonly string[]> => {
+    const problems: string[] = [];
+    // oxlint-disable-next-line no-await-in-loop -- one rule after the other is gentle to Consul
+    for (const rule of comparedOf(scope))
+      problems.push(...(await probes.gather(rule, evidenceMs, restarts.startMs(rule))));
+    return [...new Set(problems)];
+  };
+
+  /** Runs `work` for the rule that a request names, or for all rules where it names none. */
+  const scoped = async (
+    { prefix, kind }: Pick<ReportQuery, 'prefix' | 'kind'>,
+    work: (scope: Scope | undefined) => Promise<MigrationAnswer>,
+  ): Promise<MigrationAnswer> => {
+    if (prefix === undefined && kind !== 'catalog') return work(undefined);
+    const scope = { of: kind === 'catalog' ? 'catalog' : 'kv', prefix: prefix ?? '' } as const;
+    if (phases.rules.some((rule) => isSameRule(rule, scope))) return work(scope);
+    const known = rulesOf(undefined)
+      .filter(({ of }) => of === scope.of)
+      .map((rule) => JSON.stringify(rule.prefix));
+    const others = known.length === 0 ? '' : `: the rules are ${known.join(', ')}`;
+    return { status: 404, body: `there is no rule of ${JSON.stringify(scope.prefix)}${others}` };
+  };
+
+  return {
+    gathered: () => gathered(),
+    usage,
+    answer: async (what, parameters, caller) => {
+      const query = reportQuery.safeParse(parameters);
+      if (!query.success) return { status: 400, body: schemaProblem(query.error) };
+      if ((query.data.from ?? 0) > gateway.clock.now())
+        return { status: 400, body: 'from is in the future; times without a zone are UTC' };
+      return scoped(query.data, async (scope) => {
+        const made = await report(scope, query.data, caller);
+        if (what === 'report') {
+          const used =
+            scope?.of === 'catalog'
+              ? undefined
+              : await usage(caller, query.data.reveal === true ? 'short' : 'redacted');
+          return { status: 200, body: { ...(await withDescriptions(context, caller, made)), usage: used } };
+        }
+        const { samplesText } = await import('../samples.ts');
+        return { status: 200, body: samplesText(made) };
+      });
+    },
+    restart: (order) =>
+      scoped(order, async (scope) => {
+        const untold = await restarts.restart(scope ?? null, order.reason);
+        gateway.log.info({ ...scope, reason: order.reason }, 'the window of the report was restarted');
+        const problems = untold.map(
+          (name) =>
+            `Gateway ${name} could not be told. If it is of an earlier release, all its evidence still counts.`,
+        );
+        return { status: 200, body: { problems } };
+      }),
+    probe: (order) =>
+      scoped(order, async (scope) => ({
+        status: 200,
+        body: { problems: await probe(scope, order.evidence) },
+      })),
+    gates: async (of, prefix, to, evidenceMs) => {
+      const isCutover = to === 'cutover';
+      // A prefix without a rule of its own was compared under the rule around it.
+      const scope = {
+        of,
+        prefix: isCutover || of === 'catalog' ? prefix : (phases.ofKey(prefix)?.prefix ?? prefix),
+      };
+      const isActive = isCutover && evidenceMs !== undefined;
+      if (isActive) await probe(scope, evidenceMs);
+      const { gate = [] } = await report(
+        scope,
+        isActive ? { evidence: evidenceMs, settle: stepSettleMs } : {},
+      );
+      return (isCutover ? gate : localReadsGates(gate))
+        .filter(({ name, state }) => state !== 'off' && !gatesOfSteps.has(name))
+        .map(({ name, state, observed, limit, why }) => ({
+          name: `report-${name}`,
+          state: state === 'green' ? 'green' : state === 'red' ? 'red' : 'unknown',
+          detail: `${observed} (required: ${limit})${why === '' ? '' : `: ${why}`}`,
+        }));
+    },
+    start: () => {
+      restarts.start();
+      timer = setInterval(() => {
+        if (!copier.isHere || parts.tail === undefined) return;
+        for (const { of, prefix } of phases.rules) {
+          const lagMs = parts.tail.progress(of, prefix)?.lagMs;
+          if (lagMs !== undefined && Number.isFinite(lagMs)) lags.add(gateway.clock.now(), lagMs);
+        }
+      }, lagEveryMs);
+      timer.unref();
+    },
+    stop: () => {
+      restarts.stop();
+      clearInterval(timer);
+      return Promise.resolve();
+    },
+    status: () => ({ lagP99Ms: lags.p99Ms() }),
+  };
+}
+
+/** When reads under a rule were first compared, as far as its history goes. */
+function firstComparedMs(rule: PhaseRule): number {
+  return [rule, ...rule.history].findLast(({ phase }) => isCompared(phase))?.sinceMs ?? 0;
+}
+
+/** Every gate that an operator passed over, in whatever step of a rule that is still there. */
+function overridesOf({ phases, gateway }: PartContext): RunFacts['overrides'] {
+  const names = new Map(gateway.gateways().map(({ nodeId, nodeName }) => [nodeId, nodeName]));
+  return phases.rules.flatMap((rule) =>
+    [rule, ...rule.history]
+      .filter(({ overridden }) => overridden.length > 0)
+      .map(({ phase, sinceMs, byNode, reason, overridden }) => ({
+        of: rule.of,
+        prefix: rule.prefix,
+        phase,
+        atMs: sinceMs,
+        reason,
+        gates: overridden,
+        by: names.get(byNode) ?? byNode,
+      })),
+  );
+}

@@ -1,0 +1,109 @@
+import { z } from 'zod';
+import type { Caller } from '../../../compat/acl/access-control.ts';
+import { externalNodes, readZones } from '../../../src/state/zones/zones.ts';
+import { firstSegment } from '../rules/redactor.ts';
+import { summarizeUsage, type GatewayUsage } from '../usage/summarize.ts';
+import { rowsMax, tiesMax, type UsageCounts } from '../usage/usage-counts.ts';
+import { usesModel, type UsageSummary } from '../usage/usage-model.ts';
+import type { PartContext } from '../../ports/parts.ts';
+import { tokenDescriptions } from './report-clients.ts';
+
+const topic = 'usage';
+const answerMsMax = 5_000;
+const text = z.string().max(1_024);
+const usageSchema = z.object({
+  sinceMs: z.number(),
+  rows: z.array(z.object({ accessor: text, address: text, prefix: text, uses: usesModel })).max(2 * rowsMax),
+  ties: z.array(z.object({ prefixes: z.array(text), trees: z.array(text) })).max(2 * tiesMax),
+  isTieLost: z.boolean(),
+});
+
+/**
+ * Who uses which keys, over all gateways. Only `full` lists every client. `redacted` shows only the first segment of each prefix,
+ * as reports do with keys.
+ */
+export type FleetUsage = (caller: Caller, form: 'full' | 'short' | 'redacted') => Promise<UsageSummary>;
+
+export function openFleetUsage(context: PartContext, counts: UsageCounts): FleetUsage {
+  const { gateway } = context;
+  const sinceMs = gateway.clock.now();
+  gateway.serve(topic, () => Promise.resolve({ sinceMs, ...counts.usage() }));
+
+  return async (caller, form) => {
+    const members = gateway.gateways();
+    const told: GatewayUsage[] = [];
+    const notes: string[] = [];
+    await Promise.all(
+      members.map(async ({ nodeName, alive }) => {
+        const answer = alive
+          ? await gateway.call(nodeName, topic, null, answerMsMax).catch(() => undefined)
+          : undefined;
+        const usage = usageSchema.safeParse(answer);
+        if (usage.success) told.push({ gateway: nodeName, ...usage.data });
+        else
+          notes.push(`The clients of gateway ${nodeName} are missing: it is down, or of an earlier release.`);
+      }),
+    );
+    const names = new Map(members.map(({ nodeId, nodeName }) => [nodeId, nodeName]));
+    const zones = readZones(gateway.view)
+      .filter(({ prefix }) => prefix !== externalNodes)
+      .map(({ prefix, ownerId }) => ({ prefix, owner: names.get(ownerId) ?? ownerId }));
+    const regions = new Map(
+      members.filter(({ alive }) => alive).map(({ nodeName, region }) => [nodeName, region]),
+    );
+    const summary = summarizeUsage(
+      told.toSorted((a, b) => (a.gateway < b.gateway ? -1 : 1)),
+      zones,
+      regions,
+    );
+    return shown(context, caller, form !== 'redacted', {
+      ...summary,
+      clients: form === 'full' ? summary.clients : [],
+      isComplete: summary.isComplete && notes.length === 0,
+      notes: [...notes, ...summary.notes],
+    });
+  };
+}
+
+/** Leaves out the prefixes that the caller may not read, and adds the descriptions of tokens that it may. */
+async function shown(
+  context: PartContext,
+  caller: Caller,
+  inClear: boolean,
+  usage: UsageSummary,
+): Promise<UsageSummary> {
+  let isHiding = false;
+  const sees = (prefix: string): boolean => {
+    const isAllowed = prefix === '' || caller.rights.allows('key', prefix, 'read');
+    isHiding ||= !isAllowed;
+    return isAllowed;
+  };
+  const name = (prefix: string): string =>
+    inClear || prefix === firstSegment(prefix) ? prefix : `${firstSegment(prefix)}…`;
+  const visible = <T extends { prefix: string }>(rows: readonly T[]): T[] =>
+    rows.filter(({ prefix }) => sees(prefix)).map((row) => ({ ...row, prefix: name(row.prefix) }));
+  const [affected, clients] = [visible(usage.affected), visible(usage.clients)];
+  const descriptions = await tokenDescriptions(
+    context,
+    caller,
+    [...affected, ...clients].map(({ accessor }) => accessor),
+  );
+  const described = <T extends { accessor: string }>(row: T): T => ({
+    ...row,
+    description: descriptions.get(row.accessor),
+  });
+  const lists = {
+    zones: visible(usage.zones),
+    shared: visible(usage.shared),
+    tied: usage.tied.filter((group) => group.every(sees)).map((group) => group.map(name)),
+    affected: affected.map(described),
+    clients: clients.map(described),
+  };
+  const hidden = isHiding ? ['Prefixes that this token may not read are left out.'] : [];
+  return {
+    ...usage,
+    ...lists,
+    isComplete: usage.isComplete && lists.zones.length === usage.zones.length,
+    notes: [...usage.notes, ...hidden],
+  };
+}

@@ -1,0 +1,174 @@
+import { z } from 'zod';
+import { plural } from '../../terminal/format.ts';
+import type { MigrationKind } from '../../../src/state/migration/phases.ts';
+import { addValue, emptyHistogram, type Histogram } from '../evidence/histogram.ts';
+import type { Shadow } from '../shadow/shadow.ts';
+import type { PartContext } from '../../ports/parts.ts';
+import type { SourceProxy } from '../../consul/proxy/source-proxy.ts';
+import { readKey } from '../../consul/read/read-key.ts';
+import { gatewayKeys } from '../../consul/rules/gateway-keys.ts';
+import { kvAbsence } from '../../consul/rules/kv-record.ts';
+import { relay } from '../../dual-write/relay.ts';
+import { callLong, serveLong } from '../../fleet/long-call.ts';
+import { ruleCall } from '../../steps/step-messages.ts';
+
+type Rule = { readonly of: MigrationKind; readonly prefix: string };
+
+interface Round {
+  /** Resolves to what could not be done. */
+  readonly problems: Promise<readonly string[]>;
+  readonly startedMs: number;
+  /** Wall clock. Undefined: it is still running. */
+  ended?: { readonly atMs: number; readonly isClean: boolean; readonly problems: readonly string[] };
+}
+
+const topic = 'probe';
+const probeCall = ruleCall.extend({ sweep: z.boolean() });
+const probeAnswer = z.object({ isClean: z.boolean() });
+const roundMsMax = 540_000;
+/** A clean round is not repeated within the evidence that is asked for, nor within this time. */
+const freshMsMax = 600_000;
+/** Test writes of the whole fleet, and of each gateway at least. */
+const [fleetWrites, gatewayWritesMin] = [30, 10];
+const arriveMsMax = 5_000;
+
+/**
+ * Gathers evidence actively, where clients are too quiet to give it soon. Every gateway repeats the distinct reads of its
+ * clients and times writes of its own, and the copier compares every entry. All of it uses the migration token.
+ */
+export class Probes {
+  readonly #context: PartContext;
+  readonly #shadow: Shadow;
+  readonly #rounds = new Map<string, Round>();
+  /** Test writes share one key, so one series runs at a time. */
+  #writing: Promise<unknown> = Promise.resolve();
+
+  constructor(context: PartContext, shadow: Shadow) {
+    this.#context = context;
+    this.#shadow = shadow;
+    serveLong(context.gateway, topic, (body) => this.#probeHere(probeCall.parse(body)));
+  }
+
+  /** Has all gateways probe a rule, unless they did so lately and after `windowStartMs`. Returns what could not be done. */
+  gather(rule: Rule, evidenceMs: number, windowStartMs: number): Promise<readonly string[]> {
+    const { clock } = this.#context.gateway;
+    const last = this.#rounds.get(idOf(rule));
+    if (last !== undefined && last.startedMs >= windowStartMs) {
+      const { ended } = last;
+      if (
+        ended === undefined ||
+        (ended.isClean && clock.now() - ended.atMs < Math.min(evidenceMs, freshMsMax))
+      )
+        return last.problems;
+    }
+    const round: Round = {
+      startedMs: clock.now(),
+      problems: this.#askAll(rule).then((found) => {
+        round.ended = { atMs: clock.now(), ...found };
+        return found.problems;
+      }),
+    };
+    this.#rounds.set(idOf(rule), round);
+    return round.problems;
+  }
+
+  /** What the latest round that this gateway asked for could not do. */
+  problemsOf(rule: Rule): readonly string[] {
+    return this.#rounds.get(idOf(rule))?.ended?.problems ?? [];
+  }
+
+  async #askAll({
+    of,
+    prefix,
+  }: Rule): Promise<{ readonly isClean: boolean; readonly problems: readonly string[] }> {
+    const { gateway, copier } = this.#context;
+    const problems: string[] = [];
+    const answers = await Promise.all(
+      gateway
+        .gateways()
+        .filter(({ alive }) => alive)
+        .map(async ({ nodeName }) => {
+          try {
+            const body = { of, prefix, sweep: nodeName === copier.nodeName };
+            return probeAnswer.parse(await callLong(gateway, nodeName, topic, body, roundMsMax)).isClean;
+          } catch (error) {
+            problems.push(
+              `Gateway ${nodeName} made no probes; it may be of an earlier release (${textOf(error)}).`,
+            );
+            return false;
+          }
+        }),
+    );
+    return { isClean: answers.every(Boolean), problems };
+  }
+
+  async #probeHere({ of, prefix, sweep }: z.infer<typeof probeCall>): Promise<z.infer<typeof probeAnswer>> {
+    const { gateway, proxy } = this.#context;
+    if (proxy === undefined) return { isClean: true };
+    const writes = emptyHistogram();
+    const written = this.#writing
+      .then(() => this.#timeWrites(proxy, writes))
+      .then(
+        () => '',
+        (error: unknown) => `test writes failed: ${textOf(error)}`,
+      );
+    this.#writing = written;
+    // One after the other, so that the reads do not slow the writes that are timed.
+    const writeFailure = await written;
+    const [{ repeated, differed, undecided }, swept] = await Promise.all([
+      this.#shadow.repeatReads(of, prefix),
+      sweep ? this.#shadow.verify(of, prefix) : undefined,
+    ]);
+    const readFailure =
+      undecided === 0 ? '' : `${plural(undecided, 'request')} of clients could not be repeated and decided`;
+    const failure = [writeFailure, readFailure].filter(Boolean).join('; ');
+    this.#shadow.probed({ of, prefix, finishedMs: gateway.clock.now(), repeated, differed, writes, failure });
+    const isSweepClean =
+      swept === undefined || (swept.failure === '' && swept.persistent + swept.unchecked === 0);
+    return { isClean: writeFailure === '' && differed === 0 && isSweepClean };
+  }
+
+  async #timeWrites(proxy: SourceProxy, into: Histogram): Promise<void> {
+    const gateways = this.#context.gateway.gateways().filter(({ alive }) => alive).length;
+    while (into.count < Math.max(gatewayWritesMin, fleetWrites / gateways)) {
+      // oxlint-disable-next-line no-await-in-loop -- each is timed alone
+      addValue(into, await this.#timeWrite(proxy));
+    }
+  }
+
+  /**
+   * Makes a write as a dual write does: at Consul first, then into this gateway's log. Returns how long it took from Consul's
+   * acknowledgement until every gateway had confirmed it. The write is a deletion, so no client of the gateways sees a key.
+   */
+  async #timeWrite(proxy: SourceProxy): Promise<number> {
+    const { gateway, phases, settings } = this.#context;
+    const token = settings.source?.token ?? '';
+    const key = `${gatewayKeys}probe/${gateway.nodeId}`;
+    const { rules } = phases;
+    for (const method of ['PUT', 'DELETE'] as const) {
+      // oxlint-disable-next-line no-await-in-loop -- only a key that exists can be deleted
+      const answer = await proxy.ask({ method, path: `/v1/kv/${key}`, token });
+      if (answer.kind !== 'answer') throw new Error(answer.why);
+      if (answer.status !== 200)
+        throw new Error(`Consul responded ${answer.status} to a write under ${gatewayKeys}`);
+    }
+    const reading = await readKey(proxy, token, key);
+    if (reading.kind !== 'absent')
+      throw new Error(reading.kind === 'trouble' ? reading.why : `somebody else writes ${key}`);
+    const startMs = gateway.monoMs();
+    const problem = await relay(gateway, phases, [kvAbsence(key, reading.index)], rules);
+    if (problem !== undefined) throw new Error(problem);
+    const body = { heads: [gateway.ownHead()], waitMs: arriveMsMax };
+    const alive = gateway.gateways().filter((member) => member.alive);
+    await Promise.all(alive.map(({ nodeName }) => gateway.call(nodeName, 'heads', body, 2 * arriveMsMax)));
+    return gateway.monoMs() - startMs;
+  }
+}
+
+function idOf({ of, prefix }: Rule): string {
+  return `${of} ${prefix}`;
+}
+
+function textOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

@@ -1,0 +1,140 @@
+import { count } from '../terminal/format.ts';
+import { quantile, type Histogram } from './evidence/histogram.ts';
+import { differenceInterval, type RateInterval } from './evidence/statistics.ts';
+import type { ReportHistogram } from './model.ts';
+import { hitsText, msText, probabilityText, rateText, signedRateText } from './number-text.ts';
+import type { DiffLimits } from './thresholds.ts';
+
+// Judges whether a metric of report B is better than that of report A, the same, worse, or unknown.
+
+export type MetricVerdict = 'better' | 'same' | 'worse' | 'unknown';
+
+export type Metric = {
+  readonly name: string;
+  readonly title: string;
+  readonly verdict: MetricVerdict;
+  readonly a: string;
+  readonly b: string;
+  /** B less A, with its 95 % interval. */
+  readonly change: string;
+  readonly why: string;
+  /** Neither report measured it. */
+  readonly isAbsent: boolean;
+  /** It could not be judged, and that does not make the whole result unknown. */
+  readonly isMinor: boolean;
+};
+
+/** The judgement of a metric, without its name. */
+export type Judgement = Omit<Metric, 'name' | 'title' | 'isMinor'> & { readonly isMinor?: boolean };
+
+export interface Effect {
+  /** A smaller change of a rate does not count. */
+  readonly changeMin: number;
+  /** A rate is the same where its change is known as exactly as this. */
+  readonly sameMax: number;
+}
+
+/** `widen`: by how much intervals are wider where many metrics are judged at once. */
+export function judgeRate(
+  a: RateInterval,
+  b: RateInterval,
+  { changeMin, sameMax }: Effect,
+  limits: DiffLimits,
+  widen: number,
+  { shown, sign }: Wording,
+): Judgement {
+  const sides = { a: shown(a), b: shown(b), isAbsent: a.of === 0 && b.of === 0 };
+  // A comparison of all entries (method `none`) that found no entries is a result.
+  const isMissing = a.of === 0 || b.of === 0;
+  if (isMissing && (sides.isAbsent || a.method !== 'none'))
+    return unknown(sides, sides.isAbsent ? 'Not measured.' : 'Measured in one only.');
+  const change = b.rate - a.rate;
+  const [low, high] = differenceInterval(a, b);
+  const bounds = sign === 1 ? [low, high] : [-high, -low];
+  const text = `${signedRateText(sign * change)} (${bounds.map(signedRateText).join(' to ')})`;
+  const judged = { ...sides, change: text, why: '' };
+  // The interval that holds for all metrics together.
+  const [lowest, highest] = [change - (change - low) * widen, change + (high - change) * widen];
+  if (lowest > 0 && change >= changeMin) return { ...judged, verdict: 'worse' };
+  if (highest < 0 && -change >= changeMin) return { ...judged, verdict: 'better' };
+  const reach = Math.max(high - change, change - low);
+  const wanted = Math.max(sameMax, limits.rateToleranceMax * Math.max(a.rate, b.rate));
+  if (reach <= wanted) return { ...judged, verdict: 'same' };
+  if (a.method === 'none') return { ...judged, verdict: 'unknown', why: 'Not all could be decided.' };
+  const short = Math.min(a.of, b.of);
+  // The bound of zero hits falls with n, the width of an interval with its square root.
+  const times = a.hits + b.hits === 0 ? reach / wanted : (reach / wanted) ** 2;
+  const why = `Not enough data: ${count(short)} of about ${count(Math.ceil(short * Math.min(1e6, times)))} samples.`;
+  return { ...judged, verdict: 'unknown', why };
+}
+
+function unknown(sides: Pick<Judgement, 'a' | 'b' | 'isAbsent'>, why: string): Judgement {
+  return { ...sides, verdict: 'unknown', change: '', why };
+}
+
+export type Wording = {
+  readonly shown: (rate: RateInterval) => string;
+  /** −1 for a share of good operations: it is judged by the share of bad ones, and changes the other way. */
+  readonly sign: 1 | -1;
+};
+
+export const differing: Wording = { shown: rateShown, sign: 1 };
+export const agreeing: Wording = { shown: shareShown, sign: -1 };
+
+function rateShown(rate: RateInterval): string {
+  if (rate.of === 0 && rate.method === 'none' && rate.high === 0) return 'none there';
+  if (rate.of > 0 && rate.low === rate.high) return `${count(rate.hits)} of ${count(rate.of)}`;
+  return rate.of === 0 ? 'not measured' : hitsText(rate.hits, rate.of, rate.low, rate.high);
+}
+
+function shareShown(bad: RateInterval): string {
+  if (bad.of === 0) return 'not measured';
+  return `${probabilityText(1 - bad.rate)} (${probabilityText(1 - bad.high)} to ${probabilityText(1 - bad.low)})`;
+}
+
+/** A quantile with fewer values beyond it is not known well enough to be judged. */
+const beyondMin = 20;
+
+export function judgeQuantile(
+  a: Histogram | ReportHistogram | undefined,
+  b: Histogram | ReportHistogram | undefined,
+  q: number,
+  limits: DiffLimits,
+  widen: number,
+): Judgement {
+  const [x, y] = [quantileRange(a, q, widen), quantileRange(b, q, widen)];
+  const shown = (range: QuantileRange): string =>
+    range === undefined
+      ? 'not measured'
+      : `${msText(range.at)} (${msText(range.low)} to ${msText(range.high)})`;
+  const sides = { a: shown(x), b: shown(y), isAbsent: x === undefined && y === undefined };
+  if (x === undefined || y === undefined)
+    return unknown(sides, sides.isAbsent ? 'Not measured.' : 'Measured in one only.');
+  const change = y.at - x.at;
+  const sign = change > 0 ? '+' : change < 0 ? '−' : '±';
+  const relative = x.at === 0 ? '' : `, ${sign}${rateText(Math.abs(change) / x.at)}`;
+  const judged = { ...sides, change: `${sign}${msText(Math.abs(change))}${relative}`, why: '' };
+  if (Math.min(x.n, y.n) * (1 - q) < beyondMin)
+    return { ...judged, verdict: 'unknown', why: `Fewer than ${beyondMin} values beyond it.` };
+  const isNear =
+    Math.abs(change) <= limits.quantileEffectMsMin ||
+    Math.abs(change) <= limits.quantileTolerance * Math.max(x.at, y.at);
+  if (isNear) return { ...judged, verdict: 'same' };
+  if (y.low > x.high) return { ...judged, verdict: 'worse' };
+  if (y.high < x.low) return { ...judged, verdict: 'better' };
+  return { ...judged, verdict: 'unknown', why: 'The intervals overlap: more values are needed.' };
+}
+
+type QuantileRange = { at: number; low: number; high: number; n: number } | undefined;
+
+/** A quantile with its 95 % interval, by the quantiles that its rank may be confused with. */
+function quantileRange(histogram: ReportHistogram | undefined, q: number, widen: number): QuantileRange {
+  if (histogram === undefined || histogram.count === 0) return undefined;
+  const held: Histogram = {
+    ...histogram,
+    buckets: histogram.buckets.map(([bucket, many]) => [bucket, many]),
+  };
+  const reach = 1.96 * widen * Math.sqrt((q * (1 - q)) / held.count);
+  const at = (share: number): number => quantile(held, Math.min(1, Math.max(0, share))) ?? 0;
+  return { at: at(q), low: at(q - reach), high: at(q + reach), n: held.count };
+}

@@ -1,0 +1,112 @@
+import { shellWord } from '../terminal/format.ts';
+import { isSameRule, type RuleRef } from './evidence/window.ts';
+import { decisionOf, nextRules } from './decision.ts';
+import { differencesOf, lastingCount } from './differences.ts';
+import type { Report } from './model.ts';
+
+export interface NextCommand {
+  readonly command: string;
+  readonly why: string;
+}
+
+const next = (command: string, why: string): NextCommand => ({ command: `grapevine ${command}`, why });
+
+/** What to do after a report, in this order. */
+export function nextCommands(report: Report): readonly NextCommand[] {
+  if (report.run.mode === 'sweep') return afterSweep(report);
+  if (report.run.trial === true) return afterTrial(report);
+  const decision = decisionOf(report);
+  const rules = nextRules(report);
+  const [rule] = rules;
+  if (decision === undefined || rule === undefined)
+    return [next('migrate status', 'shows the phase of each prefix')];
+  const evidenceMs = report.run.window?.evidenceMs;
+  const evidence =
+    evidenceMs === undefined || decision.phase !== 'cutover' ? '' : ` -evidence ${durationWord(evidenceMs)}`;
+  const step = (each: RuleRef, why: string): NextCommand =>
+    next(`migrate phase ${ruleWords(each)} ${decision.phase}${evidence} -dry-run`, why);
+  if (decision.answer === 'yes')
+    return rules
+      .slice(0, 3)
+      .map((each) => step(each, 'checks the other gates; then run it without -dry-run'));
+  const stops = (name: string): boolean => decision.gates.includes(name);
+  const scope = report.run.scope === undefined ? '' : ` ${ruleWords(report.run.scope)}`;
+  const restart = next(
+    `migrate report${scope} -restart -reason "what was fixed"`,
+    'begins a new window once the cause is fixed',
+  );
+  if (decision.answer === 'no') {
+    if (lastingCount(report) > 0) return [...repairs(report, scope, rules), restart];
+    return [step(rule, 'says what each red gate needs'), restart];
+  }
+  const commands = [
+    stops('rehearsed') && next('migrate rehearse', 'tries a cutover and a rollback on test keys'),
+    evidenceMs === undefined &&
+      stops('window') &&
+      next(`migrate report${scope} -evidence 30m`, 'gathers evidence actively, and accepts 30 minutes of it'),
+    stops('sweep') && next(`migrate verify ${ruleWords(rule)}`, 'compares every entry'),
+  ].filter((each) => each !== false);
+  return commands.length > 0 ? commands : [next(`migrate report${scope}${evidence}`, 'run it again later')];
+}
+
+const remedies: Readonly<Record<string, NextCommand>> = {
+  paused: next('migrate resume', 'lets replication catch up'),
+  'mass-delete': next('migrate status', 'shows which deletes wait for your answer'),
+  'gateway-down': next('members', 'shows whether every gateway is back'),
+  'other-cluster': next('migrate status', "shows which cluster responds at Consul's address"),
+  hidden: next('migrate plan', 'names the permissions that the migration token lacks'),
+};
+
+/** Differences that have ended need no repair. */
+function repairs(report: Report, scope: string, rules: readonly RuleRef[]): readonly NextCommand[] {
+  const left = differencesOf(report).filter(({ state }) => state !== 'ended');
+  const [first] = left;
+  if (first === undefined) return [];
+  const cause = first.cause?.name ?? '';
+  const remedy = first.state === 'ongoing' && Object.hasOwn(remedies, cause) ? remedies[cause] : undefined;
+  if (remedy !== undefined) return [remedy];
+  const reveal = `migrate report${scope} -reveal`;
+  if (first.mismatch === 'access')
+    return [next(reveal, "names the keys: check the policies of the client's token for them")];
+  const rule = { of: first.entry, prefix: first.rule ?? '' };
+  const verify = next(
+    `migrate verify ${ruleWords(rules.find((each) => isSameRule(each, rule)) ?? rule)}`,
+    'shows whether anything still differs',
+  );
+  if (first.state !== 'ongoing' || first.entry !== 'kv') return [verify];
+  return [
+    next(`${reveal} -json > differences.json`, 'names the keys'),
+    next('migrate repair -from=differences.json', 'copies them from Consul again'),
+  ];
+}
+
+function afterTrial({ run, totals, verdict }: Report): readonly NextCommand[] {
+  const from = shellWord(run.source.address);
+  if (verdict.result === 'different')
+    return [next(`assess -from=${from}`, 'names what the token cannot see, and what cannot be copied')];
+  if (totals.compared === 0)
+    return [next(`try -from=${from}`, 'and point a client at the address that it prints')];
+  return [
+    next(`agent -migration-source=${from} …`, 'starts a gateway for the migration (docs/getting-started.md)'),
+  ];
+}
+
+function afterSweep({ run, coverage, verdict }: Report): readonly NextCommand[] {
+  if (verdict.result === 'equal') return [next('migrate plan', 'says what a live migration needs')];
+  const prefixes = coverage.prefixes.filter((prefix) => prefix !== '').map((each) => `-prefix=${each}`);
+  const flags = [`-from=${run.source.address}`, `-to=${run.target.address}`, ...prefixes]
+    .map(shellWord)
+    .join(' ');
+  return verdict.result === 'different'
+    ? [next(`migrate copy ${flags}`, 'then compare again')]
+    : [next(`migrate compare ${flags}`, 'with a token that sees everything, or when less changes')];
+}
+
+function ruleWords({ of, prefix }: RuleRef): string {
+  return `${of === 'kv' ? '' : `-kind=${shellWord(of)} `}${shellWord(prefix)}`;
+}
+
+function durationWord(ms: number): string {
+  if (ms % 3_600_000 === 0) return `${ms / 3_600_000}h`;
+  return ms % 60_000 === 0 ? `${ms / 60_000}m` : `${ms / 1000}s`;
+}

@@ -1,0 +1,146 @@
+import { count, plural } from '../terminal/format.ts';
+import { usageInReport } from './usage/usage-text.ts';
+import { decisionReasons, decisionText, verdictWord } from './decision.ts';
+import type { Comparison, RunRef } from './diff.ts';
+import { differencesOf, keyText } from './differences.ts';
+import { findingsOf, isHashed, mismatchText, whenText, whoText, windowTexts } from './findings.ts';
+import { gatesState, ruleName } from './gates.ts';
+import { visible } from './html/markup.ts';
+import type { Gate, Report, ReportDifference } from './model.ts';
+import { nextCommands } from './next-commands.ts';
+
+// What `grapevine report` prints. Names and reasons come from a file, so their control characters are escaped.
+
+const differencesShown = 5;
+
+/** A report on one screen: whether the next step may be taken, what clients would notice, which keys, and what to do. */
+export function reportText(report: Report): string {
+  const { run, notes } = report;
+  const differences = differenceLines(differencesOf(report));
+  return [
+    ...block(`${verdictWord(report)}: ${decisionText(report)}`, decisionReasons(report), true),
+    ...block('What clients would notice', findingsOf(report)),
+    ...block(
+      `Which keys and clients, and why${isHashed(report) ? ' (-reveal names the keys)' : ''}`,
+      differences,
+    ),
+    ...block(
+      'What to do next',
+      nextCommands(report).map(({ command, why }) => `${command}   # ${why}`),
+    ),
+    ...block('Who uses what, in the whole datacenter', usageInReport(report, 3)),
+    ...block('About this report', [
+      ...windowTexts(report),
+      `${run.source.address} (${run.source.version || 'version unknown'}) against ${run.target.address || run.target.node}; ${plural(notes.length, 'caveat')} in the HTML and JSON forms`,
+      ...(report.coverage.absent ?? []).map((name) => `MISSING: gateway ${name} gave no evidence`),
+      ...(run.overrides ?? []).map(
+        (each) =>
+          `OVERRIDE: ${each.by} skipped ${each.gates.join(', ')} for ${each.phase} of ${ruleName(each)}: ${each.reason}`,
+      ),
+      ...(run.redaction.mode === 'revealed' ? ['REVEALED: this report shows data in clear'] : []),
+    ]),
+  ].join('\n');
+}
+
+/** A title with indented lines. Only the first block is printed without any. */
+function block(title: string, lines: readonly string[], isFirst = false): readonly string[] {
+  if (lines.length === 0 && !isFirst) return [];
+  return [...(isFirst ? [] : ['']), oneLine(title), ...lines.map((line) => `  ${oneLine(line)}`)];
+}
+
+function oneLine(text: string): string {
+  return visible(text).replaceAll('\n', '\\n');
+}
+
+function differenceLines(all: readonly ReportDifference[]): readonly string[] {
+  const lines = all.slice(0, differencesShown).flatMap((each) => {
+    const why = [whoText(each), each.cause === undefined ? '' : `likely cause: ${each.cause.text}`]
+      .filter(Boolean)
+      .join('; ');
+    return [
+      [`${keyText(each)}: ${mismatchText(each)}`, whenText(each)].filter(Boolean).join('; '),
+      ...(why === '' ? [] : [`  ${why}`]),
+    ];
+  });
+  const more = all.length - differencesShown;
+  return more > 0 ? [...lines, `and ${count(more)} more in the HTML and JSON forms`] : lines;
+}
+
+export function gatesText(gates: readonly Gate[]): string {
+  const words = { green: 'GREEN', red: 'RED', unknown: 'UNKNOWN', off: 'off' } as const;
+  const state = gatesState(gates);
+  const bad = gates.filter((gate) => gate.state === 'red' || gate.state === 'unknown').length;
+  const first =
+    state === 'green'
+      ? 'GREEN: every gate holds.'
+      : `${words[state]}: ${count(bad)} of ${count(gates.filter((gate) => gate.state !== 'off').length)} gates do not hold.`;
+  const order = { red: 0, unknown: 1, green: 2, off: 3 };
+  const lines = gates
+    .toSorted((a, b) => order[a.state] - order[b.state])
+    .map((gate) => {
+      const asked = gate.state === 'off' ? '' : `${gate.observed} (asked: ${gate.limit})`;
+      return `  ${words[gate.state].padEnd(8)} ${gate.name.padEnd(18)} ${visible(asked)}${gate.why === '' ? '' : ` ${visible(gate.why)}`}`.trimEnd();
+    });
+  return [first, ...lines].join('\n');
+}
+
+/** A comparison on one screen: what changed comes first, and all that could not be judged is one line. */
+export function comparisonText(comparison: Comparison): string {
+  const { result, obstacles, forced, metrics, a, b } = comparison;
+  const changed = (['worse', 'better'] as const).flatMap((verdict) =>
+    metrics
+      .filter((each) => each.verdict === verdict)
+      .map((each) => `${verdict.toUpperCase().padEnd(7)} ${each.title}: ${each.a} -> ${each.b}`),
+  );
+  const side = (name: string, run: RunRef): string =>
+    `${name} ${run.startedAt} to ${run.finishedAt}, ${plural(run.compared, 'comparison')}`;
+  const same = metrics.filter(({ verdict }) => verdict === 'same');
+  return [
+    ...block(
+      comparisonHeadline(comparison),
+      [
+        ...(forced ? ['FORCED: these reports are not comparable; what follows may mean nothing.'] : []),
+        ...obstacles.map((each) => `Not alike in ${each.what}: ${each.a} against ${each.b}`),
+        ...(result === 'incomparable' ? ['Make both alike, or compare them anyway with -force.'] : changed),
+      ],
+      true,
+    ),
+    ...block('New lasting differences', differenceLines(comparison.newDifferences)),
+    ...block('About this comparison', [
+      side('Before:', a),
+      side('After: ', b),
+      ...(a.phases === b.phases ? [] : [`Phases: ${a.phases} -> ${b.phases}`]),
+      ...comparison.notes,
+      ...(same.length === 0 ? [] : [`Unchanged: ${plural(same.length, 'metric')}.`]),
+      ...[notJudgedText(comparison)].filter(Boolean),
+    ]),
+  ].join('\n');
+}
+
+/** Empty: every measured metric was judged. */
+export function notJudgedText({ metrics }: Comparison): string {
+  const titles = metrics
+    .filter(({ verdict, isAbsent }) => verdict === 'unknown' && !isAbsent)
+    .map(({ title }) => title);
+  if (titles.length === 0) return '';
+  const more = titles.length > 3 ? `; and ${count(titles.length - 3)} more` : '';
+  return `Not enough data to judge: ${titles.slice(0, 3).join('; ')}${more}.`;
+}
+
+export function comparisonHeadline({ result, reasons, newDifferences }: Comparison): string {
+  const [first = '', ...others] = reasons;
+  const more = others.length === 0 ? '' : `, and ${plural(others.length, 'more metric')}`;
+  const cause = newDifferences.find((each) => each.cause !== undefined)?.cause;
+  switch (result) {
+    case 'incomparable':
+      return 'NOT COMPARABLE: the reports were not made alike.';
+    case 'worse':
+      return `WORSE: ${first}${more}.${cause === undefined ? '' : ` Likely cause: ${cause.text}.`}`;
+    case 'unknown':
+      return `UNKNOWN: too little data. ${first}`.trimEnd();
+    case 'better':
+      return `BETTER: ${first}${more}. Nothing is worse.`;
+    case 'same':
+      return 'SAME: no new lasting difference, and no metric changed measurably.';
+  }
+}

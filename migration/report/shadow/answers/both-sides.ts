@@ -1,0 +1,219 @@
+import { unrestricted, type Caller } from '../../../../compat/acl/access-control.ts';
+import type { NodeNames } from '../../../consul/rules/gateway-nodes.ts';
+import { scheduler } from '../../../../src/runtime/scheduler.ts';
+import { gatewayKeys } from '../../../consul/rules/gateway-keys.ts';
+import type { SourceAsker } from '../../../consul/proxy/source-proxy.ts';
+import type { Clock } from '../../../ports/clock.ts';
+import type { Evidence } from '../../evidence/evidence.ts';
+import type { CellKey, MismatchKind } from '../../evidence/snapshot.ts';
+import type { BackgroundQueue } from '../load/background-queue.ts';
+import type { GatewayVersions } from '../versions/gateway-versions.ts';
+import type { SourceVersions, Staleness } from '../versions/source-versions.ts';
+import { compareAnswers, differs, type Difference, type Verdict } from './compare-answers.ts';
+import type { GatewayReader } from './gateway-reader.ts';
+import { normalizeAnswer, type NormalizedAnswer, type SideAnswer } from './normalize.ts';
+import type { Question } from './question.ts';
+import { readSource } from './source-reader.ts';
+
+export interface BothSidesOptions {
+  readonly evidence: Evidence;
+  readonly queue: BackgroundQueue;
+  readonly source: SourceAsker;
+  readonly gatewayReader: GatewayReader;
+  readonly gatewayVersions: GatewayVersions;
+  readonly sourceVersions: SourceVersions;
+  readonly gatewayNodes: () => NodeNames;
+  readonly clock: Clock;
+  readonly monoMs: () => number;
+  /** What a token allows by now. */
+  readonly callerOf: (token: string) => Caller | Promise<Caller>;
+  /** For what this gateway asks on its own behalf. */
+  readonly ownToken: string;
+}
+
+/** One comparison of both sides: source, gateway, and the source again where they differ. */
+export interface Look {
+  /** The latest answer of the source. */
+  readonly source: NormalizedAnswer;
+  readonly here: NormalizedAnswer;
+  readonly verdict: Verdict;
+  /** When the gateway was read (monotonic milliseconds). */
+  readonly atMs: number;
+}
+
+/**
+ * Asks both sides a client's question again and compares their answers. What the answers tell beside their content is
+ * counted, too: latencies, errors, and which versions the source has. Undefined: a side did not answer, or at too great a length.
+ */
+export class BothSides {
+  readonly #options: BothSidesOptions;
+
+  constructor(options: BothSidesOptions) {
+    this.#options = options;
+  }
+
+  async readSource(question: Question, at: CellKey): Promise<NormalizedAnswer | undefined> {
+    const { queue, source, evidence, clock, monoMs, sourceVersions } = this.#options;
+    await queue.untilAllowed();
+    const startMs = monoMs();
+    const answer = await readSource(source, {
+      path: question.path,
+      token: question.token,
+      signal: queue.signal,
+    });
+    const endMs = monoMs();
+    if (answer === 'too-large') return this.#drop(at);
+    const normalized = answer && (await this.#normalizedThere(question, answer));
+    if (normalized === undefined) {
+      if (!queue.signal.aborted) evidence.failed(at, 'source', clock.now());
+      return undefined;
+    }
+    evidence.latency(at, 'source', endMs - startMs);
+    const { key } = question;
+    if (key === undefined) return normalized;
+    const version = normalized.entries.get(key)?.version;
+    if (version !== undefined) sourceVersions.saw(key, version, startMs, endMs, false);
+    // For a key that is not there Consul answers the index of all keys.
+    if (normalized.status === 404) this.#noteSourceIndex(normalized.index, startMs);
+    return normalized;
+  }
+
+  async #readGateway(question: Question, at: CellKey, caller: Caller): Promise<NormalizedAnswer | undefined> {
+    const { evidence, clock, monoMs, gatewayReader } = this.#options;
+    const startMs = monoMs();
+    const answer = await gatewayReader.read(question.path, caller);
+    if (answer === 'too-large') return this.#drop(at);
+    const tookMs = monoMs() - startMs;
+    const normalized = answer && (await this.#normalizedHere(question, answer));
+    if (normalized === undefined) evidence.failed(at, 'here', clock.now());
+    else evidence.latency(at, 'here', tookMs);
+    return normalized;
+  }
+
+  #drop(at: CellKey): undefined {
+    this.#options.evidence.dropped(at, this.#options.clock.now());
+  }
+
+  /** What this gateway has, whatever the client may see of it. */
+  async #allHere(question: Question): Promise<NormalizedAnswer | undefined> {
+    const answer = await this.#options.gatewayReader.read(question.path, unrestricted);
+    return answer === 'too-large' ? undefined : answer && this.#normalizedHere(question, answer);
+  }
+
+  async #normalizedHere(question: Question, answer: SideAnswer): Promise<NormalizedAnswer | undefined> {
+    const { gatewayVersions, gatewayNodes } = this.#options;
+    return scheduler.run(
+      'comparing a shadow read',
+      normalizeAnswer(question, answer, {
+        gatewayNodes: gatewayNodes(),
+        versionHere: (key, index) => gatewayVersions.behindIndex(key, index),
+      }),
+    );
+  }
+
+  /** What the source has, whatever the client may see of it. */
+  async #allAtSource(question: Question): Promise<NormalizedAnswer | undefined> {
+    const { queue, source, ownToken } = this.#options;
+    await queue.untilAllowed();
+    const answer = await readSource(source, { path: question.path, token: ownToken, signal: queue.signal });
+    if (answer === 'too-large') return undefined;
+    return answer && this.#normalizedThere(question, answer);
+  }
+
+  async #normalizedThere(question: Question, answer: SideAnswer): Promise<NormalizedAnswer | undefined> {
+    return scheduler.run(
+      'comparing a shadow read',
+      normalizeAnswer(question, answer, { gatewayNodes: this.#options.gatewayNodes() }),
+    );
+  }
+
+  /** Of entries that one side alone shows, those that the other side has and hides from this client are of kind `access`. */
+  async #withRights(question: Question, verdict: Verdict, caller: Caller): Promise<Verdict> {
+    if (verdict.kind !== 'differs') return verdict;
+    const kinds = new Set([...verdict.entries.values()].map(({ kind }) => kind));
+    const mayHideHere = kinds.has('missing') && caller.shares !== '';
+    const mayHideThere = kinds.has('extra') && question.token !== this.#options.ownToken;
+    if (!mayHideHere && !mayHideThere) return verdict;
+    const here = mayHideHere ? await this.#allHere(question) : undefined;
+    const there = mayHideThere ? await this.#allAtSource(question) : undefined;
+    const isHidden = (id: string, { kind }: Difference): boolean =>
+      (kind === 'missing' && here?.entries.has(id) === true) ||
+      (kind === 'extra' && there?.entries.has(id) === true);
+    return differs(
+      new Map(
+        [...verdict.entries].map(([id, each]) => [
+          id,
+          isHidden(id, each) ? { ...each, kind: 'access' } : each,
+        ]),
+      ),
+    );
+  }
+
+  /** `before`: the source's answer, where it is known already. */
+  async look(question: Question, at: CellKey, before?: NormalizedAnswer): Promise<Look | undefined> {
+    const first = before ?? (await this.readSource(question, at));
+    const caller = await this.#options.callerOf(question.token);
+    // Nobody knows now what the client may see.
+    if (caller.refusal?.status === 500) return undefined;
+    const atMs = this.#options.monoMs();
+    const here = first && (await this.#readGateway(question, at, caller));
+    if (first === undefined || here === undefined) return undefined;
+    const verdict = await compared(first, here, first);
+    if (!needsAnotherLook(verdict)) return { source: first, here, verdict, atMs };
+    const after = await this.readSource(question, at);
+    if (after === undefined) return undefined;
+    const confirmed = await compared(first, here, after);
+    const found = await this.#withRights(question, confirmed, caller);
+    return { source: after, here, verdict: found, atMs };
+  }
+
+  /** Compares the source with itself, as `look` compares both sides. Null: no difference. */
+  async compareSourceWithItself(question: Question, at: CellKey): Promise<MismatchKind | null | undefined> {
+    const first = await this.readSource(question, at);
+    const second = first && (await this.readSource(question, at));
+    if (first === undefined || second === undefined) return undefined;
+    if (!needsAnotherLook(await compared(first, second, first))) return null;
+    const third = await this.readSource(question, at);
+    const verdict = third && (await compared(first, second, third));
+    if (verdict === undefined || verdict.kind === 'undecided') return undefined;
+    return verdict.kind === 'differs' ? verdict.difference : null;
+  }
+
+  /** How long an answer of the gateway, given at `readMs`, was behind the source. Undefined: not known. */
+  staleness(question: Question, shown: NormalizedAnswer, readMs: number): Staleness | undefined {
+    const { key } = question;
+    if (key === undefined) return undefined;
+    const version = shown.entries.get(key)?.version ?? this.#versionOfDeletion(key, shown);
+    return version === undefined ? undefined : this.#options.sourceVersions.staleness(key, version, readMs);
+  }
+
+  /** Notes the newest index of all keys at the source, by which later writes are dated. */
+  async noteSourceIndex(): Promise<void> {
+    const { queue, source, monoMs, ownToken } = this.#options;
+    await queue.untilAllowed();
+    const startMs = monoMs();
+    const path = `/v1/kv/${gatewayKeys}absent?consistent`;
+    const answer = await readSource(source, { path, token: ownToken, signal: queue.signal });
+    if (answer !== 'too-large' && answer?.status === 404) this.#noteSourceIndex(answer.index, startMs);
+  }
+
+  #noteSourceIndex(index: number, startMs: number): void {
+    // Consul answers 1 where it has no index to tell.
+    if (index > 1) this.#options.sourceVersions.hadNothingAbove(index, startMs);
+  }
+
+  /** The version that deleted a key, where the gateway answered that there is no such key. */
+  #versionOfDeletion(key: string, shown: NormalizedAnswer): number | undefined {
+    const current = shown.status === 404 ? this.#options.gatewayVersions.current(key) : undefined;
+    return current?.deleted === true ? current.version : undefined;
+  }
+}
+
+/** Whether a comparison found anything but equal answers. */
+export function needsAnotherLook(verdict: Verdict): boolean {
+  return verdict.kind === 'differs' || verdict.kind === 'undecided';
+}
+
+async function compared(...answers: Parameters<typeof compareAnswers>): Promise<Verdict> {
+  return scheduler.run('comparing a shadow read', compareAnswers(...answers));
+}

@@ -1,0 +1,364 @@
+import { promisify } from 'node:util';
+import type { NodeNames } from '../../consul/rules/gateway-nodes.ts';
+import { gunzip, gunzipSync } from 'node:zlib';
+import { observedBytesMax } from '../../../compat/http/interceptor.ts';
+import type { ApiRequest } from '../../../compat/wire/http.ts';
+import { atOnce, type Steps } from '../../../src/kernel/steps.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
+import { authorityOf, isCompared, isDual, type PhaseRule } from '../../../src/state/migration/phases.ts';
+import type { GatewayPort } from '../../ports/gateway-port.ts';
+import type { AcknowledgedWrite, ObservedRead, Phases } from '../../ports/parts.ts';
+import type { Evidence } from '../evidence/evidence.ts';
+import type { CellKey } from '../evidence/snapshot.ts';
+import type { Redactor } from '../rules/redactor.ts';
+import { normalizeAnswer, type NormalizedAnswer } from './answers/normalize.ts';
+import { asQuestion, readKindOf, type Question, type ReadKind } from './answers/question.ts';
+import type { ClientAnswer, Comparisons } from './comparisons.ts';
+import { clientOf, type DistinctReads } from './distinct-reads.ts';
+import type { ClientGuarantees } from './guarantees/client-guarantees.ts';
+import { unpackedBytesMax } from './limits.ts';
+import type { AdaptiveRate } from './load/adaptive-rate.ts';
+import type { BackgroundQueue } from './load/background-queue.ts';
+import { ReadCounts, type EndpointCounts } from './load/read-counts.ts';
+import type { AgreementProbe } from './versions/agreement-probe.ts';
+import type { GatewayVersions } from './versions/gateway-versions.ts';
+import type { SourceVersions } from './versions/source-versions.ts';
+import type { VisibilityProbe } from './versions/visibility-probe.ts';
+
+export interface IntakeOptions {
+  readonly gateway: GatewayPort;
+  readonly phases: Phases;
+  readonly evidence: Evidence;
+  readonly redactor: Redactor;
+  readonly queue: BackgroundQueue;
+  readonly rate: AdaptiveRate;
+  readonly distinct: DistinctReads;
+  readonly isSampledKey: (key: string) => boolean;
+  readonly gatewayNodes: () => NodeNames;
+  readonly gatewayVersions: GatewayVersions;
+  readonly sourceVersions: SourceVersions;
+  readonly guarantees: ClientGuarantees;
+  /** Undefined: there is no source to compare with. */
+  readonly comparisons: Comparisons | undefined;
+  readonly visibility: VisibilityProbe;
+  readonly agreement: AgreementProbe;
+  /** Share of compared reads of single keys for which all gateways are asked for their version. */
+  readonly agreementPercent: number;
+}
+
+/** How many answers may wait to be taken apart. A guess, as are the other bounds. */
+const waitingMax = 4_096;
+/** Unpacked bytes of the answers whose comparison has not ended. Long ones get no room in the second half. */
+const [heldBytesMax, longBytesMin] = [32 * 1024 * 1024, 64 * 1024];
+
+/** An answer that waits to be taken apart and compared. Times are monotonic milliseconds. */
+interface WaitingAnswer {
+  readonly read: ObservedRead;
+  readonly body: Uint8Array | string;
+  /** Unpacked. */
+  readonly bytes: number;
+  readonly kind: ReadKind;
+  readonly at: CellKey;
+  readonly startMs: number;
+  readonly endMs: number;
+  /** Wall clock, from `Evidence.stamp`. */
+  readonly readMs: number;
+}
+
+/**
+ * Takes in what clients read and wrote. A read is counted, and checked by its headers, at once. Its body is taken apart
+ * later, when the event loop is free, and only where the answer is compared.
+ */
+export class Intake {
+  /** Until then, reads and writes are counted and no more: the evidence of the last run is still being loaded. */
+  isOpen = false;
+  readonly #options: IntakeOptions;
+  readonly #counts = new ReadCounts();
+  readonly #waiting: WaitingAnswer[] = [];
+  readonly #countDropped: (by?: number) => void;
+  readonly #countSampled: (by?: number) => void;
+  #heldBytes = 0;
+  #unpacking = 0;
+  #isDraining = false;
+  #onIdle: (() => void)[] = [];
+
+  constructor(options: IntakeOptions) {
+    this.#options = options;
+    const { metrics } = options.gateway;
+    this.#countDropped = metrics.counter('shadow.dropped');
+    this.#countSampled = metrics.counter('shadow.sampled');
+  }
+
+  get waiting(): number {
+    return this.#waiting.length + this.#unpacking;
+  }
+
+  /** See `EvidenceSink.wants`. */
+  wants(request: ApiRequest, rules: readonly PhaseRule[]): boolean {
+    const { rate, isSampledKey, distinct } = this.#options;
+    const rule = rules[0];
+    if (rule === undefined || rules.some(({ phase }) => phase !== rule.phase)) return false;
+    const isSampled = rule.of === 'catalog' || isSampledKey(request.rest);
+    if (isSampled && rate.admit()) return true;
+    const counts = this.#counts.ofRule(rule);
+    counts.reads += 1;
+    if (isSampled) counts.busy += 1;
+    else distinct.sawUnlessBusy(request, rule);
+    return false;
+  }
+
+  observed(read: ObservedRead): void {
+    this.guarded(() => this.#observed(read));
+  }
+
+  acknowledged(write: AcknowledgedWrite): void {
+    this.guarded(() => this.#acknowledged(write));
+  }
+
+  /** Adds what was counted since the last call to the evidence. */
+  flush(): void {
+    const { evidence, gateway } = this.#options;
+    this.#counts.flush(evidence, gateway.clock.now());
+  }
+
+  /** Resolves when no answer waits to be taken apart. */
+  async idle(): Promise<void> {
+    if (this.#isDraining || this.#unpacking > 0)
+      await new Promise<void>((resolve) => this.#onIdle.push(resolve));
+  }
+
+  /** Does some work on evidence. An error in it is logged and noted, and never reaches what clients are served by. */
+  guarded(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      this.#noteDefect(error);
+    }
+  }
+
+  #noteDefect(error: unknown): void {
+    const why = error instanceof Error ? error.message : String(error);
+    this.#options.gateway.log.error({ why }, 'evidence was lost by a defect');
+    this.#options.evidence.note(`Evidence was lost by a defect: ${why.slice(0, 200)}`);
+  }
+
+  #observed(read: ObservedRead): void {
+    const { gateway, phases, evidence, comparisons, isSampledKey, distinct } = this.#options;
+    const { request, answeredBy, status, tookMs } = read;
+    const kind = readKindOf(request, gateway.datacenter);
+    const rule = kind && ruleOfRead(phases, kind);
+    if (kind === undefined || rule === undefined) return;
+    const counts = this.#counts.ofEndpoint(rule, kind.endpoint);
+    const { at } = counts;
+    this.#counts.ofRule(rule).reads += 1;
+    if (!kind.blocking) counts.tookMs[answeredBy].push(tookMs);
+    if (!(isDual(at.phase) || authorityOf(at.phase) === 'here')) return;
+    distinct.saw(request, kind, rule);
+    if (!isSampledKey(kind.subject)) return;
+    if (status >= 500) {
+      evidence.failed(at, answeredBy, gateway.clock.now());
+      return;
+    }
+    // A refusal by ACLs is compared as such. One for a wrong parameter says nothing.
+    if (status !== 200 && status !== 404 && status !== 403) return;
+    if (!this.isOpen) return;
+    this.#countSampled();
+    const endMs = read.endedMs ?? gateway.monoMs();
+    const startMs = endMs - tookMs;
+    if (status !== 403) this.#checkHeaders(read, kind, counts, startMs, endMs);
+    if (!isCompared(at.phase) || comparisons === undefined) return;
+    const bytes = unpackedBytes(read);
+    if (this.#hasRoom(bytes)) {
+      const readMs = evidence.stamp(gateway.clock.now());
+      this.#wait({ read, body: read.body ?? '', bytes, kind, at, startMs, endMs, readMs });
+      return;
+    }
+    this.#countDropped();
+    counts.dropped += 1;
+  }
+
+  /** Learns versions from the index of the answer, and checks what the client may expect. */
+  #checkHeaders(
+    read: ObservedRead,
+    kind: ReadKind,
+    counts: EndpointCounts,
+    startMs: number,
+    endMs: number,
+  ): void {
+    const { gatewayVersions, sourceVersions, guarantees } = this.#options;
+    const { request, answeredBy, status } = read;
+    const { key } = kind;
+    const index = indexOf(read);
+    let version: number | undefined;
+    if (key !== undefined && status === 200 && index > 0) {
+      version = answeredBy === 'source' ? index : gatewayVersions.behindIndex(key, index);
+      // A blocking query shows what the source had when it ended, not when it began.
+      if (answeredBy === 'source') {
+        sourceVersions.saw(key, index, kind.blocking ? endMs : startMs, endMs, false);
+      }
+    }
+    const answer = (): NormalizedAnswer | undefined => {
+      // The sample of a list shows none of its entries.
+      if (key === undefined)
+        return { status, index, contentType: undefined, entries: new Map(), isOrdered: false, leftOut: '' };
+      const { body, encoding } = read;
+      const question = body === null ? undefined : asQuestion(request, kind);
+      if (body === null || question === undefined) return undefined;
+      const plain = encoding === undefined ? body : unpacked(body);
+      return plain === undefined ? undefined : atOnce(this.#normalize(read, question, plain));
+    };
+    guarantees.read({ request, kind, counts, answeredBy, status, index, version, startMs, endMs, answer });
+  }
+
+  #hasRoom(bytes: number): boolean {
+    if (bytes > unpackedBytesMax || this.waiting >= waitingMax || this.#options.queue.isFull) return false;
+    return this.#heldBytes + bytes <= (bytes < longBytesMin ? heldBytesMax : heldBytesMax / 2);
+  }
+
+  #wait(answer: WaitingAnswer): void {
+    this.#waiting.push(answer);
+    this.#heldBytes += answer.bytes;
+    if (this.#isDraining) return;
+    this.#isDraining = true;
+    void this.#drain();
+  }
+
+  async #drain(): Promise<void> {
+    // Clients are answered first.
+    await scheduler.nextTurn();
+    for (let answer = this.#waiting.shift(); answer !== undefined; answer = this.#waiting.shift()) {
+      void this.#takeApart(answer);
+      if (this.#waiting.length > 0) await scheduler.pause();
+    }
+    this.#isDraining = false;
+    this.#tellIdle();
+  }
+
+  /** Takes a short answer apart at once, and a long one step by step. */
+  async #takeApart(waiting: WaitingAnswer): Promise<void> {
+    const release = (): void => void (this.#heldBytes -= waiting.bytes);
+    this.#unpacking += 1;
+    const answer = await this.#clientAnswer(waiting).catch((error: unknown) => this.#noteDefect(error));
+    if (answer === undefined) release();
+    else this.guarded(() => this.#compare(answer, release));
+    this.#unpacking -= 1;
+    this.#tellIdle();
+  }
+
+  /** Undefined: the answer is not compared. */
+  async #clientAnswer({
+    read,
+    body,
+    kind,
+    at,
+    startMs,
+    endMs,
+    readMs,
+  }: WaitingAnswer): Promise<ClientAnswer | undefined> {
+    const { gateway, evidence, redactor } = this.#options;
+    const { request, answeredBy, encoding } = read;
+    const question = asQuestion(request, kind);
+    if (question === undefined) return undefined;
+    const plain =
+      encoding === undefined
+        ? body
+        : await promisify(gunzip)(body, { maxOutputLength: unpackedBytesMax }).catch(() => undefined);
+    const answer =
+      plain === undefined
+        ? undefined
+        : await scheduler.run('comparing a shadow read', this.#normalize(read, question, plain));
+    if (answer === undefined) {
+      evidence.failed(at, answeredBy, gateway.clock.now());
+      return undefined;
+    }
+    evidence.sampled(at, redactor.keyHmac(kind.of, kind.subject), readMs);
+    const woken = kind.blocking && answer.index > Number(request.query.get('index'));
+    return { question, at, from: clientOf(request), answeredBy, answer, startMs, endMs, readMs, woken };
+  }
+
+  #compare(answer: ClientAnswer, onDone: () => void): void {
+    const { gateway, comparisons, queue, agreement, agreementPercent } = this.#options;
+    comparisons?.offer(answer, onDone);
+    const { key } = answer.question;
+    if (key !== undefined && gateway.random() * 100 < agreementPercent) {
+      queue.offer(() => agreement.ask(answer.at, key));
+    }
+  }
+
+  #normalize(
+    read: ObservedRead,
+    question: Question,
+    body: Uint8Array | string,
+  ): Steps<NormalizedAnswer | undefined> {
+    const { gatewayVersions, gatewayNodes } = this.#options;
+    const { answeredBy, status, contentType } = read;
+    const versionHere = (key: string, shown: number): number | undefined =>
+      gatewayVersions.behindIndex(key, shown);
+    return normalizeAnswer(
+      question,
+      { status, index: indexOf(read), body, contentType },
+      { gatewayNodes: gatewayNodes(), ...(answeredBy === 'here' ? { versionHere } : {}) },
+    );
+  }
+
+  #tellIdle(): void {
+    if (this.#isDraining || this.#unpacking > 0) return;
+    for (const resolve of this.#onIdle.splice(0)) resolve();
+  }
+
+  #acknowledged(write: AcknowledgedWrite): void {
+    const { phases, evidence, sourceVersions, guarantees, isSampledKey, visibility } = this.#options;
+    const { key, index, sourceMs, hereMs, startedMs } = write;
+    const rule = phases.ofKey(key);
+    if (rule === undefined) return;
+    evidence.wrote(rule);
+    if (index === 0) {
+      evidence.note(
+        'Some writes were counted and not timed: Consul did not tell their index, as for some deleted trees.',
+      );
+      return;
+    }
+    if (!this.isOpen || !isSampledKey(key)) return;
+    sourceVersions.saw(key, index, sourceMs, sourceMs, true);
+    // When the request came, neither this write nor a later one had been made.
+    if (startedMs !== undefined) sourceVersions.hadNothingAbove(index - 1, startedMs);
+    guarantees.wrote(write);
+    const ownMs = Math.max(0, hereMs - sourceMs);
+    evidence.visible(rule, 'own', ownMs, ownMs);
+    if (!visibility.watch(rule, key, index, sourceMs)) {
+      evidence.note('Not every write was watched on its way to the other gateways: there were too many.');
+    }
+  }
+}
+
+/** The rule that a read counts under. Undefined: there is none, or there are several in different phases. */
+export function ruleOfRead(phases: Phases, { of, key, subject }: ReadKind): PhaseRule | undefined {
+  if (of === 'catalog') return phases.catalog;
+  if (key !== undefined) return phases.ofKey(key);
+  const rules = phases.under(subject);
+  return rules.every(({ phase }) => phase === rules[0]?.phase) ? rules[0] : undefined;
+}
+
+/** Infinity: the answer cannot be compared. */
+function unpackedBytes({ body, encoding }: ObservedRead): number {
+  if (body === null || body.length > observedBytesMax) return Infinity;
+  if (encoding !== undefined && encoding !== 'gzip') return Infinity;
+  if (encoding === undefined || typeof body === 'string' || body[0] !== 0x1f || body.length < 4)
+    return body.length;
+  // Gzip begins with that byte, and ends with the length.
+  return new DataView(body.buffer, body.byteOffset).getUint32(body.length - 4, true);
+}
+
+/** Undefined: it is too long, or no gzip. */
+function unpacked(body: Uint8Array | string): Uint8Array | undefined {
+  try {
+    return gunzipSync(body, { maxOutputLength: unpackedBytesMax });
+  } catch {
+    return undefined;
+  }
+}
+
+/** A gateway sends 1 where it has no index, as Consul does. */
+function indexOf({ answeredBy, index }: ObservedRead): number {
+  return answeredBy === 'here' ? Math.max(1, index) : index;
+}

@@ -1,0 +1,485 @@
+import { unrestricted } from '../../../compat/acl/access-control.ts';
+import { randomBytes } from 'node:crypto';
+import type { RouteContext } from '../../../compat/routes/context.ts';
+import type { Route } from '../../../compat/routes/route.ts';
+import { authorityOf, isCompared, type MigrationKind } from '../../../src/state/migration/phases.ts';
+import type { EvidenceSink, MigrationPart, PartContext } from '../../ports/parts.ts';
+import type { SourceAsker } from '../../consul/proxy/source-proxy.ts';
+import { gatewayNodePrefix, ownNodes, type NodeNames } from '../../consul/rules/gateway-nodes.ts';
+import type { SweepResult } from '../compare/sweep.ts';
+import { Evidence } from '../evidence/evidence.ts';
+import { snapshotOf } from '../evidence/merge.ts';
+import type {
+  EvidencePart,
+  EvidenceSnapshot,
+  ProbeEvidence,
+  Sampling,
+  SweepEvidence,
+} from '../evidence/snapshot.ts';
+import { sumCells } from '../evidence/sums.ts';
+import { allTime, type EvidenceWindow } from '../evidence/window.ts';
+import { answerIgnoreRules } from '../rules/ignore-rules.ts';
+import { Redactor } from '../rules/redactor.ts';
+import { BothSides } from './answers/both-sides.ts';
+import { openGatewayReader } from './answers/gateway-reader.ts';
+import type { Verdict } from './answers/compare-answers.ts';
+import type { Question } from './answers/question.ts';
+import { Comparisons } from './comparisons.ts';
+import { DifferenceWatch } from './difference-watch.ts';
+import { DistinctReads } from './distinct-reads.ts';
+import { evidenceRequestSchema, parsePart } from './evidence-schema.ts';
+import { loadEvidence, saveEvidence, type EvidenceStore } from './evidence-store.ts';
+import { FleetSecret } from './fleet-secret.ts';
+import { ClientGuarantees } from './guarantees/client-guarantees.ts';
+import { Intake, ruleOfRead } from './intake.ts';
+import { shadowLimits } from './limits.ts';
+import { AdaptiveRate, eventLoopLoad } from './load/adaptive-rate.ts';
+import { BackgroundQueue } from './load/background-queue.ts';
+import { isSampled } from './load/sampling.ts';
+import { repeatReads, type Repeated } from './repeat-reads.ts';
+import { countsOf, verify } from './verify.ts';
+import { AgreementProbe } from './versions/agreement-probe.ts';
+import { GatewayVersions } from './versions/gateway-versions.ts';
+import { SourceVersions } from './versions/source-versions.ts';
+import { VisibilityProbe } from './versions/visibility-probe.ts';
+
+export interface ShadowOptions {
+  readonly routes: readonly Route[];
+  /** What this gateway's routes are called with; undefined while it does not answer yet. */
+  readonly routeContext: () => RouteContext | undefined;
+  /** Undefined: evidence ends with the process. */
+  readonly store: EvidenceStore | undefined;
+  /** Show keys and values in clear. */
+  readonly reveal?: boolean;
+  /** In place of `context.client`. */
+  readonly source?: SourceAsker;
+  /** In place of those of `shadowLimits`. */
+  readonly recheckDelaysMs?: readonly number[];
+  readonly noisePercent?: number;
+  readonly linearizablePercent?: number;
+  readonly agreementPercent?: number;
+  /** The share of its time that the event loop was at work since the last call, from 0 to 1. */
+  readonly load?: () => number;
+}
+
+export interface Shadow extends MigrationPart, EvidenceSink {
+  /** What this gateway has counted in a window. Left out: in all time. */
+  ownEvidence(window?: EvidenceWindow): EvidencePart;
+  /**
+   * Asks all gateways for their evidence. Each waits up to `settleMs` for the re-checks of differences that it has seen so far.
+   * Never rejects: gateways that do not answer are named in `absent`.
+   */
+  gatherEvidence(window?: EvidenceWindow, settleMs?: number): Promise<EvidenceSnapshot>;
+  /** Keeps what is counted before each of these times apart from what is counted after it. */
+  splitAt(restartsMs: readonly number[]): void;
+  /** Repeats the distinct reads that clients made under a rule at this gateway, with the migration token. */
+  repeatReads(of: MigrationKind, prefix: string): Promise<Repeated>;
+  /** Adds a round of probes to the evidence. */
+  probed(probe: ProbeEvidence): void;
+  /** Compares all entries below a rule, and adds the result to the evidence. Never rejects. */
+  verify(of: MigrationKind, prefix: string, onDone?: (result: SweepResult) => void): Promise<SweepEvidence>;
+  /** Sets the share of keys whose reads are compared. */
+  ramp(percent: number): void;
+  /** Resolves when no read waits for its first comparison. */
+  idle(): Promise<void>;
+}
+
+const evidenceTopic = 'evidence';
+const gatherWaitMs = 5_000;
+const tickMs = 250;
+/** How long counting waits at most until the gateways have agreed on a secret. */
+const secretWaitMs = 2_500;
+const secretEveryMs = 2_000;
+
+/**
+ * Compares what clients are answered with what the other side would have answered, and keeps the evidence. It is not in a
+ * client's way: it hears of answers that were given already, looks at them when the event loop is free, and drops and
+ * counts what it has no room for.
+ */
+export function openShadow(context: PartContext, options: ShadowOptions): Shadow {
+  const { gateway, phases, settings } = context;
+  const { clock, monoMs } = gateway;
+  const source = options.source ?? context.proxy;
+  const ownToken = settings.source?.token ?? '';
+  const recheckDelaysMs = options.recheckDelaysMs ?? shadowLimits.recheckDelaysMs;
+  const linearizablePercent = options.linearizablePercent ?? shadowLimits.linearizablePercent;
+  const agreementPercent = options.agreementPercent ?? shadowLimits.agreementPercent;
+  const noisePercent = options.noisePercent ?? shadowLimits.noisePercent;
+  let percent = settings.shadowPercent;
+
+  const sampling = (): Sampling => ({
+    percent,
+    noisePercent,
+    linearizablePercent,
+    recheckDelaysMs: [...recheckDelaysMs],
+    concurrencyMax: shadowLimits.concurrencyMax,
+    perSecondMax: settings.shadowRequestsPerSecondMax,
+  });
+  const redactor = new Redactor(
+    options.reveal === true ? 'revealed' : 'redacted',
+    'per-fleet',
+    randomBytes(32),
+  );
+  const redaction = (): EvidencePart['redaction'] => {
+    const { mode, secretName, secretId } = redactor;
+    return { mode, secretName, secretId };
+  };
+  const own = gateway.gateways().find(({ nodeId }) => nodeId === gateway.nodeId);
+  const { version, sha256 } = answerIgnoreRules;
+  const identity = {
+    gateway: { id: gateway.nodeId, name: gateway.nodeName, region: own?.region ?? '' },
+    rules: { version, sha256 },
+    redaction: redaction(),
+    sampling: sampling(),
+  };
+  const evidence = new Evidence(identity, clock.now());
+
+  const queue = new BackgroundQueue({
+    concurrencyMax: shadowLimits.concurrencyMax,
+    perSecondMax: settings.shadowRequestsPerSecondMax,
+    queueMax: shadowLimits.queueMax,
+    monoMs,
+    sleep: (ms, signal) => clock.sleep(ms, signal),
+  });
+  const isSampledKey = (key: string): boolean => isSampled(key, percent, 'shadow');
+  const gatewayVersions = new GatewayVersions({
+    view: gateway.view,
+    monoMs,
+    isRecorded: (key) => isSampledKey(key) && phases.ofKey(key) !== undefined,
+    timeline: () => phases.source?.timeline,
+  });
+  const sourceVersions = new SourceVersions(monoMs());
+  const gatewayReader = openGatewayReader({
+    gateway,
+    routes: options.routes,
+    context: options.routeContext,
+  });
+  /** The nodes of gateways and light agents, as they are here and as they are shown at the source. */
+  const gatewayNodes = (): NodeNames => {
+    const nodes = ownNodes(gateway);
+    return {
+      has: (name) =>
+        nodes.has(name) ||
+        (name.startsWith(gatewayNodePrefix) && nodes.has(name.slice(gatewayNodePrefix.length))),
+    };
+  };
+  const guarantees = new ClientGuarantees({
+    evidence,
+    redactor,
+    gatewayVersions,
+    clock,
+    linearizablePercent,
+    ruleOf: (key) => phases.ofKey(key),
+  });
+  const openBothSides = (counting: Evidence): BothSides | undefined =>
+    source &&
+    new BothSides({
+      evidence: counting,
+      queue,
+      gatewayVersions,
+      clock,
+      monoMs,
+      source,
+      gatewayReader,
+      sourceVersions,
+      gatewayNodes,
+      ownToken,
+      callerOf: context.callerOf ?? (() => unrestricted),
+    });
+  const bothSides = openBothSides(evidence);
+  // What the gateway asks on its own behalf is counted where no report reads it.
+  const uncounted = openBothSides(new Evidence(identity, clock.now()));
+  const look = async (question: Question): Promise<Verdict | undefined> =>
+    (await uncounted?.look(question, { of: question.of, prefix: '', phase: 'shadow', endpoint: '' }))
+      ?.verdict;
+  const isStillCompared = (question: Question): boolean =>
+    isCompared(ruleOfRead(phases, question)?.phase ?? 'final');
+  const openRate = (): AdaptiveRate => new AdaptiveRate(monoMs, options.load ?? eventLoopLoad());
+  const distinct = new DistinctReads(gateway, openRate(), () =>
+    evidence.note(
+      'Clients made more distinct requests than a gateway remembers: probes and coverage are of the latest.',
+    ),
+  );
+  const watch = new DifferenceWatch({
+    evidence,
+    redactor,
+    queue,
+    clock,
+    ownToken,
+    look,
+    isCompared: isStillCompared,
+  });
+  const comparisons =
+    bothSides &&
+    new Comparisons({
+      evidence,
+      queue,
+      gatewayVersions,
+      clock,
+      monoMs,
+      redactor,
+      recheckDelaysMs,
+      noisePercent,
+      random: gateway.random,
+      bothSides,
+      watch,
+      onCompared: ({ at, question, from }) => distinct.compared(at, question, from),
+      isCompared: isStillCompared,
+    });
+  const visibility = new VisibilityProbe(gateway, evidence, gatewayVersions);
+  const agreement = new AgreementProbe(gateway, evidence);
+  const fleetSecret = new FleetSecret(gateway, redactor, () => evidence.setRedaction(redaction()));
+  const intake = new Intake({
+    gateway,
+    phases,
+    evidence,
+    redactor,
+    queue,
+    isSampledKey,
+    gatewayNodes,
+    gatewayVersions,
+    sourceVersions,
+    guarantees,
+    comparisons,
+    visibility,
+    agreement,
+    agreementPercent,
+    distinct,
+    rate: openRate(),
+  });
+  gateway.metrics.gauge('shadow.waiting', () => queue.waiting + intake.waiting);
+  gateway.metrics.gauge('shadow.open', () => comparisons?.open ?? 0);
+
+  let restartsMs: readonly number[] = [];
+  const advance = (): void => {
+    intake.flush();
+    evidence.advance(clock.now(), restartsMs);
+  };
+  const ownEvidence = (window = allTime): EvidencePart => {
+    intake.flush();
+    evidence.setSampling(sampling());
+    return evidence.part(clock.now(), window);
+  };
+  /** Reads that come during the wait are left out, since their differences would be unsettled in turn. */
+  const settledEvidence = async (window: EvidenceWindow, settleMs: number): Promise<EvidencePart> => {
+    if (window.toMs !== null) return ownEvidence(window);
+    let toMs: number | null = null;
+    if (settleMs > 0 && comparisons !== undefined && comparisons.open > 0) {
+      intake.flush();
+      toMs = evidence.split(clock.now());
+      const dueMs = monoMs() + settleMs;
+      while (comparisons.hasOpenBefore(toMs) && monoMs() < dueMs && !queue.signal.aborted) {
+        // oxlint-disable-next-line no-await-in-loop -- waiting is the point
+        await clock.sleep(tickMs, queue.signal);
+      }
+    }
+    return { ...ownEvidence({ ...window, toMs }), distinct: distinct.within(window) };
+  };
+  gateway.serve(evidenceTopic, async (body) => {
+    const asked = evidenceRequestSchema.parse(body ?? null);
+    return asked === null ? ownEvidence() : settledEvidence(asked.window, asked.settleMs);
+  });
+
+  const save = (): Promise<void> => {
+    const saved = { secret: fleetSecret.own, part: ownEvidence(), periods: evidence.periods(clock.now()) };
+    return saveEvidence(options.store, saved, gateway.log);
+  };
+
+  const restore = async (): Promise<void> => {
+    const saved = await loadEvidence(options.store, gateway.log);
+    if (saved?.secret === undefined) {
+      await Promise.race([fleetSecret.exchange(), clock.sleep(secretWaitMs, queue.signal)]);
+    } else fleetSecret.restore(saved.secret);
+    if (saved?.part.gateway.id === gateway.nodeId) evidence.resume(saved.part, saved.periods);
+    for (const caveat of caveats) evidence.note(caveat);
+    intake.isOpen = true;
+  };
+
+  /** When it was last noted that this gateway is ready to compare. */
+  let notedMs = -Infinity;
+  const run = async (): Promise<void> => {
+    await restore();
+    let savedMs = monoMs();
+    let exchangedMs = -Infinity;
+    while (!queue.signal.aborted) {
+      // oxlint-disable-next-line no-await-in-loop -- that is what a loop of ticks does
+      await clock.sleep(tickMs, queue.signal);
+      visibility.tick();
+      intake.guarded(() => {
+        advance();
+        guarantees.tick(monoMs());
+        if (phases.rules.some(({ phase }) => isCompared(phase))) comparisons?.tick();
+        watch.tick();
+      });
+      if (monoMs() - exchangedMs >= secretEveryMs) {
+        exchangedMs = monoMs();
+        void fleetSecret.exchange();
+      }
+      if (monoMs() - notedMs >= shadowLimits.noteListeningEveryMs) {
+        notedMs = monoMs();
+        for (const { of, prefix, phase } of phases.rules)
+          if (isCompared(phase)) evidence.listening({ of, prefix, phase }, clock.now());
+      }
+      if (monoMs() - savedMs < shadowLimits.persistEveryMs) continue;
+      // oxlint-disable-next-line no-await-in-loop -- one after the other
+      await save();
+      savedMs = monoMs();
+    }
+  };
+
+  let comparableVersions = '';
+  /** Forgets versions when they no longer compare: another side decides them, or the source began another history. */
+  const onRules = (): void => {
+    notedMs = -Infinity;
+    const now = JSON.stringify([
+      phases.source ?? null,
+      phases.rules.map(({ of, prefix, phase }) => [of, prefix, authorityOf(phase)]),
+    ]);
+    if (now === comparableVersions) return;
+    comparableVersions = now;
+    guarantees.clear();
+    sourceVersions.clear();
+  };
+
+  const unreachable = new Set<string>();
+  /** Marks when a gateway fails and when it is back, since that may explain differences. */
+  const onGateways = (): void => {
+    for (const { nodeName, alive } of gateway.gateways()) {
+      if (alive !== unreachable.has(nodeName)) continue;
+      if (alive) unreachable.delete(nodeName);
+      else unreachable.add(nodeName);
+      evidence.mark({ atMs: clock.now(), what: alive ? 'gateway-up' : 'gateway-down', detail: nodeName });
+    }
+  };
+
+  const stops: (() => void)[] = [];
+  let running: Promise<void> | undefined;
+  return {
+    wants: (request, rules) => intake.wants(request, rules),
+    observed: (read) => intake.observed(read),
+    acknowledged: (write) => intake.acknowledged(write),
+    mark: (what, detail) =>
+      intake.guarded(() => evidence.mark({ atMs: clock.now(), what, detail: detail.slice(0, 512) })),
+    start: () => {
+      onRules();
+      stops.push(
+        gateway.onCommit((touched) => intake.guarded(() => gatewayVersions.committed(touched))),
+        phases.onChange(() => intake.guarded(onRules)),
+        gateway.onGatewaysChanged(onGateways),
+      );
+      running = run();
+    },
+    stop: async () => {
+      for (const stop of stops.splice(0)) stop();
+      await queue.stop();
+      await running;
+      await visibility.settled();
+      if (intake.isOpen) await save();
+    },
+    status: () => {
+      const { counts } = sumCells(ownEvidence().cells);
+      return {
+        ...counts,
+        percent,
+        waiting: queue.waiting + intake.waiting,
+        lookedAtAgain: comparisons?.open ?? 0,
+        watchedWrites: visibility.watched,
+        hasSource: source !== undefined,
+      };
+    },
+    ownEvidence,
+    gatherEvidence: async (window = allTime, settleMs = 0) => {
+      const absent: string[] = [];
+      const ask = async (nodeName: string): Promise<EvidencePart | undefined> => {
+        try {
+          return parsePart(
+            await gateway.call(nodeName, evidenceTopic, { window, settleMs }, gatherWaitMs + settleMs),
+          );
+        } catch {
+          absent.push(nodeName);
+          return undefined;
+        }
+      };
+      const others = gateway.gateways().filter(({ nodeId }) => nodeId !== gateway.nodeId);
+      const parts = await Promise.all([
+        settledEvidence(window, settleMs),
+        ...others.map(({ nodeName }) => ask(nodeName)),
+      ]);
+      return snapshotOf(
+        parts.filter((part) => part !== undefined),
+        absent,
+      );
+    },
+    splitAt: (times) => {
+      restartsMs = times;
+      notedMs = -Infinity;
+      advance();
+    },
+    repeatReads: (of, prefix) => {
+      const rule = { of, prefix };
+      const questions = distinct.questionsOf(rule).map((question) => ({ ...question, token: ownToken }));
+      return repeatReads(questions, {
+        clock,
+        monoMs,
+        signal: queue.signal,
+        recheckDelaysMs,
+        look,
+        onCompared: (question) => distinct.compared(rule, question),
+        onLasting: (question, entries, atMs) => watch.found(rule, question, entries, atMs),
+      });
+    },
+    probed: (probe) => evidence.probed(probe),
+    verify: async (of, prefix, onDone) => {
+      if (source === undefined) {
+        const nowMs = clock.now();
+        return {
+          of,
+          prefix,
+          startedMs: nowMs,
+          finishedMs: nowMs,
+          throughIndex: 0,
+          ...countsOf(undefined),
+          ignored: {},
+          failure: 'this gateway has no migration.source',
+        };
+      }
+      const startedMs = clock.now();
+      const result = await verify(
+        {
+          gateway,
+          source,
+          gatewayReader,
+          queue,
+          recheckDelaysMs,
+          gatewayNodes: gatewayNodes(),
+          token: ownToken,
+          address: settings.source?.addresses[0] ?? 'Consul',
+          onDone: (found) => {
+            watch.swept({ of, prefix }, found, startedMs);
+            onDone?.(found);
+          },
+        },
+        of,
+        prefix,
+      );
+      // A comparison of some other prefix tells no gate whether a rule's keys are equal.
+      if (of === 'catalog' || phases.ofKey(prefix)?.prefix === prefix) evidence.sweep(result);
+      return result;
+    },
+    ramp: (to) => {
+      percent = Math.min(100, Math.max(0, to));
+      evidence.setSampling(sampling());
+    },
+    idle: async () => {
+      await intake.idle();
+      await queue.idle();
+    },
+  };
+}
+
+const caveats = [
+  'A client is a token and an address: processes of one host that share a token count as one.',
+  'Session guarantees, histories and staleness are judged by what passed through the gateway that judges, as far as it had time to look.',
+  'After a cutover nothing is compared, and writes are not held against later reads.',
+  'Session guarantees are checked on reads of single keys; index regressions on every compared read.',
+] as const;

@@ -1,0 +1,168 @@
+import { isJsonObject } from '../../../compat/wire/go-json.ts';
+import { filterEach } from '../../../src/kernel/steps.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
+import type { MigrationKind } from '../../../src/state/migration/phases.ts';
+import type { GatewayPort } from '../../ports/gateway-port.ts';
+import type { ConsulReader } from '../../consul/read/consul-reader.ts';
+import { HttpConsulReader } from '../../consul/read/http-consul-reader.ts';
+import type { SourceAsker } from '../../consul/proxy/source-proxy.ts';
+import { gatewayKeys, isGatewayKey } from '../../consul/rules/gateway-keys.ts';
+import { gatewayNodeMeta, type NodeNames } from '../../consul/rules/gateway-nodes.ts';
+import { mismatchKinds } from '../compare/entries.ts';
+import { Sweep, type SweepResult } from '../compare/sweep.ts';
+import type { DifferenceKind, SweepEvidence } from '../evidence/snapshot.ts';
+import type { IgnoreRuleName } from '../rules/ignore-rules.ts';
+import type { GatewayReader } from './answers/gateway-reader.ts';
+import { sourceConnection } from './answers/source-reader.ts';
+import { shadowLimits } from './limits.ts';
+import type { BackgroundQueue } from './load/background-queue.ts';
+
+export interface VerifyOptions {
+  readonly gateway: GatewayPort;
+  readonly source: SourceAsker;
+  readonly gatewayReader: GatewayReader;
+  readonly queue: Pick<BackgroundQueue, 'untilAllowed' | 'signal'>;
+  /** For what this gateway asks on its own behalf. */
+  readonly token: string;
+  readonly address: string;
+  readonly recheckDelaysMs: readonly number[];
+  /** In lower case. */
+  readonly gatewayNodes: NodeNames;
+  /** Called with all details once everything is compared. */
+  readonly onDone?: (result: SweepResult) => void;
+}
+
+/** Compares all entries below a rule. Never rejects: a failure is in the result. */
+export async function verify(
+  options: VerifyOptions,
+  of: MigrationKind,
+  prefix: string,
+): Promise<SweepEvidence> {
+  const { gateway, gatewayReader, queue, recheckDelaysMs, gatewayNodes } = options;
+  const ignored: Record<string, number> = {};
+  const own: GatewaysOwn = {
+    nodes: gatewayNodes,
+    ignore: (rule, count) => (ignored[rule] = (ignored[rule] ?? 0) + count),
+  };
+  const connection = sourceConnection({
+    source: options.source,
+    address: options.address,
+    token: options.token,
+    untilAllowed: () => queue.untilAllowed(),
+    signal: queue.signal,
+  });
+  const source = withoutGatewaysOwn(new HttpConsulReader(connection), own);
+  const startedMs = gateway.clock.now();
+  let throughIndex = 0;
+  const evidenceOf = (result: SweepResult | undefined, failure: string): SweepEvidence => ({
+    of,
+    prefix,
+    startedMs,
+    finishedMs: gateway.clock.now(),
+    throughIndex,
+    failure,
+    ...countsOf(result),
+    ignored: { ...result?.ignored, ...ignored },
+  });
+  try {
+    // For a key that is not there Consul answers the index of all keys. The reads that follow are no older.
+    const absent = await source.get(`${gatewayKeys}absent`);
+    throughIndex = absent.kind === 'read' ? (absent.meta.index ?? 0) : 0;
+    const sweep = new Sweep({
+      source,
+      target: withoutGatewaysOwn(new HttpConsulReader(gatewayReader.connection), own),
+      targetNode: gateway.nodeName,
+      prefixes: [prefix],
+      kv: of === 'kv',
+      catalog: of === 'catalog',
+      recheckDelaysMs,
+      reveal: false,
+      clock: gateway.clock,
+      signal: queue.signal,
+      openMax: shadowLimits.openMax,
+      leavesAhead: 2,
+    });
+    const result = await sweep.run();
+    options.onDone?.(result);
+    return evidenceOf(result, '');
+  } catch (error) {
+    return evidenceOf(undefined, error instanceof Error ? error.message : String(error));
+  }
+}
+
+/** What the gateways keep at the source for themselves. It is not copied, and so not compared. */
+interface GatewaysOwn {
+  readonly nodes: NodeNames;
+  /** Called with what is left out. */
+  readonly ignore: (rule: IgnoreRuleName, count: number) => void;
+}
+
+function withoutGatewaysOwn(reader: ConsulReader, own: GatewaysOwn): ConsulReader {
+  const others = <T>(list: readonly T[], isOwn: (each: T) => boolean, rule: IgnoreRuleName): readonly T[] => {
+    const kept = list.filter((each) => !isOwn(each));
+    if (kept.length < list.length) own.ignore(rule, list.length - kept.length);
+    return kept;
+  };
+  return {
+    address: reader.address,
+    keys: async (prefix, separator) => {
+      const answer = await reader.keys(prefix, separator);
+      if (answer.kind !== 'keys') return answer;
+      return {
+        ...answer,
+        names: await scheduler.run(
+          'comparing keys',
+          filterEach(answer.names, (name) => !isGatewayKey(name)),
+        ),
+      };
+    },
+    list: async (prefix) => {
+      const answer = await reader.list(prefix);
+      if (answer.kind !== 'list') return answer;
+      return { ...answer, entries: others(answer.entries, ({ key }) => isGatewayKey(key), 'gateway-keys') };
+    },
+    nodes: async () => {
+      const answer = await reader.nodes();
+      const isOwn = (name: string): boolean => own.nodes.has(name.toLowerCase());
+      return { ...answer, names: others(answer.names, isOwn, 'target-own-node') };
+    },
+    get: (key) => reader.get(key),
+    node: async (name) => {
+      const reading = await reader.node(name);
+      const meta = reading.node?.raw['Meta'];
+      if (!isJsonObject(meta) || !Object.hasOwn(meta, gatewayNodeMeta)) return reading;
+      // The node of a gateway that has gone, or of one that this gateway has not heard of yet.
+      own.ignore('target-own-node', 1);
+      return { ...reading, node: null, services: new Map(), checks: new Map() };
+    },
+    sessions: () => reader.sessions(),
+    self: () => reader.self(),
+    servers: () => reader.servers(),
+  };
+}
+
+type SweepCounts = Omit<
+  SweepEvidence,
+  'of' | 'prefix' | 'startedMs' | 'finishedMs' | 'throughIndex' | 'failure' | 'ignored'
+>;
+
+/** Zeros for a comparison that did not end. */
+export function countsOf(result: SweepResult | undefined): SweepCounts {
+  const total = result?.tally.total();
+  const kinds: Partial<Record<DifferenceKind, number>> = {};
+  for (const kind of mismatchKinds) {
+    const count = total?.byKind[kind] ?? 0;
+    if (count > 0) kinds[kind] = count;
+  }
+  return {
+    compared: total?.compared ?? 0,
+    matched: total?.matched ?? 0,
+    transient: total?.transient ?? 0,
+    persistent: total?.persistent ?? 0,
+    indeterminate: total?.indeterminate ?? 0,
+    unchecked: total?.unchecked ?? 0,
+    kinds,
+    longestOpenMs: result?.tally.longestOpenMs ?? 0,
+    filtered: result !== undefined && (result.filtered.source || result.filtered.target),
+  };
+}

@@ -1,0 +1,139 @@
+import { count } from '../../terminal/format.ts';
+import { groupBy } from '../counts.ts';
+import { addUses, noUses, type Usage, type UsageRow } from './usage-counts.ts';
+import type { UsageSummary } from './usage-model.ts';
+import { ownerOf, suggestZones, tiedGroups, type Ownership } from './zone-layout.ts';
+
+/** What one gateway counted since `sinceMs`. The region of a client is that of the gateway that it asks. */
+export interface GatewayUsage extends Usage {
+  readonly gateway: string;
+  readonly sinceMs: number;
+}
+
+type Row = UsageRow & { readonly gateway: string; readonly region: string };
+
+const listedMax = 200;
+
+/** `regions`: by the name of a gateway. */
+export function summarizeUsage(
+  told: readonly GatewayUsage[],
+  present: readonly Ownership[],
+  regions: ReadonlyMap<string, string>,
+): UsageSummary {
+  const regionOf = (gateway: string | undefined): string => regions.get(gateway ?? '') ?? '';
+  const rows = told.flatMap(({ gateway, rows: own }) =>
+    own.map((row) => ({ ...row, gateway, region: regionOf(gateway) })),
+  );
+  const written = rows.filter(({ uses }) => uses.writes > 0);
+  const groups = tiedGroups(
+    told.flatMap(({ ties }) => ties),
+    [...new Set(written.map(({ prefix }) => prefix))],
+  );
+  const writes = written.map(({ prefix, gateway, uses }) => ({ prefix, gateway, writes: uses.writes }));
+  const zones = suggestZones({ writes, groups, zones: present, regions });
+  const suggested = [...present, ...zones];
+  const all = writesOf(written);
+  const localShare = (layout: readonly Ownership[]): number =>
+    all === 0
+      ? 1
+      : writesOf(written.filter(({ prefix, region }) => regionOf(ownerOf(layout, prefix)) === region)) / all;
+  const notes: string[] = [];
+  const listed = <T>(what: string, list: readonly T[]): T[] => {
+    if (list.length > listedMax) notes.push(`Only ${listedMax} of ${count(list.length)} ${what} are listed.`);
+    return list.slice(0, listedMax);
+  };
+  const isComplete = !told.some(({ isTieLost }) => isTieLost);
+  if (!isComplete)
+    notes.push(
+      'There were more kinds of transactions than are kept: check that the suggested zones split none.',
+    );
+  return {
+    since: new Date(Math.min(...told.map(({ sinceMs }) => sinceMs))).toISOString(),
+    writes: all,
+    localShare: { present: localShare(present), suggested: localShare(suggested) },
+    zones: zones.map((zone) => ({ ...zone, region: regionOf(zone.owner) })),
+    shared: listed('shared prefixes', sharedOf(written)),
+    tied: listed(
+      'ties',
+      groups.map(outermost).filter((group) => group.length > 1),
+    ),
+    affected: listed(
+      'affected clients',
+      affectedOf(rows, (prefix) => regionOf(ownerOf(suggested, prefix))),
+    ),
+    clients: listed('pairs of client and prefix', clientsOf(rows)),
+    isComplete,
+    notes,
+  };
+}
+
+function writesOf(rows: readonly Row[]): number {
+  return rows.reduce((sum, { uses }) => sum + uses.writes, 0);
+}
+
+/** The prefixes of a sorted group that lie in no other one, unless that leaves only one. */
+function outermost(group: readonly string[]): string[] {
+  const outer = group.filter(
+    (prefix) => !group.some((other) => other !== prefix && prefix.startsWith(other)),
+  );
+  return (outer.length > 1 ? outer : group).slice(0, 20);
+}
+
+function sharedOf(written: readonly Row[]): UsageSummary['shared'] {
+  return groupBy(written, ({ prefix }) => prefix)
+    .toSorted((a, b) => writesOf(b) - writesOf(a))
+    .map((same) => ({
+      prefix: same[0]?.prefix ?? '',
+      writes: groupBy(same, ({ region }) => region)
+        .map((ofRegion) => ({ region: ofRegion[0]?.region ?? '', writes: writesOf(ofRegion) }))
+        .toSorted((a, b) => b.writes - a.writes),
+    }))
+    .filter(({ writes }) => writes.length > 1);
+}
+
+function clientsOf(rows: readonly Row[]): UsageSummary['clients'] {
+  return groupBy(rows, ({ accessor, address, region, prefix }) =>
+    JSON.stringify([accessor, address, region, prefix]),
+  )
+    .flatMap((same) => {
+      const uses = noUses();
+      for (const row of same) addUses(uses, row.uses);
+      return same
+        .slice(0, 1)
+        .map(({ accessor, address, region, prefix }) => ({ accessor, address, region, prefix, uses }));
+    })
+    .toSorted((a, b) => b.uses.reads + b.uses.writes - a.uses.reads - a.uses.writes);
+}
+
+/** `ownerRegion`: where the keys under a prefix are owned in the suggested layout. */
+function affectedOf(rows: readonly Row[], ownerRegion: (prefix: string) => string): UsageSummary['affected'] {
+  return groupBy(rows, ({ accessor, address }) => `${accessor} ${address}`).flatMap((own) => {
+    const readers = groupBy(
+      own.filter(({ uses }) => uses.reads > uses.consistent),
+      ({ prefix }) => prefix,
+    );
+    const readersOf = new Map(readers.map((same) => [same[0]?.prefix, same]));
+    return own.flatMap(({ accessor, address, prefix, gateway, region, uses }) => {
+      const reader =
+        uses.writes > 0 ? readersOf.get(prefix)?.find((each) => each.gateway !== gateway) : undefined;
+      const owner = uses.consistent + uses.locks > 0 ? ownerRegion(prefix) : region;
+      const found = [
+        reader !== undefined && {
+          reliesOn: 'own-writes',
+          text: `writes through ${gateway} and reads through ${reader.gateway}, so it may miss its own write: use one gateway, or ?consistent`,
+        },
+        owner !== region &&
+          uses.consistent > 0 && {
+            reliesOn: 'consistent-reads',
+            text: `reads with ?consistent in ${region}, which will need the owner in ${owner} and a round trip to it`,
+          },
+        owner !== region &&
+          uses.locks > 0 && {
+            reliesOn: 'locks',
+            text: `takes locks in ${region}, which will need the owner in ${owner}`,
+          },
+      ];
+      return found.flatMap((each) => (each === false ? [] : [{ accessor, address, prefix, ...each }]));
+    });
+  });
+}

@@ -1,0 +1,349 @@
+import { isJsonObject } from '../../../compat/wire/go-json.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
+import { gatewayNodeMeta, gatewayNodePrefix } from '../../consul/rules/gateway-nodes.ts';
+import { isAttachedNode } from '../../../src/state/catalog/attached-nodes.ts';
+import { catalogKey } from '../../../src/state/catalog/key.ts';
+import { isGatewayVersion } from '../../../src/state/catalog/own-node-version.ts';
+import type { Phase } from '../../../src/state/migration/phases.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import { topic } from '../../../src/state/topics.ts';
+import type { Row } from '../../../src/state/store.ts';
+import type { MigrationPart, PartContext } from '../../ports/parts.ts';
+import { decodeInSlices } from '../../consul/read/decode-in-slices.ts';
+import { decodeObjects } from '../../consul/read/decode.ts';
+import type { SourceProxy } from '../../consul/proxy/source-proxy.ts';
+import { changedHere, gatewayNode } from '../rules/wanted-nodes.ts';
+import { HostExport } from './host-export.ts';
+import { QueryExport } from './query-export.ts';
+import { someAtOnce } from './some-at-once.ts';
+import { describeAnswer, SourceEntries } from './source-entries.ts';
+
+/** Changes that come close together are sent together. Guess. */
+const settleMs = 200;
+/** Everything is compared with the source this often, whatever was sent before. Guess: Consul's agents do it each minute. */
+const verifyMs = 60_000;
+/** The node of a gateway that this fleet has never heard of stays at the source for so long. Guess. */
+const unknownNodeMs = 10 * 60_000;
+const retryMs = 2000;
+/** The same while a step waits for it. */
+const waitedRetryMs = 100;
+
+const exportedTopics = [topic.services, topic.checks, topic.nodes, topic.preparedQueries];
+const nodeTopic = topic.node('');
+
+export interface ExportOptions {
+  /** Whether a row of the catalog was decided here, and is not a copy of what the source has. */
+  readonly isDecidedHere: (row: Row) => boolean;
+}
+
+export interface CatalogExportPart extends MigrationPart {
+  /** How far the source is behind. Undefined: another gateway does the export. */
+  state(): ExportState | undefined;
+  /**
+   * Resolves once the source was told of everything that is known here now; to false where that takes longer than `waitMs`.
+   * What the source refuses is in `state().problem`.
+   */
+  drained(waitMs: number): Promise<boolean>;
+  /** The source was told of everything that was removed here below this index. */
+  readonly toldThrough: number;
+}
+
+export interface ExportState {
+  /** 0: the source has everything. */
+  readonly pending: number;
+  readonly lagMs: number;
+  /** Why the source lacks something, with the registrations that it refuses. */
+  readonly problem: string | undefined;
+}
+
+/**
+ * Registers at the source what its clients must see of the fleet: the services of gateways and light agents until `final`, and
+ * after the catalog's cutover every change. The copier does it for all, since its replica has everything. A gateway or light agent
+ * that fails is shown as critical.
+ */
+export function openCatalogExport(
+  context: PartContext,
+  proxy: SourceProxy,
+  options: ExportOptions,
+): CatalogExportPart {
+  return new CatalogExport(context, proxy, options);
+}
+
+class CatalogExport implements CatalogExportPart {
+  readonly #context: PartContext;
+  readonly #proxy: SourceProxy;
+  readonly #options: ExportOptions;
+  readonly #stops: (() => void)[] = [];
+  readonly #entries: SourceEntries;
+  readonly #queries: QueryExport;
+  readonly #hosts: HostExport;
+  /** Nothing but light agents has changed since the last round, so the next one needs no list of the source's nodes. */
+  #onlyHosts = false;
+  #timer: NodeJS.Timeout | undefined;
+  /** When the timer ends. */
+  #dueMs = 0;
+  #running: Promise<void> | undefined;
+  #again = false;
+  #stopped = false;
+  #verifiedMs = -Infinity;
+  /** Nodes of gateways at the source that are no members here. */
+  #missedSinceMs: ReadonlyMap<string, number> = new Map();
+  #problem: string | undefined;
+  /** Since when the source may lack a change. */
+  #behindMs: number | undefined;
+  /** How many rounds have begun. */
+  #rounds = 0;
+  /** The last round after which the source had everything. */
+  #complete = 0;
+  toldThrough = 0;
+  readonly #ended = new Set<() => void>();
+
+  constructor(context: PartContext, proxy: SourceProxy, options: ExportOptions) {
+    this.#context = context;
+    this.#proxy = proxy;
+    this.#options = options;
+    this.#entries = new SourceEntries(context, proxy);
+    this.#queries = new QueryExport(context, proxy, this.#entries);
+    this.#hosts = new HostExport(context.gateway.view, this.#entries);
+    context.gateway.metrics.gauge('catalog.exported', () => this.#entries.size);
+  }
+
+  start(): void {
+    const { gateway, phases, copier } = this.#context;
+    const behind = (): void => {
+      this.#behindMs ??= gateway.monoMs();
+      this.#soon();
+    };
+    const changed = (): void => {
+      this.#onlyHosts = false;
+      behind();
+    };
+    this.#stops.push(
+      gateway.onCommit((touched) => {
+        if (!exportedTopics.some((each) => touched.has(each))) return;
+        // A gateway that becomes the copier starts with all hosts.
+        const nodes = copier.isHere ? [...touched].filter((each) => each.startsWith(nodeTopic)) : [];
+        const hosts = nodes
+          .map((each) => each.slice(nodeTopic.length))
+          .filter((name) => isAttachedNode(gateway.view, name));
+        for (const name of hosts) this.#hosts.noteChange(name);
+        const isOnlyHosts =
+          hosts.length > 0 && hosts.length === nodes.length && !touched.has(topic.preparedQueries);
+        if (isOnlyHosts) behind();
+        else changed();
+      }),
+      gateway.onGatewaysChanged(changed),
+      phases.onChange(changed),
+      copier.onChange(() => {
+        this.#forget();
+        changed();
+      }),
+    );
+    changed();
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    clearTimeout(this.#timer);
+    for (const stop of this.#stops.splice(0)) stop();
+    await this.#running;
+  }
+
+  state(): ExportState | undefined {
+    const { copier, gateway } = this.#context;
+    if (!copier.isHere) return undefined;
+    const lagMs = this.#behindMs === undefined ? 0 : gateway.monoMs() - this.#behindMs;
+    const pending = (this.#behindMs === undefined ? 0 : 1) + this.#entries.refusals.size;
+    return { pending, lagMs, problem: this.#problem ?? this.#entries.refusals.problem };
+  }
+
+  status(): object {
+    return {
+      entries: this.#entries.size,
+      sent: this.#entries.sent,
+      problem: this.#problem ?? null,
+      refused: this.#entries.refusals.list,
+    };
+  }
+
+  async drained(waitMs: number): Promise<boolean> {
+    const { gateway, copier } = this.#context;
+    const late = new AbortController();
+    const over = gateway.clock.sleep(waitMs, late.signal).then(() => 'over' as const);
+    // A round under way may have read a part of it before this call.
+    const first = this.#rounds + 1;
+    this.#entries.refusals.tryAgain();
+    this.#onlyHosts = false;
+    let soonMs = 0;
+    try {
+      while (copier.isHere && !this.#stopped) {
+        let tell = (): void => {};
+        const ended = new Promise<'ended'>((resolve) => (tell = () => resolve('ended')));
+        this.#ended.add(tell);
+        this.#soon(soonMs);
+        // oxlint-disable-next-line no-await-in-loop -- round after round
+        const how = await Promise.race([ended, over]);
+        this.#ended.delete(tell);
+        if (this.#complete >= first) return true;
+        if (how === 'over') return false;
+        soonMs = this.#problem === undefined ? 0 : waitedRetryMs;
+      }
+      return false;
+    } finally {
+      late.abort();
+    }
+  }
+
+  #soon(ms = settleMs): void {
+    if (this.#stopped) return;
+    if (this.#running !== undefined) {
+      this.#again = true;
+      return;
+    }
+    // Later changes do not put the round off.
+    const dueMs = this.#context.gateway.monoMs() + ms;
+    if (this.#timer !== undefined && this.#dueMs <= dueMs) return;
+    clearTimeout(this.#timer);
+    this.#dueMs = dueMs;
+    this.#timer = setTimeout(() => {
+      this.#timer = undefined;
+      this.#running = this.#round().finally(() => {
+        this.#running = undefined;
+        const idleMs = Math.min(verifyMs, Math.max(settleMs, this.#entries.refusals.dueInMs));
+        const next = this.#again ? settleMs : this.#problem === undefined ? idleMs : retryMs;
+        this.#again = false;
+        this.#soon(next);
+        for (const tell of [...this.#ended]) tell();
+      });
+    }, ms);
+    this.#timer.unref();
+  }
+
+  /** Another copier may register something else meanwhile. */
+  #forget(): void {
+    this.#entries.forget();
+    this.#queries.verify();
+    this.#hosts.forget();
+    this.#verifiedMs = -Infinity;
+  }
+
+  async #round(): Promise<void> {
+    const { copier, phases } = this.#context;
+    const phase = phases.catalog?.phase;
+    if (!copier.isHere || phase === 'final') {
+      this.#forget();
+      this.#behindMs = undefined;
+      return;
+    }
+    if (copier.isProvisional === true) {
+      // What a gateway knows of the others just after a restart is outdated. A critical check of then would end sessions.
+      this.#again = true;
+      return;
+    }
+    const before = this.#behindMs;
+    const highestIndex = this.#context.gateway.view.highestIndex();
+    this.#rounds += 1;
+    const round = this.#rounds;
+    try {
+      const open = this.#context.openGateways?.names() ?? [];
+      if (phase === 'cutover' && open.length > 0) {
+        throw new Error(`anybody may register services at ${open.join(', ')}: reverse replication waits`);
+      }
+      this.#behindMs = undefined;
+      await this.#entries.round(() => this.#reconcile(phase));
+      if (this.#hosts.hasBacklog) {
+        this.#again = true;
+        this.#behindMs = before ?? this.#behindMs;
+      } else this.#complete = round;
+      if (!this.#entries.refusals.hasRemovals) this.toldThrough = highestIndex;
+      this.#problem = undefined;
+    } catch (error) {
+      const why = error instanceof Error ? error.message : String(error);
+      if (this.#problem !== why) {
+        this.#context.gateway.log.warn({ why }, 'services of gateways cannot be registered at Consul');
+      }
+      this.#problem = why;
+      this.#onlyHosts = false;
+      this.#behindMs = before ?? this.#behindMs;
+    }
+  }
+
+  /** `phase`: undefined while the catalog has no rule. Light agents are exported even then, or a swap would lose the host. */
+  async #reconcile(phase: Phase | undefined): Promise<void> {
+    const { gateway } = this.#context;
+    const isDue = gateway.monoMs() - this.#verifiedMs >= verifyMs;
+    if (this.#onlyHosts && !isDue && this.#entries.refusals.size === 0) return this.#hosts.round();
+    this.#onlyHosts = true;
+    const all = phase === 'cutover';
+    const changed = all
+      ? await scheduler.run(
+          'comparing the catalog for reverse replication',
+          changedHere(gateway.view, this.#options.isDecidedHere),
+        )
+      : undefined;
+    const named = await this.#gatewayNodesThere();
+    const isThere = new Set(named.map((name) => name.toLowerCase()));
+    if (isDue) {
+      this.#entries.verify();
+      this.#queries.verify();
+      this.#verifiedMs = gateway.monoMs();
+      await this.#hosts.verify(isThere);
+    }
+    await this.#hosts.round();
+    // A node stays while its gateway is a member, even without services: removing it would end its sessions.
+    const own = (phase === undefined ? [] : gateway.gateways())
+      .flatMap((member) => gatewayNode(gateway.view, member) ?? [])
+      .filter(({ name, services }) => services.size > 0 || isThere.has(name.toLowerCase()));
+    await someAtOnce([...own, ...(changed?.nodes ?? [])], (wanted) => this.#entries.registerNode(wanted));
+    for (const wanted of own) await this.#entries.removeExtras(wanted);
+    const wantedNames = new Set(own.map(({ name }) => name.toLowerCase()));
+    const isWanted = (name: string): boolean =>
+      wantedNames.has(name.toLowerCase()) ||
+      isAttachedNode(gateway.view, name.slice(gatewayNodePrefix.length));
+    await this.#removeGone(named.filter((name) => !isWanted(name)));
+    // Nodes go first. Consul removes everything on them, so that it need not be removed by itself.
+    const removed = changed?.removed ?? [];
+    for (const isNode of [true, false]) {
+      const these = removed.filter(({ kind }) => (kind === Kind.node) === isNode);
+      await someAtOnce(these, (each) => this.#entries.remove(each));
+    }
+    if (all) await this.#queries.round(this.#options.isDecidedHere);
+  }
+
+  /**
+   * Removing a node ends its sessions. A gateway that has not joined yet sees no other member, and takes itself for the copier.
+   * So a node goes at once only where the catalog says that its gateway is gone.
+   */
+  async #removeGone(names: readonly string[]): Promise<void> {
+    const { gateway } = this.#context;
+    const nowMs = gateway.monoMs();
+    this.#missedSinceMs = new Map(names.map((name) => [name, this.#missedSinceMs.get(name) ?? nowMs]));
+    for (const [name, sinceMs] of this.#missedSinceMs) {
+      const row = gateway.view.get(Kind.node, catalogKey(name.slice(gatewayNodePrefix.length)));
+      const isGone =
+        row === undefined ? nowMs - sinceMs >= unknownNodeMs : row.value === null || !isGatewayVersion(row);
+      if (isGone) await this.#entries.removeNode(name);
+    }
+  }
+
+  /** The nodes at the source that gateways registered, those of gateways that are gone among them. */
+  async #gatewayNodesThere(): Promise<readonly string[]> {
+    const answer = await this.#proxy.ask({
+      method: 'GET',
+      path: '/v1/catalog/nodes?consistent',
+      token: this.#token,
+    });
+    if (answer.kind !== 'answer' || answer.status !== 200) throw new Error(describeAnswer(answer));
+    const nodes = await decodeInSlices(answer.body, decodeObjects);
+    if (!nodes.ok) throw new Error(`Consul's list of nodes cannot be read: ${nodes.error}`);
+    return nodes.value.flatMap(({ Node, Meta = null }) =>
+      typeof Node === 'string' && isJsonObject(Meta) && typeof Meta[gatewayNodeMeta] === 'string'
+        ? [Node]
+        : [],
+    );
+  }
+
+  get #token(): string {
+    return this.#context.settings.source?.token ?? '';
+  }
+}

@@ -1,0 +1,107 @@
+import { renderDefinition } from '../../../compat/prepared-query/definition.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import { getPreparedQuery, preparedQueryValue } from '../../../src/state/catalog/prepared-queries.ts';
+import type { Row } from '../../../src/state/store.ts';
+import type { PreparedQueryValue } from '../../../src/state/values.ts';
+import type { PartContext } from '../../ports/parts.ts';
+import type { SourceAnswer, NoAnswer, SourceProxy } from '../../consul/proxy/source-proxy.ts';
+import { readSourceQueries, type SourceQueries } from '../../consul/read/read-queries.ts';
+import { digestQuery, idOfCreated, nameOfQuery } from '../../consul/rules/prepared-query.ts';
+import type { SourceEntries } from './source-entries.ts';
+import { takeOverQueries } from './take-over-queries.ts';
+
+/** Tells the source of the prepared queries that were made, changed or deleted here after the catalog's cutover. */
+export class QueryExport {
+  readonly #context: PartContext;
+  readonly #proxy: SourceProxy;
+  readonly #entries: Pick<SourceEntries, 'tell'>;
+  /** The index of the table when the source had all of it. */
+  #told = -1;
+  /** The source chooses ids itself. Those that differ, by the ids here. */
+  readonly #idsThere = new Map<string, string>();
+
+  constructor(context: PartContext, proxy: SourceProxy, entries: Pick<SourceEntries, 'tell'>) {
+    this.#context = context;
+    this.#proxy = proxy;
+    this.#entries = entries;
+  }
+
+  /** Lets the next round compare everything again. */
+  verify(): void {
+    this.#told = -1;
+  }
+
+  /** `isHere`: whether a row was decided here. */
+  async round(isHere: (row: Row) => boolean): Promise<void> {
+    const { view } = this.#context.gateway;
+    await takeOverQueries(this.#context, this.#proxy);
+    const index = view.tableIndex(Kind.preparedQuery);
+    if (index === this.#told) return;
+    const own = [...view.range(Kind.preparedQuery, '', undefined)].filter(isHere);
+    if (own.length > 0) {
+      const there = await readSourceQueries(this.#proxy, this.#token);
+      // Deletions go first: another query may have taken the name.
+      const ordered = own.toSorted((a, b) => Number(a.value !== null) - Number(b.value !== null));
+      let isAllTold = true;
+      for (const row of ordered) isAllTold = (await this.#tell(row, there)) && isAllTold;
+      if (!isAllTold) return;
+    }
+    this.#told = index;
+  }
+
+  /** Answers whether the source has the query as it is here. */
+  async #tell(row: Row, there: SourceQueries): Promise<boolean> {
+    const query = row.value === null ? undefined : preparedQueryValue(row);
+    const id = this.#idThere(row.key, query, there);
+    if (query === undefined) {
+      const order = { method: 'DELETE', path: `/v1/query/${id}` } as const;
+      return id === undefined || this.#order(row.key, `prepared query ${row.key}`, order);
+    }
+    if (id !== undefined && id !== row.key) this.#idsThere.set(row.key, id);
+    const wanted = { ...query, id: id ?? '' };
+    const held = there.queries.find(({ key }) => key === id);
+    if (held !== undefined && held.digest === digestQuery(wanted)) return true;
+    const body = renderDefinition(wanted, { createIndex: 0, modifyIndex: 0 });
+    const what = `prepared query ${nameOfQuery(query)}`;
+    if (id !== undefined) return this.#order(row.key, what, { method: 'PUT', path: `/v1/query/${id}`, body });
+    return this.#order(row.key, what, { method: 'POST', path: '/v1/query', body }, (answer) => {
+      const made = answer.kind === 'answer' && answer.status === 200 ? idOfCreated(answer.body) : undefined;
+      if (made !== undefined) this.#idsThere.set(row.key, made);
+    });
+  }
+
+  /** The id that the source has for a query; undefined: it does not have it. */
+  #idThere(
+    key: string,
+    query: PreparedQueryValue | undefined,
+    { queries, left }: SourceQueries,
+  ): string | undefined {
+    const isThere = (id: string): boolean => left.has(id) || queries.some((each) => each.key === id);
+    const known = [key, this.#idsThere.get(key)].find((id) => id !== undefined && isThere(id));
+    if (known !== undefined || query === undefined || query.name === '') return known;
+    // Another copier may have made it there.
+    const name = query.name.toLowerCase();
+    const named = queries.find(({ value }) => value.name.toLowerCase() === name)?.key;
+    const { view } = this.#context.gateway;
+    return named === undefined || getPreparedQuery(view, named) !== undefined ? undefined : named;
+  }
+
+  #order(
+    key: string,
+    what: string,
+    order: { readonly method: 'POST' | 'PUT' | 'DELETE'; readonly path: string; readonly body?: string },
+    onAnswer: (answer: SourceAnswer | NoAnswer) => void = () => undefined,
+  ): Promise<boolean> {
+    const { method, body = '' } = order;
+    const entry = { name: `query ${key}`, what, text: body, isRemoval: method === 'DELETE' };
+    return this.#entries.tell(entry, async () => {
+      const answer = await this.#proxy.ask({ ...order, token: this.#token });
+      onAnswer(answer);
+      return answer;
+    });
+  }
+
+  get #token(): string {
+    return this.#context.settings.source?.token ?? '';
+  }
+}

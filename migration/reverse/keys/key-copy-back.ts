@@ -1,0 +1,288 @@
+import { copyingOf, type PhaseRule } from '../../../src/state/migration/phases.ts';
+import { keyOfTopic, topic } from '../../../src/state/topics.ts';
+import type { Leadership } from '../../ports/gateway-port.ts';
+import { actsFor, leadershipOf } from '../../ports/leadership.ts';
+import type { MigrationPart, PartContext } from '../../ports/parts.ts';
+import { sharedReader } from '../../consul/read/shared-reader.ts';
+import { readGrants, Zones } from '../../../src/state/zones/zones.ts';
+import { isGatewayKey } from '../../consul/rules/gateway-keys.ts';
+import { TermKeys } from '../../consul/write/term-keys.ts';
+import { writeMark } from './contested-marks.ts';
+import { CopyBackStore, keepBaseline, type ContestedKey } from './copy-back-store.ts';
+import { RuleCopyBack, type KeyCopyBackState } from './rule-copy-back.ts';
+import { ballotOf } from './source-continuity.ts';
+import type { SweepResult } from './sweep-keys.ts';
+
+/**
+ * From a cutover until `final`: copies to the source what is written here, so that there is a way back. Each gateway does so for
+ * the keys that it owns, or whose group it leads.
+ */
+export interface KeyCopyBack extends MigrationPart {
+  /** Undefined: this gateway copies nothing of this prefix back. */
+  state(prefix: string): KeyCopyBackState | undefined;
+  /** Resolves once everything was compared and copied; to false where that takes longer than `waitMs`. */
+  drained(prefix: string, waitMs: number): Promise<boolean>;
+  /** Compares all keys below the prefix. Those that differ are copied, or are contested. */
+  sweep(prefix: string): Promise<SweepResult>;
+  /** Counts `LockIndex` up at Consul, before the write pause of a rollback. Resolves to false after `waitMs`. */
+  prepareLocks(prefix: string, waitMs: number): Promise<boolean>;
+  /**
+   * Ends reverse replication for a rollback, in the write pause and once it is drained: Consul gets the locks as they are here.
+   * Rejects if it refuses one, unless `mayLoseLocks`, or after `waitMs`.
+   */
+  handOver(prefix: string, mayLoseLocks: boolean, waitMs?: number): Promise<void>;
+  /** The rollback was called off: the locks go back to the keeper. */
+  keepAuthority(prefix: string): void;
+  /** Resolves once the keeper has taken the lock of a key, or all locks of a rule, that it is to hold; to false after `waitMs`. */
+  untilKept(what: { readonly key: string } | { readonly prefix: string }, waitMs: number): Promise<boolean>;
+  /**
+   * The index from which this gateway must keep tombstones; undefined: it need not. Only a tombstone proves that a client
+   * deleted a key, so it stays until the source has the deletion.
+   */
+  tombstonesNeededFrom(): number | undefined;
+  /** The first contested keys that come after `after`, in bytewise order. */
+  contested(prefix: string, after: string, limit: number): readonly ContestedKey[];
+  /** An operator decides that these contested keys are overwritten at the source. */
+  keepHere(keys: readonly string[]): Promise<void>;
+}
+
+const drainPollMs = 10;
+/** The longest write pause. */
+const handOverMs = 10_000;
+
+/** `untilApplied`: resolves once all gateways have applied the step of a rule, or have had their time. */
+export function openKeyCopyBack(
+  context: PartContext,
+  untilApplied: (rule: PhaseRule) => Promise<unknown> = () => Promise.resolve(),
+): KeyCopyBack {
+  const { gateway, phases, settings, proxy, evidence } = context;
+  const store = new CopyBackStore(gateway, async ({ key, contested }) => {
+    const isOfGroup =
+      gateway.serversOf?.(new Zones(readGrants(gateway.view)).ofKey(key)?.value.ownerId ?? '') !== undefined;
+    if (isOfGroup && proxy !== undefined)
+      await writeMark(proxy, settings.source?.token ?? '', key, contested);
+  });
+  const running = new Map<string, RuleCopyBack>();
+  /** What `ownZones` said when each of them began. */
+  const zonesOf = new WeakMap<RuleCopyBack, string | undefined>();
+  /** By prefix: the ballot in which this gateway last saw the rule before its cutover. */
+  const ballotsBefore = new Map<string, number>();
+  const stops: (() => void)[] = [];
+  let changing: Promise<void> = Promise.resolve();
+  const { metrics } = gateway;
+  const counters = {
+    written: metrics.counter('reverse.written'),
+    removed: metrics.counter('reverse.removed'),
+    batches: metrics.counter('reverse.batches'),
+    contested: metrics.counter('reverse.bypass_writes'),
+    restored: metrics.counter('reverse.source_lost'),
+  };
+  metrics.gauge('reverse.pending', () =>
+    [...running.values()].reduce((total, { state }) => total + state.pending, 0),
+  );
+  metrics.gauge('reverse.lag', () =>
+    Math.max(0, ...[...running.values()].map(({ lagMs }) => (lagMs === Infinity ? -1 : lagMs))),
+  );
+  metrics.gauge('reverse.quarantined', () => store.contestedCount(''));
+
+  const isOwn = (key: string, prefix: string): boolean =>
+    !isGatewayKey(key) && phases.ofKey(key)?.prefix === prefix && gateway.ownerOf(key) === gateway.nodeId;
+
+  const leadershipsUnder = (zones: Zones, prefix: string): Leadership[] =>
+    (gateway.leaderships?.() ?? []).filter(({ groupId }) =>
+      zones.under(prefix).some(({ value }) => value.ownerId === groupId),
+    );
+
+  const open = (rule: PhaseRule, zones: Zones): RuleCopyBack | undefined => {
+    if (proxy === undefined) return undefined;
+    const token = settings.source?.token ?? '';
+    const leaderships = leadershipsUnder(zones, rule.prefix);
+    const isLedSince = leaderships.length > 0 && ballotsBefore.get(rule.prefix) === ballotOf(leaderships);
+    const one = new RuleCopyBack({
+      gateway,
+      rule,
+      token,
+      store,
+      zones,
+      source: proxy,
+      reader: sharedReader(proxy, token, settings.source?.addresses[0] ?? ''),
+      termKeys: new TermKeys(proxy, () => token),
+      isOwn: (key) => isOwn(key, rule.prefix),
+      leaderships,
+      isMadeHere: rule.byNode === gateway.nodeId || isLedSince,
+      untilApplied: () => untilApplied(rule),
+      agreed: () => phases.source,
+      isNamed: settings.sourceId !== undefined,
+      keysMax: settings.reverseKeysMax,
+      onContested: (why) => {
+        counters.contested();
+        const where = JSON.stringify(rule.prefix);
+        evidence.mark('bypass', `a key below ${where} was ${why} at Consul, bypassing the gateways`);
+      },
+      onRestored: (why) => {
+        counters.restored();
+        evidence.mark('fork', `reverse replication of ${rule.prefix}: ${why}`);
+      },
+      count: (what, by) => counters[what](by),
+    });
+    one.start();
+    return one;
+  };
+
+  /** The zones that keys below a prefix are in, and which of these are this gateway's; undefined: none is. */
+  const ownZones = (zones: Zones, prefix: string): string | undefined => {
+    const owners = zones.under(prefix).map(({ value }) => ({
+      prefix: value.prefix,
+      term: value.term,
+      isOwn: actsFor(gateway, value.ownerId),
+      ballot: leadershipOf(gateway, value.ownerId)?.ballot,
+    }));
+    return owners.some(({ isOwn: isMine }) => isMine) ? JSON.stringify(owners) : undefined;
+  };
+
+  /** Starts and stops copying by the phases of the rules, and by who owns what. */
+  const align = async (): Promise<void> => {
+    const zones = new Zones(readGrants(gateway.view));
+    const isOpen = (context.openGateways?.names() ?? []).length > 0;
+    for (const { of, prefix, phase } of phases.rules) {
+      if (of === 'kv' && phase === 'local-reads')
+        ballotsBefore.set(prefix, ballotOf(leadershipsUnder(zones, prefix)));
+    }
+    const wanted = new Map(
+      phases.rules
+        .filter((rule) => rule.of === 'kv' && copyingOf(rule.phase) === 'to-source')
+        .map((rule) => [rule.prefix, { rule, zones: ownZones(zones, rule.prefix) }] as const)
+        .filter(([, each]) => each.zones !== undefined),
+    );
+    for (const [prefix, one] of running) {
+      const now = wanted.get(prefix);
+      const isSameRule = now?.rule.term === one.rule.term && now.rule.step === one.rule.step;
+      const isSame = isSameRule && now.zones === zonesOf.get(one);
+      if (isSame && !isOpen) continue;
+      running.delete(prefix);
+      // oxlint-disable-next-line no-await-in-loop -- few
+      await one.stop();
+      // Nobody copies back until no gateway is open: what is known here of single keys tells then who wrote them meanwhile.
+      if (isSame) continue;
+      const held = store.baseline(prefix);
+      if (held === undefined) continue;
+      const phase = phases.rules.find((each) => each.of === 'kv' && each.prefix === prefix)?.phase;
+      // Another gateway copies keys back now, or did until now: what is known here of single keys gets out of date.
+      // oxlint-disable-next-line no-await-in-loop -- few
+      if (phase === 'cutover') await store.write(keepBaseline(prefix, { ...held, over: true }));
+      // oxlint-disable-next-line no-await-in-loop -- few
+      else await store.forget(prefix, (key) => (phases.ofKey(key)?.prefix ?? prefix) === prefix);
+    }
+    for (const [prefix, { rule, zones: own }] of wanted) {
+      const one = isOpen || running.has(prefix) ? undefined : open(rule, zones);
+      if (one === undefined) continue;
+      running.set(prefix, one);
+      zonesOf.set(one, own);
+    }
+  };
+
+  const realign = (): void => {
+    changing = changing.then(align).catch((error: unknown) => {
+      gateway.log.error({ why: String(error) }, 'reverse replication could not be started or stopped');
+    });
+  };
+
+  const onCommit = (touched: ReadonlySet<string>): void => {
+    if (touched.has(topic.zones) || touched.has(topic.groups)) realign();
+    if (running.size === 0) return;
+    for (const name of touched) {
+      const key = keyOfTopic(name);
+      if (key === undefined) continue;
+      const rule = phases.ofKey(key);
+      const one = rule === undefined ? undefined : running.get(rule.prefix);
+      if (one !== undefined && isOwn(key, one.rule.prefix)) one.touched(key);
+    }
+  };
+
+  const runningAt = async (prefix: string): Promise<RuleCopyBack> => {
+    const one = running.get(prefix);
+    if (one === undefined) throw new Error('this gateway runs no reverse replication');
+    return Promise.resolve(one);
+  };
+
+  const until = async (isSo: () => boolean, waitMs: number): Promise<boolean> => {
+    const dueMs = gateway.monoMs() + waitMs;
+    while (!isSo()) {
+      if (gateway.monoMs() >= dueMs) return false;
+      // oxlint-disable-next-line no-await-in-loop -- a poll
+      await gateway.clock.sleep(drainPollMs);
+    }
+    return true;
+  };
+  const drained = (prefix: string, waitMs: number): Promise<boolean> =>
+    until(() => running.get(prefix)?.drained === true, waitMs);
+
+  return {
+    start: () => {
+      stops.push(gateway.onCommit(onCommit), phases.onChange(realign));
+      if (context.openGateways !== undefined) stops.push(context.openGateways.onChange(realign));
+      realign();
+    },
+    stop: async () => {
+      for (const stop of stops.splice(0)) stop();
+      await changing;
+      await Promise.all([...running.values()].map((one) => one.stop()));
+      running.clear();
+    },
+    status: () => ({ rules: [...running.values()].map(({ status }) => status) }),
+    state: (prefix) => {
+      const one = running.get(prefix);
+      return one === undefined ? undefined : { ...one.state, quarantined: store.contestedCount(prefix) };
+    },
+    drained,
+    sweep: (prefix) => runningAt(prefix).then((one) => one.sweep()),
+    prepareLocks: async (prefix, waitMs) => {
+      const { locks } = await runningAt(prefix);
+      locks.prepare();
+      return drained(prefix, waitMs).finally(() => locks.keep());
+    },
+    handOver: async (prefix, mayLoseLocks, waitMs = handOverMs) => {
+      const one = await runningAt(prefix);
+      one.locks.restore(mayLoseLocks);
+      await one.assertUnbroken();
+      if (!(await drained(prefix, waitMs)) || running.get(prefix) !== one)
+        throw new Error('Consul did not get all locks in time: repeat the step with a longer -hold');
+      one.locks.assertRestored();
+    },
+    keepAuthority: (prefix) => running.get(prefix)?.locks.keep(),
+    untilKept: async (what, waitMs) => {
+      await changing;
+      if ('prefix' in what) return until(() => running.get(what.prefix)?.locks.isSettled !== false, waitMs);
+      const prefix = phases.ofKey(what.key)?.prefix ?? '';
+      return until(() => running.get(prefix)?.locks.awaitsKeeper(what.key) !== true, waitMs);
+    },
+    tombstonesNeededFrom: () => {
+      const zones = new Zones(readGrants(gateway.view));
+      const indexes = phases.rules
+        .filter(
+          ({ of, phase, prefix }) =>
+            of === 'kv' && phase === 'cutover' && ownZones(zones, prefix) !== undefined,
+        )
+        .map(({ prefix }) => running.get(prefix)?.replicatedThrough ?? 0);
+      return indexes.length === 0 ? undefined : Math.min(...indexes);
+    },
+    contested: (prefix, after, limit) => {
+      const found: ContestedKey[] = [];
+      for (const each of store.contested(prefix, after)) {
+        if (found.length >= limit) break;
+        found.push(each);
+      }
+      return found;
+    },
+    keepHere: async (keys) => {
+      for (const key of keys) {
+        const rule = phases.ofKey(key);
+        const one = rule === undefined ? undefined : running.get(rule.prefix);
+        if (one === undefined)
+          throw new Error(`${JSON.stringify(key)} is not replicated to Consul by this gateway`);
+        // oxlint-disable-next-line no-await-in-loop -- an operator's list
+        await one.keepHere(key);
+      }
+    },
+  };
+}

@@ -1,0 +1,107 @@
+import { Kind } from '../../../src/state/kinds.ts';
+import { sourceIndexOf } from '../../../src/state/migration/source-index.ts';
+import type { Row } from '../../../src/state/store.ts';
+import { decodeKv } from '../../../src/state/values.ts';
+import type { Zones } from '../../../src/state/zones/zones.ts';
+import type { KvEntry } from '../../consul/read/consul-reader.ts';
+import { readKey } from '../../consul/read/read-key.ts';
+import { uncopiedKey } from '../../consul/rules/uncopied-keys.ts';
+import {
+  judge,
+  type Content,
+  type ContestReason,
+  type SourceContent,
+  type Verdict,
+} from '../rules/verdict.ts';
+import { keepContested, keepWritten, type Baseline, type Change } from './copy-back-store.ts';
+import { Trouble, type SourceContinuity, type SourceContinuityOptions } from './source-continuity.ts';
+
+/** The source takes no request that names the key: it cannot be written there either. */
+export class Unnameable extends Trouble {}
+
+export interface KeyVerdictsOptions extends Pick<
+  SourceContinuityOptions,
+  'gateway' | 'rule' | 'source' | 'token' | 'store'
+> {
+  readonly continuity: SourceContinuity;
+  /** See `SourceLocks.explains`. */
+  readonly isByLock: (key: string, there: Content | null) => boolean;
+  readonly zones: Zones;
+  /** Aborted when this gateway stops copying the rule back. */
+  readonly signal: AbortSignal;
+  readonly onContested: (why: ContestReason) => void;
+}
+
+/** What is to be done at the source with single keys of a rule. */
+export class KeyVerdicts {
+  readonly #options: KeyVerdictsOptions;
+
+  constructor(options: KeyVerdictsOptions) {
+    this.#options = options;
+  }
+
+  /** `there`: the key as the source has it; null: it has none. */
+  of(
+    key: string,
+    there: SourceContent | null,
+    { index: baseline, behind }: Baseline = this.#options.continuity.baseline,
+  ): Verdict {
+    const { gateway, rule, store, zones, isByLock } = this.#options;
+    const row = gateway.view.get(Kind.kv, key);
+    // The rule has the highest term of its zones, so a lower one alone does not say that a row is from before the cutover.
+    const isCopy = row !== undefined && row.term < rule.term && sourceIndexOf(zones, row) !== undefined;
+    const unknown = row === undefined;
+    const uncopied = (isCopy || unknown) && uncopiedKey(key, there?.value.length ?? 0) !== undefined;
+    const written = isByLock(key, there) ? (there?.modifyIndex ?? 0) : store.written(key);
+    return judge(contentOf(row), there, {
+      baseline,
+      written,
+      untouched: isCopy && !behind,
+      unknown,
+      uncopied,
+    });
+  }
+
+  /**
+   * Looks by itself at a key that seems contested. Resolves to what is to be remembered of it, or to undefined where the key is
+   * to be copied.
+   */
+  async recheck(key: string): Promise<Change | undefined> {
+    const { store, continuity, isByLock } = this.#options;
+    const written = store.written(key);
+    const there = await this.readThere(key);
+    continuity.assertNotOlder(there?.modifyIndex, written);
+    if (isByLock(key, there)) await store.write(keepWritten(key, there?.modifyIndex ?? 0));
+    const verdict = this.of(key, there);
+    if (verdict.kind === 'contested') return this.contested(key, verdict.why, there);
+    return verdict.kind === 'same' ? keepWritten(key, verdict.index) : undefined;
+  }
+
+  /** The change that leaves a key alone until an operator decides. */
+  contested(key: string, why: ContestReason, there: SourceContent | null): Change {
+    const { gateway, rule, signal, onContested } = this.#options;
+    // The next owner of its zone may have written it.
+    if (signal.aborted) throw new Trouble('stopped');
+    gateway.log.warn(
+      { key, why, prefix: rule.prefix },
+      'a key was written directly at Consul: reverse replication leaves it alone',
+    );
+    onContested(why);
+    return keepContested({ key, why, index: there?.modifyIndex ?? 0, atMs: gateway.clock.now() });
+  }
+
+  /** Null: the source has no such key. */
+  async readThere(key: string): Promise<KvEntry | null> {
+    const { source, token } = this.#options;
+    const reading = await readKey(source, token, key);
+    if (reading.kind === 'trouble' && reading.unnameable === true) throw new Unnameable(reading.why);
+    if (reading.kind === 'trouble') throw new Trouble(reading.why);
+    return reading.kind === 'absent' ? null : reading.entry;
+  }
+}
+
+export function contentOf(row: Row | undefined): Content | null {
+  if (row === undefined || row.value === null) return null;
+  const { value, flags } = decodeKv(row.value);
+  return { value, flags };
+}

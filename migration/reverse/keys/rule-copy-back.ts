@@ -1,0 +1,483 @@
+import { backoffMs } from '../../../src/kernel/backoff.ts';
+import { batchesOf } from '../../../src/kernel/batches.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import type { PhaseRule } from '../../../src/state/migration/phases.ts';
+import { decodeKv } from '../../../src/state/values.ts';
+import type { Zones } from '../../../src/state/zones/zones.ts';
+import type { KvEntry } from '../../consul/read/consul-reader.ts';
+import { readKey } from '../../consul/read/read-key.ts';
+import type { IndexCheck } from '../../consul/write/consul-txn.ts';
+import { isPathSafe } from '../../consul/rules/key-rules.ts';
+import { countUncopied, type UncopiedKeys } from '../../consul/rules/uncopied-keys.ts';
+import type { ContestReason } from '../rules/verdict.ts';
+import {
+  dropBatch,
+  dropContested,
+  keepBatch,
+  keepProgress,
+  keepWritten,
+  type Change,
+} from './copy-back-store.ts';
+import { KeyQueue } from './key-queue.ts';
+import { contentOf, KeyVerdicts, Unnameable } from './key-verdicts.ts';
+import { resolveInDoubt } from './resolve-in-doubt.ts';
+import { SourceLocks, type SourceLocksOptions } from '../../locks/source-locks.ts';
+import { sweepKeys, type SweepResult } from './sweep-keys.ts';
+import { SourceContinuity, Trouble, type SourceContinuityOptions } from './source-continuity.ts';
+import {
+  progressKey,
+  transactionsOf,
+  txnValueBytesMax,
+  writeLarge,
+  writeTogether,
+  type Write,
+  type WriteOutcome,
+} from './source-writes.ts';
+
+/** About one transaction. */
+const keysPerBatch = 60;
+const readsAtOnce = 8;
+const backoff = { firstMs: 200, ceilingMs: 5000 };
+/** How often the source is searched for writes past the gateways. Guess. */
+const sweepEveryMs = 30_000;
+
+export interface RuleCopyBackOptions
+  extends SourceContinuityOptions, Pick<SourceLocksOptions, 'untilApplied'> {
+  /** Copying back begins anew whenever those of the rule change. */
+  readonly zones: Zones;
+  readonly keysMax: number;
+  readonly onContested: (why: ContestReason) => void;
+  readonly count: (what: 'written' | 'removed' | 'batches', by: number) => void;
+}
+
+/** How far copying back is. */
+export interface KeyCopyBackState {
+  readonly pending: number;
+  /** Infinity: not known. */
+  readonly lagMs: number;
+  /** How many keys are contested. */
+  readonly quarantined: number;
+  /** Too many keys waited: there is no way back until everything was compared. */
+  readonly lost: boolean;
+  readonly problem: string | undefined;
+  /** Keys that only the source has, as the last sweep found them. */
+  readonly uncopied: UncopiedKeys;
+}
+
+/**
+ * Copies the keys of one rule back to the source. Commits tell which keys were written here. After a start, or after too many
+ * such keys, a sweep compares all keys of both sides instead.
+ */
+export class RuleCopyBack {
+  readonly #options: RuleCopyBackOptions;
+  readonly #continuity: SourceContinuity;
+  readonly #verdicts: KeyVerdicts;
+  readonly #queue: KeyQueue;
+  readonly locks: SourceLocks;
+  readonly #abort = new AbortController();
+  #wake = (): void => {};
+  /** A sweep has put every key that differs into the queue. */
+  #swept = false;
+  #sweptMs = -Infinity;
+  /** The source's index of the prefix at the last look, and after our last write. */
+  #seenIndex = -1;
+  #ownIndex = -1;
+  /** The queue was full: there is no way back to the source until a sweep has found what did not fit. */
+  #lost = false;
+  #overflowed = false;
+  #problem: string | undefined;
+  /** Keys that are left out, because the source takes no request that names them. */
+  readonly #unnameable = new Set<string>();
+  #uncopied = countUncopied([]);
+  /** The source has everything that was written or deleted here up to this index. */
+  replicatedThrough = 0;
+  #running: Promise<void> | undefined;
+  #nextBatch = 1;
+
+  constructor(options: RuleCopyBackOptions) {
+    this.#options = options;
+    this.#continuity = new SourceContinuity({
+      ...options,
+      onRestored: (why) => {
+        this.#swept = false;
+        options.onRestored(why);
+      },
+    });
+    this.#verdicts = new KeyVerdicts({
+      ...options,
+      continuity: this.#continuity,
+      signal: this.#abort.signal,
+      isByLock: (key, there) => this.locks.explains(key, there),
+    });
+    this.#queue = new KeyQueue(options.gateway.monoMs, options.keysMax);
+    this.locks = new SourceLocks({ ...options, wake: () => this.#wake() });
+  }
+
+  get rule(): PhaseRule {
+    return this.#options.rule;
+  }
+
+  start(): void {
+    this.#running = this.#run();
+  }
+
+  async stop(): Promise<void> {
+    this.#abort.abort();
+    this.#wake();
+    await this.#running;
+  }
+
+  /** To be called when a key of the rule may differ from the source. */
+  touched(key: string): void {
+    if (this.#queue.add(key)) {
+      this.#wake();
+      return;
+    }
+    if (!this.#lost) {
+      this.#options.gateway.log.error(
+        { prefix: this.rule.prefix, keys: this.#queue.size },
+        'too many keys wait for reverse replication: a rollback is not possible until Consul responds again',
+      );
+    }
+    this.#lost = true;
+    this.#overflowed = true;
+    this.#swept = false;
+  }
+
+  /** Whether nothing is left to be copied, and all locks are where they belong, as far as is known. */
+  get drained(): boolean {
+    return this.#swept && this.#queue.size === 0 && this.locks.isSettled;
+  }
+
+  get lagMs(): number {
+    if (!this.#swept) return Infinity;
+    const since = this.#queue.oldestMs;
+    return since === Infinity ? 0 : this.#options.gateway.monoMs() - since;
+  }
+
+  get state(): Omit<KeyCopyBackState, 'quarantined'> {
+    return {
+      pending: this.#queue.size,
+      lagMs: this.lagMs,
+      lost: this.#lost,
+      problem: this.#problem,
+      uncopied: this.#uncopied,
+    };
+  }
+
+  /** For `migrate status`. */
+  get status(): object {
+    const { store, rule } = this.#options;
+    const lagMs = this.lagMs;
+    return {
+      prefix: rule.prefix,
+      pending: this.#queue.size,
+      lagMs: lagMs === Infinity ? null : Math.round(lagMs),
+      swept: this.#swept,
+      quarantined: store.contestedCount(rule.prefix),
+      unnameable: this.#unnameable.size,
+      locks: this.locks.status,
+      rollback: this.#lost ? 'disabled: too many keys wait for reverse replication' : 'possible',
+      problem: this.#problem ?? null,
+    };
+  }
+
+  /** Compares all keys of both sides. Those that differ are copied, or are contested. */
+  async sweep(): Promise<SweepResult> {
+    const { signal } = this.#abort;
+    await this.#continuity.assertUnbroken();
+    const { baseline } = this.#continuity;
+    this.#overflowed = false;
+    const result = await sweepKeys({
+      ...this.#options,
+      verdicts: this.#verdicts,
+      baseline,
+      signal,
+      isQueued: (key) => this.#queue.has(key),
+      onDiffering: (key) => this.touched(key),
+      locks: this.locks,
+    });
+    this.#uncopied = result.uncopied;
+    this.#sweptMs = this.#options.gateway.monoMs();
+    // What did not fit into the queue is found by the next sweep.
+    this.#swept = !this.#overflowed;
+    this.#lost = this.#overflowed;
+    return result;
+  }
+
+  /** @throws Trouble where the source has lost something that was written there */
+  assertUnbroken(): Promise<void> {
+    return this.#continuity.assertUnbroken();
+  }
+
+  /** An operator decides that a contested key is overwritten at the source. */
+  async keepHere(key: string): Promise<void> {
+    const { source, token, store } = this.#options;
+    const reading = await readKey(source, token, key);
+    if (reading.kind === 'trouble') throw new Error(reading.why);
+    const index = reading.kind === 'entry' ? reading.entry.modifyIndex : 0;
+    await store.write(keepWritten(key, index), dropContested(key));
+    this.touched(key);
+  }
+
+  async #run(): Promise<void> {
+    const { gateway, rule } = this.#options;
+    let failures = 0;
+    while (!this.#abort.signal.aborted) {
+      try {
+        // oxlint-disable-next-line no-await-in-loop -- one round after the other
+        await this.#round();
+        this.#problem = undefined;
+        failures = 0;
+      } catch (error) {
+        const why = error instanceof Error ? error.message : String(error);
+        if (this.#abort.signal.aborted) return;
+        if (this.#problem === undefined) {
+          gateway.log.warn({ prefix: rule.prefix, why }, 'reverse replication waits');
+        }
+        this.#problem = why;
+        // oxlint-disable-next-line no-await-in-loop -- one round after the other
+        await gateway.clock.sleep(backoffMs(failures, backoff), this.#abort.signal);
+        failures += 1;
+      }
+    }
+  }
+
+  /** Copies one batch of keys, or waits for the next ones. */
+  async #round(): Promise<void> {
+    const termCheck = await this.#continuity.termCheck();
+    await this.#resolveBatch();
+    await this.#moveLocks(termCheck);
+    const isDue = !this.locks.isRollingBack && this.#options.gateway.monoMs() - this.#sweptMs >= sweepEveryMs;
+    // A sweep may take minutes, and the keeper must not wait for it.
+    const hasTime = this.#queue.isHalfEmpty && this.locks.isSettled;
+    if (hasTime && (!this.#swept || (isDue && (await this.#othersWrote())))) await this.sweep();
+    if (this.#queue.queued === 0) {
+      if (this.drained) {
+        this.replicatedThrough = this.#options.gateway.view.highestIndex();
+        await this.#continuity.caughtUp();
+      }
+      await this.#idle();
+      return;
+    }
+    await this.#copySome(termCheck);
+  }
+
+  /** Brings some locks at Consul nearer to their goal. */
+  async #moveLocks(termCheck: IndexCheck): Promise<void> {
+    const { store } = this.#options;
+    const read: (readonly [string, KvEntry | null])[] = [];
+    for (const some of batchesOf(await this.locks.take(keysPerBatch), readsAtOnce)) {
+      // oxlint-disable-next-line no-await-in-loop -- a bounded number at once
+      read.push(...(await Promise.all(some.map(async (key) => [key, await this.#readThere(key)] as const))));
+    }
+    const writes: Write[] = [];
+    for (const [key, there] of read) {
+      const verdict = this.#verdicts.of(key, there);
+      if (this.#unnameable.has(key) || verdict.kind === 'uncopied') {
+        this.locks.leaveOut(key);
+        continue;
+      }
+      // The write makes what Consul has count as replicated, so a write that bypassed the gateways is noted first.
+      if (verdict.kind === 'contested' && !store.isContested(key)) {
+        // oxlint-disable-next-line no-await-in-loop -- rare
+        await this.#continuity.assertUnbroken();
+        // oxlint-disable-next-line no-await-in-loop -- rare
+        await store.write(this.#verdicts.contested(key, verdict.why, there));
+      }
+      const write = this.locks.writeOf(key, there);
+      if (write !== undefined) writes.push(write);
+    }
+    await this.#writeAll(termCheck, writes);
+  }
+
+  /** A transaction that was under way when this gateway stopped, or whose answer was lost. */
+  async #resolveBatch(): Promise<void> {
+    const { store, rule, source, token, gateway } = this.#options;
+    const { prefix } = rule;
+    const batch = store.batch(prefix);
+    if (batch === undefined) return;
+    await this.#continuity.assertUnbroken();
+    const progress = { key: progressKey(gateway.nodeName, prefix), index: store.progress(prefix) };
+    await store.write(...(await resolveInDoubt(source, token, prefix, progress, batch)), dropBatch(prefix));
+    for (const key of batch.keys) this.touched(key);
+  }
+
+  /** Whether anybody else wrote below the prefix since the last look. Its index tells, which costs less than a sweep. */
+  async #othersWrote(): Promise<boolean> {
+    const { reader, rule, gateway } = this.#options;
+    const answer = await reader.keys(rule.prefix, '/');
+    const index = answer.kind === 'keys' ? answer.meta.index : null;
+    this.#sweptMs = gateway.monoMs();
+    const known = Math.max(this.#seenIndex, this.#ownIndex);
+    this.#seenIndex = index ?? -1;
+    return index === null || index !== known;
+  }
+
+  #idle(): Promise<void> {
+    const { gateway } = this.#options;
+    const waitMs = Math.min(sweepEveryMs, this.locks.nextMs - gateway.monoMs());
+    const idle = new AbortController();
+    this.#wake = () => idle.abort();
+    const stop = (): void => idle.abort();
+    this.#abort.signal.addEventListener('abort', stop, { once: true });
+    if (this.#queue.queued > 0 || waitMs <= 0 || this.#abort.signal.aborted) idle.abort();
+    return gateway.clock
+      .sleep(Math.max(0, waitMs), idle.signal)
+      .finally(() => this.#abort.signal.removeEventListener('abort', stop));
+  }
+
+  async #copySome(termCheck: IndexCheck): Promise<void> {
+    const { view } = this.#options.gateway;
+    const taken = this.#queue.take(
+      keysPerBatch,
+      txnValueBytesMax,
+      (key) => view.get(Kind.kv, key)?.value?.length ?? 0,
+    );
+    try {
+      const writes = await this.#writesOf(taken.keys);
+      const isDone = await this.#writeAll(
+        termCheck,
+        writes.map((write) => this.locks.keeping(write)),
+      );
+      if (isDone) taken.done();
+      else taken.failed();
+    } catch (error) {
+      taken.failed();
+      throw error;
+    }
+  }
+
+  /** What is to be written of these keys. A key that was not written since the authority moved is read at the source first. */
+  async #writesOf(keys: readonly string[]): Promise<readonly Write[]> {
+    const { gateway, store, isOwn } = this.#options;
+    const writes: Write[] = [];
+    const changes: Change[] = [];
+    const unwritten: string[] = [];
+    for (const key of keys) {
+      if (!isOwn(key) || store.isContested(key) || this.#unnameable.has(key)) continue;
+      const value = gateway.view.get(Kind.kv, key)?.value;
+      const content = value ? decodeKv(value) : null;
+      this.locks.changed(key, content ?? undefined);
+      const index = store.written(key);
+      // Only a sweep tells which keys the keeper holds.
+      if (index === undefined || (content === null && !this.#swept)) unwritten.push(key);
+      else if (content !== null || index > 0) writes.push({ key, content, index });
+    }
+    for (let at = 0; at < unwritten.length; at += readsAtOnce) {
+      const some = unwritten.slice(at, at + readsAtOnce);
+      // oxlint-disable-next-line no-await-in-loop -- a bounded number at once
+      const contents = await Promise.all(some.map((key) => this.#readThere(key)));
+      for (const [i, key] of some.entries()) {
+        if (this.#unnameable.has(key)) continue;
+        const there = contents[i] ?? null;
+        this.locks.saw(key, there ?? undefined);
+        const verdict = this.#verdicts.of(key, there);
+        if (verdict.kind === 'contested') {
+          // oxlint-disable-next-line no-await-in-loop -- rare
+          await this.#continuity.assertUnbroken();
+          changes.push(this.#verdicts.contested(key, verdict.why, there));
+        } else if (verdict.kind === 'same') changes.push(keepWritten(key, verdict.index));
+        else if (verdict.kind !== 'uncopied') {
+          const content = contentOf(gateway.view.get(Kind.kv, key));
+          writes.push({ key, content, index: verdict.index });
+        }
+      }
+    }
+    await store.write(...changes);
+    return writes.filter(({ key, content }) => content !== null || !this.locks.keeps(key));
+  }
+
+  async #readThere(key: string): Promise<KvEntry | null> {
+    try {
+      return await this.#verdicts.readThere(key);
+    } catch (error) {
+      if (!(error instanceof Unnameable)) throw error;
+      this.#leaveOut(key);
+      return null;
+    }
+  }
+
+  #leaveOut(key: string): void {
+    this.#unnameable.add(key);
+    this.#options.gateway.log.warn(
+      { key },
+      'not replicated to Consul: it refuses requests that name this key',
+    );
+  }
+
+  /** Resolves to false if Consul refuses an operation on a lock. Then not all was written. */
+  async #writeAll(termCheck: IndexCheck, writes: readonly Write[]): Promise<boolean> {
+    // oxlint-disable-next-line no-await-in-loop -- each checks the progress key that the one before has written
+    for (const some of transactionsOf(writes)) if (!(await this.#write(termCheck, some))) return false;
+    return true;
+  }
+
+  async #write(termCheck: IndexCheck, writes: readonly Write[]): Promise<boolean> {
+    const { source, token, gateway, store, rule } = this.#options;
+    const { prefix, term } = rule;
+    const [first] = writes;
+    if (first?.content && first.ops === undefined && first.content.value.length > txnValueBytesMax) {
+      const write = { ...first, content: first.content };
+      return this.#finish(writes, await writeLarge(source, token, termCheck, write));
+    }
+    const id = `${gateway.nodeId}:${term}:${Math.floor(gateway.clock.now())}:${this.#nextBatch++}`;
+    await store.write(keepBatch(prefix, { id, keys: writes.map(({ key }) => key) }));
+    const progress = { key: progressKey(gateway.nodeName, prefix), index: store.progress(prefix), id };
+    return this.#finish(writes, await writeTogether(source, token, termCheck, progress, writes));
+  }
+
+  /** @throws Trouble where nothing was written: the keys go back into the queue */
+  async #finish(writes: readonly Write[], outcome: WriteOutcome): Promise<boolean> {
+    const { store, rule, termKeys } = this.#options;
+    const { prefix } = rule;
+    // Whether it was written is found out before the next batch.
+    if (outcome.kind === 'unknown') throw new Trouble(outcome.why);
+    if (outcome.kind === 'done') {
+      await store.write(
+        ...[...outcome.indexes].map(([key, index]) => keepWritten(key, index)),
+        ...(outcome.progress > 0 ? [keepProgress(prefix, outcome.progress)] : []),
+        dropBatch(prefix),
+      );
+      this.#ownIndex = Math.max(this.#ownIndex, ...outcome.indexes.values());
+      this.locks.written(writes);
+      this.#countWrites(writes);
+      return true;
+    }
+    await store.write(dropBatch(prefix));
+    switch (outcome.kind) {
+      case 'changed':
+        await this.#continuity.assertUnbroken();
+        for (const key of outcome.keys) {
+          // oxlint-disable-next-line no-await-in-loop -- rare
+          const change = await this.#verdicts.recheck(key);
+          // oxlint-disable-next-line no-await-in-loop -- rare
+          if (change !== undefined) await store.write(change);
+        }
+        throw new Trouble('keys had another index at Consul: checking again');
+      case 'lock-refused':
+        for (const [key, why] of outcome.reasons) this.locks.refused(key, why);
+        return false;
+      case 'term-changed':
+        termKeys.forget(prefix);
+        throw new Trouble('the term key at Consul changed: checking again');
+      case 'source-changed':
+        await this.#continuity.assertUnbroken();
+        throw new Trouble('checking the last write to Consul again');
+      case 'unnameable':
+        // A URL never could name them, and now no transaction may.
+        for (const { key } of writes) if (writes.length === 1 || !isPathSafe(key)) this.#leaveOut(key);
+        throw new Trouble('Consul refuses the name of one of the keys: the others are sent without it');
+      case 'trouble':
+        throw new Trouble(outcome.why);
+    }
+  }
+
+  #countWrites(writes: readonly Write[]): void {
+    const { count } = this.#options;
+    const removed = writes.filter(({ content }) => content === null).length;
+    count('batches', 1);
+    count('written', writes.length - removed);
+    count('removed', removed);
+  }
+}

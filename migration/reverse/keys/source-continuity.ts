@@ -1,0 +1,257 @@
+import type { MigrationSource, PhaseRule } from '../../../src/state/migration/phases.ts';
+import type { GatewayPort, Leadership } from '../../ports/gateway-port.ts';
+import { allSettle } from '../../ports/leadership.ts';
+import {
+  isKnownCluster,
+  isOtherCluster,
+  otherClusterText,
+  serverIds,
+} from '../../consul/cluster/same-cluster.ts';
+import { ConnectionError } from '../../consul/http/connection.ts';
+import type { SourceAsker } from '../../consul/proxy/source-proxy.ts';
+import type { ConsulReader } from '../../consul/read/consul-reader.ts';
+import { readKey } from '../../consul/read/read-key.ts';
+import { gatewayKeys } from '../../consul/rules/gateway-keys.ts';
+import type { IndexCheck } from '../../consul/write/consul-txn.ts';
+import { termKey, type TermKeys } from '../../consul/write/term-keys.ts';
+import { readMarks } from './contested-marks.ts';
+import {
+  dropContested,
+  keepBaseline,
+  keepContested,
+  keepProgress,
+  keepSource,
+  type Baseline,
+  type CopyBackStore,
+} from './copy-back-store.ts';
+import { stopEarlierOwners } from './earlier-owners.ts';
+import { progressKey } from './source-writes.ts';
+
+/** Thrown where a round cannot go on. The next round begins from what is known then. */
+export class Trouble extends Error {}
+
+export interface SourceContinuityOptions {
+  readonly gateway: GatewayPort;
+  readonly rule: PhaseRule;
+  readonly source: SourceAsker;
+  readonly token: string;
+  readonly reader: ConsulReader;
+  readonly termKeys: TermKeys;
+  readonly store: CopyBackStore;
+  /** Whether this rule decides a key, and this gateway owns it. */
+  readonly isOwn: (key: string) => boolean;
+  /** Of the groups whose zones it copies back. */
+  readonly leaderships: readonly Leadership[];
+  /** Whether the cutover was made here, by this gateway or in these ballots. */
+  readonly isMadeHere: boolean;
+  /** The source that the fleet has agreed on. */
+  readonly agreed: () => MigrationSource | undefined;
+  /** An operator named the source, so that its servers do not tell which cluster it is. */
+  readonly isNamed: boolean;
+  /** Called when the source was restored or replaced, and everything is to be compared anew. */
+  readonly onRestored: (why: string) => void;
+}
+
+/** Rises with each ballot of any of these groups; 0 without one. */
+export function ballotOf(leaderships: readonly Leadership[]): number {
+  return leaderships.reduce((sum, { ballot }) => sum + ballot, 0);
+}
+
+const restored = 'Consul no longer has the last write to it: it was restored';
+const replaced = 'another Consul cluster was accepted';
+
+/**
+ * Tells whether the source is still the cluster that the rule was moved away from, and still has what was last written there.
+ * Two keys show it: the term key of the rule, and the progress key that each of this gateway's transactions writes. Their indexes
+ * fall when a snapshot is restored, and another cluster has neither.
+ */
+export class SourceContinuity {
+  readonly #options: SourceContinuityOptions;
+  /** Why what is known of single keys is out of date. */
+  #broken: string | undefined;
+
+  constructor(options: SourceContinuityOptions) {
+    this.#options = options;
+  }
+
+  get #ballot(): number {
+    return ballotOf(this.#options.leaderships);
+  }
+
+  /** @throws Trouble before copying back has begun */
+  get baseline(): Baseline {
+    const { store, rule } = this.#options;
+    const held = store.baseline(rule.prefix);
+    if (held?.term !== rule.term || held.ballot !== this.#ballot)
+      throw new Trouble('reverse replication has not started yet');
+    return held;
+  }
+
+  /**
+   * What each write has to check at the source. Begins copying back, or begins it anew, where the term key is not the one that
+   * was known.
+   * @throws Trouble where the term key cannot be had, or another cluster answers
+   */
+  async termCheck(): Promise<IndexCheck> {
+    const { termKeys, rule, store, agreed } = this.#options;
+    const { prefix, term } = rule;
+    const servers = termKeys.indexOf({ prefix, term }) === undefined ? await this.#servers() : undefined;
+    const outcome = await termKeys.check({ prefix, term });
+    if (outcome.kind === 'trouble') throw new Trouble(`the term key at Consul: ${outcome.why}`);
+    if (outcome.kind === 'stale') {
+      throw new Trouble(`Consul knows term ${outcome.term}, this gateway ${term}: a later step was made`);
+    }
+    const { check } = outcome;
+    const held = store.baseline(prefix);
+    const known = store.source(prefix);
+    const now = {
+      termKeyIndex: check.index,
+      sourceId: agreed()?.id ?? '',
+      servers: servers === undefined || servers.length === 0 ? (known?.servers ?? []) : servers,
+    };
+    const goesOn = held?.term === term && !held.over && held.ballot === this.#ballot;
+    const isSame = known === undefined || known.termKeyIndex === check.index;
+    if (goesOn && isSame && this.#broken === undefined) {
+      if (servers !== undefined) await store.write(keepSource(prefix, now));
+      return check;
+    }
+    const why = goesOn ? (this.#broken ?? 'the term key at Consul is not the one that was set') : undefined;
+    await this.#begin(check.index, now, why);
+    return check;
+  }
+
+  /** `why`: the source was restored or replaced. Undefined: this gateway did not copy back in this term yet. */
+  async #begin(
+    termKeyIndex: number,
+    now: Parameters<typeof keepSource>[1],
+    why: string | undefined,
+  ): Promise<void> {
+    const { gateway, rule, store, isOwn, isMadeHere, onRestored, source, token } = this.#options;
+    const { prefix, term } = rule;
+    // The gateway that made the step has copied back from its start. Others take what is at the source now for what it left.
+    const isFirst = isMadeHere && store.baseline(prefix)?.term !== term;
+    await stopEarlierOwners(gateway, source, token, prefix);
+    const index = isFirst ? termKeyIndex : await this.#currentIndex();
+    if (this.#ballot > 0)
+      await this.#takeContested(why === undefined && (store.baseline(prefix)?.ballot ?? 0) > 0);
+    await store.forget(prefix, isOwn);
+    const progress = await this.#progress();
+    await this.#assertLeads();
+    await store.write(
+      keepBaseline(prefix, { term, index, over: false, behind: why !== undefined, ballot: this.#ballot }),
+      keepSource(prefix, now),
+      keepProgress(prefix, progress),
+    );
+    this.#broken = undefined;
+    if (why === undefined) return;
+    gateway.log.warn(
+      { prefix, why },
+      "Consul was restored or replaced: everything is compared, and the gateways' data is copied to it",
+    );
+    onRestored(why);
+  }
+
+  /**
+   * To be called before anything is concluded from what the source shows of a key.
+   * @throws Trouble where the source lacks what was last written there
+   */
+  async assertUnbroken(): Promise<void> {
+    const { store, rule } = this.#options;
+    const { prefix } = rule;
+    // Read before the source is asked, which may be ahead of this and must not be behind it.
+    const known = store.source(prefix);
+    const progress = store.progress(prefix);
+    if (known === undefined) return;
+    const termKeyIndex = await this.#indexOf(termKey(prefix));
+    const now = await this.#progress();
+    if (termKeyIndex < known.termKeyIndex || now < progress) this.#break();
+    // It was a transaction whose answer was not kept, or the next owner of a zone (`stopEarlierOwners`).
+    if (store.progress(prefix) >= now) return;
+    await this.#assertLeads();
+    await store.write(keepProgress(prefix, now));
+  }
+
+  /** Takes over the keys that earlier leaders found contested. `isOutdated`: an operator may have decided about those known here. */
+  async #takeContested(isOutdated: boolean): Promise<void> {
+    const { source, token, store, rule, isOwn } = this.#options;
+    const marked = (await readMarks(source, token)).filter(({ key }) => isOwn(key));
+    const markedKeys = new Set(marked.map(({ key }) => key));
+    const unmarked = [...store.contested(rule.prefix)].filter(
+      ({ key }) => isOwn(key) && !markedKeys.has(key),
+    );
+    await store.write(
+      ...marked.filter(({ key }) => !store.isContested(key)).map(keepContested),
+      ...unmarked.map((each) => (isOutdated ? dropContested(each.key) : keepContested(each))),
+    );
+  }
+
+  /** A deposed leader must not take up the index with which its successor has stopped it. */
+  async #assertLeads(): Promise<void> {
+    if (!(await allSettle(this.#options.leaderships)))
+      throw new Trouble('another server leads the group now');
+  }
+
+  /**
+   * The same for a key that was written without a transaction, because it is large. `written`: the index that it got then.
+   * @throws Trouble where the key is older now
+   */
+  assertNotOlder(index: number | undefined, written: number | undefined): void {
+    if (index !== undefined && written !== undefined && index < written) this.#break();
+  }
+
+  #break(): never {
+    const { termKeys, rule } = this.#options;
+    termKeys.forget(rule.prefix);
+    this.#broken = restored;
+    throw new Trouble(restored);
+  }
+
+  /** To be called when a restored source has everything again. From then on, somebody deletes what is missing there. */
+  async caughtUp(): Promise<void> {
+    const { store, rule } = this.#options;
+    const { baseline } = this;
+    if (baseline.behind) await store.write(keepBaseline(rule.prefix, { ...baseline, behind: false }));
+  }
+
+  /** @throws Trouble where they are another cluster's, which the fleet has not agreed on */
+  async #servers(): Promise<readonly string[]> {
+    const { reader, store, rule, agreed, isNamed } = this.#options;
+    const servers = await reader.servers().then(serverIds, (error: unknown): readonly string[] => {
+      // The token may not see them. Then they tell nothing.
+      if (error instanceof ConnectionError && error.kind === 'denied') return [];
+      throw error;
+    });
+    const known = store.source(rule.prefix);
+    if (known === undefined || !isOtherCluster(known.servers, servers)) return servers;
+    const source = agreed();
+    if (!isNamed && known.sourceId === (source?.id ?? '')) {
+      // All servers may have been replaced, one by one, since this gateway last looked.
+      if (isKnownCluster(source?.servers ?? [], servers)) return servers;
+      throw new Trouble(otherClusterText(known.servers, servers));
+    }
+    this.#broken = replaced;
+    return servers;
+  }
+
+  #progress(): Promise<number> {
+    const { gateway, rule } = this.#options;
+    return this.#indexOf(progressKey(gateway.nodeName, rule.prefix));
+  }
+
+  /** 0: the key is missing. */
+  async #indexOf(key: string): Promise<number> {
+    const { source, token } = this.#options;
+    const reading = await readKey(source, token, key);
+    if (reading.kind === 'trouble') throw new Trouble(reading.why);
+    return reading.kind === 'absent' ? 0 : reading.entry.modifyIndex;
+  }
+
+  /** The index of all keys, with which Consul answers for a missing one. */
+  async #currentIndex(): Promise<number> {
+    const { source, token, gateway } = this.#options;
+    // A new name each time: where a gateway is the source, a missing key keeps the index of its first answer.
+    const reading = await readKey(source, token, `${gatewayKeys}absent-${Math.round(gateway.monoMs())}`);
+    if (reading.kind !== 'absent') throw new Trouble('no index of Consul could be read');
+    return reading.index;
+  }
+}

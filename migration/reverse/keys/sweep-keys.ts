@@ -1,0 +1,89 @@
+import {
+  countUncopied,
+  uncopiedKey,
+  type UncopiedKey,
+  type UncopiedKeys,
+} from '../../consul/rules/uncopied-keys.ts';
+import { keepWritten, type Baseline, type Change } from './copy-back-store.ts';
+import { keyPairs } from './key-pairs.ts';
+import { Unnameable, type KeyVerdicts } from './key-verdicts.ts';
+import { Trouble, type SourceContinuityOptions } from './source-continuity.ts';
+import type { SourceLocks } from '../../locks/source-locks.ts';
+
+export interface SweepOptions extends Pick<
+  SourceContinuityOptions,
+  'gateway' | 'rule' | 'reader' | 'store' | 'isOwn'
+> {
+  readonly verdicts: KeyVerdicts;
+  readonly baseline: Baseline;
+  /** Whether the key is to be copied in any case. */
+  readonly isQueued: (key: string) => boolean;
+  /** Called with each key that is to be copied. */
+  readonly onDiffering: (key: string) => void;
+  readonly locks: Pick<SourceLocks, 'saw' | 'keeps'>;
+  readonly signal: AbortSignal;
+}
+
+export interface SweepResult {
+  readonly compared: number;
+  readonly differing: number;
+  /** Keys that are contested since this sweep. */
+  readonly bypassed: number;
+  readonly uncopied: UncopiedKeys;
+}
+
+/** Compares all keys of a rule on both sides. */
+export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
+  const { reader, gateway, rule, isOwn, store, verdicts, baseline, isQueued, signal } = options;
+  const { onDiffering, locks } = options;
+  let compared = 0;
+  let differing = 0;
+  let bypassed = 0;
+  const uncopied: (UncopiedKey | undefined)[] = [];
+  for await (const pairs of keyPairs(reader, gateway.view, rule.prefix)) {
+    const changes: Change[] = [];
+    for (const { key, there, index } of pairs) {
+      if (signal.aborted) throw new Trouble('stopped');
+      if (!isOwn(key)) continue;
+      locks.saw(key, there);
+      if (store.isContested(key)) continue;
+      compared += 1;
+      const written = store.written(key);
+      // Where the second is true, we wrote the key after the source gave this answer.
+      if (isQueued(key) || (written !== undefined && written > index)) continue;
+      const verdict = verdicts.of(key, there ?? null, baseline);
+      if (verdict.kind === 'same') {
+        if (written !== undefined && written !== verdict.index) changes.push(keepWritten(key, verdict.index));
+        continue;
+      }
+      if (verdict.kind === 'uncopied') {
+        uncopied.push(uncopiedKey(key, there?.value.length ?? 0));
+        continue;
+      }
+      if (verdict.kind === 'delete' && locks.keeps(key)) continue;
+      differing += 1;
+      if (verdict.kind !== 'contested') onDiffering(key);
+      else {
+        // oxlint-disable-next-line no-await-in-loop -- rare
+        const change = await verdicts.recheck(key).catch((error: unknown) => {
+          if (error instanceof Unnameable) return { key, why: 'unnameable' } as const;
+          throw error;
+        });
+        if (change === undefined) onDiffering(key);
+        else if ('why' in change) uncopied.push(change);
+        else {
+          bypassed += 1;
+          changes.push(change);
+        }
+      }
+    }
+    // oxlint-disable-next-line no-await-in-loop -- leaf by leaf
+    await store.write(...changes);
+  }
+  return {
+    compared,
+    differing,
+    bypassed,
+    uncopied: countUncopied(uncopied.filter((each) => each !== undefined)),
+  };
+}

@@ -1,0 +1,91 @@
+import type { MigrationKind } from '../../src/state/migration/phases.ts';
+import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
+import { ConsulRequests, bodyText } from '../consul/read/consul-requests.ts';
+import { decodeObjects } from '../consul/read/decode.ts';
+import { defaultBounds } from '../consul/read/http-consul-reader.ts';
+import { sharedRequester } from '../consul/read/shared-reader.ts';
+import { ConnectionError } from '../consul/http/connection.ts';
+import { gatewayKeys } from '../consul/rules/gateway-keys.ts';
+
+/** A right as Consul's policies have it, and how the source is asked for it. */
+interface Right {
+  readonly rule: string;
+  readonly Resource: string;
+  readonly Segment: string;
+  readonly Access: 'write' | 'write-prefix';
+}
+
+function needed(of: MigrationKind, prefix: string): readonly Right[] {
+  const keys = (below: string): Right => ({
+    rule: `key_prefix ${JSON.stringify(below)} { policy = "write" }`,
+    Resource: 'key',
+    Segment: below,
+    Access: 'write-prefix',
+  });
+  const all = (Resource: string): Right => ({
+    rule: `${Resource}_prefix "" { policy = "write" }`,
+    Resource,
+    Segment: '',
+    Access: 'write',
+  });
+  return of === 'kv' ? [keys(gatewayKeys), keys(prefix), all('session')] : [all('node'), all('service')];
+}
+
+/**
+ * The rights that copying back needs at the source after a cutover, and that the gateways' token lacks, as rules of a policy.
+ * Undefined: the source did not tell.
+ */
+export function missingRights(
+  source: SourceAsker,
+  token: string,
+  of: MigrationKind,
+  prefix: string,
+): Promise<readonly string[] | undefined> {
+  return missing(source, token, needed(of, prefix));
+}
+
+/** The same for registering a node with services of these names. */
+export function missingHostRights(
+  source: SourceAsker,
+  token: string,
+  node: string,
+  services: readonly string[],
+): Promise<readonly string[] | undefined> {
+  const write = (Resource: string, Segment: string): Right => ({
+    rule: `${Resource} ${JSON.stringify(Segment)} { policy = "write" }`,
+    Resource,
+    Segment,
+    Access: 'write',
+  });
+  // Consul takes 64 questions at a time. What is refused beyond them shows when the host is published.
+  return missing(source, token, [
+    write('node', node),
+    ...services.slice(0, 63).map((name) => write('service', name)),
+  ]);
+}
+
+async function missing(
+  source: SourceAsker,
+  token: string,
+  rights: readonly Right[],
+): Promise<readonly string[] | undefined> {
+  const requests = new ConsulRequests(sharedRequester(source, token));
+  const questions = rights.map(({ Resource, Segment, Access }) => ({ Resource, Segment, Access }));
+  try {
+    const answer = await requests.authorize(questions, defaultBounds.other);
+    if (answer.kind !== 'answer') return undefined;
+    // 401: it has no ACLs.
+    if (answer.status === 401) return [];
+    // It does not know the token.
+    if (answer.status === 403) return rights.map(({ rule }) => rule);
+    // A Consul that is too old for the question: copying back will tell.
+    if (answer.status === 404 || answer.status === 405) return [];
+    if (answer.status !== 200) return undefined;
+    const told = decodeObjects(bodyText(answer));
+    if (!told.ok) return undefined;
+    return rights.filter((_, i) => told.value[i]?.['Allow'] !== true).map(({ rule }) => rule);
+  } catch (error) {
+    if (error instanceof ConnectionError) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,59 @@
+import { Readable } from 'node:stream';
+import type { ProxiedReply, ProxiedRequest } from '../../compat/http/interceptor.ts';
+import { failure, type Reply } from '../../compat/wire/http.ts';
+import type { GatewayPort, ReadScope } from '../ports/gateway-port.ts';
+import { ownReply } from '../consul/proxy/replies.ts';
+
+export interface StepCheck {
+  /** Resolves when the hold on its keys is over; undefined: there is none. */
+  readonly held: () => Promise<void> | undefined;
+  /** The refusal of a gateway that missed a step; undefined: nothing says that this one did. */
+  readonly missedStep: () => Promise<Reply | undefined>;
+}
+
+export interface ConsistentRead extends StepCheck {
+  /** This gateway's own answer; undefined: the source still decides, as far as this gateway knows. */
+  readonly here: () => Promise<ProxiedReply> | undefined;
+}
+
+/** Whether an answer says something about keys. 409: an operation of a transaction failed. */
+export function showsState({ status }: { readonly status: number }): boolean {
+  return status === 200 || status === 404 || status === 409;
+}
+
+/** Waits until this replica has all that the owners had. Answers the refusal if one of them cannot be asked. */
+export async function askOwners(
+  { confirm }: GatewayPort,
+  scopes: readonly ReadScope[],
+): Promise<Reply | undefined> {
+  const problems = await Promise.all(scopes.map(async (scope) => confirm?.(scope)));
+  const problem = problems.find((each) => each !== undefined);
+  return problem === undefined ? undefined : failure(500, problem);
+}
+
+/** Under a hold the term key says nothing: the cutover for which it was raised may be called off. */
+export async function missedStepAfterHold({ held, missedStep }: StepCheck): Promise<Reply | undefined> {
+  let refusal: Reply | undefined;
+  do {
+    await held();
+    refusal = await missedStep();
+  } while (held() !== undefined);
+  return refusal;
+}
+
+/**
+ * Gives the source's answer to a consistent read only if the source still decided when it answered. After a cutover it has
+ * old values and no locks.
+ */
+export function whileSourceDecides(passed: ProxiedRequest, read: ConsistentRead): ProxiedRequest {
+  const checked = async (reply: ProxiedReply): Promise<ProxiedReply> => {
+    if (!showsState(reply)) return reply;
+    const refusal = await missedStepAfterHold(read);
+    const instead = read.here() ?? (refusal && ownReply(refusal));
+    if (instead === undefined) return reply;
+    passed.cancel();
+    if (reply.body instanceof Readable) reply.body.destroy();
+    return instead;
+  };
+  return { ...passed, reply: passed.reply.then(checked) };
+}

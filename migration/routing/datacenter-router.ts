@@ -1,0 +1,42 @@
+import type { Asked } from '../../compat/routes/answer-here.ts';
+import { json, type Reply } from '../../compat/wire/http.ts';
+import { readerOf } from '../../src/state/migration/phases.ts';
+import type { PartContext } from '../ports/parts.ts';
+import { isBehindSource } from '../consul/read/source-datacenters.ts';
+import type { Routed } from './asked.ts';
+import type { SourcePass } from './source-pass.ts';
+
+/** Keeps the datacenters that are still Consul's reachable. Their phases are their own, so this one's do not count. */
+export class DatacenterRouter {
+  readonly #context: PartContext;
+  readonly #source: SourcePass;
+
+  constructor(context: PartContext, source: SourcePass) {
+    this.#context = context;
+    this.#source = source;
+  }
+
+  /** Routes a request with `?dc=` that no gateway of that datacenter has taken. */
+  route(asked: Asked): Routed {
+    const { gateway, proxy } = this.#context;
+    if (!isBehindSource(gateway, asked.request.query.get('dc'))) return undefined;
+    return proxy === undefined ? this.#source.passUnruled(asked) : this.#source.pass(asked);
+  }
+
+  /** Routes `/v1/catalog/datacenters`: those with gateways first, then those that only Consul knows. */
+  list(asked: Asked): Routed {
+    const { gateway, phases, datacenters } = this.#context;
+    const joined = gateway.wan?.datacenters() ?? [];
+    const { catalog } = phases;
+    const readsConsul =
+      catalog === undefined ? this.#source.decidesAny : readerOf(catalog.phase) === 'source';
+    if (readsConsul && joined.length === 0) return this.#source.pass(asked);
+    if (datacenters === undefined) return undefined;
+    const { query } = asked.request;
+    const reply = datacenters.names().then((names): Reply => {
+      const all = json([...new Set([gateway.datacenter, ...joined, ...names])], query.has('pretty'));
+      return query.has('cached') ? { ...all, headers: { 'X-Cache': 'MISS' } } : all;
+    });
+    return { kind: 'deferred', reply };
+  }
+}

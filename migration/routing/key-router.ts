@@ -1,0 +1,330 @@
+import { decodeTxn } from '../../compat/routes/txn/decode.ts';
+import {
+  failure,
+  type ApiRequest,
+  type DeferredReply,
+  type Reply,
+  type RouteResult,
+} from '../../compat/wire/http.ts';
+import { authorityOf, isDual, readerOf, type PhaseRule } from '../../src/state/migration/phases.ts';
+import { getSession } from '../../src/state/sessions/sessions.ts';
+import { isReadOnly, type TxnOp } from '../../src/state/kv/txn.ts';
+import type { SessionStrategy } from '../locks/session-pairs.ts';
+import { countKeyRequest, countTxn } from '../report/usage/count-request.ts';
+import type { UsageCounts } from '../report/usage/usage-counts.ts';
+import { isTrial, type PartContext } from '../ports/parts.ts';
+import { ownReply } from '../consul/proxy/replies.ts';
+import { isGatewayKey } from '../consul/rules/gateway-keys.ts';
+import { changesOf } from '../dual-write/client-txn.ts';
+import type { DualWriter } from '../dual-write/dual-writer.ts';
+import { isGuarded } from '../dual-write/missed-step.ts';
+import { catalogTarget, keyTarget, treeTarget } from '../dual-write/write-target.ts';
+import { answerHere, type Asked } from '../../compat/routes/answer-here.ts';
+import { hasKnownRights, isBlocking, type Routed } from './asked.ts';
+import {
+  askOwners,
+  missedStepAfterHold,
+  showsState,
+  whileSourceDecides,
+  type StepCheck,
+} from './consistent-read.ts';
+import { isOfGatewayNode } from './gateway-node-requests.ts';
+import { joinRoutings, routingBelow, routingOfKey, type KeyRouting } from './key-routing.ts';
+import { LentLockDelays } from '../locks/lent-lock-delays.ts';
+import { delayRefusal, wantedLocks } from '../locks/lock-refusal.ts';
+import { LockedKeys } from '../locks/locked-keys.ts';
+import { LocksAfterCutover } from '../locks/locks-after-cutover.ts';
+import { isListing, MergedLists } from './merged-lists.ts';
+import { mixedTree, mixedTxn } from './mixed-authority.ts';
+import { noSource, ownReplyOf } from './replies.ts';
+import type { SourcePass } from './source-pass.ts';
+import type { RequestsUnderWay } from './under-way.ts';
+import type { WriteAdmission } from './write-admission.ts';
+import type { WriteHolds } from './write-holds.ts';
+
+export interface KeyRouterParts {
+  readonly holds: Pick<WriteHolds, 'held'>;
+  /** Undefined: this gateway has no source. */
+  readonly dual: DualWriter | undefined;
+  readonly sessions: Pick<SessionStrategy, 'adopt'> | undefined;
+  readonly source: SourcePass;
+  readonly writes: WriteAdmission;
+  readonly underWay: RequestsUnderWay;
+  readonly usage: UsageCounts;
+}
+
+/** Routes requests about keys, `/v1/kv/` and `/v1/txn`, by the phases of their rules (the table of docs/migration.md). */
+export class KeyRouter {
+  readonly #context: PartContext;
+  readonly #parts: KeyRouterParts;
+  readonly #locked: LockedKeys;
+  readonly #lockDelays: LentLockDelays;
+  readonly #afterCutover: LocksAfterCutover;
+  readonly #merged: MergedLists | undefined;
+
+  constructor(context: PartContext, parts: KeyRouterParts) {
+    this.#context = context;
+    this.#parts = parts;
+    this.#locked = new LockedKeys(context.gateway);
+    this.#lockDelays = new LentLockDelays(context.gateway);
+    this.#afterCutover = new LocksAfterCutover(context);
+    this.#merged = context.proxy && new MergedLists(context, context.proxy);
+  }
+
+  start(): void {
+    this.#locked.start();
+    this.#lockDelays.start();
+    this.#afterCutover.start();
+  }
+
+  stop(): void {
+    this.#locked.stop();
+    this.#lockDelays.stop();
+    this.#afterCutover.stop();
+  }
+
+  /** The rules that a read of keys is under. */
+  rulesOfRead(request: ApiRequest): readonly PhaseRule[] {
+    return this.#routingOfRead(request).rules;
+  }
+
+  read(asked: Asked): Routed {
+    const { request } = asked;
+    const routing = this.#routingOfRead(request);
+    if (isMigrating(routing.rules)) countKeyRequest(this.#parts.usage, request);
+    if (needsOneSide(request) && routing.authority !== 'here') return failure(409, notYet(request.rest));
+    if (routing.reader === undefined) return this.#list(request);
+    if (this.#isReadHere(request, routing)) return undefined;
+    if (routing.authority === undefined) return this.#list(request);
+    const isHere = (): boolean => this.#isReadHere(request, this.#routingOfRead(request));
+    const { source } = this.#parts;
+    const passed = source.pass(asked, routing.rules, isHere);
+    if (passed.kind !== 'proxied' || !request.query.has('consistent')) return passed;
+    return whileSourceDecides(passed, {
+      ...this.#stepCheck([request.rest], () => this.rulesOfRead(request)),
+      here: () => (isHere() ? source.answerAfterWait(asked) : undefined),
+    });
+  }
+
+  write(asked: Asked): Routed {
+    const { phases } = this.#context;
+    const { method, query, rest: key } = asked.request;
+    const isTree = method === 'DELETE' && query.has('recurse');
+    const { rules, authority } = isTree ? routingBelow(phases, key) : routingOfKey(phases, key);
+    if (rules.length === 0) return undefined;
+    if (isMigrating(rules)) countKeyRequest(this.#parts.usage, asked.request);
+    return this.#parts.writes.admit(asked, {
+      held: this.#parts.holds.held('kv', key),
+      rules,
+      targets: [isTree ? treeTarget(key) : keyTarget(key)],
+      route: () => {
+        if (authority === undefined) return failure(409, mixedTree(phases, key));
+        if (authority === 'here') return this.#decideHere(answerHere(asked));
+        return this.#inLockDelay(asked) ?? this.#writeGuarded(asked, rules) ?? this.#parts.source.pass(asked);
+      },
+    });
+  }
+
+  txn(asked: Asked): Routed {
+    const { holds, source, writes } = this.#parts;
+    const { request } = asked;
+    const own = answerHere(asked);
+    if (own.kind !== 'write' || own.command.kind !== 'txn') {
+      return this.#isRefusedHere(asked) ? own : source.passUnruled(asked);
+    }
+    const { ops } = own.command;
+    if (ops.length === 0) return undefined;
+    const routings = ops.map((op) => this.#routingOfOp(op));
+    const { rules, authority, reader } = joinRoutings(routings);
+    if (isMigrating(rules)) countTxn(this.#parts.usage, request, ops);
+    const keys = ops.flatMap((op) => (op.kind === 'kv' ? [op.key] : []));
+    if (isReadOnly(own.command)) {
+      if (authority !== 'source') return authority === undefined ? mixedTxn(ops, routings) : own;
+      const isHere =
+        reader === 'here' &&
+        !request.query.has('consistent') &&
+        hasKnownRights(request) &&
+        !keys.some((key) => this.#isNewerAtSource(key, true));
+      if (isHere) return undefined;
+      const passed = source.pass(asked, rules);
+      if (passed.kind !== 'proxied' || !request.query.has('consistent')) return passed;
+      const routingsNow = (): readonly KeyRouting[] => ops.map((op) => this.#routingOfOp(op));
+      return whileSourceDecides(passed, {
+        ...this.#stepCheck(keys, () => joinRoutings(routingsNow()).rules),
+        here: () => {
+          const side = joinRoutings(routingsNow()).authority;
+          if (side === 'source') return undefined;
+          if (side === undefined) return Promise.resolve(ownReply(mixedTxn(ops, routingsNow())));
+          const { gateway } = this.#context;
+          return askOwners(gateway, own.scopes ?? []).then((refusal) => ownReplyOf(refusal ?? own, gateway));
+        },
+      });
+    }
+    const changesCatalog = ops.some(({ kind }) => kind !== 'kv');
+    const held = [
+      ...keys.map((key) => holds.held('kv', key)),
+      ...(changesCatalog ? [holds.held('catalog', '')] : []),
+    ];
+    return writes.admit(asked, {
+      held: held.find((each) => each !== undefined),
+      rules,
+      targets: [...changesOf(ops).targets, ...(changesCatalog ? [catalogTarget] : [])],
+      route: () => {
+        if (authority === undefined) return mixedTxn(ops, routings);
+        if (authority === 'here') return this.#decideHere(own);
+        return this.#inLockDelay(asked) ?? this.#writeGuarded(asked, rules, own) ?? source.pass(asked);
+      },
+    });
+  }
+
+  #stepCheck(keys: readonly string[], rules: () => readonly PhaseRule[]): StepCheck {
+    const { holds, dual } = this.#parts;
+    return {
+      held: () => keys.map((key) => holds.held('kv', key)).find((each) => each !== undefined),
+      missedStep: async () => dual?.missedStep(rules().filter(isGuarded)),
+    };
+  }
+
+  /** The answer to a write that takes a lock whose delay began here, before the source decided its key. */
+  #inLockDelay(asked: Asked): Reply | undefined {
+    const own = this.#lockDelays.isAnyRunning ? answerHere(asked) : undefined;
+    if (own?.kind !== 'write') return undefined;
+    const refusal = this.#lockDelays.refusal(own.command);
+    return refusal && own.reply(refusal);
+  }
+
+  /** Whether a transaction that this gateway refuses is one that it decides. Others the source refuses in its own words. */
+  #isRefusedHere({ request, context }: Asked): boolean {
+    const decoded = decodeTxn(request.body, context.limits);
+    if (!decoded.ok || decoded.value.length === 0) return false;
+    return joinRoutings(decoded.value.map((op) => this.#routingOfOp(op))).authority !== 'source';
+  }
+
+  #routingOfRead(request: ApiRequest): KeyRouting {
+    const { phases } = this.#context;
+    return isListing(request) ? routingBelow(phases, request.rest) : routingOfKey(phases, request.rest);
+  }
+
+  #routingOfOp(op: TxnOp): KeyRouting {
+    const { phases } = this.#context;
+    if (op.kind === 'kv') {
+      const isTree = op.verb === 'get-tree' || op.verb === 'delete-tree';
+      return isTree ? routingBelow(phases, op.key) : routingOfKey(phases, op.key);
+    }
+    if (!isTrial(this.#context) && isOfGatewayNode(op, this.#context.gateway))
+      return { rules: [], authority: 'here', reader: 'here' };
+    const { catalog } = phases;
+    if (catalog !== undefined) {
+      return { rules: [], authority: authorityOf(catalog.phase), reader: readerOf(catalog.phase) };
+    }
+    const side = this.#parts.source.decidesAny ? 'source' : 'here';
+    return { rules: [], authority: side, reader: side };
+  }
+
+  /** Whether this gateway answers a read by its own route. */
+  #isReadHere(request: ApiRequest, { reader, authority }: KeyRouting): boolean {
+    if (reader !== 'here') return false;
+    if (authority === 'here') return true;
+    if (request.query.has('consistent') || !hasKnownRights(request)) return false;
+    return !this.#isNewerAtSource(request.rest, isListing(request));
+  }
+
+  /**
+   * Whether the source may have something newer of a key, or of one below it: a lock, or a write of which a client was told
+   * and that is not stored here yet.
+   */
+  #isNewerAtSource(key: string, below: boolean): boolean {
+    const isLocked = below ? this.#locked.below(key) : this.#locked.has(key);
+    return isLocked || this.#parts.dual?.isUnstored(key, below) === true;
+  }
+
+  /** A list of which each side answers for some keys. */
+  #list(request: ApiRequest): DeferredReply | Reply {
+    if (this.#merged === undefined) return noSource(`the list below ${JSON.stringify(request.rest)}`);
+    const gone = new AbortController();
+    const reply = this.#checkedList(this.#merged, request, gone.signal);
+    return { kind: 'deferred', reply, cancel: () => gone.abort() };
+  }
+
+  /**
+   * A consistent list asks the owners first, and counts only if the source still decided its part when it answered. After a
+   * step it is read again.
+   */
+  async #checkedList(merged: MergedLists, request: ApiRequest, signal: AbortSignal): Promise<Reply> {
+    const rules = (): readonly PhaseRule[] => this.rulesOfRead(request);
+    const isConsistent = request.query.has('consistent');
+    const terms = (): string =>
+      rules()
+        .map(({ term }) => term)
+        .join();
+    const before = terms();
+    if (isConsistent) {
+      const unconfirmed = await askOwners(this.#context.gateway, [{ kind: 'prefix', prefix: request.rest }]);
+      if (unconfirmed !== undefined) return unconfirmed;
+    }
+    const end = this.#parts.underWay.begin(isBlocking(request) ? [] : rules());
+    const reply = await merged.list(request, signal).finally(end);
+    if (!isConsistent || !showsState(reply)) return reply;
+    const refusal = await missedStepAfterHold(this.#stepCheck([request.rest], rules));
+    const instead = terms() === before ? refusal : this.#checkedList(merged, request, signal);
+    if (instead !== undefined) reply.stored?.release();
+    return instead ?? reply;
+  }
+
+  /**
+   * A write at the source that checks the term keys of its rules; in the phases that are dual it is made here, too.
+   * Undefined: it is only passed on. `own`: what this gateway's route makes of it.
+   */
+  #writeGuarded(asked: Asked, rules: readonly PhaseRule[], own?: RouteResult): DeferredReply | undefined {
+    const { dual } = this.#parts;
+    const { request } = asked;
+    const guarded = rules.filter(isGuarded);
+    if (dual === undefined || guarded.length === 0 || isGatewayKey(request.rest)) return undefined;
+    const parsed = own ?? answerHere(asked);
+    // What this gateway would refuse the source refuses in its own words, or takes: then the live tail finds it.
+    if (parsed.kind !== 'write') return undefined;
+    const reply = rules.some(({ phase }) => isDual(phase))
+      ? dual.write(request, parsed.command, rules)
+      : dual.writeThere(request, parsed.command, guarded);
+    return reply && { kind: 'deferred', reply };
+  }
+
+  /** A write that this fleet decides. It may take a lock with a session that only the source has yet. */
+  #decideHere(own: RouteResult): RouteResult {
+    const { sessions } = this.#parts;
+    const { gateway } = this.#context;
+    if (own.kind !== 'write') return own;
+    const locks = wantedLocks(own.command);
+    const missing = locks.filter(
+      ({ session }) => sessions && getSession(gateway.view, session) === undefined,
+    );
+    const inDoubt = locks.filter((lock) => this.#afterCutover.isInDoubt(lock));
+    if (missing.length + inDoubt.length === 0) return own;
+    const write = async (): Promise<Reply> => {
+      await Promise.allSettled(missing.map(async ({ session }) => sessions?.adopt(session)));
+      const isDelayed = await Promise.all(inDoubt.map((lock) => this.#afterCutover.isDelayed(lock)));
+      const refusal = delayRefusal(
+        own.command,
+        inDoubt.filter((_, i) => isDelayed[i]),
+      );
+      return own.reply(refusal ?? (await gateway.propose(own.command)));
+    };
+    return { kind: 'deferred', reply: write() };
+  }
+}
+
+/** Whether a read is of a kind that Consul does not have: a part of a list, or a stream of changes. */
+function needsOneSide(request: ApiRequest): boolean {
+  return isListing(request) && ['limit', 'after', 'at', 'stream'].some((name) => request.query.has(name));
+}
+
+function notYet(prefix: string): string {
+  return (
+    `keys below ${JSON.stringify(prefix)} are still owned by Consul, which has neither limit nor stream: read the ` +
+    'whole list, and wait for changes of it with index'
+  );
+}
+
+function isMigrating(rules: readonly PhaseRule[]): boolean {
+  return rules.some(({ phase }) => phase !== 'final');
+}

@@ -1,0 +1,193 @@
+import type { KeptBody } from '../../compat/http/body-store.ts';
+import { refusalOf, renewed } from '../../compat/routes/rights.ts';
+import { jsonType, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
+import { scheduler } from '../../src/runtime/scheduler.ts';
+import { Kind } from '../../src/state/kinds.ts';
+import { PhaseTable } from '../../src/state/migration/rules.ts';
+import { keysBelow, scanKeys } from '../../src/state/scan-rows.ts';
+import { keyOfTopic } from '../../src/state/topics.ts';
+import type { PartContext } from '../ports/parts.ts';
+import { unreachable } from '../consul/proxy/replies.ts';
+import type { SourceAnswer, SourceProxy } from '../consul/proxy/source-proxy.ts';
+import { upstreamRequest, without, type UpstreamRequest } from '../consul/proxy/upstream-request.ts';
+import { routingBelow, routingOfKey } from './key-routing.ts';
+import { ListMerge } from './merge-list.ts';
+import { noRoom } from './replies.ts';
+
+/** An index that clients were shown of a list, with the indexes of the two sides at that time. */
+interface ListIndex {
+  readonly shown: number;
+  readonly source: number;
+  readonly here: number;
+}
+
+/** List indexes that are remembered. A query with a forgotten one is answered at once. Guess. */
+const rememberedMax = 10_000;
+
+/** Whether a read of `/v1/kv/` is of a list. */
+export function isListing({ query }: ApiRequest): boolean {
+  return query.raw !== '' && (query.has('recurse') || query.has('keys'));
+}
+
+/**
+ * Lists over keys of which the source answers for some, and this gateway for others. The two sides have no index in common,
+ * so each list gets indexes of its own.
+ */
+export class MergedLists {
+  readonly #context: PartContext;
+  readonly #proxy: SourceProxy;
+  /** By list. */
+  readonly #latest = new Map<string, ListIndex>();
+  /** By list and shown index. */
+  readonly #shown = new Map<string, ListIndex>();
+
+  constructor(context: PartContext, proxy: SourceProxy) {
+    this.#context = context;
+    this.#proxy = proxy;
+  }
+
+  async list(asked: ApiRequest, signal: AbortSignal): Promise<Reply> {
+    const refusal = refusalOf(asked.caller);
+    if (refusal !== undefined) return refusal;
+    const { query, rest: prefix } = asked;
+    const name = `${query.has('keys') ? 'keys' : 'tree'} ${query.has('consistent')} ${prefix}`;
+    const known = this.#shown.get(`${name} ${query.get('index')}`);
+    if (known !== undefined) await this.#untilChanged(asked, known, signal);
+    const request = known === undefined ? asked : await renewed(asked);
+    const lost = refusalOf(request.caller);
+    if (lost !== undefined) return lost;
+    // The source's list is kept before it is merged: Consul cuts off an answer that is read slowly.
+    const source = await this.#proxy.passAndRead<KeptBody & { readonly refusal?: Reply }>(
+      sourceRequest(request),
+      signal,
+      async (stream) => {
+        const kept = await this.#context.gateway.keepBody(scheduler.paced<Buffer>(stream));
+        return kept.ok ? kept.value : { body: Buffer.alloc(0), refusal: noRoom(kept.error) };
+      },
+    );
+    if (source.kind !== 'answer') return unreachable(source.why);
+    return (
+      source.refusal ?? this.#merge(request, name, source, signal).finally(() => source.stored?.release())
+    );
+  }
+
+  async #merge(
+    request: ApiRequest,
+    name: string,
+    source: SourceAnswer & KeptBody,
+    signal: AbortSignal,
+  ): Promise<Reply> {
+    const { view, keepBody } = this.#context.gateway;
+    const { status, body, stored } = source;
+    const sourceIndex = Number(source.header('x-consul-index') ?? 0);
+    if (status !== 200 && !(status === 404 && sourceIndex > 0)) return asItCame(source);
+    const merged = new ListMerge(request, this.#keysHere(request));
+    const there = status === 200 ? (stored?.chunks() ?? [body]) : [Buffer.from('[]')];
+    const kept = await keepBody(merged.body(there, view, signal));
+    if (!kept.ok) return noRoom(kept.error);
+    if (!merged.isWhole) {
+      kept.value.stored?.release();
+      return signal.aborted ? unreachable('nobody waits for it') : asItCame(source);
+    }
+    const index = this.#newIndex(name, sourceIndex, merged.indexHere);
+    const hides = merged.hidesHere || source.header('x-consul-results-filtered-by-acls') === 'true';
+    const headers = {
+      'X-Consul-Index': String(index),
+      'X-Consul-Knownleader': 'true',
+      'X-Consul-Lastcontact': '0',
+      ...(hides && request.caller.accessorId !== '' ? { 'X-Consul-Results-Filtered-By-ACLs': 'true' } : {}),
+    };
+    if (kept.value.stored === undefined && kept.value.body.length === 0) {
+      return { kind: 'reply', status: 404, body: '', contentType: undefined, headers };
+    }
+    return { kind: 'reply', status: 200, ...kept.value, contentType: jsonType, headers };
+  }
+
+  /** Resolves when one of the sides has something newer, or the client's wait is over. */
+  async #untilChanged(request: ApiRequest, known: ListIndex, signal: AbortSignal): Promise<void> {
+    const done = new AbortController();
+    const stop = (): void => done.abort();
+    signal.addEventListener('abort', stop, { once: true });
+    const prefix = request.rest;
+    let unsubscribe = (): void => undefined;
+    const { gateway } = this.#context;
+    const isHere = this.#keysHere(request);
+    const here = new Promise<void>((resolve, reject) => {
+      const look = async (): Promise<void> => {
+        for await (const page of scheduler.paced(scanKeys(gateway.view, keysBelow(prefix)))) {
+          if (done.signal.aborted) return;
+          if (page.some(({ key, modifyIndex }) => modifyIndex > known.here && isHere(key))) return resolve();
+        }
+      };
+      const offCommit = gateway.onCommit((touched) => {
+        for (const each of touched) {
+          const key = keyOfTopic(each);
+          if (key === undefined || !key.startsWith(prefix) || !isHere(key)) continue;
+          if ((gateway.view.get(Kind.kv, key)?.modifyIndex ?? 0) > known.here) return resolve();
+        }
+      });
+      // Another side may answer for some of the keys.
+      const offPhases = this.#context.phases.onChange(() => resolve());
+      unsubscribe = () => {
+        offCommit();
+        offPhases();
+      };
+      look().catch(reject);
+    });
+    // The read that follows meets trouble with the source again.
+    const source = this.#proxy.pass(sourceRequest(request, known.source), done.signal);
+    try {
+      await Promise.race([here, source]);
+    } finally {
+      unsubscribe();
+      signal.removeEventListener('abort', stop);
+      done.abort();
+    }
+  }
+
+  /**
+   * Tells of each key of a list whether this gateway answers for it. Keys in local-reads are the source's in a consistent list,
+   * and in one that is merged only because the source may have something newer of them.
+   */
+  #keysHere({ query, rest: prefix }: ApiRequest): (key: string) => boolean {
+    const { phases } = this.#context;
+    const side =
+      query.has('consistent') || routingBelow(phases, prefix).reader === 'here' ? 'authority' : 'reader';
+    // A step that is made while a list is merged must not show a key twice, or not at all.
+    const table = new PhaseTable(phases.rules);
+    return (key) => routingOfKey(table, key)[side] === 'here';
+  }
+
+  /** The index to show of a list: it grows whenever the index of one of the sides does. */
+  #newIndex(name: string, source: number, here: number): number {
+    const last = this.#latest.get(name);
+    if (last?.source === source && last.here === here) return last.shown;
+    const shown = Math.max((last?.shown ?? 0) + 1, here, source, 1);
+    const index = { shown, source, here };
+    remember(this.#latest, name, index);
+    remember(this.#shown, `${name} ${shown}`, index);
+    return shown;
+  }
+}
+
+function asItCame({ status, body, stored, header }: SourceAnswer & KeptBody): Reply {
+  stored?.hold();
+  return { kind: 'reply', status, body, ...(stored && { stored }), contentType: header('content-type') };
+}
+
+function remember(map: Map<string, ListIndex>, name: string, index: ListIndex): void {
+  map.delete(name);
+  map.set(name, index);
+  const [oldest] = map.keys();
+  if (map.size > rememberedMax && oldest !== undefined) map.delete(oldest);
+}
+
+/** Asks for the list with whole keys: names are cut here, where both sides are known. `index`: waits for a newer one. */
+function sourceRequest(request: ApiRequest, index?: number): UpstreamRequest {
+  let raw = request.query.raw;
+  for (const name of ['index', 'separator', 'seperator', 'pretty']) raw = without(raw, name);
+  raw = index === undefined ? without(raw, 'wait') : `${raw}&index=${index}`;
+  const upstream = upstreamRequest(request, Infinity);
+  const path = `${upstream.path.split('?', 1)[0]}?${raw}`;
+  return { ...upstream, path, ...(index === undefined ? { blocksMs: undefined } : {}) };
+}

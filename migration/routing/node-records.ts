@@ -1,0 +1,79 @@
+import { decodeRecord, mirrorKinds } from '../../compat/routes/grapevine/mirror-decode.ts';
+import type { NodeNames } from '../consul/rules/gateway-nodes.ts';
+import { GoFields } from '../../compat/wire/go-json.ts';
+import { checksOfNode, checkValue, getNode, servicesOfNode } from '../../src/state/catalog/catalog.ts';
+import { mirrorName, type MirrorRecord } from '../../src/state/migration/mirror.ts';
+import type { ReadView, Row } from '../../src/state/store.ts';
+import type { CatalogEntry } from '../consul/read/consul-reader.ts';
+import type { SourceNode } from '../consul/read/read-node.ts';
+import { stringOf } from '../consul/read/decode.ts';
+import { canonicalCatalogValue, type CatalogKind } from '../consul/rules/canonical.ts';
+import { mirrorDigest } from '../consul/rules/digest.ts';
+
+/** The entries of a node as records to store here. Those that cannot be decoded are left to the copying. */
+export function recordsOf(
+  name: string,
+  found: SourceNode,
+  context: { readonly gatewayNodes: NodeNames },
+): readonly MirrorRecord[] {
+  const records: MirrorRecord[] = [];
+  const add = (kind: CatalogKind, key: string, entry: CatalogEntry): void => {
+    const value = canonicalCatalogValue(kind, entry.raw);
+    const record = {
+      Kind: kind,
+      Key: key,
+      Value: value,
+      Stamp: entry.modifyIndex,
+      Created: entry.createIndex,
+    };
+    const decoded = decodeRecord(kind, new GoFields(record, 'MirrorRecord'), {
+      ...context,
+      valueBytesMax: Infinity,
+      digest: mirrorDigest,
+    });
+    if (decoded.ok) records.push(decoded.value);
+  };
+  if (found.node !== null) add('node', name, found.node);
+  for (const [id, service] of found.services) {
+    if (stringOf(service.raw, 'Service') !== 'consul') add('service', `${name}/${id}`, service);
+  }
+  for (const [id, check] of found.checks) {
+    if (stringOf(check.raw, 'ServiceName') !== 'consul') add('check', `${name}/${id}`, check);
+  }
+  return records;
+}
+
+/** Deletions of what a client deregistered at the source, as far as `found`, which was read afterwards, does not have it. */
+export function removalsOf(
+  view: ReadView,
+  removed: { readonly node: string; readonly serviceId: string; readonly checkId: string },
+  found: SourceNode,
+): readonly MirrorRecord[] {
+  const { node, serviceId, checkId } = removed;
+  const whole = serviceId === '' && checkId === '';
+  const services = new Set([...found.services.keys()].map((id) => id.toLowerCase()));
+  const checks = new Set([...found.checks.keys()].map((id) => id.toLowerCase()));
+  const idOf = (row: Row): string => mirrorName(row).slice(mirrorName(row).indexOf('/') + 1);
+  const isNamed = (row: Row): boolean => {
+    const id = idOf(row).toLowerCase();
+    if (row.kind === mirrorKinds.service) {
+      return !services.has(id) && (whole || id === serviceId.toLowerCase());
+    }
+    const ofService = serviceId !== '' && checkValue(row).serviceId.toLowerCase() === serviceId.toLowerCase();
+    return !checks.has(id) && (whole || ofService || id === checkId.toLowerCase());
+  };
+  const held = getNode(view, node);
+  return [
+    ...[...checksOfNode(view, node)].filter(isNamed),
+    ...[...servicesOfNode(view, node)].filter(isNamed),
+    ...(whole && found.node === null && held !== undefined ? [held] : []),
+  ].map((row) => ({
+    kind: row.kind as MirrorRecord['kind'],
+    key: row.key,
+    stamp: found.index,
+    born: row.born,
+    value: null,
+    ix: null,
+    name: mirrorName(row),
+  }));
+}

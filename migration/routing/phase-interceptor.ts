@@ -1,0 +1,232 @@
+import type { AnsweredRequest, Interceptor } from '../../compat/http/interceptor.ts';
+import type { RouteContext } from '../../compat/routes/context.ts';
+import { isOtherDatacenter } from '../../compat/routes/datacenter.ts';
+import type { Route } from '../../compat/routes/route.ts';
+import { failure, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
+import {
+  authorityOf,
+  clientRules,
+  isCompared,
+  type MigrationKind,
+  type PhaseRule,
+} from '../../src/state/migration/phases.ts';
+import type { SessionStrategy } from '../locks/session-pairs.ts';
+import type { UsageCounts } from '../report/usage/usage-counts.ts';
+import { isTrial, type PartContext } from '../ports/parts.ts';
+import type { DualWriter } from '../dual-write/dual-writer.ts';
+import { answerHere, type Asked } from '../../compat/routes/answer-here.ts';
+import { type Routed } from './asked.ts';
+import { CatalogRouter } from './catalog-router.ts';
+import { DatacenterRouter } from './datacenter-router.ts';
+import { consulLocks } from '../locks/consul-locks.ts';
+import { familyOf, type Family } from './endpoint-family.ts';
+import { KeyRouter } from './key-router.ts';
+import { QueryRouter } from './query-router.ts';
+import { replyOf } from './replies.ts';
+import { SourcePass } from './source-pass.ts';
+import { RequestsUnderWay } from './under-way.ts';
+import { WriteAdmission } from './write-admission.ts';
+import type { WriteHolds } from './write-holds.ts';
+
+export interface PhaseInterceptorParts {
+  readonly holds: Pick<WriteHolds, 'held'>;
+  readonly usage: UsageCounts;
+  /** Undefined: this gateway has no source. */
+  readonly dual: DualWriter | undefined;
+  /** Routes `/v1/session/*`. Undefined: this gateway has no source. */
+  readonly sessions: SessionStrategy | undefined;
+}
+
+const notHeard =
+  'No cluster leader: this gateway just started, and does not know the phases of the migration yet: try again';
+
+/** Says of each request which side answers it, by the phases of the rules. */
+export class PhaseInterceptor implements Interceptor {
+  readonly #context: PartContext;
+  readonly #parts: PhaseInterceptorParts;
+  readonly #families = new WeakMap<Route, Family>();
+  readonly #underWay = new RequestsUnderWay();
+  readonly #source: SourcePass;
+  readonly #keys: KeyRouter;
+  readonly #catalog: CatalogRouter;
+  readonly #queries: QueryRouter;
+  readonly #datacenters: DatacenterRouter;
+  /** Whether a client has asked for data without a token, since this process started. */
+  hasTokenlessClients = false;
+  #stopSource = (): void => undefined;
+
+  constructor(context: PartContext, parts: PhaseInterceptorParts) {
+    this.#context = context;
+    this.#parts = parts;
+    const underWay = this.#underWay;
+    const source = new SourcePass(context, underWay);
+    const writes = new WriteAdmission(underWay, (asked) => this.#answer(asked));
+    this.#source = source;
+    this.#keys = new KeyRouter(context, { ...parts, source, writes, underWay });
+    this.#catalog = new CatalogRouter(context, parts.holds, source, writes);
+    this.#datacenters = new DatacenterRouter(context, source);
+    this.#queries = new QueryRouter(context, { ...parts, source, writes, underWay });
+  }
+
+  start(): void {
+    this.#keys.start();
+    this.#stopSource = this.#source.start();
+  }
+
+  stop(): void {
+    this.#keys.stop();
+    this.#stopSource();
+  }
+
+  /** Queries of clients that wait at the source. */
+  get waitingAtSource(): number {
+    return this.#source.waiting;
+  }
+
+  /** How often clients used endpoints that the source has and that are refused here. */
+  get unsupportedEndpoints(): Readonly<Record<string, number>> {
+    return this.#source.unsupported.counts;
+  }
+
+  /** Requests, reads among them, that are under way and were routed before a rule was at this step. */
+  older(of: MigrationKind, prefix: string, step: number): number {
+    return this.#underWay.older(of, prefix, step);
+  }
+
+  /** Writes below a prefix, or of the catalog, that are not answered yet, or not done on both sides. */
+  openWrites(of: MigrationKind, prefix: string): number {
+    const unstored = of === 'kv' ? (this.#parts.dual?.unstoredBelow(prefix) ?? 0) : 0;
+    return this.#underWay.writes(of, prefix) + unstored;
+  }
+
+  proxiesUnknownPath(path: string): boolean {
+    return this.#source.decidesAny && this.#context.proxy !== undefined && path.startsWith('/v1/');
+  }
+
+  get isIdle(): boolean {
+    const { phases } = this.#context;
+    return phases.rules.length === 0 && phases.known;
+  }
+
+  intercept(request: ApiRequest, route: Route, context: RouteContext): Routed {
+    const { phases } = this.#context;
+    if (this.isIdle) return undefined;
+    const family = this.#familyOf(route);
+    // A trial has no agent and no node of its own: clients get those of the Consul agent behind it.
+    const isAboutKeys = family === 'kv' || family === 'txn';
+    if (isTrial(this.#context) && !isAboutKeys && !route.path.startsWith('/v1/grapevine/'))
+      return this.#source.pass({ request, route, context }, this.#rulesOfRead(request, route));
+    if (family === 'own') return undefined;
+    if (!phases.known) return failure(500, notHeard);
+    if (request.token === '' && family !== 'rest') this.hasTokenlessClients = true;
+    const asked: Asked = { request, route, context };
+    if (route.path === '/v1/catalog/datacenters') return this.#datacenters.list(asked);
+    if (isOtherDatacenter(request, context)) return this.#datacenters.route(asked);
+    switch (family) {
+      case 'kv':
+        return request.method === 'GET' ? this.#keys.read(asked) : this.#keys.write(asked);
+      case 'txn':
+        return this.#keys.txn(asked);
+      case 'catalog':
+        return this.#catalog.route(asked);
+      case 'query':
+        return this.#queries.route(asked);
+      case 'session':
+        return this.#session(asked);
+      case 'locks':
+        return this.#parts.sessions && consulLocks(asked, this.#parts.sessions, this.#context);
+      case 'snapshot':
+        return this.#snapshot(asked);
+      case 'acl':
+        return this.#acl(asked);
+      case 'rest':
+        return this.#source.passUnruled(asked);
+    }
+  }
+
+  /** While the gateways are authoritative for all keys, they make a session that Consul fails to make. It cannot roll back. */
+  #session(asked: Asked): Routed {
+    const { sessions } = this.#parts;
+    if (sessions === undefined) return this.#source.passUnruled(asked);
+    const passed = sessions.intercept(asked.request);
+    if (passed === undefined || asked.request.path !== '/v1/session/create') return passed;
+    const ownsAllKeys = (): boolean =>
+      clientRules(this.#context.phases.rules).every(
+        ({ of, phase }) => of !== 'kv' || authorityOf(phase) === 'here',
+      );
+    const reply = passed.reply.then((each) =>
+      each.status >= 500 && ownsAllKeys() ? this.#source.answerAfterWait(asked) : each,
+    );
+    return { ...passed, reply };
+  }
+
+  /** They are the source's until the fleet has taken them over, also when the source decides no key any more. */
+  #acl(asked: Asked): Routed {
+    if (asked.context.acl?.isOn === true) return undefined;
+    const acl = this.#context.phases.source?.acl;
+    return acl === 'allow' || acl === 'deny' ? this.#source.pass(asked) : this.#source.passUnruled(asked);
+  }
+
+  /** An archive is whole only where one side decides everything. */
+  #snapshot(asked: Asked): Routed {
+    const authorities = new Set(
+      clientRules(this.#context.phases.rules).map(({ phase }) => authorityOf(phase)),
+    );
+    if (authorities.size === 1) return authorities.has('here') ? undefined : this.#source.passUnruled(asked);
+    return failure(
+      409,
+      'Consul and the gateways each own a part of this datacenter, so neither side\'s snapshot is complete. "consul ' +
+        'snapshot" at Consul saves its part, and "grapevine snapshot" at a gateway all that the gateways hold',
+    );
+  }
+
+  observerOf(request: ApiRequest, route: Route): ((answered: AnsweredRequest) => void) | undefined {
+    const { evidence } = this.#context;
+    const rules = this.#rulesOfRead(request, route);
+    if (!rules.some(({ phase }) => isCompared(phase))) return undefined;
+    if (evidence.wants?.(request, rules) === false) return undefined;
+    return ({ status, index, body, tookMs }) =>
+      evidence.observed({
+        request,
+        answeredBy: 'here',
+        status,
+        body,
+        tookMs,
+        index: Number(index),
+      });
+  }
+
+  #rulesOfRead(request: ApiRequest, route: Route): readonly PhaseRule[] {
+    if (request.method !== 'GET') return [];
+    const family = this.#familyOf(route);
+    if (family === 'kv') return this.#keys.rulesOfRead(request);
+    const { catalog } = this.#context.phases;
+    return family === 'catalog' && catalog !== undefined ? [catalog] : [];
+  }
+
+  #familyOf(route: Route): Family {
+    let family = this.#families.get(route);
+    if (family === undefined) {
+      family = familyOf(route);
+      this.#families.set(route, family);
+    }
+    return family;
+  }
+
+  /** Routes a request from the beginning, and answers it. */
+  async #answer(asked: Asked): Promise<Reply> {
+    const routed = this.intercept(asked.request, asked.route, asked.context) ?? answerHere(asked);
+    switch (routed.kind) {
+      case 'reply':
+        return routed;
+      case 'deferred':
+        return routed.reply;
+      case 'proxied':
+        return replyOf(await routed.reply);
+      case 'write':
+        return routed.reply(await this.#context.gateway.propose(routed.command));
+      default:
+        return failure(500, `unexpected result ${routed.kind}`);
+    }
+  }
+}

@@ -1,0 +1,146 @@
+import type { ProxiedReply, ProxiedRequest } from '../../compat/http/interceptor.ts';
+import { answerHere, type Asked } from '../../compat/routes/answer-here.ts';
+import { renderDefinition } from '../../compat/prepared-query/definition.ts';
+import type { ApiRequest, Reply, RouteResult } from '../../compat/wire/http.ts';
+import { Kind } from '../../src/state/kinds.ts';
+import { authorityOf, isDual, readerOf } from '../../src/state/migration/phases.ts';
+import { canonicalSessionId } from '../../src/state/sessions/id.ts';
+import { inTime } from '../ports/in-time.ts';
+import type { PartContext } from '../ports/parts.ts';
+import { readSourceQueries } from '../consul/read/read-queries.ts';
+import { goneQueryRecord, idOfCreated, queryRecord } from '../consul/rules/prepared-query.ts';
+import { takeOverQueries } from '../reverse/catalog/take-over-queries.ts';
+import { catalogTarget } from '../dual-write/write-target.ts';
+import { hasKnownRights, isBlocking, type Routed } from './asked.ts';
+import type { SourcePass } from './source-pass.ts';
+import type { RequestsUnderWay } from './under-way.ts';
+import type { WriteAdmission } from './write-admission.ts';
+import type { WriteHolds } from './write-holds.ts';
+
+/** How long a client waits for the other side, which may be across a WAN, to have its change. Replication brings it anyway. */
+const otherSideMsMax = 3000;
+
+export interface QueryRouterParts {
+  readonly holds: Pick<WriteHolds, 'held'>;
+  readonly source: SourcePass;
+  readonly writes: WriteAdmission;
+  readonly underWay: RequestsUnderWay;
+}
+
+/**
+ * Routes requests about prepared queries by the rule of the catalog, with which they move. Answers are not compared: instances come
+ * in a random order.
+ */
+export class QueryRouter {
+  readonly #context: PartContext;
+  readonly #parts: QueryRouterParts;
+
+  constructor(context: PartContext, parts: QueryRouterParts) {
+    this.#context = context;
+    this.#parts = parts;
+  }
+
+  route(asked: Asked): Routed {
+    const { request } = asked;
+    const { catalog } = this.#context.phases;
+    const { holds, source, writes, underWay } = this.#parts;
+    if (catalog === undefined) return source.passUnruled(asked);
+    if (request.method !== 'GET') {
+      return writes.admit(asked, {
+        held: holds.held('catalog', ''),
+        rules: [catalog],
+        targets: [catalogTarget],
+        route: () => this.#write(asked),
+      });
+    }
+    const isHere = (): boolean => this.#isReadHere(request);
+    if (isHere()) return undefined;
+    const isExecution = /\/(execute|explain)$/.test(request.path);
+    const passed = source.pass(asked, [], isExecution ? undefined : isHere);
+    if (passed.kind !== 'proxied' || isBlocking(request)) return passed;
+    return { ...passed, reply: passed.reply.finally(underWay.begin([catalog])) };
+  }
+
+  #isReadHere(request: ApiRequest): boolean {
+    const { gateway, phases, proxy } = this.#context;
+    const phase = phases.catalog?.phase ?? 'passthrough';
+    // The source still has the queries if the catalog was moved by an earlier release, which left them there.
+    if (phase !== 'final' && proxy !== undefined && gateway.view.tableIndex(Kind.preparedQuery) === 0)
+      return false;
+    if (authorityOf(phase) === 'here') return true;
+    return readerOf(phase) === 'here' && !request.query.has('consistent') && hasKnownRights(request);
+  }
+
+  #write(asked: Asked): RouteResult | ProxiedRequest {
+    const phase = this.#context.phases.catalog?.phase ?? 'passthrough';
+    if (authorityOf(phase) === 'here') {
+      const result = answerHere(asked);
+      return phase === 'cutover' && asked.request.method === 'POST' ? this.#create(asked, result) : result;
+    }
+    const passed = this.#parts.source.pass(asked);
+    if (passed.kind !== 'proxied' || !isDual(phase)) return passed;
+    const relayed = passed.reply.then(async (reply) => {
+      if (reply.status === 200) await this.#relayInTime(asked.request, reply);
+      return reply;
+    });
+    return { ...passed, reply: relayed };
+  }
+
+  /** Creates a query at the source first, which chooses ids itself. So the query keeps its id on the way back. */
+  #create(asked: Asked, result: RouteResult): RouteResult {
+    const { gateway, proxy, settings } = this.#context;
+    if (result.kind !== 'write' || result.command.kind !== 'prepared-query-put' || proxy === undefined) {
+      return result;
+    }
+    const { query } = result.command;
+    const token = settings.source?.token ?? '';
+    const body = renderDefinition({ ...query, id: '' }, { createIndex: 0, modifyIndex: 0 });
+    const create = async (): Promise<Reply> => {
+      const takenOver = takeOverQueries(this.#context, proxy).catch(() => undefined);
+      await inTime(gateway, otherSideMsMax, takenOver);
+      const told = proxy.ask({ method: 'POST', path: '/v1/query', token, body });
+      const answer = await inTime(gateway, otherSideMsMax, told);
+      const id = answer?.kind === 'answer' && answer.status === 200 ? idOfCreated(answer.body) : undefined;
+      const context = id === undefined ? asked.context : { ...asked.context, newId: () => id };
+      const again = answerHere({ ...asked, context });
+      if (again.kind !== 'write') throw new Error(`a query that was valid is answered by ${again.kind}`);
+      const reply = again.reply(await gateway.propose(again.command));
+      if (reply.status !== 200 && id !== undefined) {
+        await inTime(
+          gateway,
+          otherSideMsMax,
+          proxy.ask({ method: 'DELETE', path: `/v1/query/${id}`, token }),
+        );
+      }
+      return reply;
+    };
+    return { kind: 'deferred', reply: create() };
+  }
+
+  /** Stores here what a client changed at the source. Trouble with that is not the client's: never rejects. */
+  async #relayInTime(request: ApiRequest, reply: ProxiedReply): Promise<void> {
+    const { gateway } = this.#context;
+    const isNew = request.method === 'POST' && reply.body instanceof Uint8Array;
+    const given = isNew ? idOfCreated(reply.body) : request.rest;
+    if (given === undefined || given === '') return;
+    const relayed = this.#relay(canonicalSessionId(given)).catch((error: unknown) =>
+      gateway.log.warn(
+        { why: String(error) },
+        'a change of a prepared query was not relayed: replication will copy it',
+      ),
+    );
+    await inTime(gateway, otherSideMsMax, relayed);
+  }
+
+  async #relay(id: string): Promise<void> {
+    const { gateway, phases, proxy, settings } = this.#context;
+    if (phases.source === undefined || proxy === undefined) return;
+    const { queries, left, meta } = await readSourceQueries(proxy, settings.source?.token ?? '');
+    const found = queries.find(({ key }) => key === id);
+    const isGone = found === undefined && !left.has(id) && meta.knownLeader && !meta.filtered;
+    const record = found === undefined ? isGone && goneQueryRecord(id, meta.index ?? 0) : queryRecord(found);
+    if (record === false) return;
+    const { id: source, timeline } = phases.source;
+    await gateway.propose({ kind: 'mirror-apply', source, timeline, records: [record], cursors: {} });
+  }
+}

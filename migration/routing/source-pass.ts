@@ -1,0 +1,115 @@
+import { readScopes } from '../../compat/http/consistency.ts';
+import type { ProxiedRequest, ProxiedReply } from '../../compat/http/interceptor.ts';
+import type { Reply } from '../../compat/wire/http.ts';
+import { authorityOf, clientRules, isCompared, type PhaseRule } from '../../src/state/migration/phases.ts';
+import { isTrial, type PartContext } from '../ports/parts.ts';
+import { upstreamRequest } from '../consul/proxy/upstream-request.ts';
+import { answerHere, type Asked } from '../../compat/routes/answer-here.ts';
+import { renewed } from '../../compat/routes/rights.ts';
+import { type Routed } from './asked.ts';
+import { askOwners } from './consistent-read.ts';
+import { askedNear, nearOwnNode, withNodeFirst } from './near-own-node.ts';
+import { noSource, ownReplyOf } from './replies.ts';
+import { SourceReplyObserver } from './source-reply-observer.ts';
+import type { RequestsUnderWay } from './under-way.ts';
+import { UnsupportedEndpoints } from './unsupported-endpoints.ts';
+
+/** Passes requests of clients on to the source. */
+export class SourcePass {
+  readonly unsupported = new UnsupportedEndpoints();
+  readonly #context: PartContext;
+  readonly #underWay: RequestsUnderWay;
+  readonly #observer: SourceReplyObserver;
+  /** Each looks whether a query that waits at the source is to be answered here now. */
+  readonly #waits = new Set<() => void>();
+  #decidesAny = false;
+
+  constructor(context: PartContext, underWay: RequestsUnderWay) {
+    this.#context = context;
+    this.#underWay = underWay;
+    this.#observer = new SourceReplyObserver(context);
+  }
+
+  /** Answers how to stop. */
+  start(): () => void {
+    const { phases } = this.#context;
+    const look = (): void => {
+      this.#decidesAny = clientRules(phases.rules).some(({ phase }) => authorityOf(phase) === 'source');
+      for (const wait of [...this.#waits]) wait();
+    };
+    look();
+    return phases.onChange(look);
+  }
+
+  /** Whether the source decides anything that is migrated. */
+  get decidesAny(): boolean {
+    return this.#decidesAny;
+  }
+
+  /** Queries of clients that wait at the source. */
+  get waiting(): number {
+    return this.#waits.size;
+  }
+
+  /** Routes a request that no rule is about: the source answers it for as long as it decides anything. */
+  passUnruled(asked: Asked): Routed {
+    return this.#decidesAny ? this.pass(asked) : undefined;
+  }
+
+  /**
+   * `rules`: of what the request reads. `isHere`: whether this gateway answers such a request by now; a query that waits at
+   * the source is then answered here.
+   */
+  pass(asked: Asked, rules: readonly PhaseRule[] = [], isHere?: () => boolean): ProxiedRequest | Reply {
+    const { proxy, gateway } = this.#context;
+    const { request, route } = asked;
+    if (proxy === undefined) return noSource(`${request.method} ${request.path}`);
+    this.unsupported.note(request, route);
+    const gone = new AbortController();
+    const cancel = (): void => gone.abort();
+    const upstream = upstreamRequest(request, proxy.highWater);
+    const startedMs = gateway.monoMs();
+    const near = isTrial(this.#context) ? undefined : nearOwnNode(request, gateway);
+    const passed =
+      near === undefined
+        ? proxy.pass(upstream, gone.signal)
+        : proxy.pass(askedNear(upstream, near), gone.signal).then((reply) => withNodeFirst(reply, near));
+    if (request.method === 'GET' && rules.some(({ phase }) => isCompared(phase))) {
+      this.#observer.follow(request, rules, startedMs, passed);
+    }
+    // No step waits for a query that waits.
+    const waits = upstream.blocksMs !== undefined;
+    const reply =
+      waits && isHere !== undefined
+        ? this.#untilHere(asked, passed, isHere, cancel)
+        : passed.finally(this.#underWay.begin(waits ? [] : rules));
+    return { kind: 'proxied', reply, cancel };
+  }
+
+  /** Answers a read here, by the rights that the client's token has by now: it may have waited for minutes. */
+  async answerAfterWait(asked: Asked): Promise<ProxiedReply> {
+    const request = await renewed(asked.request);
+    const { gateway } = this.#context;
+    const own = answerHere({ ...asked, request });
+    const scopes = own.kind === 'read' && request.query.has('consistent') ? readScopes(own) : [];
+    return ownReplyOf((await askOwners(gateway, scopes)) ?? own, gateway);
+  }
+
+  #untilHere(
+    asked: Asked,
+    passed: Promise<ProxiedReply>,
+    isHere: () => boolean,
+    cancel: () => void,
+  ): Promise<ProxiedReply> {
+    return new Promise((resolve, reject) => {
+      const look = (): void => {
+        if (!isHere()) return;
+        this.#waits.delete(look);
+        resolve(this.answerAfterWait(asked));
+        cancel();
+      };
+      this.#waits.add(look);
+      passed.then(resolve, reject).finally(() => this.#waits.delete(look));
+    });
+  }
+}

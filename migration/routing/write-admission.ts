@@ -1,0 +1,59 @@
+import type { ProxiedRequest } from '../../compat/http/interceptor.ts';
+import type { Reply, RouteResult } from '../../compat/wire/http.ts';
+import type { PhaseRule } from '../../src/state/migration/phases.ts';
+import type { WriteTarget } from '../dual-write/write-target.ts';
+import { type Asked } from '../../compat/routes/answer-here.ts';
+import type { RequestsUnderWay } from './under-way.ts';
+
+export interface AdmittedWrite {
+  /** Resolves when a hold on what is written is over; undefined: there is none. */
+  readonly held: Promise<void> | undefined;
+  readonly rules: readonly PhaseRule[];
+  readonly targets: readonly WriteTarget[];
+  /** Routes the write. */
+  readonly route: () => RouteResult | ProxiedRequest;
+}
+
+/** Lets writes wait while authority moves, and counts them until they are answered. */
+export class WriteAdmission {
+  readonly #underWay: RequestsUnderWay;
+  readonly #answer: (asked: Asked) => Promise<Reply>;
+
+  /** `answer`: routes a request from the beginning, and answers it. */
+  constructor(underWay: RequestsUnderWay, answer: (asked: Asked) => Promise<Reply>) {
+    this.#underWay = underWay;
+    this.#answer = answer;
+  }
+
+  admit(asked: Asked, { held, rules, targets, route }: AdmittedWrite): RouteResult | ProxiedRequest {
+    // The other side may decide when the hold is over.
+    if (held !== undefined) return { kind: 'deferred', reply: held.then(() => this.#answer(asked)) };
+    const end = this.#underWay.begin(rules, targets);
+    let result: RouteResult | ProxiedRequest;
+    try {
+      result = route();
+    } catch (error) {
+      end();
+      throw error;
+    }
+    switch (result.kind) {
+      case 'proxied':
+        return { ...result, reply: result.reply.finally(end) };
+      case 'deferred':
+        return { ...result, reply: result.reply.finally(end) };
+      case 'write': {
+        const write = result;
+        return {
+          ...write,
+          reply: (outcome) => {
+            end();
+            return write.reply(outcome);
+          },
+        };
+      }
+      default:
+        end();
+        return result;
+    }
+  }
+}

@@ -1,0 +1,235 @@
+import type { MigrationKind, Phase, PhaseRule } from '../../src/state/migration/phases.ts';
+import { learnMs, type HoldAnswer, type LogPosition } from './step-messages.ts';
+
+// How authority moves: no gateway writes for a moment, every gateway gets everything, the term key at the source rises, and
+// the step is made. Every hold ends by itself, so the coordinator may die at any point: then writes go on as before.
+
+export interface Move {
+  readonly of: MigrationKind;
+  readonly prefix: string;
+  readonly from: PhaseRule;
+  readonly to: Phase;
+  /** How long writes may be held, milliseconds. */
+  readonly holdMsMax: number;
+  /** On the way back: the operator accepts that the source's word stands for keys that were written there past the gateways. */
+  readonly acceptsContested?: boolean;
+}
+
+/** What a move does. Gateways are named by their node names; waits are in milliseconds. */
+export interface MoveActions {
+  /** All gateways that live, without those that the operator left out. */
+  readonly participants: readonly string[];
+  /** Undefined: no gateway copies. */
+  readonly copier: string | undefined;
+  /** Lets a gateway hold writes, or prolongs the hold that it has under this id. */
+  hold(name: string, id: string, forMs: number): Promise<HoldAnswer>;
+  release(name: string, id: string): Promise<void>;
+  /** Resolves once a gateway has these logs up to these places. */
+  untilSeen(name: string, heads: readonly LogPosition[], waitMs: number): Promise<void>;
+  /**
+   * Lets the copier store what differs from the source below the prefix. Before the hold it reads everything, and under it what
+   * changed since.
+   */
+  compare(
+    waitMs: number,
+    isHeld: boolean,
+  ): Promise<{ readonly entries: number; readonly changed: number; readonly head: LogPosition }>;
+  /**
+   * Copies to the source what was written here. Before the hold both sides are compared, too; under it the source takes over
+   * the locks that are held here. `contested`: keys that somebody wrote at the source past the gateways.
+   */
+  copyBack(
+    waitMs: number,
+    isHeld: boolean,
+  ): Promise<{ readonly drained: boolean; readonly contested: number }>;
+  /** Gives the session of each held lock a twin. False: one of them has ended at the source since the comparison. */
+  pairHolders(): Promise<boolean>;
+  /** Returns the locks that the source took over to the keeper, where the move is called off. */
+  keepLocks(): Promise<void>;
+  /** From then on the source refuses writes of gateways that have not heard of the step. */
+  raiseTermKey(waitMs: number): Promise<void>;
+  /** Takes that back where the move is called off. */
+  restoreTermKey(): Promise<void>;
+  /**
+   * Resolves once gateways that do not take part cannot write at the source any more, after the term key has risen.
+   * Undefined: all gateways take part.
+   */
+  readonly untilLeasesExpire: ((waitMs: number) => Promise<void>) | undefined;
+  /** The highest index that the source has shown. */
+  sourceIndex(): number;
+  /** Makes the step. `fences`: how far the log of each gateway counts under the old term. `head`: where the step is logged. */
+  step(
+    fences: readonly LogPosition[],
+  ): Promise<{ readonly rule: PhaseRule; readonly head: LogPosition } | StepRefusal>;
+  readonly monoMs: () => number;
+  newId(): string;
+  /** Is told of each stage as it begins. */
+  stage(stage: MoveStage): void;
+}
+
+export interface StepRefusal {
+  readonly refused: string;
+  /** The leader of the zone's group was deposed with the step in its slot. Its successor may still make the step. */
+  readonly isInDoubt?: boolean;
+}
+
+export type MoveStage = 'prepare' | 'hold' | 'compare' | 'heads' | 'fence' | 'step' | 'done' | 'called-off';
+
+export type MoveOutcome =
+  | {
+      readonly kind: 'moved';
+      readonly rule: PhaseRule;
+      /** How long writes were held. */
+      readonly heldMs: number;
+      readonly entries: number;
+    }
+  | {
+      readonly kind: 'called-off' | 'in-doubt';
+      readonly at: MoveStage;
+      readonly why: string;
+      readonly heldMs: number;
+    };
+
+/** How long the work before the hold may take, milliseconds. A million keys take more than a minute. */
+const prepareMs = 300_000;
+/** The part of a hold that is kept for the step itself, milliseconds. Guess. */
+const stepMs = 100;
+/** The longest hold that gateways accept, milliseconds. */
+const holdMsLimit = 10_000;
+/** No gateway is started again and takes writes in less than this, milliseconds. Guess, below what was seen. */
+const restartMs = 500;
+
+class CalledOff extends Error {}
+
+/** Moves the authority over a prefix, or leaves everything as it was and says why. Never rejects. */
+export async function moveAuthority(move: Move, actions: MoveActions): Promise<MoveOutcome> {
+  const { participants, copier } = actions;
+  const isBack = move.to === 'local-reads';
+  const id = actions.newId();
+  let at: MoveStage = 'prepare';
+  let heldFromMs: number | undefined;
+  let isTermKeyRaised = false;
+  let isInDoubt = false;
+  const enter = (stage: MoveStage): void => {
+    at = stage;
+    actions.stage(stage);
+  };
+  const heldMs = (): number => (heldFromMs === undefined ? 0 : actions.monoMs() - heldFromMs);
+  /** What is left of the hold; throws when nothing is. */
+  const leftMs = (): number => {
+    const ms = move.holdMsMax - stepMs - heldMs();
+    if (ms <= 0)
+      throw new CalledOff(
+        `not done within ${move.holdMsMax} ms: repeat it with a longer -hold, or split the prefix`,
+      );
+    return ms;
+  };
+  const raiseTermKey = async (): Promise<void> => {
+    enter('fence');
+    isTermKeyRaised = true;
+    await actions.raiseTermKey(leftMs());
+  };
+  const untilAllSee = async (heads: readonly LogPosition[], waitMs: number): Promise<void> => {
+    await Promise.all(participants.map((name) => actions.untilSeen(name, heads, waitMs)));
+  };
+  /** A gateway that was started again, or whose hold expired, may have let writes through. */
+  const proveHolds = async (mayRepeat = true): Promise<void> => {
+    const forMs = Math.min(holdMsLimit, leftMs() + stepMs + learnMs);
+    const askedMs = actions.monoMs();
+    const holds = await Promise.all(participants.map((name) => actions.hold(name, id, forMs)));
+    const restarted = participants.find((_, i) => holds[i]?.isNew === true);
+    if (restarted !== undefined) throw new CalledOff(`${restarted} did not keep writes paused`);
+    // Where no term key refuses late writes, the answers must be too fresh for a restart since.
+    if (!(isBack || move.of === 'catalog') || actions.monoMs() - askedMs <= restartMs) return;
+    if (!mayRepeat) throw new CalledOff('gateways took too long to confirm that writes are still paused');
+    await proveHolds(false);
+  };
+  const copyBack = async (waitMs: number, isHeld: boolean): Promise<void> => {
+    const { drained, contested } = await actions.copyBack(waitMs, isHeld);
+    if (!drained) throw new CalledOff('not all writes of the gateways could be replicated to Consul in time');
+    if (contested > 0 && move.acceptsContested !== true)
+      throw new CalledOff(`${contested} keys were written directly at Consul`);
+  };
+  try {
+    enter('prepare');
+    if (!isBack && (copier === undefined || !participants.includes(copier)))
+      throw new CalledOff('no gateway compares with Consul');
+    await (isBack ? copyBack(prepareMs, false) : actions.compare(prepareMs, false));
+
+    enter('hold');
+    heldFromMs = actions.monoMs();
+    const holds = await Promise.all(participants.map((name) => actions.hold(name, id, move.holdMsMax)));
+    const heads = new Map<string, LogPosition>();
+    let lowestIndex = Infinity;
+    for (const [i, { open, head, groupHeads = [], highestIndex }] of holds.entries()) {
+      if (open > 0) throw new CalledOff(`${participants[i] ?? ''} still had ${open} writes under way`);
+      for (const each of [head, ...groupHeads]) heads.set(each.origin, each);
+      lowestIndex = Math.min(lowestIndex, highestIndex);
+    }
+
+    if (!isBack && actions.untilLeasesExpire !== undefined) {
+      // What gateways that were left out still write is then part of what is compared.
+      await raiseTermKey();
+      await actions.untilLeasesExpire(leftMs());
+    }
+
+    if (!isBack && copier !== undefined) {
+      // An entry that came after the comparison could bring back a key that the source has deleted.
+      enter('heads');
+      await actions.untilSeen(copier, [...heads.values()], leftMs());
+    }
+
+    enter('compare');
+    let entries = 0;
+    const compare = async (): Promise<void> => {
+      const compared = await actions.compare(leftMs(), true);
+      entries = compared.entries;
+      heads.set(compared.head.origin, compared.head);
+      if (lowestIndex <= actions.sourceIndex()) {
+        throw new CalledOff(
+          `a gateway would show index ${lowestIndex}, and Consul has shown ${actions.sourceIndex()}: clients that wait ` +
+            'would start over',
+        );
+      }
+    };
+    await (isBack ? copyBack(leftMs(), true) : compare());
+
+    enter('heads');
+    await untilAllSee([...heads.values()], leftMs());
+    // A lock whose session has no twin would stay held for ever. The end of the hold bounds the attempts.
+    const pairHolders = async (): Promise<void> => {
+      if (await actions.pairHolders()) return;
+      await compare();
+      await untilAllSee([...heads.values()], leftMs());
+      await pairHolders();
+    };
+    if (!isBack) await pairHolders();
+
+    if (!isBack && !isTermKeyRaised) await raiseTermKey();
+    await proveHolds();
+
+    enter('step');
+    leftMs();
+    const outcome = await actions.step([...heads.values()]);
+    isInDoubt = 'refused' in outcome && outcome.isInDoubt === true;
+    if ('refused' in outcome) throw new CalledOff(outcome.refused);
+    // Until all gateways have heard of the step, some read at the side that decided before.
+    await untilAllSee([outcome.head], learnMs).catch(() => {});
+    const result = { kind: 'moved', rule: outcome.rule, heldMs: heldMs(), entries } as const;
+    enter('done');
+    return result;
+  } catch (error) {
+    const why = error instanceof Error ? error.message : String(error);
+    const outcome = { kind: 'called-off', at, why, heldMs: heldMs() } as const;
+    actions.stage('called-off');
+    // Only the next leader knows whether anything is to be undone. The holds end by themselves.
+    if (isInDoubt) return { ...outcome, kind: 'in-doubt' };
+    if (isTermKeyRaised) await actions.restoreTermKey().catch(() => {});
+    if (isBack && heldFromMs !== undefined) await actions.keepLocks().catch(() => {});
+    return outcome;
+  } finally {
+    if (heldFromMs !== undefined && !isInDoubt) {
+      await Promise.all(participants.map((name) => actions.release(name, id).catch(() => {})));
+    }
+  }
+}

@@ -1,0 +1,112 @@
+import type { Result } from '../../src/kernel/result.ts';
+import type { SourceContext } from '../ports/parts.ts';
+import { readAgents, readMesh, type Agents } from '../consul/read/inventory.ts';
+import { uncopiedText, type UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
+import { federationVerdict, type Federation } from './federation.ts';
+import type { Verdict } from '../gates/gate.ts';
+
+// What a migration leaves at Consul, and what to do about it. The plan and the gates show the same texts.
+// What cannot be read is a warning and blocks no step: `final` must be possible after Consul has died.
+
+/** What stays at Consul of its catalog. */
+export interface LeftBehind {
+  readonly agents: Result<Agents, string>;
+  readonly mesh: Awaited<ReturnType<typeof readMesh>>;
+}
+
+const namesShown = 5;
+
+/** Undefined: this gateway has no source. */
+export async function readLeftBehind({ proxy, settings }: SourceContext): Promise<LeftBehind | undefined> {
+  if (proxy === undefined) return undefined;
+  const asker = { source: proxy, token: settings.source?.token ?? '' };
+  const [agents, mesh] = await Promise.all([readAgents(asker), readMesh(asker)]);
+  return { agents, mesh };
+}
+
+export function isDnsTokenless({ phases, settings }: SourceContext): boolean {
+  return phases.source?.acl === 'deny' && settings.acl.dnsToken === '';
+}
+
+/** The lines of the plan: all that a gate will stop at or warn of. */
+export async function leftBehindLines(
+  context: SourceContext,
+  federation: Federation | undefined,
+): Promise<readonly string[]> {
+  const left = await readLeftBehind(context);
+  const dns = dnsTokenVerdict(isDnsTokenless(context) ? [context.gateway.nodeName] : []);
+  return [
+    clientAgentsVerdict(left),
+    meshVerdict(left),
+    federationVerdict(federation, 'cutover'),
+    dns,
+    serversVerdict(left),
+  ]
+    .filter(({ state, warns }) => state !== 'green' || warns === true)
+    .map(({ detail }) => detail);
+}
+
+const clean = (detail: string): Verdict => ({ state: 'green', detail });
+const warning = (detail: string): Verdict => ({ state: 'green', detail, warns: true, namesCatalog: true });
+const red = (detail: string): Verdict => ({ state: 'red', detail, namesCatalog: true });
+const notChecked = (what: string, why: string): Verdict => warning(`${what} could not be checked: ${why}`);
+const noSource = notChecked('Consul', 'this gateway has no migration.source');
+
+function listed(names: readonly string[]): string {
+  const more = names.length > namesShown ? ` and ${names.length - namesShown} more` : '';
+  return (
+    names
+      .slice(0, namesShown)
+      .map((name) => JSON.stringify(name))
+      .join(', ') + more
+  );
+}
+
+/** Undefined: the gateway that would know does not tell. */
+export function uncopiedKeysVerdict(uncopied: UncopiedKeys | undefined): Verdict {
+  if (uncopied === undefined) return notChecked('keys', 'no gateway of this release is replicating them');
+  if (uncopied.count === 0) return clean('every key can be copied');
+  const detail =
+    `${uncopiedText(uncopied)}. Clients of the gateways cannot read such a key. Split, rename or delete it at Consul; ` +
+    'if you skip this gate, it stays there';
+  return { state: 'red', detail, keys: uncopied.some.map(({ key }) => key) };
+}
+
+export function clientAgentsVerdict(left: LeftBehind | undefined): Verdict {
+  if (left === undefined) return noSource;
+  if (!left.agents.ok) return notChecked('client agents', left.agents.error);
+  const { clients } = left.agents.value;
+  if (clients.length === 0) return clean('no client agent reports to Consul');
+  return red(
+    `Consul's client agents on ${listed(clients)} still report to Consul. After the catalog's cutover the gateways ` +
+      'receive no updates from them, so a service that fails there stays passing. Replace each with "grapevine swap" first',
+  );
+}
+
+export function serversVerdict(left: LeftBehind | undefined): Verdict {
+  const known = left?.agents.ok === true ? ` ${listed(left.agents.value.servers)}` : '';
+  return warning(
+    `Consul's servers${known} stay in the catalog as passing nodes until they are deregistered. ` +
+      '`grapevine migrate finish` does that',
+  );
+}
+
+export function meshVerdict(left: LeftBehind | undefined): Verdict {
+  if (left === undefined) return noSource;
+  const { found, unread } = left.mesh;
+  if (found.length === 0)
+    return unread.length === 0 ? clean('Consul has none') : notChecked('the service mesh', unread.join('; '));
+  return red(
+    `Consul has ${found.map(({ sort, names }) => `${sort} (${listed(names)})`).join(', ')}. The gateways have no service mesh: ` +
+      'sidecars get no configuration, and intentions are not enforced. Move these services off the mesh first, or keep Consul',
+  );
+}
+
+/** `tokenless`: gateways that have no token for DNS, while Consul denies by default. */
+export function dnsTokenVerdict(tokenless: readonly string[]): Verdict {
+  if (tokenless.length === 0) return clean('DNS has a token, or needs none');
+  return warning(
+    `Consul denies by default, and DNS has no token at ${listed(tokenless)}. Every name that the anonymous token may not ` +
+      'read is NXDOMAIN there. Set acl.tokens.dns, or run "grapevine acl set-agent-token dns TOKEN"',
+  );
+}

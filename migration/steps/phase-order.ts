@@ -1,0 +1,57 @@
+import {
+  authorityOf,
+  isDual,
+  phases,
+  type MigrationKind,
+  type Phase,
+} from '../../src/state/migration/phases.ts';
+import type { RuleBefore } from '../gates/gate-facts.ts';
+
+/** Why a phase cannot follow on another; undefined: it can. The state machine has the same rule: this is said before. */
+export function orderProblem(what: string, { phase: from, rule }: RuleBefore, to: Phase): string | undefined {
+  if (rule !== undefined && from === to) return `${what} is in phase ${to} already`;
+  const distance = Math.abs(phases.indexOf(to) - phases.indexOf(from));
+  if (distance <= 1 || (to === 'passthrough' && authorityOf(from) === 'source')) return undefined;
+  const ways = [phases[phases.indexOf(from) + 1], phases[phases.indexOf(from) - 1]].filter(
+    (each) => each !== undefined,
+  );
+  return `phases change one step at a time: ${what} is in phase ${from}, and can go to ${ways.join(' or ')}`;
+}
+
+/** What a step does, in words. */
+export function actionsOf(of: MigrationKind, from: Phase, to: Phase): readonly string[] {
+  const actions: string[] = [];
+  if (authorityOf(from) === 'source' && authorityOf(to) === 'here') {
+    actions.push(
+      'compare everything with Consul, and apply what differs',
+      'pause writes at every gateway, for limits.hold at most; finish those in progress',
+      'compare once more; every gateway waits until it has what all others have',
+      ...(of === 'kv'
+        ? ['raise the term key at Consul: gateways that missed the step can no longer write there']
+        : []),
+      'raise the term: the gateways are authoritative from now on; resume writes',
+      ...(of === 'kv' ? ['keep held locks closed at Consul, so that no contender takes them there'] : []),
+      'start reverse replication to Consul, which makes a rollback possible',
+    );
+  } else if (authorityOf(from) === 'here' && authorityOf(to) === 'source') {
+    actions.push(
+      'replicate what Consul does not have yet, and compare everything',
+      'pause writes at every gateway, for limits.hold at most; replicate the rest to Consul',
+      ...(of === 'kv' ? ['let Consul take over the locks that are held at the gateways'] : []),
+      'raise the term: Consul is authoritative from now on; resume writes, to both sides',
+    );
+  }
+  if (from === 'passthrough' && to === 'mirror')
+    actions.push('start the initial copy from Consul, and then replication');
+  if (!isDual(from) && isDual(to) && authorityOf(from) === 'source')
+    actions.push('writes go to Consul first, then to the gateways');
+  if (isDual(from) && !isDual(to) && authorityOf(to) === 'source') actions.push('writes go to Consul alone');
+  if (to === 'shadow' && from === 'dual')
+    actions.push("sampled reads are compared with the gateways' results");
+  if (to === 'local-reads' && from === 'shadow') actions.push('the gateways serve reads');
+  if (to === 'shadow' && from === 'local-reads') actions.push('Consul serves reads');
+  if (to === 'passthrough') actions.push('everything goes to Consul; replication ends');
+  if (to === 'final')
+    actions.push('reverse replication ends: a rollback is no longer possible without a new copy');
+  return [...actions, 'wait until every gateway has applied the step'];
+}

@@ -1,0 +1,423 @@
+import type { OriginId } from '../../src/crdt/log-entry.ts';
+import { ruleText } from '../../src/state/migration/commands.ts';
+import {
+  authorityOf,
+  isRehearsalRule,
+  type MigrationKind,
+  type Phase,
+  type PhaseRule,
+} from '../../src/state/migration/phases.ts';
+import type { Zones } from '../../src/state/zones/zones.ts';
+import type { Leadership } from '../ports/gateway-port.ts';
+import { leadershipOf } from '../ports/leadership.ts';
+import type { PartContext } from '../ports/parts.ts';
+import { leaseMs } from '../dual-write/leased-writes.ts';
+import { callLong } from '../fleet/long-call.ts';
+import { ruleAt } from '../fleet/replica-phases.ts';
+import {
+  moveAuthority,
+  type MoveActions,
+  type MoveOutcome,
+  type MoveStage,
+  type StepRefusal,
+} from './authority-move.ts';
+import { gatherGateFacts, type GateFactParts, type RuleBefore } from '../gates/gate-facts.ts';
+import { gatesOf, heldLocks, writesPastGateways, type Gate } from '../gates/gates.ts';
+import { actionsOf, orderProblem } from './phase-order.ts';
+import { blockedText, isSkipped, skipProblem } from '../gates/skipped-gates.ts';
+import {
+  compareAnswer,
+  drainAnswer,
+  headAnswer,
+  holdAnswer,
+  holdMsOf,
+  type LogPosition,
+  type StepOrder,
+} from './step-messages.ts';
+import { claimCutover, restoreTermKey } from './term-key-restore.ts';
+import { actMs, marginMs, untilApplied, type LateGateway } from './until-applied.ts';
+
+/** What came of an order to make a step. */
+export interface StepReport {
+  readonly kind: MigrationKind;
+  readonly prefix: string;
+  readonly from: Phase;
+  readonly to: Phase;
+  readonly dryRun: boolean;
+  /**
+   * - `would`: a dry run;
+   * - `blocked`: gates are not green;
+   * - `called-off`: authority could not be moved, and everything is as before;
+   * - `waiting`: the step is made, and not all gateways act on it yet;
+   * - `done`: the step is made, and all gateways act on it.
+   */
+  readonly result: 'would' | 'blocked' | 'called-off' | 'waiting' | 'done';
+  readonly gates: readonly Gate[];
+  /** Gates that were not green, and that the operator skipped with a reason. */
+  readonly overridden: readonly string[];
+  /** What the step does, in words. */
+  readonly actions: readonly string[];
+  readonly rule: PhaseRule | null;
+  /** Gateways that do not act on the step yet, and why. */
+  readonly waitingFor: readonly LateGateway[];
+  readonly message: string;
+  /** How long writes were held; null: they were not. */
+  readonly heldMs: number | null;
+}
+
+export type StepResult = StepReport | { readonly refused: string; readonly status: number };
+
+/** What came of a change: the new rule, or why everything is as before. */
+type Change =
+  | { readonly rule: PhaseRule; readonly heldMs: number | null }
+  | { readonly calledOff: string; readonly heldMs: number | null };
+
+/** How long a step waits for the keeper, milliseconds. Consul may be down. */
+const keeperMs = 2000;
+/** How much faster the clock of one machine may go than that of another. Guess, far above what they do. */
+const clockDrift = 0.1;
+
+export interface StepCoordinatorParts extends GateFactParts {
+  readonly zones: () => Zones;
+  /** Resolves once the sessions of the source are here. */
+  readonly sessionsReady: (waitMs: number) => Promise<void>;
+  /** See `SessionPairs.pairHolders`. */
+  readonly pairHolders: (prefix: string) => Promise<boolean>;
+}
+
+/** Makes steps, one at a time, at the gateway that owns the zone of the prefix. */
+export class StepCoordinator {
+  readonly #context: PartContext;
+  readonly #parts: StepCoordinatorParts;
+  #busy: string | undefined;
+  #stage: MoveStage | undefined;
+  #lastMove: string | undefined;
+
+  constructor(context: PartContext, parts: StepCoordinatorParts) {
+    this.#context = context;
+    this.#parts = parts;
+  }
+
+  get status(): object {
+    return { busy: this.#busy ?? null, stage: this.#stage ?? null, lastMove: this.#lastMove ?? null };
+  }
+
+  /** `isPassedOver`: gates that do not block the step, which needs no reason for them. */
+  async step(order: StepOrder, isPassedOver: (gate: Gate) => boolean = () => false): Promise<StepResult> {
+    const { kind: of, prefix } = order;
+    const what = ruleText(of, prefix);
+    if (this.#busy !== undefined) return { refused: `a step is being made: ${this.#busy}`, status: 409 };
+    const before = this.#before(of, prefix);
+    const step = before.rule?.step ?? 0;
+    if (order.expectStep !== undefined && order.expectStep !== step) {
+      return {
+        refused: `${what} is at step ${step} now, not at ${order.expectStep}: check the status`,
+        status: 409,
+      };
+    }
+    if (order.without.length > 0 && order.reason.trim() === '') {
+      return {
+        refused: 'leaving a gateway out needs a reason: it may serve stale data until it is back',
+        status: 400,
+      };
+    }
+    const mistyped = skipProblem(order.skip);
+    if (mistyped !== undefined) return { refused: mistyped, status: 400 };
+    if (
+      (order.override || order.skip.length > 0 || order.opens !== undefined) &&
+      order.reason.trim() === ''
+    ) {
+      return {
+        refused: 'skipping a gate needs a reason: it is kept, and printed in every later report',
+        status: 400,
+      };
+    }
+    const wrong = orderProblem(what, before, order.phase);
+    if (wrong !== undefined) return { refused: wrong, status: 409 };
+    this.#busy = `${what} to ${order.phase}`;
+    try {
+      return await this.#make(order, before, isPassedOver);
+    } finally {
+      this.#busy = undefined;
+      this.#stage = undefined;
+    }
+  }
+
+  #before(of: MigrationKind, prefix: string): RuleBefore {
+    const { phases: rules } = this.#context;
+    const rule = ruleAt(rules, of, prefix);
+    const covering = of === 'kv' ? rules.ofKey(prefix) : rules.catalog;
+    const around = isRehearsalRule({ of, prefix }) ? undefined : covering;
+    return {
+      phase: rule?.phase ?? around?.phase ?? 'passthrough',
+      rule: rule?.step === 0 ? undefined : rule,
+    };
+  }
+
+  async #make(
+    order: StepOrder,
+    before: RuleBefore,
+    isPassedOver: (gate: Gate) => boolean,
+  ): Promise<StepReport> {
+    const { kind: of, prefix, phase: to, without } = order;
+    const facts = await gatherGateFacts(
+      this.#context,
+      this.#parts,
+      { of, prefix, to, without, evidenceMs: order.evidence },
+      before,
+    );
+    const gates = gatesOf(facts);
+    const open = gates.filter((gate) => gate.state !== 'green' && !isPassedOver(gate));
+    const blocking = open.filter((gate) => !isSkipped(gate, order));
+    const isBlocked = blocking.length > 0;
+    const blocked = blockedText(blocking, order);
+    const report = {
+      kind: of,
+      prefix,
+      from: before.phase,
+      to,
+      dryRun: order.dryRun,
+      gates,
+      actions: actionsOf(of, before.phase, to),
+      overridden: open.filter((gate) => isSkipped(gate, order)).map(({ name }) => name),
+      rule: before.rule ?? null,
+      waitingFor: [],
+      heldMs: null,
+    } as const;
+    if (order.dryRun) {
+      return { ...report, result: 'would', message: isBlocked ? blocked : 'the step could be made' };
+    }
+    if (isBlocked) return { ...report, result: 'blocked', message: `${blocked}. Nothing was changed` };
+    const untilKept = async (): Promise<void> => {
+      if (of === 'kv') await this.#parts.reverse.untilKept({ prefix }, keeperMs);
+    };
+    // Nothing is written at Consul after `final`.
+    if (to === 'final') await untilKept();
+    const change = await this.#change(order, before, report.overridden);
+    const { log } = this.#context.gateway;
+    const logged = { of, prefix, from: before.phase, to, reason: order.reason, writePauseMs: change.heldMs };
+    if ('calledOff' in change) {
+      log.info({ ...logged, why: change.calledOff }, 'a migration step was aborted');
+      return { ...report, result: 'called-off', message: change.calledOff, heldMs: change.heldMs };
+    }
+    const { rule, heldMs } = change;
+    log.info({ ...logged, without }, 'a migration step was made');
+    for (const { name, state } of open)
+      log.info({ of, prefix, to, gate: name, state, reason: order.reason }, 'a gate was skipped');
+    if (!isRehearsalRule({ of, prefix }))
+      this.#context.evidence.mark('step', `${ruleText(of, prefix)}: ${before.phase} -> ${to}`);
+    const waitingFor = await untilApplied(this.#context.gateway, rule, without);
+    if (to === 'cutover') await untilKept();
+    const isDone = waitingFor.length === 0;
+    const message = isDone
+      ? `${ruleText(of, prefix)} is in phase ${to}, and every gateway has applied it`
+      : `${ruleText(of, prefix)} is in phase ${to}, but not every gateway has applied it yet: restart those, or ` +
+        'remove them with "grapevine force-leave"; until then no further step is made';
+    return { ...report, rule, heldMs, waitingFor, message, result: isDone ? 'done' : 'waiting' };
+  }
+
+  /** Makes the step; where it moves authority, under a hold. */
+  async #change(order: StepOrder, before: RuleBefore, overridden: readonly string[]): Promise<Change> {
+    const { phase: to, without } = order;
+    const step = before.rule?.step ?? 0;
+    if (authorityOf(before.phase) === authorityOf(to)) {
+      const proposed = await this.#propose(order, step, overridden, []);
+      return 'refused' in proposed
+        ? { calledOff: proposed.refused, heldMs: null }
+        : { rule: proposed.rule, heldMs: null };
+    }
+    let { rule } = before;
+    if (rule === undefined) {
+      // Gateways hold writes by the step of a rule: the prefix first gets one, in the phase that it is in.
+      const proposed = await this.#propose({ ...order, phase: before.phase }, 0, [], []);
+      if ('refused' in proposed) return { calledOff: proposed.refused, heldMs: null };
+      ({ rule } = proposed);
+      const [late] = await untilApplied(this.#context.gateway, rule, without);
+      if (late !== undefined) return { calledOff: `${late.gateway}: ${late.why}`, heldMs: null };
+    }
+    const outcome = await this.#move(order, rule, overridden);
+    const heldMs = Math.round(outcome.heldMs);
+    if (outcome.kind === 'in-doubt') {
+      this.#lastMove = `in doubt: ${outcome.why}`;
+      return { calledOff: outcome.why, heldMs };
+    }
+    if (outcome.kind !== 'moved') {
+      this.#lastMove = `aborted at ${outcome.at}: ${outcome.why}`;
+      const calledOff = `aborted (${outcome.at}): ${outcome.why}. Writes continue in phase ${before.phase} as before`;
+      return { calledOff, heldMs };
+    }
+    this.#lastMove = `to ${to}, writes were paused for ${heldMs} ms`;
+    return { rule: outcome.rule, heldMs };
+  }
+
+  async #move(order: StepOrder, from: PhaseRule, overridden: readonly string[]): Promise<MoveOutcome> {
+    const { gateway, settings, copier, proxy } = this.#context;
+    const { kind: of, prefix, phase: to } = order;
+    const isKv = of === 'kv';
+    const token = settings.source?.token ?? '';
+    const zone = (isKv ? this.#parts.zones().ofKey(prefix) : this.#parts.zones().ofExternalNodes())?.value;
+    // The whole move belongs to one ballot: after a failover, what the holds have proved is of no use.
+    const leadership = leadershipOf(gateway, zone?.ownerId);
+    const owner = { zoneTerm: zone?.term ?? 0, ballot: leadership?.ballot ?? 0 };
+    if (isKv && leadership === undefined && gateway.serversOf?.(zone?.ownerId ?? '') !== undefined)
+      return {
+        kind: 'called-off',
+        at: 'prepare',
+        why: "the leader of the zone's group has changed: try again",
+        heldMs: 0,
+      };
+    const participants = this.#participants(order.without);
+    // An override passes over gates that were red when the operator looked. It does not leave out who failed since.
+    const missing = gateway
+      .gateways()
+      .filter(({ alive, nodeName }) => !alive && !order.without.includes(nodeName))
+      .map(({ nodeName }) => nodeName);
+    if (missing.length > 0) {
+      const why = `${missing.join(', ')} cannot be reached: start it again, or leave it out with -without and a reason`;
+      return { kind: 'called-off', at: 'prepare', why, heldMs: 0 };
+    }
+    const isComplete = gateway.gateways().every(({ nodeName }) => participants.includes(nodeName));
+    const ask = async (name: string, topic: string, body: object, waitMs: number): Promise<unknown> =>
+      gateway.call(name, topic, body, waitMs + marginMs);
+    // One gateway for the whole move: what it has of the logs is what it compares.
+    const copierNow = copier.nodeName;
+    const copierName = (): string => {
+      if (copierNow === undefined) throw new Error('no live gateway has migration.source');
+      return copierNow;
+    };
+    const actions: MoveActions = {
+      participants,
+      copier: copierNow,
+      hold: async (name, id, forMs) =>
+        holdAnswer.parse(await ask(name, 'hold', { id, of, prefix, step: from.step, forMs }, forMs)),
+      release: async (name, id) => {
+        await ask(name, 'release', { id }, marginMs);
+      },
+      untilSeen: async (name, heads, waitMs) => {
+        await ask(name, 'heads', { heads, waitMs }, waitMs);
+      },
+      compare: async (waitMs, isHeld) =>
+        compareAnswer.parse(
+          await callLong(gateway, copierName(), 'compare', { of, prefix, waitMs, isHeld }, waitMs + marginMs),
+        ),
+      // Keys are copied back by the owner of their zone, which is this gateway, and the catalog by the copier.
+      copyBack: async (waitMs, isHeld) => {
+        const heads = isKv ? [] : await this.#heads(order.without);
+        const name = isKv ? gateway.nodeName : copierName();
+        const mayLoseLocks = overridden.includes(heldLocks);
+        const body = { of, prefix, waitMs, heads, isHeld, mayLoseLocks };
+        return drainAnswer.parse(await ask(name, 'drain-back', body, waitMs));
+      },
+      pairHolders: async () => !isKv || this.#parts.pairHolders(prefix),
+      keepLocks: async () => {
+        if (isKv) await ask(gateway.nodeName, 'keep-authority', { prefix }, marginMs);
+      },
+      // Consul checks nothing when it takes a registration: a gateway that is left out still registers (docs/migration.md).
+      raiseTermKey: async (waitMs) => {
+        if (!isKv) return;
+        if (proxy !== undefined) await claimCutover(proxy, token, { prefix, ...owner });
+        await this.#raiseTermKey(prefix, from.term + 1, waitMs);
+      },
+      restoreTermKey: async () => {
+        if (isKv && proxy !== undefined) await restoreTermKey(proxy, token, from, owner);
+      },
+      untilLeasesExpire:
+        !isKv || isComplete
+          ? undefined
+          : async (waitMs) => {
+              const expireMs = leaseMs * (1 + clockDrift);
+              if (waitMs < expireMs)
+                throw new Error(`no time is left to wait for gateways that are left out`);
+              await gateway.clock.sleep(expireMs);
+            },
+      sourceIndex: () => proxy?.highWater ?? 0,
+      step: async (fences) => {
+        const proposed = await this.#propose(order, from.step, overridden, fences, leadership);
+        return 'refused' in proposed
+          ? proposed
+          : { ...proposed, head: leadership?.head() ?? gateway.ownHead() };
+      },
+      monoMs: gateway.monoMs,
+      newId: () => `${gateway.nodeId}:${gateway.clock.now()}:${gateway.random()}`,
+      stage: (stage) => {
+        this.#stage = stage;
+        gateway.log.info({ of, prefix, to, stage }, 'the authority moves');
+      },
+    };
+    if (isKv && to === 'cutover') await this.#parts.sessionsReady(actMs);
+    const holdMsMax = holdMsOf(order.hold ?? '') ?? settings.holdMsMax;
+    const acceptsContested = overridden.includes(writesPastGateways);
+    const outcome = await moveAuthority({ of, prefix, from, to, holdMsMax, acceptsContested }, actions);
+    // Of keys that were written at the source past the gateways the source's word stands from now on.
+    if (outcome.kind === 'moved' && acceptsContested) await actions.compare(actMs, false).catch(() => {});
+    return outcome;
+  }
+
+  async #raiseTermKey(prefix: string, term: number, waitMs: number): Promise<void> {
+    const { dual } = this.#parts.requests;
+    if (dual === undefined) throw new Error('this gateway has no migration.source');
+    const late = new AbortController();
+    const outcome = await Promise.race([
+      dual.termKeys.set({ prefix, term }),
+      this.#context.gateway.clock.sleep(waitMs, late.signal).then(() => undefined),
+    ]);
+    late.abort();
+    if (outcome === undefined)
+      throw new Error(`the term key of ${JSON.stringify(prefix)} was not set in time`);
+    if (outcome.kind === 'stale') {
+      throw new Error(`the term key of ${JSON.stringify(prefix)} has term ${outcome.term} already`);
+    }
+    if (outcome.kind === 'trouble') throw new Error(outcome.why);
+  }
+
+  /** The heads of the logs of all participants, once they are here. */
+  async #heads(without: readonly string[]): Promise<readonly LogPosition[]> {
+    const { gateway } = this.#context;
+    const answers = await Promise.all(
+      this.#participants(without).map(async (name) =>
+        headAnswer.parse(await gateway.call(name, 'head', {}, marginMs)),
+      ),
+    );
+    const heads = answers.flatMap(({ groupHeads, ...head }) => [head, ...groupHeads]);
+    await Promise.all(heads.map(({ origin, seq }) => gateway.untilSeen(origin, seq, actMs)));
+    return heads;
+  }
+
+  async #propose(
+    { kind: of, prefix, phase, reason }: StepOrder,
+    expectStep: number,
+    overridden: readonly string[],
+    fences: readonly LogPosition[],
+    leadership?: Leadership,
+  ): Promise<{ readonly rule: PhaseRule } | StepRefusal> {
+    const outcome = await (leadership ?? this.#context.gateway).propose({
+      kind: 'migration-step',
+      of,
+      prefix,
+      phase,
+      expectStep,
+      reason,
+      overridden,
+      fences: fences.map(({ origin, seq }) => ({ origin: origin as OriginId, seq })),
+    });
+    if (outcome.kind === 'refused') return { refused: outcome.message };
+    if (outcome.kind === 'not-owned' && leadership !== undefined) {
+      const refused =
+        "the leader of the zone's group changed during the step, and its successor may or may not have made it: " +
+        'look at "grapevine migrate status", and repeat the command if the phase is unchanged';
+      return { refused, isInDoubt: true };
+    }
+    if (outcome.kind === 'not-owned')
+      return { refused: 'the gateway that owns the zone of the prefix cannot be reached' };
+    if (outcome.kind !== 'migration' || outcome.rule === undefined)
+      return { refused: 'the step returned no rule' };
+    return { rule: outcome.rule };
+  }
+
+  #participants(without: readonly string[]): readonly string[] {
+    return this.#context.gateway
+      .gateways()
+      .filter(({ alive, nodeName }) => alive && !without.includes(nodeName))
+      .map(({ nodeName }) => nodeName);
+  }
+}

@@ -1,0 +1,159 @@
+import { ruleText } from '../../src/state/migration/commands.ts';
+import type { MigrationKind } from '../../src/state/migration/phases.ts';
+import type { CatalogExportPart } from '../reverse/catalog/catalog-export.ts';
+import type { KeyCopyBack } from '../reverse/keys/key-copy-back.ts';
+import { groupHeads } from '../ports/leadership.ts';
+import type { SessionPairs } from '../locks/session-pairs.ts';
+import type { PartContext, TailControl } from '../ports/parts.ts';
+import { serveLong } from '../fleet/long-call.ts';
+import { ruleAt } from '../fleet/replica-phases.ts';
+import type { PhaseInterceptor } from '../routing/phase-interceptor.ts';
+import type { WriteHolds } from '../routing/write-holds.ts';
+import {
+  actingCall,
+  compareCall,
+  drainCall,
+  headsCall,
+  keepAuthorityCall,
+  keptCall,
+  holdCall,
+  releaseCall,
+  learnMs,
+  type HoldAnswer,
+} from './step-messages.ts';
+
+const pollMs = 10;
+/** The part of a hold in which writes that are under way may end. */
+const drainShare = 0.6;
+
+export interface ParticipantParts {
+  readonly holds: WriteHolds;
+  readonly interceptor: PhaseInterceptor;
+  /** Copies from the source; undefined: this gateway has none. */
+  readonly tail: TailControl | undefined;
+  readonly reverse: KeyCopyBack;
+  /** Undefined: this gateway has no source. */
+  readonly sessions: Pick<SessionPairs, 'ending'> | undefined;
+  /** Copies the catalog back; undefined: this gateway has no source. */
+  readonly exported: Pick<CatalogExportPart, 'drained'> | undefined;
+}
+
+/** Answers the coordinator of a step for this gateway. Answers how to stop. */
+export function serveStepCalls(context: PartContext, parts: ParticipantParts): () => void {
+  const { gateway, phases } = context;
+  const { holds, interceptor, tail, reverse, exported, sessions } = parts;
+  /** The rules, at the steps at which they were held. */
+  const heldRules = new Map<
+    string,
+    { readonly of: MigrationKind; readonly prefix: string; readonly step: number }
+  >();
+  const stepOf = (of: MigrationKind, prefix: string): number => ruleAt(phases, of, prefix)?.step ?? 0;
+
+  const until = async (isSo: () => boolean, waitMs: number): Promise<boolean> => {
+    const dueMs = gateway.monoMs() + waitMs;
+    while (!isSo()) {
+      if (gateway.monoMs() >= dueMs) return false;
+      // oxlint-disable-next-line no-await-in-loop -- a poll
+      await gateway.clock.sleep(pollMs);
+    }
+    return true;
+  };
+
+  gateway.serve('acting', async (body) => {
+    const { of, prefix, step, waitMs } = actingCall.parse(body);
+    const acts = (): boolean => stepOf(of, prefix) >= step && interceptor.older(of, prefix, step) === 0;
+    if (await until(acts, waitMs)) return {};
+    throw new Error(
+      stepOf(of, prefix) < step
+        ? `it has not received step ${step} yet`
+        : `it still serves ${interceptor.older(of, prefix, step)} older requests`,
+    );
+  });
+
+  gateway.serve('hold', async (body): Promise<HoldAnswer> => {
+    const { id, of, prefix, step, forMs } = holdCall.parse(body);
+    const now = stepOf(of, prefix);
+    if (now !== step)
+      throw new Error(`${ruleText(of, prefix)} is at step ${now} at this gateway, not at ${step}`);
+    heldRules.set(id, { of, prefix, step });
+    const isNew = holds.hold(id, of, prefix, forMs, () => {
+      heldRules.delete(id);
+      gateway.log.warn(
+        { prefix, forMs },
+        'writes were paused, and are resumed: the step was not made in time',
+      );
+    });
+    // The end of a twin is a write, too: it frees locks.
+    const open = (): number =>
+      interceptor.openWrites(of, prefix) + (of === 'kv' ? (sessions?.ending ?? 0) : 0);
+    await until(() => open() === 0, forMs * drainShare);
+    // Commands are taken in order: after this one all that were proposed before are in the log.
+    await gateway.propose({ kind: 'local', puts: [], deletes: [], catalog: [] });
+    return {
+      open: open(),
+      groupHeads: await groupHeads(gateway),
+      head: gateway.ownHead(),
+      highestIndex: gateway.view.highestIndex(),
+      isNew,
+    };
+  });
+
+  gateway.serve('release', (body) => {
+    const { id } = releaseCall.parse(body);
+    heldRules.delete(id);
+    holds.release(id);
+    return Promise.resolve({});
+  });
+
+  gateway.serve('heads', async (body) => {
+    const { heads, waitMs } = headsCall.parse(body);
+    await Promise.all(heads.map(({ origin, seq }) => gateway.untilSeen(origin, seq, waitMs)));
+    return {};
+  });
+
+  serveLong(gateway, 'compare', async (body) => {
+    const { of, prefix, waitMs, isHeld } = compareCall.parse(body);
+    if (tail === undefined) throw new Error('it has no migration.source');
+    const found = await tail.compareNow(of, prefix, waitMs, isHeld);
+    return { ...found, head: gateway.ownHead() };
+  });
+
+  gateway.serve('drain-back', async (body) => {
+    const { of, prefix, waitMs, heads, isHeld, mayLoseLocks } = drainCall.parse(body);
+    const startMs = gateway.monoMs();
+    const leftMs = (): number => Math.max(0, waitMs - (gateway.monoMs() - startMs));
+    if (of === 'catalog') {
+      if (exported === undefined) throw new Error('it has no migration.source');
+      await Promise.all(heads.map(({ origin, seq }) => gateway.untilSeen(origin, seq, waitMs)));
+      return { drained: await exported.drained(leftMs()), differing: 0, contested: 0 };
+    }
+    let drained = await reverse.drained(prefix, waitMs);
+    if (drained && isHeld) await reverse.handOver(prefix, mayLoseLocks, leftMs());
+    else if (drained) {
+      // Whatever changes from here on is copied by a write that fails if anybody else wrote the key.
+      await reverse.sweep(prefix);
+      drained = await reverse.prepareLocks(prefix, leftMs());
+    }
+    return { drained, differing: 0, contested: reverse.state(prefix)?.quarantined ?? 0 };
+  });
+
+  gateway.serve('keep-authority', (body) => {
+    reverse.keepAuthority(keepAuthorityCall.parse(body).prefix);
+    return Promise.resolve({});
+  });
+
+  gateway.serve('kept', (body) => {
+    const { key, waitMs } = keptCall.parse(body);
+    return reverse.untilKept({ key }, waitMs);
+  });
+
+  return phases.onChange(() => {
+    for (const [id, { of, prefix, step }] of heldRules) {
+      if (stepOf(of, prefix) <= step) continue;
+      heldRules.delete(id);
+      // A gateway that has not heard of the step yet reads at the side that decided before. So nothing is written at the other
+      // one until all have heard, when the coordinator ends the hold. It may be gone, too.
+      holds.hold(id, of, prefix, learnMs, () => {});
+    }
+  });
+}

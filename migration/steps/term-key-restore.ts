@@ -1,0 +1,188 @@
+import type { PhaseRule } from '../../src/state/migration/phases.ts';
+import type { Zones } from '../../src/state/zones/zones.ts';
+import { actsFor, leadershipOf } from '../ports/leadership.ts';
+import type { MigrationPart, PartContext } from '../ports/parts.ts';
+import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
+import { readKey } from '../consul/read/read-key.ts';
+import { gatewayKeys } from '../consul/rules/gateway-keys.ts';
+import { isDenied, putOp, readTxnAnswer, txnBody } from '../consul/write/consul-txn.ts';
+import { termKey } from '../consul/write/term-keys.ts';
+import { ruleAt } from '../fleet/replica-phases.ts';
+import { isGuarded } from '../dual-write/missed-step.ts';
+import type { WriteHolds } from '../routing/write-holds.ts';
+
+/** How a gateway owns the zone of a prefix that is cut over. */
+export interface Ownership {
+  /** The term of the zone's grant. A gateway that takes the zone over gets a higher one. */
+  readonly zoneTerm: number;
+  /** In which it leads the zone's group, since a failover does not raise the term. 0: the zone is its own. */
+  readonly ballot: number;
+}
+
+/** "12" for a gateway, "12 3" for the leader of a group. */
+function ownershipText({ zoneTerm, ballot }: Ownership): string {
+  return ballot === 0 ? `${zoneTerm}` : `${zoneTerm} ${ballot}`;
+}
+
+function isLater(text: string, than: Ownership): boolean {
+  const [zoneTerm = 0, ballot = 0] = text.split(' ').map(Number);
+  return (zoneTerm - than.zoneTerm || ballot - than.ballot) > 0;
+}
+
+/** The key at the source with the `Ownership` of the gateway that began the last cutover of a prefix. */
+function ownerKey(prefix: string): string {
+  return `${gatewayKeys}owner/${prefix}`;
+}
+
+/**
+ * To be called before the term key of a prefix is raised for a cutover: an earlier owner of the zone must not set it back.
+ * @throws Error where a later owner has begun a cutover
+ */
+export async function claimCutover(
+  proxy: SourceProxy,
+  token: string,
+  { prefix, ...ownership }: Ownership & { readonly prefix: string },
+): Promise<void> {
+  const key = ownerKey(prefix);
+  const value = ownershipText(ownership);
+  for (;;) {
+    // oxlint-disable-next-line no-await-in-loop -- again where another write came between
+    const held = await textAt(proxy, token, key);
+    if (isLater(held.value, ownership)) throw new Error('another gateway has taken the zone over');
+    if (held.value === value) return;
+    // oxlint-disable-next-line no-await-in-loop -- as above
+    if (await setText(proxy, token, { ...held, value })) return;
+  }
+}
+
+/**
+ * Sets a term key back to the term of its rule, where it was raised for a cutover that was called off: until then the source
+ * refuses the writes of every gateway. Only the owner of the zone may do it: it makes the steps, and knows that none comes. An
+ * earlier owner that has not heard of a takeover leaves the key as it is.
+ * `isCalledOff` is asked last, and only if the key is raised.
+ */
+export async function restoreTermKey(
+  proxy: SourceProxy,
+  token: string,
+  { prefix, term }: Pick<PhaseRule, 'prefix' | 'term'>,
+  ownership: Ownership,
+  isCalledOff?: () => Promise<boolean>,
+): Promise<'restored' | 'as-it-was'> {
+  for (;;) {
+    // oxlint-disable-next-line no-await-in-loop -- again where another write came between
+    const held = await textAt(proxy, token, termKey(prefix));
+    if (!(Number(held.value) > term)) return 'as-it-was';
+    // oxlint-disable-next-line no-await-in-loop -- as above
+    const owner = await textAt(proxy, token, ownerKey(prefix));
+    // oxlint-disable-next-line no-await-in-loop -- as above
+    if (isLater(owner.value, ownership) || (await isCalledOff?.()) === false) return 'as-it-was';
+    // oxlint-disable-next-line no-await-in-loop -- as above
+    if (await setText(proxy, token, { ...held, value: `${term}` }, owner)) return 'restored';
+  }
+}
+
+interface HeldText {
+  readonly key: string;
+  readonly value: string;
+  /** The key's ModifyIndex. 0: it is missing. */
+  readonly index: number;
+}
+
+async function textAt(proxy: SourceProxy, token: string, key: string): Promise<HeldText> {
+  const reading = await readKey(proxy, token, key);
+  if (reading.kind === 'trouble') throw new Error(reading.why);
+  if (reading.kind === 'absent') return { key, value: '0', index: 0 };
+  const { value, modifyIndex: index } = reading.entry;
+  return { key, value: Buffer.from(value).toString(), index };
+}
+
+/** Sets a key that still has this index, if `unchanged` has its index, too. False: one of them has another one by now. */
+async function setText(
+  proxy: SourceProxy,
+  token: string,
+  { key, value, index }: HeldText,
+  unchanged?: HeldText,
+): Promise<boolean> {
+  const checks = unchanged === undefined || unchanged.index === 0 ? [] : [unchanged];
+  const put = { kind: 'kv-put', key, flags: 0n, value: Buffer.from(value) } as const;
+  const body = txnBody(checks, [putOp({ ...put, mode: { kind: 'cas', index: 0n } }, BigInt(index))], []);
+  const answer = await proxy.ask({ method: 'PUT', path: '/v1/txn', token, body });
+  if (answer.kind !== 'answer') throw new Error(answer.why);
+  const said = readTxnAnswer(answer.status, answer.body.toString());
+  const denied = said.kind === 'failed' && said.errors.some(({ what }) => isDenied(what));
+  if (said.kind === 'other' || denied)
+    throw new Error(`${answer.status} ${answer.body.toString().slice(0, 200)}`);
+  return said.kind === 'done';
+}
+
+/** Longer than any hold: steps of a cutover that this gateway coordinated before it crashed have come by then. */
+const afterStartMs = 12_000;
+const againMs = 2000;
+/** A deposed leader may raise a term key at any time, and cannot set it back. So its successor looks again and again. */
+const leaderLooksMs = 10_000;
+
+/** Restores the term keys of cutovers that were cut short by a crash of this gateway, or by a failover of its group. */
+export function openTermKeyRestore(
+  { gateway, phases, proxy, settings }: PartContext,
+  holds: Pick<WriteHolds, 'size'>,
+  zones: () => Zones,
+): MigrationPart {
+  const abort = new AbortController();
+  let running: Promise<void> | undefined;
+  let problem: string | undefined;
+  const restored: string[] = [];
+
+  const run = async (source: SourceProxy): Promise<void> => {
+    const startMs = gateway.monoMs();
+    const token = settings.source?.token ?? '';
+    /** By prefix: under what it was last looked at. */
+    const looked = new Map<string, string>();
+    while (!abort.signal.aborted) {
+      for (const rule of phases.rules) {
+        const zone = zones().ofKey(rule.prefix)?.value;
+        if (rule.of !== 'kv' || !isGuarded(rule) || zone === undefined || !actsFor(gateway, zone.ownerId))
+          continue;
+        const leadership = leadershipOf(gateway, zone.ownerId);
+        if (leadership === undefined && gateway.monoMs() - startMs < afterStartMs) continue;
+        const ownership = { zoneTerm: zone.term, ballot: leadership?.ballot ?? 0 };
+        const period = leadership && Math.floor(gateway.monoMs() / leaderLooksMs);
+        const name = `${rule.term} ${ownershipText(ownership)} ${period}`;
+        if (looked.get(rule.prefix) === name || holds.size > 0) continue;
+        // A step in the open batch may still be chosen, and another cutover may have begun meanwhile.
+        const isCalledOff = async (): Promise<boolean> =>
+          (await leadership?.settle()) !== false &&
+          holds.size === 0 &&
+          ruleAt(phases, 'kv', rule.prefix)?.step === rule.step;
+        try {
+          // oxlint-disable-next-line no-await-in-loop -- one after the other
+          if (
+            (await restoreTermKey(source, token, rule, ownership, leadership && isCalledOff)) === 'restored'
+          ) {
+            restored.push(rule.prefix);
+            gateway.log.warn(
+              { prefix: rule.prefix },
+              'a cutover was interrupted: its term key at Consul was reset, and writes continue as before',
+            );
+          }
+          looked.set(rule.prefix, name);
+          problem = undefined;
+        } catch (error) {
+          problem = error instanceof Error ? error.message : String(error);
+        }
+      }
+      // oxlint-disable-next-line no-await-in-loop -- a poll
+      await gateway.clock.sleep(againMs, abort.signal);
+    }
+  };
+
+  return {
+    start: () => {
+      if (proxy !== undefined) running = run(proxy);
+    },
+    stop: async () => {
+      abort.abort();
+      await running;
+    },
+    status: () => ({ cutShort: restored, problem: problem ?? null }),
+  };
+}

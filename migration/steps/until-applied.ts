@@ -1,0 +1,33 @@
+import type { PhaseRule } from '../../src/state/migration/phases.ts';
+import type { GatewayPort } from '../ports/gateway-port.ts';
+
+export interface LateGateway {
+  readonly gateway: string;
+  readonly why: string;
+}
+
+/** How long gateways get to apply a step that was made, milliseconds. */
+export const actMs = 10_000;
+/** What the way of a call takes beside the wait that it asks for, milliseconds. */
+export const marginMs = 2000;
+
+/** Waits until the gateways have applied the step of a rule, and answer no older request. Returns those that have not. */
+export async function untilApplied(
+  gateway: GatewayPort,
+  { of, prefix, step }: PhaseRule,
+  without: readonly string[] = [],
+): Promise<readonly LateGateway[]> {
+  const members = gateway.gateways().filter(({ nodeName }) => !without.includes(nodeName));
+  const late = await Promise.all(
+    members.map(async ({ nodeName, alive }) => {
+      if (!alive) return [{ gateway: nodeName, why: 'it is not reachable' }];
+      try {
+        await gateway.call(nodeName, 'acting', { of, prefix, step, waitMs: actMs }, actMs + marginMs);
+        return [];
+      } catch (error) {
+        return [{ gateway: nodeName, why: error instanceof Error ? error.message : String(error) }];
+      }
+    }),
+  );
+  return late.flat();
+}

@@ -1,0 +1,64 @@
+import { expect, test } from '@jest/globals';
+import { callerWith, unrestricted, type Caller } from '../../../compat/acl/access-control.ts';
+import { authorizerOf } from '../../../compat/acl/authorizer.ts';
+import { parseRules } from '../../../compat/acl/rules.ts';
+import { lacksForKeys, shownTo } from '../../../migration/acl/shown-to.ts';
+
+function operatorWith(text: string): Caller {
+  const rules = parseRules(`operator = "write" ${text}`);
+  if (!rules.ok) throw new Error(rules.error);
+  return callerWith(authorizerOf([rules.value], 'deny'), 'a1');
+}
+
+const ofApp = operatorWith('key_prefix "app/" { policy = "read" }');
+const gate = {
+  name: 'no-held-locks',
+  state: 'red',
+  detail: '2 keys: "app/a", "secret/b"',
+  keys: ['app/a', 'secret/b'],
+};
+const differences = { compared: 9, equal: 7, missing: 2, extra: 0, different: 0 };
+
+test.each([
+  [
+    'plan',
+    {
+      keys: 9,
+      prefixes: [{ prefix: 'app/' }, { prefix: 'secret/' }],
+      remarks: [{ what: 'held-lock', count: 2, some: ['app/a', 'secret/b'] }],
+      blind: ['keys below "secret/": 403'],
+    },
+  ],
+  [
+    'verify',
+    {
+      ...differences,
+      keys: ['app/a', 'secret/b'],
+      catalog: { ...differences, entries: ['node secret: value'] },
+    },
+  ],
+  ['quarantine', [{ key: 'app/a' }, { key: 'secret/b' }]],
+  ['step', { result: 'blocked', gates: [gate] }],
+  ['gates', { rules: [{ prefix: '', ways: [{ to: 'cutover', gates: [gate] }] }] }],
+  [
+    'status',
+    {
+      gateways: [
+        { name: 'g1', status: { parts: { bypass: { some: [{ key: 'app/a' }, { key: 'secret/b' }] } } } },
+      ],
+    },
+  ],
+] as const)('an operator is shown of %s the keys that the token may read, and all counts', (what, body) => {
+  const shown = JSON.stringify(shownTo(ofApp, what, { status: 200, body }).body);
+  expect(shown).toContain('app/');
+  expect(shown).not.toContain('secret');
+  const counts = (text: string): readonly string[] => text.match(/\b\d\b/g) ?? [];
+  expect(counts(shown)).toEqual(counts(JSON.stringify(body).replace('403', '')));
+  const whole = JSON.stringify(shownTo(unrestricted, what, { status: 200, body }).body);
+  expect(whole).toBe(JSON.stringify(body));
+});
+
+test('keys are overwritten at the source only by order of somebody who may write them there', () => {
+  expect(lacksForKeys(operatorWith('key_prefix "app/" { policy = "write" }'), ['app/a'])).toBeUndefined();
+  expect(lacksForKeys(ofApp, ['app/a'])).toMatch(/^Permission denied: .*'key:write' on "app\/a"$/);
+});

@@ -1,0 +1,31 @@
+import { expect, test } from '@jest/globals';
+import { SourceProxy } from '../../../../migration/consul/proxy/source-proxy.ts';
+import { SourceDatacenters } from '../../../../migration/consul/read/source-datacenters.ts';
+import { FleetClient } from '../../../support/fleet-client.ts';
+import { LiveGateway, sourceSettings } from '../../../support/live-gateway.ts';
+import { describeRealConsul, startRealConsul } from '../../../support/real-consul.ts';
+
+describeRealConsul('the datacenters of a federated Consul', () => {
+  test("another one's catalog is read through Consul, and an unknown one's is empty", async () => {
+    const [own, other] = await Promise.all([
+      startRealConsul(),
+      startRealConsul({ config: { datacenter: 'dc2' } }),
+    ]);
+    const gateway = new LiveGateway();
+    const proxy = new SourceProxy(gateway, sourceSettings(own.url));
+    const client = new FleetClient(own.url);
+    try {
+      await client.put(`/v1/agent/join/127.0.0.1:${other.ports.serfWan}?wan=1`);
+      await client.untilAnswer('/v1/catalog/nodes?dc=dc2', ({ status }) => status === 200);
+      const datacenters = new SourceDatacenters(gateway, proxy, '');
+      const nodesOf = async (name: string): Promise<string> =>
+        Buffer.from((await datacenters.catalogOf(name, '')('/v1/catalog/nodes')).body).toString();
+      expect(await nodesOf('dc2')).toContain(other.nodeName);
+      expect(await nodesOf('nowhere')).toBe('[]');
+    } finally {
+      client.close();
+      proxy.close();
+      await Promise.all([own.stop(), other.stop()]);
+    }
+  });
+});

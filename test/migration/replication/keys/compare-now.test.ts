@@ -1,0 +1,178 @@
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import fc from 'fast-check';
+import { kvRecord } from '../../../../migration/consul/rules/kv-record.ts';
+import type { FakeSource } from '../fake-source.ts';
+import { Disk, until, type TailFixture } from '../fixture.ts';
+import { Mirrored } from '../mirrored.ts';
+
+jest.setTimeout(120_000);
+
+const waitMs = 30_000;
+const hourMs = 3_600_000;
+/** The tail finds no change by itself. */
+const limits = { leafNamesMax: 4, coldPollMs: hourMs, waitMs: hourMs, canaryMs: hourMs, tickMs: hourMs };
+const digits = ['0', '1', '2', '3'];
+/** 16 leaves of four keys. */
+const tree = digits.flatMap((a) => digits.flatMap((b) => digits.map((c) => `app/${a}/${b}/${c}`)));
+const values = Object.fromEntries(tree.map((key) => [key, 'first']));
+
+let all: Mirrored;
+let source: FakeSource;
+
+function begin(): void {
+  all = new Mirrored();
+  ({ source } = all);
+  source.takesWaits = false;
+}
+
+beforeEach(begin);
+afterEach(() => all.stop());
+
+async function prepared(disk = new Disk()): Promise<TailFixture> {
+  const fixture = await all.mirrored(values, { limits, disk });
+  await fixture.tail.compareNow('kv', '', waitMs);
+  return fixture;
+}
+
+/** Compares as under a hold, and expects both sides to be equal at once. Answers the prefixes that were listed. */
+async function compareHeld(fixture: TailFixture): Promise<readonly string[]> {
+  const listed = new Set<string>();
+  source.beforeList = (prefix) => listed.add(prefix);
+  await fixture.tail.compareNow('kv', '', waitMs, true);
+  const there = [...source.entries.values()].filter(({ key }) => !key.startsWith('_gw/'));
+  expect(fixture.keys()).toEqual(
+    Object.fromEntries(there.map(({ key, value }) => [key, Buffer.from(value).toString()])),
+  );
+  return [...listed].toSorted();
+}
+
+/** Writes a key at the source, and deletes it. Answers how to store the write here, as a late relay does. */
+function writtenAndDeleted(key: string): (fixture: TailFixture) => void {
+  source.set(key, 'deleted since');
+  const records = [...source.entries.values()].filter((entry) => entry.key === key).map(kvRecord);
+  source.delete(key);
+  return (fixture) => {
+    const { id = '', timeline = 0 } = fixture.phases.source ?? {};
+    fixture.run({ kind: 'mirror-apply', source: id, timeline, records, cursors: {} });
+    expect(fixture.keys()[key]).toBe('deleted since');
+  };
+}
+
+describe('the comparison under a hold', () => {
+  test('lists only the leaves that changed since the comparison before it', async () => {
+    const fixture = await prepared();
+    expect(await compareHeld(fixture)).toEqual([]);
+    source.set('app/1/2/3', 'second');
+    source.delete('app/3/0/0');
+    expect(await compareHeld(fixture)).toEqual(['app/1/2', 'app/3/0']);
+  });
+
+  test('finds new keys outside of all leaves', async () => {
+    const fixture = await prepared();
+    for (const key of ['a', 'app/', 'app/1/7/0', 'app/9', 'other']) source.set(key, 'new');
+    expect(await compareHeld(fixture)).not.toContain('app/1/2');
+  });
+
+  test('finds a leaf emptied by the delete of a tree above it, which leaves its index as it was', async () => {
+    writtenAndDeleted('app/1/2/old');
+    const fixture = await prepared();
+    source.deleteTree('app/1/');
+    expect(await compareHeld(fixture)).toContain('app/1/2');
+  });
+
+  test.each(['app/1/2/late', 'app/7/late'])(
+    'deletes %s again, which a late relay brought back',
+    async (key) => {
+      const relay = writtenAndDeleted(key);
+      const fixture = await prepared();
+      relay(fixture);
+      expect(await compareHeld(fixture)).toHaveLength(1);
+    },
+  );
+
+  test('deletes a key outside of all leaves that came while another gateway copied', async () => {
+    const disk = new Disk();
+    const first = await prepared(disk);
+    await first.tail.stop();
+    writtenAndDeleted('app/7/late')(first);
+    const second = all.start({ limits, disk });
+    await until(() => second.tail.progress('kv', '') !== undefined);
+    expect(await compareHeld(second)).toContain('app/7');
+  });
+
+  test('lists all leaves after a snapshot was restored, which raises no index', async () => {
+    const fixture = await prepared();
+    const snapshot = source.snapshot();
+    source.set('app/1/2/3', 'lost');
+    await compareHeld(fixture);
+    await compareHeld(fixture);
+    source.restore(snapshot);
+    expect(await compareHeld(fixture)).toHaveLength(16);
+  });
+
+  test('lists all leaves once the source may have forgotten a delete', async () => {
+    const fixture = await prepared();
+    source.delete('app/1/2/0');
+    source.reap();
+    fixture.skippedMs = 15 * 60_000;
+    expect(await compareHeld(fixture)).toHaveLength(16);
+  });
+
+  test('lists all leaves where the token may not write a checkpoint', async () => {
+    source.mayWrite = false;
+    expect(await compareHeld(await prepared())).toHaveLength(16);
+  });
+
+  test.each([{ filtered: true }, { knownLeader: false }, { index: null }])(
+    'fails on answers with %j',
+    async (meta) => {
+      const fixture = await prepared();
+      source.meta = meta;
+      await expect(fixture.tail.compareNow('kv', '', 200, true)).rejects.toThrow('not compared in time');
+    },
+  );
+
+  test('leaves both sides equal after any writes, deletes and restores', async () => {
+    const name = fc
+      .array(fc.constantFrom('0/', '1/', '1', '7'), { minLength: 1, maxLength: 4 })
+      .map((parts) => `app/${parts.join('')}`);
+    const verb = fc.constantFrom('set', 'set', 'set', 'set', 'delete', 'delete-tree', 'save', 'restore');
+    const rounds = fc.array(fc.array(fc.tuple(verb, name)), { minLength: 4, maxLength: 6 });
+    const property = fc.asyncProperty(rounds, async (steps) => {
+      await all.stop();
+      begin();
+      const fixture = await prepared();
+      let snapshot = source.snapshot();
+      for (const changes of steps) {
+        for (const [what, key] of changes) {
+          if (what === 'set') source.set(key, `at ${source.index}`);
+          else if (what === 'delete') source.delete(key);
+          else if (what === 'delete-tree') source.deleteTree(key);
+          else if (what === 'save') snapshot = source.snapshot();
+          else source.restore(snapshot);
+        }
+        await compareHeld(fixture);
+      }
+    });
+    await expect(fc.assert(property, { seed: 1, numRuns: 15, endOnFailure: true })).resolves.toBeUndefined();
+  });
+});
+
+describe('a rule above a tree that is too large for one answer', () => {
+  test.each([[[]], [['a', 'api/x', 'b']]])('copies its own keys %j', async (own: string[]) => {
+    source.entriesMax = 20;
+    for (const key of [...tree, ...own]) source.set(key, 'first');
+    const fixture = all.start({ limits });
+    fixture.step('kv', '', 'mirror');
+    fixture.step('kv', 'app/', 'mirror');
+    await all.caughtUp(fixture);
+    expect(fixture.tail.progress('kv', '')).toMatchObject({ items: own.length, problem: undefined });
+  });
+
+  test('stops listing the tree once that has a rule of its own', async () => {
+    const fixture = await all.mirrored({ ...values, b: '' }, { limits: { ...limits, tickMs: 10 } });
+    fixture.step('kv', 'app/', 'mirror');
+    await until(() => fixture.tail.progress('kv', '')?.items === 1);
+    expect(fixture.tail.status()).toMatchObject({ rules: [{ prefix: '', leaves: 1 }, { prefix: 'app/' }] });
+  });
+});

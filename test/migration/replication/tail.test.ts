@@ -1,0 +1,178 @@
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { ConnectionError } from '../../../migration/consul/http/connection.ts';
+import type { FakeSource } from './fake-source.ts';
+import { Disk, until } from './fixture.ts';
+import { Mirrored } from './mirrored.ts';
+
+jest.setTimeout(60_000);
+
+let all: Mirrored;
+let source: FakeSource;
+let start: Mirrored['start'];
+let mirrored: Mirrored['mirrored'];
+let caughtUp: Mirrored['caughtUp'];
+
+beforeEach(() => {
+  all = new Mirrored();
+  ({ source, start, mirrored, caughtUp } = all);
+});
+afterEach(() => all.stop());
+
+describe('the tail', () => {
+  test('deletes nothing while the source is in trouble, names the trouble, and goes on after it', async () => {
+    const fixture = await mirrored({ a: '1' });
+    source.failing = 'fake: 500 No cluster leader';
+    source.wake();
+    await until(() => fixture.tail.progress('kv', '')?.problem === 'Consul has no leader');
+    expect(fixture.tail.progress('kv', '')?.throttledBy).toEqual([]);
+    expect(fixture.tail.progress('kv', '')?.lagMs).toBeGreaterThan(0);
+    source.failing = undefined;
+    source.set('a', '2');
+    await caughtUp(fixture);
+    await until(() => fixture.tail.progress('kv', '')?.problem === undefined);
+  });
+
+  test('waits while an operator pauses it', async () => {
+    const fixture = await mirrored({ a: '1' });
+    await until(() => source.listsWaiting > 0);
+    fixture.tail.pause('lunch');
+    const { lists } = source;
+    source.set('a', '2');
+    await until(() => source.lists > lists);
+    await until(() => fixture.tail.progress('kv', '')?.throttledBy.includes('paused: lunch') === true);
+    expect(fixture.keys()).toEqual({ a: '1' });
+    fixture.tail.resume();
+    await caughtUp(fixture);
+  });
+
+  test('slows down for gateways that do not keep up, and tells so', async () => {
+    const fixture = await mirrored({ a: '1' });
+    fixture.unacknowledged = { messages: 3, bytes: 3_000_000 };
+    source.set('a', '2');
+    const isNamed = (): boolean =>
+      fixture.tail.progress('kv', '')?.throttledBy.some((reason) => reason.startsWith('gossip backlog')) ===
+      true;
+    await until(isNamed);
+    expect(fixture.keys()).toEqual({ a: '1' });
+    fixture.unacknowledged = { messages: 0, bytes: 0 };
+    await caughtUp(fixture);
+    fixture.unacknowledged = { messages: 10_000, bytes: 0 };
+    source.set('a', '3');
+    // A gateway that never keeps up does not stop the copying.
+    await caughtUp(fixture);
+  });
+
+  test('stops where a gateway is no longer the copier, and starts at the new one', async () => {
+    const fixture = await mirrored({ a: '1' });
+    fixture.setRunner(false);
+    await until(() => !(fixture.tail.status() as { running: boolean }).running);
+    source.set('a', '2');
+    expect(fixture.keys()).toEqual({ a: '1' });
+    fixture.setRunner(true);
+    await caughtUp(fixture);
+  });
+});
+
+describe('a tail that is killed', () => {
+  test('goes on from the last commit, with exact counts', async () => {
+    const keys = Array.from({ length: 500 }, (_, at) => `app/${String(at % 10)}/${String(at)}`);
+    for (const key of keys) source.set(key, 'v');
+    const disk = new Disk();
+    const limits = { batchRecordsMax: 7, leafNamesMax: 60, listsAtOnce: 2 };
+    let lives = 0;
+    for (let kills = 0; kills < 5; kills += 1) {
+      const fixture = start({ disk, limits });
+      if (kills === 0) fixture.step('kv', '', 'mirror');
+      const stopAfter = 3 + kills * 4;
+      fixture.beforeCommand = (command) => {
+        if (command.kind !== 'mirror-apply') return;
+        lives += 1;
+        if (fixture.commands.length >= stopAfter) throw new Error('killed');
+      };
+      await until(() => fixture.commands.length >= stopAfter);
+      await fixture.tail.stop();
+    }
+    expect(lives).toBeGreaterThan(10);
+    const last = start({ disk, limits });
+    await caughtUp(last);
+    expect(last.counts).toMatchObject({ copied: 500, deleted: 0 });
+  });
+
+  test('is continued by another gateway, which reads everything once and counts only its own writes', async () => {
+    const before = await mirrored({ 'app/a': '1', 'app/b': '2', 'app/c': '3', d: '4' });
+    await before.tail.stop();
+    const next = start();
+    // The keys are replicated. The cursor and its counts stay with their gateway.
+    next.setRunner(false);
+    next.step('kv', '', 'mirror');
+    if (before.phases.source !== undefined)
+      next.run({ kind: 'migration-source', source: before.phases.source });
+    for (const command of before.commands) {
+      if (command.kind === 'mirror-apply') next.run({ ...command, cursors: {} });
+    }
+    source.set('app/a', '5');
+    source.delete('app/b');
+    source.reap();
+    next.setRunner(true);
+    await caughtUp(next);
+    expect(next.keys()).toEqual({ 'app/a': '5', 'app/c': '3', d: '4' });
+    expect(next.counts).toMatchObject({ copied: 1, deleted: 1 });
+  });
+
+  test('finds out which keys were deleted meanwhile, also after Consul forgot the tombstones', async () => {
+    const disk = new Disk();
+    const fixture = await mirrored({ 'app/a': '1', 'app/b': '2', c: '3' }, { disk });
+    await fixture.tail.stop();
+    source.delete('app/b');
+    source.reap();
+    const next = start({ disk, limits: {} });
+    await caughtUp(next);
+    expect(next.keys()).toEqual({ 'app/a': '1', c: '3' });
+    expect(next.counts).toMatchObject({ copied: 3, deleted: 1 });
+  });
+});
+
+describe('the state of the tail', () => {
+  test('has an index of the source up to which everything was compared', async () => {
+    const fixture = await mirrored({ a: '1' }, { limits: { waitMs: 30 } });
+    source.set('a', '2');
+    const { index } = source;
+    await until(() => (fixture.tail.progress('kv', '')?.verifiedThroughIndex ?? 0) >= index);
+    const found = await fixture.tail.compareNow('kv', '', 2000);
+    expect(found).toEqual({ entries: 1, changed: 0 });
+  });
+
+  test('has the time that a change takes, measured by the canary', async () => {
+    const fixture = await mirrored({ a: '1' });
+    await until(() => {
+      const { lagMs } = fixture.tail.status() as { lagMs: { canary?: number } };
+      return lagMs.canary !== undefined;
+    });
+    expect(source.entries.has('_gw/canary/gateway')).toBe(true);
+  });
+
+  test('names a problem where the source takes the canary and does not show it', async () => {
+    const fixture = await mirrored({ a: '1' });
+    source.hidden = (key) => key.startsWith('_gw/canary/');
+    await until(
+      () => fixture.tail.progress('kv', '')?.problem?.includes('accepted _gw/canary/gateway') === true,
+    );
+    source.hidden = () => false;
+    await until(() => fixture.tail.progress('kv', '')?.problem === undefined);
+    expect(source.entries.has('_gw/canary/gateway')).toBe(true);
+  });
+
+  test('has no lag before this process has compared every leaf', async () => {
+    const disk = new Disk();
+    const before = await mirrored({ a: '1' }, { disk });
+    await before.tail.stop();
+    source.beforeList = () => {
+      throw new ConnectionError('refused', 'not yet');
+    };
+    const next = start({ disk });
+    await until(() => next.tail.progress('kv', '')?.problem === 'not yet');
+    expect(next.tail.progress('kv', '')).toMatchObject({ backfilled: true, lagMs: Infinity });
+    source.beforeList = () => undefined;
+    await until(() => Number.isFinite(next.tail.progress('kv', '')?.lagMs));
+  });
+});

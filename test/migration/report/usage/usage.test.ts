@@ -1,0 +1,176 @@
+import { describe, expect, test } from '@jest/globals';
+import { callerWith } from '../../../../compat/acl/access-control.ts';
+import { authorizerOf } from '../../../../compat/acl/authorizer.ts';
+import { seededChance } from '../../../../migration/report/evidence/statistics.ts';
+import { countKeyRequest } from '../../../../migration/report/usage/count-request.ts';
+import { summarizeUsage } from '../../../../migration/report/usage/summarize.ts';
+import { rowsMax, UsageCounts } from '../../../../migration/report/usage/usage-counts.ts';
+import { usageLines } from '../../../../migration/report/usage/usage-text.ts';
+import type { Ownership } from '../../../../migration/report/usage/zone-layout.ts';
+import { apiRequest } from '../../../support/state.ts';
+
+const regions = new Map([
+  ['eu-1', 'eu'],
+  ['us-1', 'us'],
+  ['us-2', 'us'],
+  ['ap-1', 'ap'],
+]);
+const root = [{ prefix: '', owner: 'eu-1' }];
+
+/** Requests of clients at the gateways of three regions. */
+class Workload {
+  readonly counts = new Map([...regions.keys()].map((gateway) => [gateway, new UsageCounts()]));
+
+  at(gateway: string): UsageCounts {
+    return this.counts.get(gateway) ?? new UsageCounts();
+  }
+
+  ask(
+    gateway: string,
+    method: 'GET' | 'PUT' | 'DELETE',
+    key: string,
+    times = 1,
+    remoteAddress = `host of ${gateway}`,
+  ): this {
+    const request = { ...apiRequest(method, `/v1/kv/${key}`), rest: key.split('?')[0] ?? '', remoteAddress };
+    for (let at = 0; at < times; at += 1) countKeyRequest(this.at(gateway), request);
+    return this;
+  }
+
+  summary(present: readonly Ownership[] = root) {
+    const told = [...this.counts].map(([gateway, counts]) => ({ gateway, sinceMs: 0, ...counts.usage() }));
+    return summarizeUsage(told, present, regions);
+  }
+
+  zones(present: readonly Ownership[] = root): readonly string[] {
+    return this.summary(present)
+      .zones.map(({ prefix, owner }) => `${prefix} ${owner}`)
+      .toSorted();
+  }
+}
+
+describe('the suggested zones', () => {
+  test.each([1, 2, 3])(
+    'are those of the writers of a generated workload with 3 %% stray writes (seed %i)',
+    (seed) => {
+      const chance = seededChance(seed);
+      const pick = <T>(list: readonly T[]): T => list[Math.floor(chance() * list.length)] as T;
+      const writers = [
+        ['billing/', 'us-1'],
+        ['config/', 'eu-1'],
+        ['shop/ap/', 'ap-1'],
+        ['shop/eu/', 'eu-1'],
+        ['shop/us/', 'us-1'],
+      ] as const;
+      const workload = new Workload();
+      for (let at = 0; at < 5_000; at += 1) {
+        const [prefix, home] = pick(writers);
+        const key = `${prefix}${pick(['a', 'b', 'c', 'd'])}/${at}`;
+        workload
+          .ask(chance() < 0.03 ? pick([...regions.keys()]) : home, 'PUT', key)
+          .ask(pick([...regions.keys()]), 'GET', key);
+      }
+      expect(workload.zones()).toEqual(['billing/ us-1', 'shop/ap/ ap-1', 'shop/us/ us-1']);
+      const { localShare, zones } = workload.summary();
+      expect(localShare.present).toBeCloseTo(0.4, 1);
+      expect(localShare.suggested).toBeGreaterThan(0.96);
+      expect(workload.zones([...root, ...zones])).toEqual([]);
+    },
+  );
+
+  test.each<
+    readonly [what: string, workload: Workload, zones: readonly string[], present?: readonly Ownership[]]
+  >([
+    ['are none without writes', new Workload().ask('us-1', 'GET', 'a/x', 100), []],
+    ['are none for a handful of writes', new Workload().ask('us-1', 'PUT', 'a/x', 3), []],
+    [
+      'are none where two regions write alike',
+      new Workload().ask('us-1', 'PUT', 'a/x', 520).ask('eu-1', 'PUT', 'a/y', 480),
+      [],
+    ],
+    [
+      'go to the busiest gateway of a region',
+      new Workload().ask('us-1', 'PUT', 'a/x', 10).ask('us-2', 'PUT', 'a/x', 90),
+      ['a/ us-2'],
+    ],
+    ['never move the root zone', new Workload().ask('us-1', 'PUT', 'flat', 100), []],
+    [
+      'lie side by side rather than in each other',
+      new Workload().ask('us-1', 'PUT', 'a/us/x', 50).ask('ap-1', 'PUT', 'a/ap/x', 50),
+      ['a/ap/ ap-1', 'a/us/ us-1'],
+    ],
+    [
+      'keep a tree together that is deleted at once',
+      new Workload()
+        .ask('us-1', 'PUT', 'a/us/x', 90)
+        .ask('ap-1', 'PUT', 'a/ap/x', 50)
+        .ask('us-1', 'DELETE', 'a/?recurse'),
+      ['a/ us-1'],
+    ],
+    [
+      'move a zone that is in the wrong region',
+      new Workload().ask('ap-1', 'PUT', 'europe/x', 50),
+      ['eu ap-1'],
+      [...root, { prefix: 'eu', owner: 'us-1' }],
+    ],
+  ])('%s', (_, workload, zones, present = root) => {
+    expect(workload.zones(present)).toEqual(zones);
+  });
+
+  test('give prefixes that transactions tie together one owner, and say so', () => {
+    const workload = new Workload()
+      .ask('us-1', 'PUT', 'orders/x', 200)
+      .ask('ap-1', 'PUT', 'stock/x', 50)
+      .ask('ap-1', 'PUT', 'audit/x', 30);
+    workload.at('us-1').tie(['orders/', 'stock/'], []);
+    workload.at('ap-1').tie(['stock/', 'audit/'], []);
+    expect(workload.zones()).toEqual(['audit/ us-1', 'orders/ us-1', 'stock/ us-1']);
+    expect(workload.summary().tied).toEqual([['audit/', 'orders/', 'stock/']]);
+  });
+
+  test('are not drawn by writes that the token does not allow', () => {
+    const workload = new Workload();
+    const request = {
+      ...apiRequest('PUT', '/v1/kv/a/x'),
+      rest: 'a/x',
+      caller: callerWith(authorizerOf([], 'deny'), 'id'),
+    };
+    for (let at = 0; at < 100; at += 1) countKeyRequest(workload.at('us-1'), request);
+    expect(workload.summary().writes).toBe(0);
+  });
+});
+
+test('clients that rely on something that will change are named, and others are not', () => {
+  const workload = new Workload()
+    .ask('us-1', 'PUT', 'a/x', 100, 'roamer')
+    .ask('eu-1', 'GET', 'a/x', 1, 'roamer')
+    .ask('us-1', 'PUT', 'a/x', 1, 'careful')
+    .ask('us-2', 'GET', 'a/x?consistent', 1, 'careful')
+    .ask('ap-1', 'GET', 'a/x?consistent', 1, 'strict')
+    .ask('ap-1', 'PUT', 'a/lock?acquire=1', 2, 'standby')
+    .ask('ap-1', 'GET', 'a/x?index=5&stale', 1, 'watcher');
+  const summary = workload.summary();
+  expect(summary.affected.map(({ address, reliesOn }) => `${address} ${reliesOn}`).toSorted()).toEqual([
+    'roamer own-writes',
+    'standby locks',
+    'strict consistent-reads',
+  ]);
+  expect(summary.clients.find(({ address }) => address === 'watcher')).toMatchObject({
+    region: 'ap',
+    uses: { reads: 1, blocking: 1, stale: 1 },
+  });
+  expect(usageLines(summary, 5)).toEqual(
+    expect.arrayContaining(['  a/ to us-1 (us)', '  a/: 101 from us, 2 from ap']),
+  );
+});
+
+test('counts stay within their bound, lose no request, and keep the detail of busy prefixes', () => {
+  const workload = new Workload().ask('us-1', 'PUT', 'busy/deep/er/x', 100);
+  for (let at = 0; at < 10_000; at += 1)
+    workload.ask('us-1', 'PUT', `jobs/${at}/state`).ask('us-1', 'GET', 'flat', 1, `host ${at}`);
+  const { rows } = workload.at('us-1').usage();
+  expect(rows.length).toBeLessThanOrEqual(rowsMax);
+  expect(rows.reduce((sum, { uses }) => sum + uses.reads + uses.writes, 0)).toBe(20_100);
+  expect(rows.find(({ prefix }) => prefix === 'busy/deep/er/')?.uses.writes).toBe(100);
+  expect(workload.zones()).toEqual(['busy/ us-1', 'jobs/ us-1']);
+});

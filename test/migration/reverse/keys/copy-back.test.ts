@@ -1,0 +1,534 @@
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { must } from '../../../../src/kernel/assert.ts';
+import { Kind } from '../../../../src/state/kinds.ts';
+import { encodeKv } from '../../../../src/state/values.ts';
+import { openKeyCopyBack, type KeyCopyBack } from '../../../../migration/reverse/keys/key-copy-back.ts';
+import { mismatchOf } from '../../../../migration/report/compare/entries.ts';
+import { SideReader } from '../../../../migration/report/compare/side-reader.ts';
+import { sharedReader } from '../../../../migration/consul/read/shared-reader.ts';
+import { SourceProxy } from '../../../../migration/consul/proxy/source-proxy.ts';
+import { keeperName } from '../../../../migration/consul/rules/keeper.ts';
+import { TermKeys } from '../../../../migration/consul/write/term-keys.ts';
+import { describeRealConsul, startRealConsul, type RealConsul } from '../../../support/real-consul.ts';
+import {
+  FakePhases,
+  LiveGateway,
+  partContext,
+  ruleOf,
+  sourceSettings,
+} from '../../../support/live-gateway.ts';
+import { putCatalog } from '../catalog/put-catalog.ts';
+import { until } from '../../../support/until.ts';
+
+const copied = encodeKv({ value: Buffer.from('copied'), flags: 7n, lockIndex: 0, session: '' });
+
+describeRealConsul('after a cutover', () => {
+  let consul: RealConsul;
+  let gateway: LiveGateway;
+  let phases: FakePhases;
+  let proxy: SourceProxy;
+  let part: KeyCopyBack;
+  let bypassed: string[];
+  let openNames: readonly string[];
+  let onOpenChange: () => void;
+  let lost: Promise<void>;
+  let onLost: () => void;
+  let emptySnapshot: ArrayBuffer;
+  let run = 0;
+  let prefix = '';
+
+  const open = (): KeyCopyBack => {
+    const context = partContext(gateway, phases, sourceSettings(consul.url));
+    return openKeyCopyBack({
+      ...context,
+      proxy,
+      openGateways: {
+        names: () => openNames,
+        onChange: (listener) => {
+          onOpenChange = listener;
+          return () => {};
+        },
+      },
+      evidence: {
+        ...context.evidence,
+        mark: (what, detail) => (what === 'fork' ? onLost() : void bypassed.push(detail)),
+      },
+    });
+  };
+  const put = (key: string, value: string): Promise<unknown> =>
+    gateway.propose({
+      kind: 'kv-put',
+      key: prefix + key,
+      value: Buffer.from(value),
+      flags: 7n,
+      mode: { kind: 'plain' },
+    });
+  const remove = (key: string): Promise<unknown> => gateway.propose({ kind: 'kv-delete', key: prefix + key });
+  const there = async (key: string): Promise<string | undefined> => {
+    const answer = await fetch(`${consul.url}/v1/kv/${prefix}${key}?raw`);
+    return answer.status === 404 ? undefined : answer.text();
+  };
+  const putThere = async (key: string, value: string): Promise<void> => {
+    await fetch(`${consul.url}/v1/kv/${prefix}${key}?flags=7`, { method: 'PUT', body: value });
+  };
+
+  beforeAll(async () => {
+    consul = await startRealConsul();
+    emptySnapshot = await (await fetch(`${consul.url}/v1/snapshot`)).arrayBuffer();
+  });
+  afterAll(async () => {
+    await consul.stop();
+  });
+  beforeEach(async () => {
+    run += 1;
+    prefix = `run${run}/`;
+    bypassed = [];
+    openNames = [];
+    lost = new Promise((resolve) => {
+      onLost = resolve;
+    });
+    gateway = new LiveGateway();
+    phases = new FakePhases(ruleOf('kv', prefix, 'cutover', { term: 1, byNode: gateway.nodeId }));
+    proxy = new SourceProxy(gateway, sourceSettings(consul.url));
+    await putThere('old', 'before');
+    await putThere('gone', 'before');
+    await put('old', 'before');
+    await put('gone', 'before');
+    await remove('gone');
+    // As at a cutover: the term key is set after all earlier writes.
+    await new TermKeys(proxy, () => '').check({ prefix, term: 1 });
+    part = open();
+  });
+  afterEach(async () => {
+    await part.stop();
+    proxy.close();
+  });
+
+  test('a new key is copied where its zone has a lower term than another zone of the rule', async () => {
+    phases.set(ruleOf('kv', prefix, 'cutover', { term: 9, byNode: gateway.nodeId }));
+    await put('new', 'after');
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    expect([await there('new'), bypassed]).toEqual(['after', []]);
+  });
+
+  test('a key is not contested by a gateway that has stopped copying it, since the next owner writes it', async () => {
+    await put('old', 'after');
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    await putThere('old', 'by the next owner');
+    await put('old', 'late');
+    const { ask } = proxy;
+    await new Promise<void>((resolve) => {
+      proxy.ask = (question) => {
+        resolve(part.stop());
+        return ask.call(proxy, question);
+      };
+    });
+    expect(part.contested(prefix, '', 10)).toEqual([]);
+  });
+
+  test('changed, new and removed keys are copied to the source, with their flags', async () => {
+    await put('old', 'after');
+    await put('new', 'after');
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    await put('new', 'later');
+    await put('short-lived', 'x');
+    await remove('short-lived');
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+
+    expect(await there('old')).toBe('after');
+    expect(await there('new')).toBe('later');
+    expect(await there('short-lived')).toBeUndefined();
+    expect(await there('gone')).toBeUndefined();
+    const [row] = (await (await fetch(`${consul.url}/v1/kv/${prefix}new`)).json()) as { Flags: number }[];
+    expect(row?.Flags).toBe(7);
+    expect(part.state(prefix)).toMatchObject({ pending: 0, lagMs: 0, quarantined: 0, lost: false });
+  });
+
+  test('a key that the gateways never had is contested, and is deleted only when an operator says so', async () => {
+    await putThere('missed', 'before');
+    await new TermKeys(proxy, () => '').check({ prefix, term: 2 });
+    phases.set(ruleOf('kv', prefix, 'cutover', { term: 2, byNode: gateway.nodeId }));
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    expect(await there('missed')).toBe('before');
+    expect(part.contested(prefix, '', 10)).toMatchObject([{ key: `${prefix}missed`, why: 'created' }]);
+    await part.keepHere([`${prefix}missed`]);
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    expect(await there('missed')).toBeUndefined();
+  });
+
+  test('the tombstone of a deleted key is needed until the source has the deletion', async () => {
+    const deletedAt = gateway.view.get(Kind.kv, `${prefix}gone`)?.modifyIndex ?? Number.NaN;
+    expect(part.tombstonesNeededFrom()).toBeLessThan(deletedAt);
+    part.start();
+    while ((part.tombstonesNeededFrom() ?? 0) < deletedAt)
+      await new Promise((resolve) => setTimeout(resolve, 5));
+    expect(await there('gone')).toBeUndefined();
+    phases.set(ruleOf('kv', prefix, 'final', { term: 1, byNode: gateway.nodeId }));
+    expect(part.tombstonesNeededFrom()).toBeUndefined();
+  });
+
+  test('a key that was written past the gateways is contested, and everything else is copied', async () => {
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    await put('a', 'ours');
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    await putThere('a', 'theirs');
+    await put('a', 'ours again');
+    await put('b', 'ours');
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+
+    expect(await there('a')).toBe('theirs');
+    expect(await there('b')).toBe('ours');
+    expect(part.contested(prefix, '', 10)).toMatchObject([{ key: `${prefix}a`, why: 'changed' }]);
+    // The report has the write without the key's name.
+    expect(bypassed).toEqual([`a key below "${prefix}" was changed at Consul, bypassing the gateways`]);
+
+    await part.keepHere([`${prefix}a`]);
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    expect(await there('a')).toBe('ours again');
+    expect(part.contested(prefix, '', 10)).toEqual([]);
+  });
+
+  test('a key that was written past the gateways is contested, too, while a gateway is open and nothing is copied', async () => {
+    part.start();
+    await put('a', 'ours');
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    openNames = ['older'];
+    onOpenChange();
+    while (part.state(prefix) !== undefined) await new Promise((resolve) => setTimeout(resolve, 5));
+    await putThere('a', 'theirs');
+    await put('b', 'ours');
+    openNames = [];
+    onOpenChange();
+    while (part.state(prefix) === undefined) await new Promise((resolve) => setTimeout(resolve, 5));
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    expect(await there('a')).toBe('theirs');
+    expect(await there('b')).toBe('ours');
+    expect(part.contested(prefix, '', 10)).toMatchObject([{ key: `${prefix}a`, why: 'changed' }]);
+  });
+
+  test('a sweep finds keys that were made or removed past the gateways', async () => {
+    await put('a', 'ours');
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    await putThere('foreign', 'theirs');
+    await fetch(`${consul.url}/v1/kv/${prefix}a`, { method: 'DELETE' });
+    expect(await part.sweep(prefix)).toMatchObject({ differing: 2, bypassed: 2 });
+    expect(part.contested(prefix, '', 10)).toMatchObject([
+      { key: `${prefix}a`, why: 'deleted' },
+      { key: `${prefix}foreign`, why: 'created' },
+    ]);
+  });
+
+  test('keys that were written while copying was stopped are copied after a restart, and earlier copies are known', async () => {
+    await put('a', 'one');
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    await part.stop();
+    await put('a', 'two');
+    await put('b', 'two');
+    part = open();
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    expect(await there('a')).toBe('two');
+    expect(await there('b')).toBe('two');
+    expect(part.state(prefix)).toMatchObject({ quarantined: 0 });
+  });
+
+  test.each(['before the cutover', 'after it'])(
+    'a source that is restored from a snapshot of %s gets all keys again, and none is contested',
+    async (when) => {
+      const save = async (): Promise<ArrayBuffer> => (await fetch(`${consul.url}/v1/snapshot`)).arrayBuffer();
+      const before = when === 'after it' ? undefined : emptySnapshot;
+      await gateway.propose({
+        kind: 'mirror-apply',
+        source: 'dc1:test',
+        timeline: 0,
+        cursors: {},
+        records: [
+          { kind: Kind.kv, key: `${prefix}copied`, stamp: 1, born: 1, value: copied, ix: null },
+          { kind: Kind.kv, key: `${prefix}old`, stamp: 1, born: 1, value: copied, ix: null },
+        ],
+      });
+      await putThere('copied', 'copied');
+      await new TermKeys(proxy, () => '').check({ prefix, term: 1 });
+      part.start();
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      for (const key of ['a', 'b', 'late']) await put(key, 'first');
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      const snapshot = before ?? (await save());
+      await put('a', 'second');
+      await put('c', 'second');
+      await remove('b');
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      await fetch(`${consul.url}/v1/snapshot`, { method: 'PUT', body: snapshot });
+      // Another client goes on writing at the source, so that its indexes are soon as high as before.
+      for (let i = 0; i < 30; i++)
+        await fetch(`${consul.url}/v1/kv/other/${i}`, { method: 'PUT', body: 'x' });
+      await put('late', 'third');
+      // One round finds the restore, the next one compares everything.
+      await lost;
+      expect(await part.drained(prefix, 20_000)).toBe(true);
+
+      expect(part.contested(prefix, '', 10)).toEqual([]);
+      const keys = ['a', 'b', 'c', 'late', 'copied'];
+      expect(await Promise.all(keys.map(there))).toEqual(['second', undefined, 'second', 'third', 'copied']);
+      await putThere('copied', 'theirs');
+      expect(await part.sweep(prefix)).toMatchObject({ bypassed: 1 });
+    },
+  );
+
+  test('a large value is copied again to a restored source that lacks it', async () => {
+    await put('large', 'first'.repeat(90_000));
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    const snapshot = await (await fetch(`${consul.url}/v1/snapshot`)).arrayBuffer();
+    await put('large', 'other'.repeat(90_000));
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    await fetch(`${consul.url}/v1/snapshot`, { method: 'PUT', body: snapshot });
+    await put('large', 'third'.repeat(90_000));
+    await lost;
+    expect(await part.drained(prefix, 20_000)).toBe(true);
+    expect(await there('large')).toBe('third'.repeat(90_000));
+    expect(part.contested(prefix, '', 10)).toEqual([]);
+  });
+
+  test('nothing is written once the source has a later term', async () => {
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    await new TermKeys(proxy, () => '').check({ prefix, term: 2 });
+    await put('a', 'too late');
+    await until(() => part.state(prefix)?.problem?.includes('term 2') === true);
+    expect(await part.drained(prefix, 1000)).toBe(false);
+    expect(await there('a')).toBeUndefined();
+    expect(part.state(prefix)?.problem).toMatch(/term 2/);
+  });
+
+  test('keys of a zone that was delegated after the cutover are copied by its new owner, and by the earlier one once it has them again', async () => {
+    await gateway.propose({ kind: 'zone-delegate', prefix, toNodeId: 'other-gateway' });
+    part.start();
+    expect(part.state(prefix)).toBeUndefined();
+    await gateway.propose({ kind: 'zone-takeover', prefix: `${prefix}eu/`, reason: 'a test' });
+    await put('eu/a', 'ours');
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    expect(await there('eu/a')).toBe('ours');
+    // Another gateway owns that.
+    expect(await there('gone')).toBe('before');
+
+    await gateway.propose({ kind: 'zone-delegate', prefix: `${prefix}eu/`, toNodeId: 'other-gateway' });
+    await putThere('eu/a', 'theirs');
+    await gateway.propose({ kind: 'zone-takeover', prefix: `${prefix}eu/`, reason: 'a test' });
+    await put('eu/a', 'ours again');
+    const isCopied = async (): Promise<boolean> => (await there('eu/a')) === 'ours again';
+    while (!(await isCopied())) await new Promise((resolve) => setTimeout(resolve, 20));
+    expect(part.state(prefix)).toMatchObject({ quarantined: 0 });
+  });
+
+  describe('on the way back', () => {
+    const session = async (): Promise<string> => {
+      const body = JSON.stringify({ Name: 'a test', LockDelay: '0s', TTL: '60s' });
+      const answer = await fetch(`${consul.url}/v1/session/create`, { method: 'PUT', body });
+      return ((await answer.json()) as { ID: string }).ID;
+    };
+    const lock = async (key: string, id: string, paired: boolean): Promise<void> => {
+      const about = {
+        id,
+        name: 'a test',
+        node: gateway.nodeName,
+        lockDelayNs: 0,
+        behavior: 'release',
+      } as const;
+      const made = { ...about, ttl: '', nodeChecks: [], serviceChecks: null, ...(paired && { paired }) };
+      await gateway.propose({ kind: 'session-create', session: made });
+      const outcome = await gateway.propose({
+        kind: 'kv-put',
+        key: prefix + key,
+        value: Buffer.from('holder'),
+        flags: 7n,
+        mode: { kind: 'acquire', session: id },
+      });
+      expect(outcome).toMatchObject({ applied: true });
+    };
+    beforeEach(() =>
+      putCatalog(gateway, '/v1/catalog/register', { Node: gateway.nodeName, Address: '127.0.0.1' }),
+    );
+    const holder = async (key: string): Promise<string | undefined> => {
+      const [row] = (await (await fetch(`${consul.url}/v1/kv/${prefix}${key}`)).json()) as {
+        Session?: string;
+      }[];
+      return row?.Session;
+    };
+
+    const isKept = async (key: string): Promise<boolean> => {
+      const id = await holder(key);
+      return (
+        id !== undefined &&
+        (await (await fetch(`${consul.url}/v1/session/info/${id}`)).text()).includes(keeperName)
+      );
+    };
+
+    test('a comparison finds no difference in a key that the keeper holds, even if it is deleted here', async () => {
+      await lock('leader', await session(), true);
+      part.start();
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      const reader = new SideReader({ reader: sharedReader(proxy, ''), skipServers: true, reveal: false });
+      const kept = must(await reader.key(`${prefix}leader`));
+      const here = { ...kept, session: 'the holder' };
+      expect([here, undefined, { ...here, flags: 8n }].map((each) => mismatchOf(kept, each))).toEqual([
+        null,
+        null,
+        'flags',
+      ]);
+    });
+
+    test.each([1, 2, 29, 30, 100])(
+      'a rollback restores a LockIndex of %i, of a held and of a free lock',
+      async (count) => {
+        const id = await session();
+        await lock('held', id, true);
+        part.start();
+        expect(await part.drained(prefix, 10_000)).toBe(true);
+        const change = (key: string, kind: 'acquire' | 'release'): Promise<unknown> =>
+          gateway.propose({
+            kind: 'kv-put',
+            key: prefix + key,
+            value: Buffer.from('v'),
+            flags: 7n,
+            mode: { kind, session: id },
+          });
+        await change('held', 'release');
+        for (let i = 0; i < count; i++) {
+          for (const key of i < count - 2 ? ['held', 'free'] : ['free']) {
+            await change(key, 'acquire');
+            await change(key, 'release');
+          }
+        }
+        await change('held', 'acquire');
+        expect(await part.prepareLocks(prefix, 10_000)).toBe(true);
+        await part.handOver(prefix, false);
+        const entries: unknown = await (await fetch(`${consul.url}/v1/kv/${prefix}?recurse`)).json();
+        const written = { Value: 'dg==', Flags: 7 };
+        expect(entries).toMatchObject([
+          { Key: `${prefix}free`, LockIndex: count, ...written },
+          { Key: `${prefix}held`, LockIndex: Math.max(2, count), Session: id, ...written },
+          { Key: `${prefix}old` },
+        ]);
+        expect([await holder('free'), part.contested(prefix, '', 10)]).toEqual([undefined, []]);
+      },
+    );
+
+    test('the source takes over a lock with the session that holds it, and the keeper has it before, and after a rollback that is called off', async () => {
+      const id = await session();
+      await lock('leader', id, true);
+      part.start();
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      expect(await isKept('leader')).toBe(true);
+      await part.handOver(prefix, false);
+      expect(await holder('leader')).toBe(id);
+      expect(await there('leader')).toBe('holder');
+
+      part.keepAuthority(prefix);
+      while (!(await isKept('leader'))) await new Promise((resolve) => setTimeout(resolve, 20));
+      await put('leader', 'changed');
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      expect(await there('leader')).toBe('changed');
+      await part.handOver(prefix, false);
+      expect(await holder('leader')).toBe(id);
+      expect(part.contested(prefix, '', 10)).toEqual([]);
+    });
+
+    test('the keeper gets a lock back though the source does not answer at first', async () => {
+      const id = await session();
+      await lock('leader', id, true);
+      part.start();
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      await part.handOver(prefix, false);
+      const { ask } = proxy;
+      let unsent = 0;
+      proxy.ask = async (question) => {
+        if (unsent > 0 || question.body?.toString().includes('"unlock"') !== true)
+          return ask.call(proxy, question);
+        unsent += 1;
+        return { kind: 'unsent', why: 'a test' };
+      };
+      part.keepAuthority(prefix);
+      while (!(await isKept('leader'))) await new Promise((resolve) => setTimeout(resolve, 20));
+      expect(unsent).toBe(1);
+      // The next comparison would find the lock, too, half a minute later.
+    }, 15_000);
+
+    test('a lock that a crash left at the source goes to the keeper', async () => {
+      const id = await session();
+      await lock('leader', id, true);
+      part.start();
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      await part.handOver(prefix, false);
+      await part.stop();
+      part = open();
+      part.start();
+      while (!(await isKept('leader'))) await new Promise((resolve) => setTimeout(resolve, 20));
+      expect(part.contested(prefix, '', 10)).toEqual([]);
+    });
+
+    test('a key is not contested because a session ended whose lock a crash left at the source', async () => {
+      const id = await session();
+      await lock('leader', id, true);
+      part.start();
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      await part.handOver(prefix, false);
+      await part.stop();
+      await fetch(`${consul.url}/v1/session/destroy/${id}`, { method: 'PUT' });
+      part = open();
+      part.start();
+      await new Promise((resolve) => setImmediate(resolve));
+      await put('leader', 'the next one');
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      expect([await there('leader'), part.contested(prefix, '', 10)]).toEqual(['the next one', []]);
+    });
+
+    test('a way back waits until the keeper has what an earlier one took, which would else drop its lock', async () => {
+      await lock('leader', await session(), true);
+      part.start();
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      await part.handOver(prefix, false);
+      part.keepAuthority(prefix);
+      expect(await part.drained(prefix, 0)).toBe(false);
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      expect(await isKept('leader')).toBe(true);
+    });
+
+    test('a lock whose session the source does not know stands in the way, unless it may be lost', async () => {
+      await lock('leader', '11111111-2222-3333-4444-555555555555', false);
+      part.start();
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      await expect(part.handOver(prefix, false)).rejects.toThrow(
+        `the lock "${prefix}leader" cannot be taken at Consul: Consul does not know session 11111111`,
+      );
+      await part.handOver(prefix, true);
+      expect(await holder('leader')).toBeUndefined();
+    });
+  });
+
+  test('large values are written one by one', async () => {
+    const large = 'x'.repeat(450_000);
+    await put('large', large);
+    await put('small', 'x');
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    expect(await there('large')).toBe(large);
+    expect(await there('small')).toBe('x');
+  });
+
+  test('many keys are written in few transactions', async () => {
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    for (let i = 0; i < 500; i++) await put(`many/${i}`, String(i));
+    expect(await part.drained(prefix, 20_000)).toBe(true);
+    const names = (await (await fetch(`${consul.url}/v1/kv/${prefix}many/?keys`)).json()) as string[];
+    expect(names).toHaveLength(500);
+  });
+});

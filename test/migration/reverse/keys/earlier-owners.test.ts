@@ -1,0 +1,64 @@
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { openKeyCopyBack } from '../../../../migration/reverse/keys/key-copy-back.ts';
+import {
+  progressKey,
+  writeProgress,
+  writeTogether,
+} from '../../../../migration/reverse/keys/source-writes.ts';
+import { SourceProxy } from '../../../../migration/consul/proxy/source-proxy.ts';
+import { termKey, TermKeys } from '../../../../migration/consul/write/term-keys.ts';
+import { must } from '../../../../src/kernel/assert.ts';
+import { put } from '../../../node/machine.ts';
+import {
+  FakePhases,
+  LiveGateway,
+  partContext,
+  ruleOf,
+  sourceSettings,
+} from '../../../support/live-gateway.ts';
+import { describeRealConsul, startRealConsul, type RealConsul } from '../../../support/real-consul.ts';
+
+describeRealConsul('a new owner of a zone that is copied back', () => {
+  let consul: RealConsul;
+  beforeAll(async () => {
+    consul = await startRealConsul();
+  });
+  afterAll(() => consul.stop());
+
+  test.each(['first', 'second'])(
+    'has no contested key when the %s write of the earlier owner comes late',
+    async (which) => {
+      const prefix = `${which}/`;
+      const key = `${prefix}a`;
+      const id = '11111111-2222-4333-8444-555555555555';
+      const gateway = new LiveGateway();
+      const settings = sourceSettings(consul.url);
+      const proxy = new SourceProxy(gateway, settings);
+      const termKeys = new TermKeys(proxy, () => '');
+      await termKeys.check({ prefix, term: 1 });
+      const check = { key: termKey(prefix), index: must(termKeys.indexOf({ prefix, term: 1 })) };
+      const progress = { key: progressKey('earlier', prefix), index: 0, id: 'one' };
+      const index = which === 'first' ? 0 : must(await writeProgress(proxy, '', progress));
+
+      const node = { id, node: 'earlier', address: '127.0.0.1', taggedAddresses: null, meta: null };
+      await gateway.propose({ kind: 'catalog-register', node, skipNodeUpdate: false, checks: [] });
+      await gateway.propose({ kind: 'zone-delegate', prefix, toNodeId: id });
+      await gateway.propose({ kind: 'zone-takeover', prefix, reason: 'a test' });
+      const phases = new FakePhases(ruleOf('kv', prefix, 'cutover', { term: 1, byNode: id }));
+      const part = openKeyCopyBack({ ...partContext(gateway, phases, settings), proxy });
+      part.start();
+      try {
+        expect(await part.drained(prefix, 10_000)).toBe(true);
+        const late = { key, content: { value: Buffer.from('late'), flags: 0n }, index: 0 };
+        await writeTogether(proxy, '', check, { ...progress, index, id: 'two' }, [late]);
+        await gateway.propose(put(key, 'new'));
+        expect(await part.drained(prefix, 10_000)).toBe(true);
+        expect(part.contested(prefix, '', 10)).toEqual([]);
+        expect(await (await fetch(`${consul.url}/v1/kv/${key}?raw`)).text()).toBe('new');
+      } finally {
+        await part.stop();
+        proxy.close();
+      }
+    },
+  );
+});

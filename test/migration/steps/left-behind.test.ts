@@ -1,0 +1,73 @@
+import { expect, test } from '@jest/globals';
+import {
+  clientAgentsVerdict,
+  dnsTokenVerdict,
+  meshVerdict,
+  readLeftBehind,
+  type LeftBehind,
+} from '../../../migration/steps/left-behind.ts';
+import { federationVerdict, readFederation } from '../../../migration/steps/federation.ts';
+import type { Verdict } from '../../../migration/gates/gates.ts';
+import type { PartContext } from '../../../migration/ports/parts.ts';
+import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
+import { FakePhases, LiveGateway, partContext, sourceSettings } from '../../support/live-gateway.ts';
+import { describeRealConsul, startRealConsul } from '../../support/real-consul.ts';
+
+async function readAt<T>(url: string, read: (context: PartContext) => Promise<T>): Promise<T> {
+  const [gateway, settings] = [new LiveGateway(), sourceSettings(url)];
+  const proxy = new SourceProxy(gateway, settings);
+  return read({ ...partContext(gateway, new FakePhases(), settings), proxy }).finally(() => proxy.close());
+}
+
+const datacentersAt = async (url: string): Promise<Verdict> =>
+  federationVerdict(await readAt(url, readFederation), 'cutover');
+
+describeRealConsul('what stays at Consul', () => {
+  test('another datacenter is red, and a Consul that has died only warns', async () => {
+    const [own, other] = await Promise.all([
+      startRealConsul(),
+      startRealConsul({ config: { datacenter: 'dc2' } }),
+    ]);
+    try {
+      expect(await datacentersAt(own.url)).toEqual({
+        state: 'green',
+        detail: 'Consul is not federated',
+      });
+      await fetch(`${own.url}/v1/agent/join/127.0.0.1:${other.ports.serfWan}?wan=1`, { method: 'PUT' });
+      let verdict = await datacentersAt(own.url);
+      while (verdict.state === 'green') verdict = await datacentersAt(own.url);
+      expect(verdict).toMatchObject({ state: 'red', detail: expect.stringContaining('dc2 has no gateways') });
+      const left = await readAt(own.url, readLeftBehind);
+      expect(left?.agents).toEqual({ ok: true, value: { servers: [own.nodeName], clients: [] } });
+    } finally {
+      await Promise.all([own.stop(), other.stop()]);
+    }
+    const dead = await readAt(own.url, readLeftBehind);
+    for (const verdict of [clientAgentsVerdict(dead), meshVerdict(dead), await datacentersAt(own.url)])
+      expect(verdict).toMatchObject({
+        state: 'green',
+        warns: true,
+        detail: expect.stringContaining('could not be checked'),
+      });
+  });
+});
+
+test('client agents are red, and the first five are named', () => {
+  const clients = ['a', 'b', 'c', 'd', 'e', 'f', 'g'];
+  const left: LeftBehind = {
+    agents: { ok: true, value: { servers: [], clients } },
+    mesh: { found: [], unread: [] },
+  };
+  expect(clientAgentsVerdict(left)).toMatchObject({
+    state: 'red',
+    detail: expect.stringContaining('"e" and 2 more'),
+  });
+});
+
+test('DNS without a token is a warning, not a red gate', () => {
+  expect(dnsTokenVerdict(['gw-1'])).toMatchObject({
+    state: 'green',
+    warns: true,
+    detail: expect.stringContaining('NXDOMAIN'),
+  });
+});
