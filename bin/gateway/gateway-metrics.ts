@@ -6,7 +6,7 @@ import type { HttpServer } from '../../compat/http/server.ts';
 import type { KeyChanges } from '../../compat/watch/key-changes.ts';
 import type { LiveQueries } from '../../compat/watch/live-queries.ts';
 import { databaseFile } from '../../src/io/host/data-dir.ts';
-import type { Replica } from '../../src/node/replica.ts';
+import type { Replica } from '../../src/node/replica/replica.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import { startBeats, type LoopHolds } from '../../src/runtime/loop-holds.ts';
 

@@ -18,7 +18,7 @@ import { StartupError } from '../../src/kernel/startup-error.ts';
 import { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import type { MemberChange, Pool } from '../../src/node/machine-port.ts';
 import { decodeMessage, encodeMessage, type Message } from '../../src/node/message.ts';
-import type { Replica } from '../../src/node/replica.ts';
+import type { Replica } from '../../src/node/replica/replica.ts';
 import type { LoopHolds } from '../../src/runtime/loop-holds.ts';
 import { DriveLoop, type AdapterEffect } from '../../src/runtime/drive-loop.ts';
 import type { Store } from '../../src/state/store.ts';

@@ -15,7 +15,7 @@ import { routeTable } from '../../compat/routes/table.ts';
 import type { LiveQueries } from '../../compat/watch/live-queries.ts';
 import type { Log, Logging } from '../../src/io/host/logging.ts';
 import type { LoopHolds } from '../../src/runtime/loop-holds.ts';
-import type { Replica } from '../../src/node/replica.ts';
+import type { Replica } from '../../src/node/replica/replica.ts';
 import { openUi } from './open-ui.ts';
 import { otherDatacenter } from '../../compat/fleet/other-datacenter.ts';
 import { logDefect } from './log-defect.ts';

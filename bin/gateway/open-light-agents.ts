@@ -10,7 +10,7 @@ import type { Interceptor } from '../../compat/http/interceptor.ts';
 import type { NameSearch } from '../../compat/light/light-agents-port.ts';
 import { LightAgents } from '../../compat/light/light-agents.ts';
 import type { Logger } from '../../src/kernel/logger.ts';
-import type { Replica } from '../../src/node/replica.ts';
+import type { Replica } from '../../src/node/replica/replica.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import { coordinateOrigin } from '../../src/state/catalog/coordinates.ts';

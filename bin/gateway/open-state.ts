@@ -13,7 +13,7 @@ import {
 } from '../../src/io/host/data-dir.ts';
 import { SqliteStore } from '../../src/io/store/sqlite/store.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
-import { Replica } from '../../src/node/replica.ts';
+import { Replica } from '../../src/node/replica/replica.ts';
 
 export interface State {
   readonly store: SqliteStore;

@@ -15,8 +15,8 @@ import { contiguousHead } from '../../src/crdt/seq-ranges.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import { routeTable } from '../../compat/routes/table.ts';
 import { evidenceFile } from '../../migration/report/shadow/evidence-store.ts';
-import type { Leadership as GroupLeadership } from '../../src/node/group-leader.ts';
-import type { Replica } from '../../src/node/replica.ts';
+import type { Leadership as GroupLeadership } from '../../src/node/groups/group-leader.ts';
+import type { Replica } from '../../src/node/replica/replica.ts';
 import { zoneOfKey } from '../../src/state/zones/zones.ts';
 import type { RunningFleet } from '../../compat/fleet/gossip-fleet.ts';
 

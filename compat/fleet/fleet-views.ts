@@ -1,10 +1,10 @@
 import { contiguousHead, countSeqs, headOf, missingRanges } from '../../src/crdt/seq-ranges.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import type { Instant } from '../../src/kernel/instant.ts';
-import { incompleteText } from '../../src/node/completeness.ts';
-import { startingText } from '../../src/node/startup-check.ts';
+import { incompleteText } from '../../src/node/startup/completeness.ts';
+import { startingText } from '../../src/node/startup/startup-check.ts';
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
-import type { Replica } from '../../src/node/replica.ts';
+import type { Replica } from '../../src/node/replica/replica.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type {
   ConflictView,

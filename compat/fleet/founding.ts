@@ -4,7 +4,7 @@ import type { Log } from '../../src/io/host/logging.ts';
 import { startBootstrapExpect } from '../../src/runtime/bootstrap-expect.ts';
 import { nodeTimers } from '../../src/runtime/timers.ts';
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
-import { planGroup, spareServers } from '../../src/node/group-forming.ts';
+import { planGroup, spareServers } from '../../src/node/groups/group-forming.ts';
 import type { GroupCreate, GroupValue } from '../../src/state/groups.ts';
 import type { Refusal } from '../../src/state/refusal.ts';
 import type { Store } from '../../src/state/store.ts';

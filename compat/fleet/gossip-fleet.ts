@@ -1,9 +1,9 @@
 import type { Instant } from '../../src/kernel/instant.ts';
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
-import type { CallService } from '../../src/node/rpc-messages.ts';
+import type { CallService } from '../../src/node/requests/rpc-messages.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import { isLive, type Member } from '../../src/swim/member.ts';
-import type { CallResult } from '../../src/node/calls.ts';
+import type { CallResult } from '../../src/node/requests/calls.ts';
 import type { Command, Propose } from '../../src/state/command.ts';
 import type { Coordinate } from '../../src/state/catalog/coordinates.ts';
 import { externalNodes, zoneOfKey } from '../../src/state/zones/zones.ts';

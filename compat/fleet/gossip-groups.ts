@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
-import { planGroup } from '../../src/node/group-forming.ts';
+import { planGroup } from '../../src/node/groups/group-forming.ts';
 import type { Command } from '../../src/state/command.ts';
 import { isLive } from '../../src/swim/member.ts';
 import type { FleetOutcome, FleetRefusal, GroupPort, GroupRequest, GroupView } from './fleet-port.ts';

@@ -1,4 +1,4 @@
-import type { CallResult } from '../../src/node/calls.ts';
+import type { CallResult } from '../../src/node/requests/calls.ts';
 import type { MemberFacts } from '../../src/swim/member.ts';
 import { packKeyringOperation, unpackKeyring } from './peer-services.ts';
 import type { KeyringAnswer, KeyringOperation, KeyringReport, Pool } from './fleet-port.ts';

@@ -1,4 +1,4 @@
-import { noSeat, seatTag } from '../../src/node/group-forming.ts';
+import { noSeat, seatTag } from '../../src/node/groups/group-forming.ts';
 import { protocolMax, protocolMin, sharingProtocol } from '../../src/node/protocol.ts';
 import type { Store } from '../../src/state/store.ts';
 import type { MemberFacts } from '../../src/swim/member.ts';

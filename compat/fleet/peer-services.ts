@@ -1,6 +1,6 @@
 import * as z from 'zod/mini';
 import type { Effect } from '../../src/node/machine-port.ts';
-import type { CallResult } from '../../src/node/calls.ts';
+import type { CallResult } from '../../src/node/requests/calls.ts';
 import type { UserEvent } from '../events/user-event.ts';
 import type { KeyringAnswer, KeyringOperation } from './fleet-port.ts';
 

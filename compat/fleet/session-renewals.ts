@@ -1,4 +1,4 @@
-import { renewalMsMax } from '../../src/node/lost-sessions.ts';
+import { renewalMsMax } from '../../src/node/sessions/lost-sessions.ts';
 import type { ConfirmScope } from '../../src/node/machine-port.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';

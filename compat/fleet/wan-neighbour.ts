@@ -1,7 +1,7 @@
 import { shuffled } from '../../src/kernel/shuffle.ts';
-import type { CallResult } from '../../src/node/calls.ts';
+import type { CallResult } from '../../src/node/requests/calls.ts';
 import { sharingProtocol } from '../../src/node/protocol.ts';
-import type { CallService } from '../../src/node/rpc-messages.ts';
+import type { CallService } from '../../src/node/requests/rpc-messages.ts';
 import { hashText } from '../../src/replication/hash.ts';
 import { nodeTimers } from '../../src/runtime/timers.ts';
 import { Wakeup } from '../../src/sharing/ports.ts';

@@ -1,4 +1,4 @@
-import { incompleteText } from '../../src/node/completeness.ts';
+import { incompleteText } from '../../src/node/startup/completeness.ts';
 import { incompleteText as aclsIncompleteText } from '../acl/fleet-access.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../wire/http.ts';
 import type { RouteContext } from './context.ts';

@@ -5,12 +5,12 @@ import type { JoinFailure, SwimEffect } from '../swim/effects.ts';
 import type { MemberFacts, PersistedMember } from '../swim/member.ts';
 import type { SwimProfile } from '../swim/profile.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
-import type { CallResult } from './calls.ts';
-import type { Confirmation } from './confirmation.ts';
+import type { CallResult } from './requests/calls.ts';
+import type { Confirmation } from './requests/confirmation.ts';
 import type { Lane } from '../wire/lane.ts';
 import type { Message } from './message.ts';
-import type { Replica } from './replica.ts';
-import type { CallService } from './rpc-messages.ts';
+import type { Replica } from './replica/replica.ts';
+import type { CallService } from './requests/rpc-messages.ts';
 
 /** Consul's LAN pool has all gateways of one datacenter, its WAN pool those of all datacenters. */
 export type Pool = 'lan' | 'wan';

@@ -2,7 +2,7 @@ import { groupMessage, type GroupMessage } from '../group/messages.ts';
 import { replicationMessage, type ReplicationMessage } from '../replication/messages.ts';
 import { swimMessage, type SwimMessage } from '../swim/messages.ts';
 import { fromBytes, list, MalformedError, toBytes, uint, type Schema } from '../wire/schema.ts';
-import { rpcMessage, type RpcMessage } from './rpc-messages.ts';
+import { rpcMessage, type RpcMessage } from './requests/rpc-messages.ts';
 
 /** Every message between gateways. */
 export type Message = Content & {

@@ -1,4 +1,4 @@
-import type { ForwardedCommand } from './command-schema.ts';
+import type { ForwardedCommand } from './requests/command-schema.ts';
 
 /** The versions of the gossip protocol that this gateway speaks. In version 2 owners decide prepared queries. */
 export const protocolMin = 1;

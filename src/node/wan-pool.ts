@@ -3,7 +3,7 @@ import type { MemberFacts } from '../swim/member.ts';
 import type { SwimProfile } from '../swim/profile.ts';
 import { Swim } from '../swim/swim.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
-import { Calls } from './calls.ts';
+import { Calls } from './requests/calls.ts';
 import type { Effect, MachineOptions } from './machine-port.ts';
 import { membershipEffect } from './membership-effects.ts';
 import type { Message } from './message.ts';

@@ -1,4 +1,4 @@
-import { decideFounding, foundingTags, type FoundingMember } from '../node/founding.ts';
+import { decideFounding, foundingTags, type FoundingMember } from '../node/startup/founding.ts';
 
 export interface BootstrapExpectOptions {
   /** `bootstrap_expect`, 2 or more. */

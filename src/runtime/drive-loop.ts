@@ -1,7 +1,7 @@
 import { must } from '../kernel/assert.ts';
 import type { Instant } from '../kernel/instant.ts';
 import { Slice } from '../kernel/scheduler.ts';
-import type { LargeCommands } from '../node/large-commands.ts';
+import type { LargeCommands } from '../node/replica/large-commands.ts';
 import type { Ballot, Effect, Input } from '../node/machine-port.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import type { ManyKeys } from '../state/kv/many-keys.ts';

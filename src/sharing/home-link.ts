@@ -1,4 +1,4 @@
-import type { CallResult } from '../node/calls.ts';
+import type { CallResult } from '../node/requests/calls.ts';
 import type { Feed, HomeFacts } from '../state/sharing/settings.ts';
 import { fromBytes, toBytes, type Schema } from '../wire/schema.ts';
 import { isBucketCount, type Digests } from './digests.ts';

@@ -1,4 +1,4 @@
-import { feedSchema } from '../node/sharing-schema.ts';
+import { feedSchema } from '../node/requests/sharing-schema.ts';
 import { sharedMax } from '../state/sharing/commands.ts';
 import type { Feed, HomeFacts } from '../state/sharing/settings.ts';
 import { bytes, finite, flag, list, nullable, oneOf, struct, text, uint, union } from '../wire/schema.ts';

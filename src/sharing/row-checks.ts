@@ -1,4 +1,4 @@
-import { forwardedCommand, type ForwardedCommand } from '../node/command-schema.ts';
+import { forwardedCommand, type ForwardedCommand } from '../node/requests/command-schema.ts';
 import { isDigestOnly } from '../state/acl/secrets.ts';
 import { aclKey, anonymousSecret, anonymousTokenId, tableOfKey } from '../state/acl/values.ts';
 import type { AclPolicy, AclRole, AclToken } from '../state/acl/values.ts';

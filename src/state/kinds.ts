@@ -20,7 +20,7 @@ export const Kind = {
    * registers without enforcing them, so a fleet with ACLs takes none of those in.
    */
   acl: 10,
-  /** The logs that the fleet is going to remove: see `src/node/log-removal.ts`. */
+  /** The logs that the fleet is going to remove: see `src/node/replica/log-removal.ts`. */
   logRemoval: 11,
   /** A group of servers, its seats and its leader: see `groups.ts`. */
   group: 12,
@@ -57,9 +57,9 @@ export const Kind = {
   registrationToken: 73,
   /** Keys that open the secrets in access control lists. Servers alone have them: see `acl/secrets.ts`. */
   sealingKey: 74,
-  /** Locks that a session of this gateway may hold in other gateways' zones: see `src/node/lock-intents.ts`. */
+  /** Locks that a session of this gateway may hold in other gateways' zones: see `src/node/sessions/lock-intents.ts`. */
   lockIntent: 75,
-  /** This server's vote and slot in a group: see `src/node/group-seat.ts`. */
+  /** This server's vote and slot in a group: see `src/node/groups/group-seat.ts`. */
   seat: 76,
 } as const;
 

@@ -5,7 +5,7 @@ import { newStats } from '../../src/replication/stats.ts';
 import { contextOf } from '../../src/replication/superseded.ts';
 import { checkValue, getCheck } from '../../src/state/catalog/catalog.ts';
 import { sessionTtlMs } from '../../compat/routes/session/decode.ts';
-import { LostSessions } from '../../src/node/lost-sessions.ts';
+import { LostSessions } from '../../src/node/sessions/lost-sessions.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { Row } from '../../src/state/store.ts';
 import { decodeKv, type SessionValue } from '../../src/state/values.ts';

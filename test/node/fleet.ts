@@ -2,7 +2,7 @@ import type { LogEntry, OriginId } from '../../src/crdt/log-entry.ts';
 import { hasSeq, missingRanges, type SeqRanges } from '../../src/crdt/seq-ranges.ts';
 import type { Instant } from '../../src/kernel/instant.ts';
 import { MemoryStore } from '../support/memory-store.ts';
-import { Replica } from '../../src/node/replica.ts';
+import { Replica } from '../../src/node/replica/replica.ts';
 import { startCursor, type Cursor, type MergeResult } from '../../src/replication/log.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import { isReplicated, Kind } from '../../src/state/kinds.ts';

@@ -1,7 +1,7 @@
 import { must } from '../../src/kernel/assert.ts';
-import { planGroup } from '../../src/node/group-forming.ts';
+import { planGroup } from '../../src/node/groups/group-forming.ts';
 import type { ConfirmScope } from '../../src/node/machine-port.ts';
-import type { Confirmation } from '../../src/node/confirmation.ts';
+import type { Confirmation } from '../../src/node/requests/confirmation.ts';
 import { getKv, kvEntry } from '../../src/state/kv/kv.ts';
 import type { SimGateway } from '../sim/lib/gateway.ts';
 import { QuietFleet } from '../sim/lib/quiet-fleet.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import { must } from '../../src/kernel/assert.ts';
-import { planGroup, type GroupWish } from '../../src/node/group-forming.ts';
+import { planGroup, type GroupWish } from '../../src/node/groups/group-forming.ts';
 import { groupsProtocol } from '../../src/node/protocol.ts';
 import type { Member, MemberFacts } from '../../src/swim/member.ts';
 import type { SimGateway } from '../sim/lib/gateway.ts';

@@ -1,6 +1,6 @@
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { MemoryStore } from '../support/memory-store.ts';
-import { Replica, type Step } from '../../src/node/replica.ts';
+import { Replica, type Step } from '../../src/node/replica/replica.ts';
 import type { CatalogRegister, MemberHealth } from '../../src/state/catalog/catalog.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';

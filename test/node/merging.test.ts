@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import type { LogEntry, OriginId, ReplicatedRecord } from '../../src/crdt/log-entry.ts';
-import { aheadUsMax } from '../../src/node/merging.ts';
+import { aheadUsMax } from '../../src/node/replica/merging.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { topic } from '../../src/state/topics.ts';
 import { decodeKv, encodeKv } from '../../src/state/values.ts';

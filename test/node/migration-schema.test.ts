@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import type { OriginId, ReplicatedRecord } from '../../src/crdt/log-entry.ts';
-import { forwardedCommand, isForwardable } from '../../src/node/command-schema.ts';
-import { forwardedOutcome } from '../../src/node/outcome-schema.ts';
+import { forwardedCommand, isForwardable } from '../../src/node/requests/command-schema.ts';
+import { forwardedOutcome } from '../../src/node/requests/outcome-schema.ts';
 import type { CommandOutcome } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { MigrationCommand, MigrationStep, PhaseRule } from '../../src/state/migration/phases.ts';

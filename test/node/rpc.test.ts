@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import type { LogEntry } from '../../src/crdt/log-entry.ts';
 import type { Effect } from '../../src/node/machine-port.ts';
-import { Rpc } from '../../src/node/rpc.ts';
-import type { RpcMessage } from '../../src/node/rpc-messages.ts';
+import { Rpc } from '../../src/node/requests/rpc.ts';
+import type { RpcMessage } from '../../src/node/requests/rpc-messages.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { TxnOp } from '../../src/state/kv/txn.ts';

@@ -10,7 +10,7 @@ const rule = (number: number): PlantedFault['caughtBy'] => ['group/rules', `rule
 const inGateway = (title: string): PlantedFault['caughtBy'] => ['sim/group-rules', title];
 const migrating = (title: string): PlantedFault['caughtBy'] => ['sim/group-migration', title];
 const handover = (title: string): PlantedFault['caughtBy'] => ['node/group-sessions', title];
-const writer = 'src/node/group-writer.ts';
+const writer = 'src/node/groups/group-writer.ts';
 const continuity = 'migration/reverse/keys/source-continuity.ts';
 
 function fault(
@@ -189,21 +189,21 @@ export const groupFaults: readonly PlantedFault[] = [
   ),
   fault(
     'rule 5: a slot does not rest on what its fences count',
-    'src/node/group-seat.ts',
+    'src/node/groups/group-seat.ts',
     '!this.#lacksEarlierLogs(slot.restsOn)',
     'true',
     inGateway('earlier owner'),
   ),
   fault(
     'rule 11: a repeated write is not looked up',
-    'src/node/group-leader.ts',
+    'src/node/groups/group-leader.ts',
     'route.isRepeat ?',
     'false ?',
     ['node/groups', 'exactly once'],
   ),
   fault(
     'rule 11: a leader takes writes that were meant for another ballot',
-    'src/node/owned-commands.ts',
+    'src/node/requests/owned-commands.ts',
     'leadership?.ballot !== ballot',
     'leadership === undefined',
     inGateway('rule 11'),
@@ -224,14 +224,14 @@ export const groupFaults: readonly PlantedFault[] = [
   ),
   fault(
     'sessions: an owner grants a lock without telling the group',
-    'src/node/group-intents.ts',
+    'src/node/groups/group-intents.ts',
     'replica.groups.size === 0',
     'true',
     ['node/group-sessions', 'never heard'],
   ),
   fault(
     'sessions: a new leader does not look for failed checks',
-    'src/node/group-sessions.ts',
+    'src/node/groups/group-sessions.ts',
     'this.#decide(invalidateFailedSessions);',
     '',
     ['node/group-sessions', 'had no leader'],
@@ -245,14 +245,14 @@ export const groupFaults: readonly PlantedFault[] = [
   ),
   fault(
     'sessions: a new leader does not wait again for lost sessions',
-    'src/node/lost-sessions.ts',
+    'src/node/sessions/lost-sessions.ts',
     'Math.max(failedMs, ...ownedMs)',
     'failedMs',
     ['node/group-sessions', 'whole time again'],
   ),
   fault(
     'job: the next leader does not finish a deletion',
-    'src/node/group-leader.ts',
+    'src/node/groups/group-leader.ts',
     'if (job !== null) this.#running',
     'if (false) this.#running',
     ['node/group-jobs', 'nobody repeats'],
@@ -287,35 +287,35 @@ export const groupFaults: readonly PlantedFault[] = [
   ),
   fault(
     'handover: the timer of the earlier gateway ends the session',
-    'src/node/ownership.ts',
+    'src/node/replica/ownership.ts',
     'command.isExpiry === true ? [] : ',
     '',
     handover('late timer'),
   ),
   fault(
     'handover: a session goes to the group with an open intent',
-    'src/node/session-handover.ts',
+    'src/node/sessions/session-handover.ts',
     'if (row !== undefined && hasIntent) continue;',
     '',
     handover('outcome is known'),
   ),
   fault(
     'handover: the earlier gateway does not tell the group of a lock',
-    'src/node/owned-commands.ts',
+    'src/node/requests/owned-commands.ts',
     'route === undefined ? groupIntents.needed(command, outcome.owner) : []',
     '[]',
     handover('know of the lock'),
   ),
   fault(
     "handover: a lock's owner confirms a session that it counts as lost",
-    'src/node/rpc.ts',
+    'src/node/requests/rpc.ts',
     'id !== nodeId && owner(id)?.reachable === false',
     'false',
     handover('takes it for'),
   ),
   fault(
     'handover: the group does not look at the checks of the session',
-    'src/node/follow-up-writes.ts',
+    'src/node/replica/follow-up-writes.ts',
     'invalidateIfFailed(scope, after);',
     '',
     handover('only the group has seen'),

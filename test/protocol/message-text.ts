@@ -1,7 +1,7 @@
 import { decode } from '@msgpack/msgpack';
 import type { GroupMessage } from '../../src/group/messages.ts';
 import type { Message } from '../../src/node/message.ts';
-import type { RpcMessage } from '../../src/node/rpc-messages.ts';
+import type { RpcMessage } from '../../src/node/requests/rpc-messages.ts';
 import type { ReplicationMessage } from '../../src/replication/messages.ts';
 import type { MemberUpdate, SwimMessage } from '../../src/swim/messages.ts';
 import type { Names } from './names.ts';

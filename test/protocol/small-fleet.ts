@@ -1,7 +1,7 @@
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import type { GroupMessage } from '../../src/group/messages.ts';
 import { must } from '../../src/kernel/assert.ts';
-import { planGroup } from '../../src/node/group-forming.ts';
+import { planGroup } from '../../src/node/groups/group-forming.ts';
 import type { Effect, Input } from '../../src/node/machine-port.ts';
 import type { Message } from '../../src/node/message.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';

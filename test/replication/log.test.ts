@@ -1,7 +1,7 @@
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { MemoryStore } from '../support/memory-store.ts';
-import { Replica } from '../../src/node/replica.ts';
+import { Replica } from '../../src/node/replica/replica.ts';
 import { FakeLog } from './fake-log.ts';
 import { describeReplicatedLog, type LogUnderTest, type Writer } from './log-suite.ts';
 import { instantAt } from '../support/instant-at.ts';

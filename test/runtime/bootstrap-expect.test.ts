@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import type { FoundingMember } from '../../src/node/founding.ts';
+import type { FoundingMember } from '../../src/node/startup/founding.ts';
 import { startBootstrapExpect, type BootstrapExpect } from '../../src/runtime/bootstrap-expect.ts';
 
 /** A gateway that hears at once of all others, except of those in another cluster. */

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { startupMsMax } from '../../src/node/startup-check.ts';
+import { startupMsMax } from '../../src/node/startup/startup-check.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { put } from '../node/machine.ts';

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { MemoryStore } from '../support/memory-store.ts';
 import { SqliteStore } from '../../src/io/store/sqlite/store.ts';
-import { Replica } from '../../src/node/replica.ts';
+import { Replica } from '../../src/node/replica/replica.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { Store } from '../../src/state/store.ts';

@@ -1,5 +1,5 @@
 import type { Effect } from '../../src/node/machine-port.ts';
-import type { Replica } from '../../src/node/replica.ts';
+import type { Replica } from '../../src/node/replica/replica.ts';
 import type { DriveMachine } from '../../src/runtime/drive-loop.ts';
 
 /** A replica alone, without membership or peers, for tests of what stands on the drive loop. */

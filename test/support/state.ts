@@ -14,7 +14,7 @@ import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { countingScheduler } from './counting-scheduler.ts';
 import { answerNow, liveQueriesOf, waitAbove } from './live-queries.ts';
 import { MemoryStore } from './memory-store.ts';
-import { Replica, type Step } from '../../src/node/replica.ts';
+import { Replica, type Step } from '../../src/node/replica/replica.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { ReadView } from '../../src/state/store.ts';

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { encode } from '../../src/kernel/codec.ts';
 import { decodeMessage, encodeMessage, type Message } from '../../src/node/message.ts';
-import type { RpcMessage } from '../../src/node/rpc-messages.ts';
+import type { RpcMessage } from '../../src/node/requests/rpc-messages.ts';
 import type { ReplicationMessage } from '../../src/replication/messages.ts';
 import type { MemberFacts } from '../../src/swim/member.ts';
 import type { SwimMessage } from '../../src/swim/messages.ts';

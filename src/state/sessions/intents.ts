@@ -4,7 +4,7 @@ import type { ReadView, Row } from '../store.ts';
 import { encodeValue } from '../values.ts';
 import type { WriteScope } from '../write-scope.ts';
 
-// An intent says that a session may hold a lock which its owner has not heard of: see `src/node/lock-intents.ts`.
+// An intent says that a session may hold a lock which its owner has not heard of: see `src/node/sessions/lock-intents.ts`.
 // Its key is the session's id, followed by the key of the lock.
 
 /** A lock that a command asks for. */

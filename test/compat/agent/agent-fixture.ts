@@ -14,7 +14,7 @@ import type { Method, Reply, RouteResult } from '../../../compat/wire/http.ts';
 import type { OriginId } from '../../../src/crdt/log-entry.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
 import type { LogLevel, LogLine } from '../../../src/kernel/log-line.ts';
-import { Replica } from '../../../src/node/replica.ts';
+import { Replica } from '../../../src/node/replica/replica.ts';
 import { DriveLoop } from '../../../src/runtime/drive-loop.ts';
 import {
   checksOfNode,

@@ -4,7 +4,7 @@ import { startDnsServer, type DnsServer, type DnsServerOptions } from '../../../
 import type { OriginId } from '../../../src/crdt/log-entry.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
-import { Replica } from '../../../src/node/replica.ts';
+import { Replica } from '../../../src/node/replica/replica.ts';
 import type { Command } from '../../../src/state/command.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import type { CheckValue, NodeValue, ServiceValue } from '../../../src/state/values.ts';

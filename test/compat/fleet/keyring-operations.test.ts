@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { runKeyringOperation, type KeyringPeers } from '../../../compat/fleet/keyring-operations.ts';
-import type { CallResult } from '../../../src/node/calls.ts';
+import type { CallResult } from '../../../src/node/requests/calls.ts';
 
 const bytes = (value: object): Uint8Array => Buffer.from(JSON.stringify(value));
 const has = (node: string) => ({ node, ok: true, keys: ['k'], primary: 'k' }) as const;

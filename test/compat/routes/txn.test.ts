@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { encodeValue, type ZoneValue } from '../../../src/state/values.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import { Replica } from '../../../src/node/replica.ts';
+import { Replica } from '../../../src/node/replica/replica.ts';
 import { ask } from '../../support/ask.ts';
 import { StateFixture } from '../../support/state.ts';
 

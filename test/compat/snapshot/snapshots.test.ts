@@ -19,7 +19,7 @@ import { pack } from 'tar-stream';
 import { readArchive } from '../../../compat/snapshot/archive-reader.ts';
 import { Snapshots } from '../../../compat/snapshot/snapshots.ts';
 import { SqliteStore } from '../../../src/io/store/sqlite/store.ts';
-import { Replica } from '../../../src/node/replica.ts';
+import { Replica } from '../../../src/node/replica/replica.ts';
 import type { OriginId } from '../../../src/crdt/log-entry.ts';
 import type { Command, CommandOutcome } from '../../../src/state/command.ts';
 import { Kind } from '../../../src/state/kinds.ts';

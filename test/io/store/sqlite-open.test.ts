@@ -14,7 +14,7 @@ import { SqliteStore } from '../../../src/io/store/sqlite/store.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { encode } from '../../../src/kernel/codec.ts';
 import type { OriginId } from '../../../src/crdt/log-entry.ts';
-import { Replica } from '../../../src/node/replica.ts';
+import { Replica } from '../../../src/node/replica/replica.ts';
 import { encodeKv } from '../../../src/state/values.ts';
 import { rowOf } from '../../support/store-model.ts';
 import { instantAt } from '../../support/instant-at.ts';

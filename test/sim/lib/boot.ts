@@ -2,7 +2,7 @@ import type { OriginId } from '../../../src/crdt/log-entry.ts';
 import { GatewayMachine } from '../../../src/node/gateway-machine.ts';
 import type { MachineOptions, MemberChange, PersistMembers } from '../../../src/node/machine-port.ts';
 import { protocolMax } from '../../../src/node/protocol.ts';
-import { Replica } from '../../../src/node/replica.ts';
+import { Replica } from '../../../src/node/replica/replica.ts';
 import type { Command } from '../../../src/state/command.ts';
 import type { CheckValue } from '../../../src/state/values.ts';
 import type { Store } from '../../../src/state/store.ts';

@@ -2,7 +2,7 @@ import { isLive } from '../../../src/swim/member.ts';
 import { sessionTtlMs } from '../../../compat/routes/session/decode.ts';
 import type { OriginId } from '../../../src/crdt/log-entry.ts';
 import type { Effect } from '../../../src/node/machine-port.ts';
-import { ownOrigin } from '../../../src/node/replica.ts';
+import { ownOrigin } from '../../../src/node/replica/replica.ts';
 import type { Command } from '../../../src/state/command.ts';
 import type { Row } from '../../../src/state/store.ts';
 import type { ZoneValue } from '../../../src/state/values.ts';

@@ -1,4 +1,4 @@
-import { planGroup } from '../../../src/node/group-forming.ts';
+import { planGroup } from '../../../src/node/groups/group-forming.ts';
 import { groupOrigin, readGroups } from '../../../src/state/groups.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Row } from '../../../src/state/store.ts';

@@ -1,7 +1,7 @@
 import { SourceLocks } from '../../../migration/locks/source-locks.ts';
 import type { LogEntry } from '../../../src/crdt/log-entry.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import { ReplicaCore } from '../../../src/node/replica-core.ts';
+import { ReplicaCore } from '../../../src/node/replica/replica-core.ts';
 import { DriveLoop } from '../../../src/runtime/drive-loop.ts';
 import { matchesIndex } from '../../../src/state/kv/kv.ts';
 import { zoneOfKey, Zones } from '../../../src/state/zones/zones.ts';

@@ -1,5 +1,5 @@
 import { atOnce } from '../../../src/kernel/steps.ts';
-import type { CallResult } from '../../../src/node/calls.ts';
+import type { CallResult } from '../../../src/node/requests/calls.ts';
 import { defaultBudgets, type BudgetSettings } from '../../../src/sharing/budgets.ts';
 import { Follower } from '../../../src/sharing/follower.ts';
 import { Home } from '../../../src/sharing/home.ts';

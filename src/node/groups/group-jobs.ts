@@ -1,0 +1,200 @@
+import { must } from '../../kernel/assert.ts';
+import { decode, encode } from '../../kernel/codec.ts';
+import { atOnce } from '../../kernel/steps.ts';
+import { prefixEnd } from '../../kernel/utf8-order.ts';
+import type { Command, CommandOutcome } from '../../state/command.ts';
+import { Kind } from '../../state/kinds.ts';
+import { applyTxn, treeOf, type Txn, type TxnOp, type TxnOutcome } from '../../state/kv/txn.ts';
+import { refused, type Refusal } from '../../state/refusal.ts';
+import { restoreLocal, restoreReplicated, type Restore } from '../../state/restore/restore.ts';
+import { rowsInPages } from '../../state/scan-rows.ts';
+import type { ReadView } from '../../state/store.ts';
+import type { WriteScope } from '../../state/write-scope.ts';
+import { keyCharsMax } from '../../wire/record.ts';
+import { deletedTrees, haveManyKeys } from '../replica/large-commands.ts';
+
+/**
+ * A large command of a group, done in one part for each batch: in one batch it would stop the heartbeats for longer than the
+ * standbys wait. Other writes, and consistent reads of its keys, wait until the last part is chosen. Renewals do not, and other
+ * reads can see the parts.
+ */
+export interface Job {
+  /** Writes the next part. Returns whether it was the last one. */
+  next(scope: WriteScope): boolean;
+  /** Whether it may change keys that begin with this prefix. */
+  changes(prefix: string): boolean;
+  /** Of the command. It is final after the first part, except for a restore. */
+  readonly outcome: CommandOutcome;
+  /** What `resumeJob` needs at a later leader, as of the latest part; null where no other server can go on. */
+  readonly memo: Uint8Array | null;
+  /** Writes the leader's local registers, which a draft would lose, once the last part is chosen. */
+  finishLocally?(scope: WriteScope): void;
+}
+
+/** A part ends after so many full log entries, of 128 registers or `entryBytesMax`, or after so many rows were looked at. */
+const entriesPerPart = 4;
+const rowsPerPart = 2000;
+const entryBytesMax = 256 * 1024;
+
+/** Undefined for a command that fits into a batch, and for one that the group must refuse. */
+export function jobOf(view: ReadView, command: Command, isAllowed: () => boolean): Job | undefined {
+  if (command.kind === 'restore') return isAllowed() ? restoreJob(command) : undefined;
+  const prefixes = deletedTrees(command);
+  if (prefixes.length === 0 || !isAllowed() || !haveManyKeys(view, prefixes)) return undefined;
+  if (command.kind !== 'txn') return new TreeDeletion({ prefixes, from: '', kept: [] });
+  return txnJob(command, prefixes);
+}
+
+/** Goes on with a job of an earlier leader. Nobody waits for its outcome. */
+export function resumeJob(memo: Uint8Array): Job {
+  return new TreeDeletion(decode(memo) as Trees);
+}
+
+/** Returns a function that says, after each row, whether the part is complete. */
+function partOf(scope: WriteScope): () => boolean {
+  const endSeq = scope.nextSeq + entriesPerPart;
+  let rows = 0;
+  scope.entryBytesMax = entryBytesMax;
+  return () => ++rows >= rowsPerPart || scope.nextSeq >= endSeq;
+}
+
+/** What is left to delete. */
+interface Trees {
+  readonly prefixes: readonly string[];
+  /** Where to go on below the first prefix; empty: at its beginning. */
+  readonly from: string;
+  /** Keys that stay as they are. */
+  readonly kept: readonly string[];
+}
+
+class TreeDeletion implements Job {
+  readonly outcome = { kind: 'kv', applied: true } as const;
+  readonly #whole: Trees;
+  #left: Trees;
+
+  constructor(trees: Trees) {
+    this.#whole = this.#left = trees;
+  }
+
+  changes(prefix: string): boolean {
+    const { prefixes, kept } = this.#whole;
+    return (
+      prefixes.some((tree) => tree.startsWith(prefix) || prefix.startsWith(tree)) ||
+      kept.some((key) => key.startsWith(prefix))
+    );
+  }
+
+  get memo(): Uint8Array {
+    return encode(this.#left);
+  }
+
+  next(scope: WriteScope): boolean {
+    const isComplete = partOf(scope);
+    const kept = new Set(this.#left.kept);
+    for (const prefix of this.#left.prefixes) {
+      for (const row of rowsInPages(scope.view, Kind.kv, this.#left.from || prefix, prefixEnd(prefix))) {
+        // A zone may have been taken over since the job began.
+        if (!kept.has(row.key) && scope.mayWrite(Kind.kv, row.key)) scope.deleteHeld(row);
+        if (!isComplete()) continue;
+        this.#left = { ...this.#left, from: `${row.key}\0` };
+        return false;
+      }
+      this.#left = { ...this.#left, prefixes: this.#left.prefixes.slice(1), from: '' };
+    }
+    return true;
+  }
+}
+
+/**
+ * The first part is the transaction itself, in which `delete-tree` deletes only the keys that other operations name. That
+ * decides whether it succeeds, and with which results. The rest of the trees follows.
+ */
+function txnJob(txn: Txn, prefixes: readonly string[]): Job {
+  const kept = [
+    ...new Set(txn.ops.flatMap((op) => (op.kind === 'kv' && !op.verb.endsWith('-tree') ? [op.key] : []))),
+  ];
+  const rest = new TreeDeletion({ prefixes, from: '', kept });
+  let outcome: TxnOutcome | undefined;
+  return {
+    get outcome() {
+      return must(outcome);
+    },
+    get memo() {
+      return rest.memo;
+    },
+    changes: (prefix) => rest.changes(prefix),
+    next: (scope) => {
+      if (outcome !== undefined) return rest.next(scope);
+      outcome = readOfDeletedTree(txn) ?? applyToNamedKeys(scope, txn, kept);
+      return outcome.kind !== 'txn' || outcome.errors.length > 0;
+    },
+  };
+}
+
+function applyToNamedKeys(scope: WriteScope, { ops }: Txn, named: readonly string[]): TxnOutcome {
+  const replaced = ops.flatMap((op, opIndex): { op: TxnOp; opIndex: number }[] =>
+    op.kind === 'kv' && op.verb === 'delete-tree'
+      ? named
+          .filter((key) => key !== '' && key.startsWith(op.key))
+          .map((key) => ({ op: { ...op, verb: 'delete', key }, opIndex }))
+      : [{ op, opIndex }],
+  );
+  const outcome = atOnce(applyTxn(scope, { kind: 'txn', ops: replaced.map(({ op }) => op) }));
+  if (outcome.kind !== 'txn') return outcome;
+  const errors = outcome.errors.map((error) => ({
+    ...error,
+    opIndex: replaced[error.opIndex]?.opIndex ?? 0,
+  }));
+  return { ...outcome, errors };
+}
+
+/** Such a read would find keys that only a later part deletes. */
+function readOfDeletedTree({ ops }: Txn): TxnOutcome | undefined {
+  const opIndex = ops.findIndex((op, i) => {
+    const read = treeOf(op);
+    const deleted = deletedTrees({ kind: 'txn', ops: ops.slice(0, i) });
+    return read !== undefined && deleted.some((prefix) => prefix.startsWith(read) || read.startsWith(prefix));
+  });
+  const what =
+    'get-tree cannot follow the deletion of a large tree in a zone of a group: read the tree in a request of its own';
+  return opIndex < 0 ? undefined : { kind: 'txn', results: [], errors: [{ opIndex, what }] };
+}
+
+/** Only this server has the archive, so after a failover the restore must be repeated. */
+function restoreJob(command: Restore): Job {
+  let current: WriteScope;
+  const steps = restoreReplicated(() => current, command);
+  let outcome: CommandOutcome = { kind: 'restored', written: 0, deleted: 0, unchanged: 0 };
+  return {
+    get outcome() {
+      return outcome;
+    },
+    memo: null,
+    changes: () => true,
+    finishLocally: (scope) => outcome.kind === 'restored' && restoreLocal(scope, command),
+    next: (scope) => {
+      current = scope;
+      const isComplete = partOf(scope);
+      return scope.attempt(() => {
+        let step = steps.next();
+        while (step.done !== true && !isComplete()) step = steps.next();
+        const refusal = tooLongKey(scope);
+        outcome = refusal ?? (step.done === true ? step.value : outcome);
+        return { keep: refusal === undefined, value: refusal !== undefined || step.done === true };
+      });
+    },
+  };
+}
+
+/** A gateway without peers can have such a key. No standby could take a slot with it, so the group would stand still. */
+function tooLongKey({ changes }: WriteScope): Refusal | undefined {
+  const row = changes.find(
+    ({ after }) => Math.max(after.key.length, after.ix?.length ?? 0) > keyCharsMax,
+  )?.after;
+  if (row === undefined) return undefined;
+  return refused(
+    `the restore has stopped half-way: the name of ${JSON.stringify(row.key.slice(0, 100))} is longer than the ${keyCharsMax} ` +
+      'characters that a group replicates. Save an archive without it, and restore that',
+    400,
+  );
+}

@@ -1,0 +1,390 @@
+import type { GroupMessage } from '../../group/messages.ts';
+import { foundingSlot } from '../../group/slot.ts';
+import { presentMs } from '../../group/timing.ts';
+import type { Instant } from '../../kernel/instant.ts';
+import { groupOrigin, type GroupValue } from '../../state/groups.ts';
+import { isLive } from '../../swim/member.ts';
+import type { Swim } from '../../swim/swim.ts';
+import type { Endpoint } from '../../wire/endpoint.ts';
+import { nextSeats, noSeat, seatTag, spareServers } from './group-forming.ts';
+import type { Leadership } from './group-leader.ts';
+import { GroupSeat, type SeatContext } from './group-seat.ts';
+import type { Effect } from '../machine-port.ts';
+import { ownerOf, type Owner } from '../replica/owner.ts';
+import { groupsProtocol } from '../protocol.ts';
+import type { LogPosition } from '../requests/rpc-messages.ts';
+
+export interface GroupsOptions extends Pick<
+  SeatContext,
+  'replica' | 'replication' | 'holdMs' | 'random' | 'now'
+> {
+  readonly swim: Swim;
+  /** Whether the database can be trusted to vote: it is complete, and has not proved to be a restored backup. */
+  readonly isReady: () => boolean;
+  readonly newSeatId: () => string;
+  readonly send: SeatContext['send'];
+  readonly emit: (effect: Effect) => void;
+}
+
+/** A group as this gateway sees it. */
+export interface GroupStatus extends Pick<GroupValue, 'id' | 'name' | 'region' | 'size' | 'ballot'> {
+  /** Node id; undefined while no leader is known. */
+  readonly leaderId: string | undefined;
+  readonly isDissolved: boolean;
+  /** How many more of its servers may fail; -1 without a majority. */
+  readonly tolerates: number;
+  readonly seats: readonly {
+    readonly nodeId: string;
+    readonly name: string;
+    readonly isLive: boolean;
+    readonly isLeader: boolean;
+  }[];
+}
+
+const none: readonly never[] = [];
+const seatMeta = 'seat';
+/** How long a planned stop waits for another leader, and for the change of seats before a server leaves. */
+const [handoverMsMax, resignationMsMax] = [1500, 5000];
+/** How often a leader looks whether seats have to change. */
+const seatsEveryMs = 100;
+/** A leader warns of a standby whose round trip stays above `nearMsMax` for `farForMs`. */
+const [nearMsMax, farForMs, warnEveryMs] = [10, 120_000, 3_600_000];
+
+/**
+ * All groups of the datacenter: who acts for each of them, and this gateway's own seats. Every gateway routes by the group's
+ * register, which each leader writes in its first batch.
+ */
+export class Groups {
+  readonly #options: GroupsOptions;
+  readonly #context: SeatContext;
+  /** By group id. */
+  readonly #seats = new Map<string, GroupSeat>();
+  /** Stored with the first seat, since it must outlast the origin from which it was taken. */
+  #seatId: string | undefined;
+  #takesSeats: boolean;
+  #mayLead = true;
+  #withdrawals: { readonly token: number; readonly dueMs: number }[] = [];
+  #registers: ReadonlyMap<string, GroupValue> | undefined;
+  #hasFleetChanged = false;
+  #seatsAtMs = 0;
+  /** By node id, for standbys that are far away now. */
+  readonly #warnAtMs = new Map<string, number>();
+  /** Who led the groups of this server's seats at the last `advance`. */
+  #leaders = '';
+
+  constructor(options: GroupsOptions) {
+    const { replica, swim, emit } = options;
+    this.#options = options;
+    this.#seatId = replica.getMeta(seatMeta) || undefined;
+    this.#takesSeats = swim.self.facts.tags[seatTag] !== noSeat;
+    this.#context = {
+      ...options,
+      member: (nodeId) => swim.memberById(nodeId),
+      mayLead: () => this.#mayLead,
+      lostSlot: () => this.abandonSeats('it lacks a write that it had acknowledged to its group'),
+      leadershipChanged: ({ groupId, ballot }, isLeader) => {
+        const text = isLeader ? 'this server now leads its group' : 'this server no longer leads its group';
+        const facts = { group: replica.groups.get(groupId)?.name ?? groupId, ballot };
+        emit({ kind: 'notice', level: 'info', text, facts });
+      },
+    };
+  }
+
+  get nextTickMs(): number {
+    let next = Infinity;
+    for (const { group } of this.#seats.values()) next = Math.min(next, group.nextTickMs);
+    return next;
+  }
+
+  /** Set only while this server serves as the group's leader. */
+  leadership(groupId: string): Leadership | undefined {
+    return this.#seats.get(groupId)?.leadership;
+  }
+
+  leaderships(): readonly Leadership[] {
+    return [...this.#seats.values()].flatMap(({ leadership }) => leadership ?? []);
+  }
+
+  /** Whether this gateway is one of the group's servers. */
+  hasSeat(groupId: string): boolean {
+    const group = this.#active(groupId);
+    return group?.seats.some(({ seatId }) => seatId === this.#ownSeatId) === true;
+  }
+
+  /** The groups of which this server is a standby. */
+  followed(): readonly string[] {
+    if (this.#seats.size === 0) return none;
+    return [...this.#seats].flatMap(([id, { leadership }]) => (!leadership && this.hasSeat(id) ? id : []));
+  }
+
+  /** The other live servers of a group in which this one has a seat. */
+  fellowServers(groupId: string): readonly Endpoint[] {
+    if (!this.hasSeat(groupId)) return none;
+    const { swim, replica } = this.#options;
+    return (this.#active(groupId)?.seats ?? [])
+      .filter(({ nodeId }) => nodeId !== replica.nodeId && this.#isLive(nodeId))
+      .flatMap(({ nodeId }) => swim.memberById(nodeId)?.facts.endpoint ?? []);
+  }
+
+  /** Whether this server and those that `count` are a majority of one of its groups. */
+  isMajority(counts: (nodeId: string) => boolean): boolean {
+    const { groups, nodeId: self } = this.#options.replica;
+    return [...groups.values()].some(({ id, seats }) => {
+      const counted = seats.filter(({ nodeId }) => nodeId === self || counts(nodeId));
+      return this.hasSeat(id) && 2 * counted.length > seats.length;
+    });
+  }
+
+  /** Whether most servers of a group that was not dissolved are live members. Otherwise its sessions count as lost. */
+  hasMajority(groupId: string): boolean {
+    const group = this.#active(groupId);
+    return group !== undefined && this.#tolerates(group) >= 0;
+  }
+
+  /** Node id of the group's leader, as far as this gateway knows one that lives. */
+  leaderOf(groupId: string): string | undefined {
+    const group = this.#active(groupId);
+    if (group === undefined) return undefined;
+    const seat = this.hasSeat(groupId) && this.#options.isReady() ? this.#seats.get(groupId) : undefined;
+    if (seat !== undefined && (seat.group.leader === undefined || seat.group.ballot !== group.ballot))
+      return undefined;
+    if (group.leaderId === this.#options.replica.nodeId) return seat?.leadership && group.leaderId;
+    return seat !== undefined || this.#isLive(group.leaderId) ? group.leaderId : undefined;
+  }
+
+  /** A gateway or a group, as requests reach it. */
+  owner(id: string): Owner | undefined {
+    const { replica, swim } = this.#options;
+    const group = replica.groups.get(id);
+    if (group === undefined) return ownerOf(swim.memberById(id));
+    const leader = swim.memberById(this.leaderOf(id) ?? '');
+    return {
+      name: `group ${group.name}`,
+      endpoint: (leader ?? swim.self).facts.endpoint,
+      // A majority will elect a leader, for which requests wait.
+      reachable: leader !== undefined || (group.heirId === undefined && this.#tolerates(group) >= 0),
+      protocolMax: leader?.facts.protocolMax ?? groupsProtocol,
+      ballot: leader === undefined ? 0 : group.ballot,
+    };
+  }
+
+  /** The group that new sessions of this gateway's clients belong to. Undefined: the gateway keeps them itself. */
+  forSessions(): string | undefined {
+    const { replica, swim } = this.#options;
+    const near = [...replica.groups.values()]
+      .filter(({ id, region }) => region === swim.self.facts.region && this.hasMajority(id))
+      .map(({ id }) => id);
+    return near.find((id) => this.hasSeat(id)) ?? near[0];
+  }
+
+  /** The groups that may still write. One that has lost its majority and all of its zones is given up. */
+  writers(): readonly string[] {
+    const { groups, zones } = this.#options.replica;
+    return [...groups.values()]
+      .filter(({ heirId }) => heirId === undefined)
+      .filter((group) => zones.some(({ ownerId }) => ownerId === group.id) || this.#tolerates(group) >= 0)
+      .map(({ id }) => id);
+  }
+
+  status(): readonly GroupStatus[] {
+    return [...this.#options.replica.groups.values()].map((group) => {
+      const { id, name, region, size, ballot, heirId } = group;
+      const leaderId = this.leaderOf(id);
+      const seats = group.seats.map(({ nodeId, name: server }) => ({
+        nodeId,
+        name: server,
+        isLive: this.#isLive(nodeId),
+        isLeader: nodeId === leaderId,
+      }));
+      const tolerates = this.#tolerates(group);
+      return {
+        id,
+        name,
+        region,
+        size,
+        ballot,
+        leaderId,
+        isDissolved: heirId !== undefined,
+        tolerates,
+        seats,
+      };
+    });
+  }
+
+  /** Asks the leader how far it has merged the log of a group in which this server has a seat. Undefined: no leader has answered. */
+  askHead(groupId: string, done: (head: LogPosition | undefined) => void): void {
+    const group = this.#seats.get(groupId)?.group;
+    if (group === undefined) return done(undefined);
+    return group.askHead((seq) =>
+      done(seq === undefined ? undefined : { origin: groupOrigin(groupId), seq }),
+    );
+  }
+
+  /** This server is about to stop: it hands its groups to other leaders. If it `leaves`, it gives up its seats too. */
+  withdraw(token: number, leaves: boolean, now: Instant): void {
+    this.#withdrawals.push({ token, dueMs: now.monoMs + (leaves ? resignationMsMax : handoverMsMax) });
+    this.#mayLead = false;
+    if (leaves && this.#seats.size > 0) this.#takesSeats = false;
+  }
+
+  #endWithdrawals({ monoMs }: Instant): void {
+    if (this.#withdrawals.length === 0) return;
+    const hasWithdrawn = this.#hasWithdrawn;
+    this.#withdrawals = this.#withdrawals.filter(({ token, dueMs }) => {
+      const isOver = hasWithdrawn || monoMs >= dueMs;
+      if (isOver) this.#options.emit({ kind: 'withdrawn', token });
+      return !isOver;
+    });
+  }
+
+  /** Whether there is nothing more to wait for after `withdraw`. */
+  get #hasWithdrawn(): boolean {
+    return [...this.#seats].every(([id, { group, leadership }]) => {
+      if (!this.hasSeat(id)) return leadership === undefined;
+      if (leadership !== undefined) return group.standbys().every(({ silentMs }) => silentMs >= presentMs);
+      return this.#takesSeats && this.leaderOf(id) !== undefined;
+    });
+  }
+
+  /** The database is a restored backup, and may have forgotten votes and writes. The leader gives the server a new seat. */
+  abandonSeats(why: string): void {
+    if (this.#seatId === undefined) return;
+    const { replica, newSeatId, emit } = this.#options;
+    for (const seat of this.#seats.values()) seat.close();
+    this.#seats.clear();
+    this.#seatId = newSeatId();
+    replica.setMeta(seatMeta, this.#seatId);
+    const text = `this server gives up its seat, and waits for a new one: ${why}`;
+    emit({ kind: 'notice', level: 'warn', text, facts: {} });
+  }
+
+  receive(message: GroupMessage, now: Instant): void {
+    if (message.to !== this.#ownSeatId) return;
+    const { heirId } = this.#options.replica.groups.get(message.group) ?? {};
+    if (heirId === undefined) this.#seat(message.group).group.receive(message, now.monoMs);
+  }
+
+  /** Members or zones have changed. */
+  fleetChanged(): void {
+    this.#hasFleetChanged = true;
+  }
+
+  /** To be called at the end of each batch. Returns whether a group, its leader or the route to it may have changed. */
+  advance(now: Instant): boolean {
+    const hasChanged = this.#options.replica.groups.size + this.#seats.size > 0 && this.#advance(now);
+    this.#endWithdrawals(now);
+    return hasChanged;
+  }
+
+  #advance(now: Instant): boolean {
+    const { replica, replication } = this.#options;
+    for (const seat of this.#seats.values()) {
+      if (now.monoMs >= this.#seatsAtMs) {
+        this.#changeSeats(seat);
+        this.#warnOfDistance(seat, now);
+      }
+      seat.advance(now);
+    }
+    if (now.monoMs >= this.#seatsAtMs) this.#seatsAtMs = now.monoMs + seatsEveryMs;
+    let hasChanged = this.#hasFleetChanged || replica.groups !== this.#registers;
+    if (replica.groups !== this.#registers) this.#followRegisters();
+    if (hasChanged) replication.setGroups(new Map(this.writers().map((id) => [id, groupOrigin(id)])));
+    if (hasChanged)
+      for (const [id, seat] of this.#seats) if (this.leaderOf(id) === undefined) seat.listConflicts();
+    this.#hasFleetChanged = false;
+    this.#updateFacts(now);
+    let leaders = '';
+    for (const [id, { leadership }] of this.#seats) leaders += `${this.leaderOf(id)} ${leadership?.ballot} `;
+    hasChanged ||= leaders !== this.#leaders;
+    this.#leaders = leaders;
+    return hasChanged;
+  }
+
+  get #ownSeatId(): string {
+    return this.#seatId ?? this.#options.replica.origin;
+  }
+
+  #active(groupId: string): GroupValue | undefined {
+    const group = this.#options.replica.groups.get(groupId);
+    return group?.heirId === undefined ? group : undefined;
+  }
+
+  #isLive(nodeId: string): boolean {
+    return isLive(this.#options.swim.memberById(nodeId) ?? { state: 'left' });
+  }
+
+  #tolerates({ seats }: GroupValue): number {
+    const live = seats.filter(({ nodeId }) => this.#isLive(nodeId)).length;
+    return Math.max(live - Math.floor(seats.length / 2) - 1, -1);
+  }
+
+  #seat(groupId: string, founds?: GroupValue): GroupSeat {
+    let seat = this.#seats.get(groupId);
+    if (seat !== undefined) return seat;
+    const { replica } = this.#options;
+    if (this.#seatId === undefined) replica.setMeta(seatMeta, (this.#seatId = replica.origin));
+    const founding =
+      founds && foundingSlot(founds.seats.map(({ nodeId, seatId }) => ({ id: seatId, nodeId })));
+    seat = new GroupSeat(this.#context, groupId, { id: this.#seatId, nodeId: replica.nodeId }, founding);
+    this.#seats.set(groupId, seat);
+    return seat;
+  }
+
+  #followRegisters(): void {
+    const { replica } = this.#options;
+    this.#registers = replica.groups;
+    for (const group of replica.groups.values()) {
+      const { id, heirId, ballot, seats } = group;
+      replica.introduce(groupOrigin(id), id);
+      if (heirId !== undefined) {
+        this.#seats.get(id)?.close();
+        this.#seats.delete(id);
+      } else if (this.hasSeat(id) || GroupSeat.isStored(replica, id, this.#ownSeatId))
+        this.#seat(id, ballot === 0 && seats[0]?.seatId === this.#ownSeatId ? group : undefined);
+    }
+  }
+
+  #changeSeats({ group, leadership }: GroupSeat): void {
+    const { replica, swim } = this.#options;
+    const register = this.#active(group.id);
+    const [seats, ...changing] = group.slot?.seating ?? [];
+    if (leadership === undefined || register === undefined || seats === undefined || changing.length > 0)
+      return;
+    const silent = group.standbys().filter(({ silentMs }) => silentMs >= presentMs);
+    const next = nextSeats({
+      group: register,
+      seats,
+      isSilent: ({ id }) => silent.some(({ seat }) => seat.id === id),
+      member: (nodeId) => swim.memberById(nodeId),
+      spares: () => spareServers({ members: swim.members(), groups: replica.groups }, register.region),
+    });
+    if (next !== undefined) group.changeSeats(next);
+  }
+
+  #warnOfDistance({ group }: GroupSeat, { monoMs }: Instant): void {
+    const { swim, emit } = this.#options;
+    for (const { seat } of group.standbys()) {
+      const rttMs = swim.rttMs(seat.nodeId) ?? 0;
+      if (rttMs <= nearMsMax) this.#warnAtMs.delete(seat.nodeId);
+      else if (!this.#warnAtMs.has(seat.nodeId)) this.#warnAtMs.set(seat.nodeId, monoMs + farForMs);
+      if (monoMs < (this.#warnAtMs.get(seat.nodeId) ?? Infinity)) continue;
+      this.#warnAtMs.set(seat.nodeId, monoMs + warnEveryMs);
+      const text =
+        'a server of this group is far away or overloaded, and writes may wait for it: ' +
+        'keep the servers of a group in one region, and set grapevine.region on each';
+      const server = swim.memberById(seat.nodeId)?.facts.name ?? seat.nodeId;
+      emit({ kind: 'notice', level: 'warn', text, facts: { server, round_trip_ms: Math.round(rttMs) } });
+    }
+  }
+
+  /** Tells the members under which id this server takes seats, and that it cannot work with gateways that know no groups. */
+  #updateFacts(now: Instant): void {
+    const { swim, replica } = this.#options;
+    const { facts } = swim.self;
+    const id = this.#takesSeats ? this.#ownSeatId : noSeat;
+    if ((facts.tags[seatTag] ?? replica.origin) === id && facts.protocolMin >= groupsProtocol) return;
+    const tags =
+      id === (facts.tags[seatTag] ?? replica.origin) ? facts.tags : { ...facts.tags, [seatTag]: id };
+    swim.updateSelf({ ...facts, tags, protocolMin: groupsProtocol }, now.monoMs);
+  }
+}

@@ -1,0 +1,182 @@
+import { checkValue } from '../../state/catalog/catalog.ts';
+import { Kind } from '../../state/kinds.ts';
+import { relayAgain } from '../../state/migration/mirror.ts';
+import { releaseHoldings } from '../../state/sessions/end.ts';
+import { sessionValue } from '../../state/sessions/health.ts';
+import {
+  invalidateIfFailed,
+  invalidateSessionsOfCheck,
+  invalidateSessionsOfNode,
+  updateSessionChecks,
+} from '../../state/sessions/sessions.ts';
+import type { Row, SetAside } from '../../state/store.ts';
+import { catalogKey, keySeparator } from '../../state/catalog/key.ts';
+import type { Change, WriteScope } from '../../state/write-scope.ts';
+import { raiseTerm } from '../../state/zones/commands.ts';
+import { lends, type Zone } from '../../state/zones/zones.ts';
+import { grantContext } from './grants.ts';
+import type { Writer } from './writer.ts';
+
+/** The register of a conflict, and the term of the conflicting record. */
+export type Conflict = Pick<SetAside, 'kind' | 'key' | 'term'>;
+
+/**
+ * Writes that this gateway has to make because of what others wrote: it releases locks in its zones whose session ended
+ * at another gateway, destroys its own sessions whose node or check is gone, sets the checks that follow a session,
+ * settles conflicts in its zones, and relays again what a source decided later than the row that replaced it.
+ */
+export class FollowUpWrites {
+  readonly #writer: Writer;
+  #changes: Change[] = [];
+  #conflicts: Conflict[] = [];
+  #ready: Zone[] = [];
+  #overtaken: Row[] = [];
+
+  constructor(writer: Writer) {
+    this.#writer = writer;
+  }
+
+  get pending(): boolean {
+    return this.#changes.length + this.#conflicts.length + this.#ready.length + this.#overtaken.length > 0;
+  }
+
+  /** Another writer has changed a register. For a group, that may be its leader's own gateway. */
+  merged(before: Row | undefined, after: Row): void {
+    if (after.origin === this.#writer.log.ref) return;
+    switch (after.kind) {
+      case Kind.session:
+        this.#changes.push({ before, after });
+        return;
+      case Kind.node:
+        if (after.value === null) this.#changes.push({ before, after });
+        return;
+      case Kind.check:
+        if (after.value === null || checkValue(after).status === 'critical')
+          this.#changes.push({ before, after });
+        return;
+      case Kind.memberHealth:
+        if (after.value !== null && checkValue(after).status === 'critical')
+          this.#changes.push({ before, after });
+        return;
+      default:
+        return;
+    }
+  }
+
+  conflict(conflict: Conflict): void {
+    this.#conflicts.push(conflict);
+  }
+
+  /** A merge has replaced this row only because of its term. Not for a group: relays are in the logs of gateways. */
+  overtaken(row: Row): void {
+    this.#overtaken.push(row);
+  }
+
+  /** This gateway owns these zones now, and has the logs of their earlier owners. */
+  zonesReady(zones: readonly Zone[]): void {
+    this.#ready.push(...zones);
+  }
+
+  run(scope: WriteScope): void {
+    const changes = this.#changes;
+    const conflicts = this.#conflicts;
+    const ready = this.#ready;
+    this.#changes = [];
+    this.#conflicts = [];
+    this.#ready = [];
+    for (const row of this.#overtaken.splice(0)) relayAgain(scope, row);
+    for (const change of changes) followChange(scope, change);
+    this.#settleConflicts(scope, conflicts);
+    for (const { value } of ready) {
+      // The zone may have changed hands since.
+      const zone = this.#writer.zones.get(value.prefix);
+      if (zone !== undefined && this.#writer.isReady(zone)) this.#takeCharge(scope, zone);
+    }
+  }
+
+  /**
+   * Makes all replicas hold the owner's value of registers with conflicts. Some replicas merged the conflicting record
+   * before they knew that its writer had lost the zone, and the value that it replaced is gone there. So the owner
+   * writes its own value again, under its own, higher term. Where the owner itself merged such a record, that value is
+   * all that is left, and it stays.
+   *
+   * The term of a conflict may be above the owner's, if the zone was split off another one while that one changed hands
+   * elsewhere. Then the owner grants its zone to itself again, under a term above both.
+   */
+  #settleConflicts(scope: WriteScope, conflicts: readonly Conflict[]): void {
+    /** Zones whose term is too low, with the highest term of a conflict. */
+    const outdone = new Map<Zone, number>();
+    for (const { kind, key, term } of conflicts) {
+      const zone = this.#writer.zones.ofRegister(kind, key);
+      if (zone === undefined || !this.#writer.isReady(zone)) continue;
+      if (term >= zone.value.term) outdone.set(zone, Math.max(term, outdone.get(zone) ?? 0));
+    }
+    for (const { kind, key } of conflicts) {
+      const zone = this.#writer.zones.ofRegister(kind, key);
+      if (zone === undefined || !this.#writer.isReady(zone) || outdone.has(zone)) continue;
+      const held = scope.view.get(kind, key);
+      if (held !== undefined && held.term >= zone.value.term) continue;
+      if (lends(zone.value, kind)) this.#restateLent(scope, zone, kind, key, held);
+      else scope.rewriteUnderOwnTerm(kind, key);
+    }
+    // Once the new term is in force, `#takeCharge` settles all conflicts of the zone.
+    for (const [zone, above] of outdone) raiseTerm(scope, grantContext(this.#writer), zone, above);
+  }
+
+  /**
+   * Writes the owner's value of a register that its zone's source decides. It gets the lowest version of the zone's
+   * term, so that everything the source decides wins over it. The owner writes that version only once.
+   */
+  #restateLent(scope: WriteScope, { value }: Zone, kind: Kind, key: string, held: Row | undefined): void {
+    const version = { term: value.term, timeline: 0, stamp: 0 };
+    scope.putVersion(kind, key, version, held?.value ?? null, held?.ix ?? null, held?.born ?? 0);
+  }
+
+  /** Does what was left undone in a zone before this gateway was ready to write in it. */
+  #takeCharge(scope: WriteScope, zone: Zone): void {
+    const { store, zones } = this.#writer;
+    const conflicts: Conflict[] = [];
+    for (let after = 0; this.#writer.hasSetAside;) {
+      const some = store.setAside('conflicts', after, conflictsPerRead);
+      for (const { kind, key, term, why } of some) {
+        if (why === 'over' && zones.ofRegister(kind, key) === zone) conflicts.push({ kind, key, term });
+      }
+      after = some.at(-1)?.id ?? after;
+      if (some.length < conflictsPerRead) break;
+    }
+    this.#settleConflicts(scope, conflicts);
+    for (const row of [...store.indexed(Kind.kv), ...store.indexed(Kind.preparedQuery)]) {
+      if (row.value === null || row.ix === null || zones.ofRegister(row.kind, row.key) !== zone) continue;
+      const session = store.get(Kind.session, row.ix);
+      // A session that was never seen here may be on its way.
+      if (session?.value === null) releaseHoldings(scope, row.ix);
+    }
+  }
+}
+
+const conflictsPerRead = 200;
+
+/** Locks and sessions follow the session, node or check that changed. */
+function followChange(scope: WriteScope, { before, after }: Change): void {
+  const [node = '', part = ''] = after.key.split(keySeparator);
+  switch (after.kind) {
+    case Kind.session: {
+      const session = after.value !== null ? sessionValue(after) : before?.value && sessionValue(before);
+      if (after.value === null) releaseHoldings(scope, after.key, session || undefined);
+      if (session) updateSessionChecks(scope, session);
+      // It was given to this group, and its gateway may not have known of the failure.
+      invalidateIfFailed(scope, after);
+      return;
+    }
+    case Kind.node:
+      scope.delete(Kind.memberHealth, catalogKey(node, 'serfHealth'));
+      invalidateSessionsOfNode(scope, node);
+      return;
+    case Kind.check:
+    case Kind.memberHealth:
+      invalidateSessionsOfCheck(scope, node, part);
+      return;
+    default:
+      return;
+  }
+}

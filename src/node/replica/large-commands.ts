@@ -1,0 +1,96 @@
+import { must } from '../../kernel/assert.ts';
+import type { Instant } from '../../kernel/instant.ts';
+import type { Steps } from '../../kernel/steps.ts';
+import type { Command, CommandOutcome } from '../../state/command.ts';
+import type { ManyKeys } from '../../state/kv/many-keys.ts';
+import { keysBelow, scanKeys } from '../../state/scan-rows.ts';
+import type { ReadView } from '../../state/store.ts';
+import type { Effect, Input, Pool } from '../machine-port.ts';
+import type { Replica } from './replica.ts';
+import type { Swim } from '../../swim/swim.ts';
+
+/** Deleting a tree of so many keys takes about 10 ms. */
+const largeTreeKeys = 500;
+/** A scan needs more pages for fewer keys only where their values are large, which take long to delete, too. */
+const largeTreePages = 8;
+
+export type Decided = (outcome: CommandOutcome, now: Instant) => void;
+
+export interface LargeCommandsOptions {
+  readonly replica: Replica;
+  /** Why the gateway cannot decide a command now, whoever owns its keys. */
+  readonly refusal: (command: Command) => CommandOutcome | undefined;
+  readonly swim: (pool: Pool) => Swim | undefined;
+  /** See `LogRemoval.marked`. */
+  readonly marked: <T extends Effect>(effect: T) => T;
+}
+
+/**
+ * Commands that write very many registers: a restore, and the deletion of a large tree. They are not decided in the batch that
+ * brought them. The drive loop gives each a transaction of its own, in which it pauses for readers.
+ */
+export class LargeCommands {
+  readonly #options: LargeCommandsOptions;
+  readonly #waiting: { readonly command: Command; readonly done: Decided }[] = [];
+
+  constructor(options: LargeCommandsOptions) {
+    this.#options = options;
+  }
+
+  get isWaiting(): boolean {
+    return this.#waiting.length > 0;
+  }
+
+  /** Keeps the command for `decideNext` if it is large and would not be refused now. Answers whether it keeps it. */
+  postpone(command: Command, done: Decided): boolean {
+    const { replica, refusal } = this.#options;
+    const trees = deletedTrees(command);
+    const isRestore = command.kind === 'restore';
+    if (!isRestore && trees.length === 0) return false;
+    if (refusal(command) !== undefined || replica.refusal(command) !== undefined) return false;
+    if (!isRestore && !haveManyKeys(replica.view, trees)) return false;
+    this.#waiting.push({ command, done });
+    return true;
+  }
+
+  /** The machine must get no input until these steps have ended, and listeners have all keys that they answer. */
+  *decideNext(now: Instant): Steps<ManyKeys | undefined> {
+    const { command, done } = must(this.#waiting.shift());
+    const { replica, refusal } = this.#options;
+    const refused = refusal(command);
+    const { outcome, keys } = refused ? { outcome: refused } : yield* replica.stepWithPauses(command, now);
+    done(outcome, now);
+    return keys;
+  }
+
+  /** Answers to the probes in an input that has to wait, so that no member takes this one for failed. Changes nothing. */
+  *acksTo(input: Input): Iterable<Extract<Effect, { kind: 'send' }>> {
+    if (input.kind !== 'received') return;
+    const { pool, from: to } = input;
+    for (const { family, body: ping } of input.messages) {
+      if (family !== 'swim' || ping.kind !== 'ping') continue;
+      const body = this.#options.swim(pool)?.bareAck(ping);
+      const lane = ping.stream ? 'stream' : 'packet';
+      if (body === undefined) continue;
+      yield this.#options.marked({ kind: 'send', pool, to, lane, bulk: false, message: { family, body } });
+    }
+  }
+}
+
+export function deletedTrees(command: Command): readonly string[] {
+  if (command.kind === 'kv-delete-tree') return [command.prefix];
+  if (command.kind !== 'txn') return [];
+  return command.ops.flatMap((op) => (op.kind === 'kv' && op.verb === 'delete-tree' ? [op.key] : []));
+}
+
+export function haveManyKeys(view: ReadView, prefixes: readonly string[]): boolean {
+  let keys = 0;
+  return prefixes.some((prefix) => {
+    let pages = 0;
+    for (const page of scanKeys(view, keysBelow(prefix))) {
+      keys += page.length;
+      if (keys >= largeTreeKeys || ++pages >= largeTreePages) return true;
+    }
+    return false;
+  });
+}

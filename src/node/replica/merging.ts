@@ -1,0 +1,358 @@
+import type { LogEntry, OriginId, ReplicatedRecord } from '../../crdt/log-entry.ts';
+import { merge } from '../../crdt/merge.ts';
+import { hasSeq, type SeqRanges } from '../../crdt/seq-ranges.ts';
+import { must } from '../../kernel/assert.ts';
+import type { Instant } from '../../kernel/instant.ts';
+import type { MergeResult, Page } from '../../replication/log.ts';
+import { raiseIndexFloors } from '../../state/catalog/side-effects.ts';
+import { Kind } from '../../state/kinds.ts';
+import { takeLockDelays } from '../../state/kv/lock-delays.ts';
+import { losesByTerm } from '../../state/migration/mirror.ts';
+import type { Row } from '../../state/store.ts';
+import { recordProblem } from '../../state/validate-record.ts';
+import type { WriteScope } from '../../state/write-scope.ts';
+import { readGrants, zoneValue, Zones, type Verdict } from '../../state/zones/zones.ts';
+import { SetAsideRecords, newCounts, type MergeCounts } from './set-aside-records.ts';
+import { joinableRows, missingFrom } from '../startup/state-join.ts';
+import type { Origin } from './origins.ts';
+import { FollowUpWrites } from './follow-up-writes.ts';
+import { recordOf } from './log-reader.ts';
+import type { ReplicaCore } from './replica-core.ts';
+import { invalidatedRows, noteUngranted } from './invalidated-rows.ts';
+
+/**
+ * How far a stamp may be ahead of this gateway's clock. Merging a later one would move the clocks of all gateways
+ * forward for good. Such an entry is deferred until the clocks agree. It is not set aside, since it would then count as
+ * seen, and a gateway whose own clock is a day behind would lose all writes of the others.
+ */
+export const aheadUsMax = 24 * 60 * 60 * 1e6;
+
+/** The log entry that a record came in. */
+interface Place {
+  readonly seq: number;
+  /** How many other records the entry had. */
+  readonly beside: number;
+}
+
+function placeOf({
+  seq,
+  records,
+  size,
+}: Pick<LogEntry, 'seq' | 'size'> & { readonly records: readonly unknown[] }): Place {
+  return { seq, beside: (size ?? records.length) - 1 };
+}
+
+/** Merges what other gateways have logged into the state, and does the follow-up writes of this gateway. */
+export class Merging {
+  readonly counts: MergeCounts = newCounts();
+  readonly #core: ReplicaCore;
+  readonly #followUps: FollowUpWrites;
+  readonly #setAside: SetAsideRecords;
+
+  constructor(core: ReplicaCore) {
+    this.#core = core;
+    this.#followUps = new FollowUpWrites(core);
+    this.#setAside = new SetAsideRecords(core, this.counts, (conflict) => {
+      this.#followUps.conflict(conflict);
+      for (const { followUps } of core.led) followUps.conflict(conflict);
+    });
+    // The last process may have stopped before its follow-up writes: checks all zones of this gateway once.
+    if (core.origins.headSeq > 0) this.#followUps.zonesReady(core.readyZones());
+  }
+
+  /** See `Replica.followUpsPaused`. */
+  followUpsPaused = false;
+
+  /** See `ReplicatedLog.merge`. */
+  merge(entry: LogEntry, now: Instant): MergeResult {
+    const { origins } = this.#core;
+    const origin = must(origins.get(entry.origin), 'an entry of an origin that was not introduced');
+    // Entries of the own log are here, unless the database is a restored backup, which replication finds out by the
+    // head.
+    if (origin === origins.own || hasSeq(origin.seen, entry.seq)) return 'seen';
+    if (!this.#apply(origin, placeOf(entry), entry.records, now)) return 'deferred';
+    origins.markSeen(origin, { from: entry.seq, to: entry.seq });
+    this.runFollowUps(now);
+    return 'applied';
+  }
+
+  /** See `ReplicatedLog.wouldDefer`. */
+  wouldDefer({ origin: id, seq, records }: LogEntry, now: Instant): boolean {
+    const origin = must(this.#core.origins.get(id), 'an entry of an origin that was not introduced');
+    const zones = this.#zonesWith(records);
+    const writer = { origin: id, seq, nodeId: origin.nodeId };
+    return records.some((record) => {
+      if (recordProblem(record) !== undefined) return false;
+      if (record.stamp > now.wallUs + aheadUsMax) return true;
+      return zones.judge(record.kind, record.key, record.term, writer).kind === 'unknown';
+    });
+  }
+
+  /** See `Replica.listIfFenced`. */
+  listIfFenced({ origin: id, seq, records }: LogEntry, now: Instant): void {
+    const { origins, zones } = this.#core;
+    const origin = origins.get(id);
+    if (origin === undefined || hasSeq(origin.seen, seq)) return;
+    for (const record of records) {
+      const verdict = zones.judge(record.kind, record.key, record.term, {
+        origin: id,
+        seq,
+        nodeId: origin.nodeId,
+      });
+      if (verdict.kind !== 'over') continue;
+      const { chain } = verdict.zone;
+      const successor = chain[chain.findIndex(({ term }) => term === record.term) - 1];
+      // A writer that gave the zone away itself had logged all that counts. So this entry was never chosen.
+      if (successor === undefined || successor.cause === 'taken-over')
+        this.#setAside.conflict(origin, seq, record, verdict.zone, now.wallUs);
+    }
+  }
+
+  /** See `ReplicatedLog.join`. */
+  join(page: Page, context: ReadonlyMap<OriginId, SeqRanges>, now: Instant): number {
+    const core = this.#core;
+    const { conflicts = [] } = page;
+    const rows = joinableRows(core, page).filter((row) => row.stamp <= now.wallUs + aheadUsMax);
+    const missing = missingFrom(core, page, context);
+    const stamp = rows.reduce((highest, row) => Math.max(highest, row.stamp), 0);
+    const scope = core.mergeScope(stamp, now);
+    let joined = 0;
+    const ungranted = new Set<number>();
+    for (const row of rows) {
+      const origin = must(core.origins.get(row.origin), 'a row of an origin that was not introduced');
+      const problem = recordProblem(row);
+      if (problem !== undefined) {
+        this.#setAside.quarantine('malformed', origin, row.seq, row, now.wallUs);
+        continue;
+      }
+      const verdict = core.zones.judge(row.kind, row.key, row.term, { ...row, nodeId: origin.nodeId });
+      if (this.#record(scope, origin, row, row, verdict, now)) joined += 1;
+      if (verdict.kind === 'unknown') ungranted.add(row.term);
+    }
+    for (const term of ungranted) noteUngranted(core, term);
+    for (const held of missing) this.#drop(scope, held);
+    for (const row of conflicts) {
+      const origin = must(core.origins.get(row.origin), 'a row of an origin that was not introduced');
+      if (recordProblem(row) === undefined) this.#setAside.judgeConflict(origin, row.seq, row, now.wallUs);
+    }
+    core.finish(scope);
+    this.counts.joined += joined;
+    this.counts.dropped += missing.length;
+    this.runFollowUps(now);
+    return joined + missing.length;
+  }
+
+  /** See `ReplicatedLog.adoptContext`. */
+  adoptContext(context: ReadonlyMap<OriginId, SeqRanges>, now: Instant): void {
+    const { origins } = this.#core;
+    for (const [id, seen] of context) {
+      const origin = must(origins.get(id), 'an origin that was not introduced');
+      if (origin === origins.own) continue;
+      for (const range of seen) origins.markSeen(origin, range);
+    }
+    // After a transfer of whole state all grants are here, and undecided conflicts can be decided.
+    if (this.#setAside.hasUndecided) this.#mergeRightful(now);
+    this.runFollowUps(now);
+  }
+
+  /** Does what follows from merged entries and own commands, in the same transaction. */
+  runFollowUps(now: Instant): void {
+    const core = this.#core;
+    const before = core.takeZonesBefore();
+    if (before !== undefined) this.#zonesMoved(before, now);
+    this.#followUps.zonesReady(core.markReady());
+    if (this.#followUps.pending && !this.followUpsPaused) {
+      const scope = core.scope(now);
+      this.#followUps.run(scope);
+      core.finish(scope);
+    }
+    if (core.zonesMoved) this.runFollowUps(now);
+    if (core.hasMalformed) this.#mergeReleased(now);
+  }
+
+  /** Applies the records of one entry together; answers false, and applies none, where the entry must be deferred. */
+  #apply(origin: Origin, place: Place, records: readonly ReplicatedRecord[], now: Instant): boolean {
+    const core = this.#core;
+    const { seq } = place;
+    const readable = this.#withoutMalformed(origin, seq, records, now);
+    if (readable.length === 0) return true;
+    const stamp = readable.reduce((highest, record) => Math.max(highest, record.stamp), 0);
+    if (stamp > now.wallUs + aheadUsMax) {
+      this.counts.ahead += 1;
+      return false;
+    }
+    const zones = this.#zonesWith(readable);
+    const writer = { origin: origin.id, seq, nodeId: origin.nodeId };
+    const verdicts: Verdict[] = [];
+    for (const record of readable) {
+      const verdict = zones.judge(record.kind, record.key, record.term, writer);
+      if (verdict.kind === 'unknown') {
+        this.counts.deferred += 1;
+        return false;
+      }
+      verdicts.push(verdict);
+    }
+    const scope = core.mergeScope(stamp, now);
+    readable.forEach((record, i) => {
+      if (this.#record(scope, origin, place, record, verdicts[i] as Verdict, now)) this.counts.applied += 1;
+    });
+    core.finish(scope);
+    return true;
+  }
+
+  /** The zones with the grants among these records. */
+  #zonesWith(records: readonly ReplicatedRecord[]): Zones {
+    const grants = records.filter(({ kind, value }) => kind === Kind.zone && value !== null);
+    if (grants.length === 0) return this.#core.zones;
+    return new Zones([...readGrants(this.#core.store), ...grants.map((grant) => zoneValue(grant as Row))]);
+  }
+
+  /**
+   * Puts malformed records into quarantine; answers the records of the entry that are to be applied. An entry is
+   * applied as a whole or not at all, so that is none of them, unless all malformed ones are overwritten: other
+   * gateways may get the entry without those, and all must come to the same state.
+   */
+  #withoutMalformed(
+    origin: Origin,
+    seq: number,
+    records: readonly ReplicatedRecord[],
+    now: Instant,
+  ): readonly ReplicatedRecord[] {
+    const malformed = records.filter((record) => recordProblem(record) !== undefined);
+    if (malformed.length === 0) return records;
+    for (const record of malformed) this.#setAside.quarantine('malformed', origin, seq, record, now.wallUs);
+    const rest = records.filter((record) => !malformed.includes(record));
+    if (malformed.every((record) => this.#setAside.isOverwritten(record))) return rest;
+    for (const record of rest) this.#setAside.quarantine('beside-malformed', origin, seq, record, now.wallUs);
+    this.#setAside.reloadMalformed();
+    return [];
+  }
+
+  /** Merges records that came with malformed ones, once all of those are overwritten. */
+  #mergeReleased(now: Instant): void {
+    const released = this.#setAside.takeReleased();
+    if (released.length === 0) return;
+    for (const { origin, seq, beside } of released) {
+      // Where the entry must be deferred, its records stay in quarantine, and come again with whole state or an audit.
+      if (this.#apply(origin, placeOf({ seq, records: beside }), beside.map(recordOf), now))
+        this.#setAside.remove(beside);
+    }
+    this.runFollowUps(now);
+  }
+
+  /** Applies one record, or sets it aside, as the verdict says; answers whether the register changed. */
+  #record(
+    scope: WriteScope,
+    origin: Origin,
+    place: Place,
+    record: ReplicatedRecord,
+    verdict: Verdict,
+    now: Instant,
+  ): boolean {
+    const { seq } = place;
+    switch (verdict.kind) {
+      case 'legitimate':
+      // Only in a page of whole state: the other replica knows a grant that is missing here.
+      case 'unknown':
+        return this.#take(scope, origin, place, record, now);
+      case 'over':
+        this.#setAside.conflict(origin, seq, record, verdict.zone, now.wallUs);
+        return false;
+      case 'stranger':
+        this.#setAside.quarantine('stranger', origin, seq, record, now.wallUs);
+        return false;
+    }
+  }
+
+  #take(
+    scope: WriteScope,
+    origin: Origin,
+    { seq, beside }: Place,
+    record: ReplicatedRecord,
+    now: Instant,
+  ): boolean {
+    const core = this.#core;
+    const held = core.store.get(record.kind as Kind, record.key);
+    const outcome = merge(held, record);
+    if (outcome.kind === 'duplicate') {
+      if (held !== undefined) this.#keepLowerDot(held, origin, seq);
+      return false;
+    }
+    // A held register that is a conflict by now gives way, even to a lower version.
+    if (outcome.kind === 'older' && !(held !== undefined && this.#setAside.isInvalid(held, record)))
+      return false;
+    if (outcome.kind === 'conflict' && held !== undefined) {
+      const heldOrigin = core.origins.ofRow(held);
+      // The register was proved to be deleted (`WriteScope.deleteWithoutLog`), and this record of it comes late.
+      if (heldOrigin === undefined) return false;
+      if (!outcome.incomingWins) {
+        this.#setAside.quarantine('forked', origin, seq, record, now.wallUs);
+        return false;
+      }
+      this.#setAside.quarantine('forked', heldOrigin, held.seq, recordOf(held), now.wallUs);
+    }
+    core.origins.persist(origin);
+    if (held !== undefined) {
+      this.#setAside.keepReplaced(held, record, origin, seq, now.wallUs);
+      core.origins.keepHead(held.origin);
+    }
+    const row = scope.putMerged(record, { origin: origin.ref, seq, beside }, held);
+    raiseIndexFloors(scope, held, row);
+    if (held !== undefined && losesByTerm(held, row)) this.#followUps.overtaken(held);
+    if (row.kind === Kind.zone && row.value !== null) {
+      const grant = zoneValue(row);
+      // Any server may come to lead a group.
+      if (grant.ownerId === core.nodeId || core.groups.has(grant.ownerId)) takeLockDelays(scope, grant);
+    }
+    this.#changed(held, row);
+    return true;
+  }
+
+  #changed(before: Row | undefined, after: Row): void {
+    this.#followUps.merged(before, after);
+    for (const { followUps } of this.#core.led) followUps.merged(before, after);
+  }
+
+  /**
+   * Two gateways have logged the same version of a register that a source Consul decides. All replicas keep the lower
+   * dot. Otherwise one could tell a third replica that one entry is superseded, and another one the same of the other
+   * entry.
+   */
+  #keepLowerDot(held: Row, origin: Origin, seq: number): void {
+    const { origins, store } = this.#core;
+    const heldOrigin = origins.ofRow(held);
+    if (heldOrigin === undefined || heldOrigin.id < origin.id) return;
+    if (heldOrigin === origin && held.seq <= seq) return;
+    origins.persist(origin);
+    origins.keepHead(held.origin);
+    store.put({ ...held, origin: origin.ref, seq });
+  }
+
+  /** Removes a register that another replica has proved to be deleted. */
+  #drop(scope: WriteScope, held: Row): void {
+    this.#core.origins.keepHead(held.origin);
+    if (held.value === null) {
+      scope.removeRow(held.kind, held.key);
+      return;
+    }
+    scope.deleteWithoutLog(held);
+    this.#changed(held, { ...held, value: null });
+  }
+
+  /** After zones changed: held registers may be conflicts now, and conflicts may be none any more. */
+  #zonesMoved(before: Zones, now: Instant): void {
+    for (const { row, origin, zone } of invalidatedRows(this.#core, before)) {
+      this.#setAside.conflict(origin, row.seq, recordOf(row), zone, now.wallUs);
+    }
+    this.#mergeRightful(now);
+  }
+
+  /** Merges the records that are no longer conflicts. */
+  #mergeRightful(now: Instant): void {
+    for (const { conflict, origin } of this.#setAside.takeRightful(now.wallUs)) {
+      const scope = this.#core.mergeScope(conflict.stamp, now);
+      this.#take(scope, origin, { seq: conflict.seq, beside: 0 }, recordOf(conflict), now);
+      this.#core.finish(scope);
+    }
+  }
+}

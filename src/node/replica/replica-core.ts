@@ -1,0 +1,275 @@
+import type { OriginId } from '../../crdt/log-entry.ts';
+import { coversRanges, parseRanges } from '../../crdt/seq-ranges.ts';
+import type { Instant } from '../../kernel/instant.ts';
+import { nextStamp, type GatewayIndex } from '../../kernel/stamp.ts';
+import { readGroups, type GroupValue } from '../../state/groups.ts';
+import { phaseRules, PhaseTable } from '../../state/migration/rules.ts';
+import { Kind } from '../../state/kinds.ts';
+import { sessionValue } from '../../state/sessions/health.ts';
+import type { Row, Store } from '../../state/store.ts';
+import { topic, withTopics } from '../../state/topics.ts';
+import { keySeparator } from '../../state/catalog/key.ts';
+import { WriteScope, type ProcessStart, type WriteRights } from '../../state/write-scope.ts';
+import { readGrants, Zones, type Zone } from '../../state/zones/zones.ts';
+import type { FollowUpWrites } from './follow-up-writes.ts';
+import { Origins, type Origin } from './origins.ts';
+import { rightsOf } from './write-rights.ts';
+import type { Writer } from './writer.ts';
+
+export interface ReplicaOptions {
+  readonly store: Store;
+  readonly origin: OriginId;
+  /** Id of this gateway's node. Grants name their owner by it. */
+  readonly nodeId: string;
+  /** Name of this gateway's node, whose catalog entries only this gateway writes. Left out: it has none. */
+  readonly nodeName?: string;
+}
+
+/**
+ * What all parts of a replica share: the store, the logs, the zones, the rules of a migration, and the clock. Every
+ * change of the state goes through a scope that is made here, and ends in `finish`.
+ */
+export class ReplicaCore implements Writer {
+  readonly store: Store;
+  readonly nodeId: string;
+  readonly origins: Origins;
+  /** The groups that this server leads. Their follow-up writes hear of all changes, this gateway's own included. */
+  readonly led = new Set<Writer & { readonly followUps: FollowUpWrites }>();
+  readonly #ownNode: string | undefined;
+  /** The highest index given so far. No stamp in the state is above it. */
+  #highest: number;
+  readonly #startIndex: number;
+  /** Undefined before the first scope. */
+  #start: ProcessStart | undefined;
+  /** The highest clock reading told to other gateways. Later stamps are above it. */
+  #clock = 0;
+  #zones: Zones;
+  #phases: PhaseTable;
+  #groups: ReadonlyMap<string, GroupValue>;
+  /** The zones before they changed; undefined while nobody has to react to a change. */
+  #zonesBefore: Zones | undefined;
+  /** This gateway's zones in which it may write: everything that counts of earlier owners' logs is here. */
+  readonly #ready = new Set<Zone>();
+  /** This gateway's other zones. */
+  readonly #awaitingLogs = new Set<Zone>();
+  #zonesPaused = false;
+  #touched = new Set<string>();
+  #collectedBelow: number;
+  /** There are malformed records in quarantine. */
+  hasMalformed = false;
+  /** There are records in quarantine or among the conflicts. */
+  hasSetAside: boolean;
+
+  constructor(options: ReplicaOptions) {
+    this.store = options.store;
+    this.nodeId = options.nodeId;
+    this.#ownNode = options.nodeName?.toLowerCase();
+    this.origins = new Origins(options.store, options.origin, options.nodeId);
+    this.#highest = Math.max(1, options.store.highestIndex());
+    this.#startIndex = this.#highest;
+    this.#zones = new Zones(readGrants(options.store));
+    this.#phases = new PhaseTable(phaseRules(options.store));
+    this.#groups = readGroups(options.store);
+    this.#rights = rightsOf(this);
+    this.#sortZones();
+    this.markReady();
+    this.#collectedBelow = Number(options.store.getMeta('collected-below') ?? 0);
+    const { store } = options;
+    this.hasSetAside = store.setAsideCount('quarantine').now + store.setAsideCount('conflicts').now > 0;
+  }
+
+  /** See `ReplicatedLog.collectedBelow`. */
+  get collectedBelow(): number {
+    return this.#collectedBelow;
+  }
+
+  /** Tombstones up to this index were removed. */
+  collected(index: number): void {
+    if (index < this.#collectedBelow) return;
+    this.#collectedBelow = index + 1;
+    this.store.setMeta('collected-below', String(this.#collectedBelow));
+  }
+
+  get highest(): GatewayIndex {
+    return this.#highest as GatewayIndex;
+  }
+
+  get zones(): Zones {
+    return this.#zones;
+  }
+
+  /** The rules of a migration. */
+  get phases(): PhaseTable {
+    return this.#phases;
+  }
+
+  /** By id, dissolved ones included. A new map after each change. */
+  get groups(): ReadonlyMap<string, GroupValue> {
+    return this.#groups;
+  }
+
+  get log(): Origin {
+    return this.origins.own;
+  }
+
+  /** A scope for what this gateway decides. Its stamp is above `above`. */
+  scope(now: Instant, above = 0): WriteScope {
+    return new WriteScope({
+      store: this.store,
+      origin: this.origins.own.ref,
+      headSeq: this.origins.headSeq,
+      highest: this.#highest,
+      clock: Math.max(this.#clock, above),
+      now,
+      start: this.#startAt(now),
+      rights: this.#rights,
+      keepsChanges: this.led.size > 0,
+    });
+  }
+
+  /**
+   * A scope for what other gateways decided. All of it gets one index: the stamp, unless a higher index was given
+   * before.
+   */
+  mergeScope(stamp: number, now: Instant): WriteScope {
+    return new WriteScope({
+      store: this.store,
+      origin: this.origins.own.ref,
+      headSeq: this.origins.headSeq,
+      highest: this.#highest,
+      now,
+      start: this.#startAt(now),
+      mergedStamp: stamp,
+      rights: this.#rights,
+    });
+  }
+
+  #startAt({ monoMs }: Instant): ProcessStart {
+    this.#start ??= { index: this.#startIndex, monoMs };
+    return this.#start;
+  }
+
+  /** Takes over what a scope has changed. */
+  finish(scope: WriteScope): void {
+    if (!scope.changed) return;
+    scope.recordEntrySizes();
+    this.#highest = Math.max(this.#highest, scope.index);
+    this.origins.advance(scope.entryCount);
+    this.#touched = withTopics(this.#touched, scope.touched);
+    if (scope.touched.has(topic.zones)) this.reloadZones();
+    if (scope.touched.has(topic.groups)) this.#groups = readGroups(this.store);
+    for (const { before, after } of scope.changes)
+      for (const { followUps } of this.led) followUps.merged(before, after);
+    if (scope.touched.has(topic.migration)) this.#phases = new PhaseTable(phaseRules(this.store));
+  }
+
+  /** Whether zones changed since `takeZonesBefore`. */
+  get zonesMoved(): boolean {
+    return this.#zonesBefore !== undefined;
+  }
+
+  /** Whether `Merging.runFollowUps` has something to do after a command. */
+  get hasFollowUps(): boolean {
+    return this.zonesMoved || this.#awaitingLogs.size > 0 || this.hasMalformed;
+  }
+
+  /** The topics that changed since the last call. */
+  takeTouched(): ReadonlySet<string> {
+    if (this.#touched.size === 0) return nothing;
+    const touched = this.#touched;
+    this.#touched = new Set();
+    return touched;
+  }
+
+  /** See `ReplicatedLog.stampNow`. */
+  stampNow(nowUs: number): number {
+    this.#clock = nextStamp(Math.max(this.#highest, this.#clock), nowUs);
+    return this.#clock;
+  }
+
+  /** The zones before their first change since the last call; undefined when they have not changed. */
+  takeZonesBefore(): Zones | undefined {
+    const before = this.#zonesBefore;
+    this.#zonesBefore = undefined;
+    return before;
+  }
+
+  reloadZones(): void {
+    this.#zonesBefore ??= this.#zones;
+    this.#zones = new Zones(readGrants(this.store));
+    this.#sortZones();
+  }
+
+  /** Whether this gateway owns a zone and has everything that counts of its earlier owners' logs. */
+  isReady(zone: Zone): boolean {
+    return this.#ready.has(zone);
+  }
+
+  /** See `Replica.zonesPaused`. */
+  set zonesPaused(on: boolean) {
+    this.#zonesPaused = on;
+    if (on) this.#sortZones();
+  }
+
+  readyZones(): readonly Zone[] {
+    return [...this.#ready];
+  }
+
+  /** Marks and answers the zones that are ready now and were not before. */
+  markReady(): readonly Zone[] {
+    if (this.#awaitingLogs.size === 0 || this.#zonesPaused) return none;
+    const complete = [...this.#awaitingLogs].filter((zone) => this.missing(zone).length === 0);
+    for (const zone of complete) {
+      this.#awaitingLogs.delete(zone);
+      this.#ready.add(zone);
+    }
+    return complete;
+  }
+
+  /** The logs of a zone's earlier owners of which entries that count are missing here. */
+  missing({ chain }: Zone): readonly OriginId[] {
+    // The fences of a takeover say what the new owner had of all earlier owners' logs. Later entries are conflicts.
+    const takeover = chain.findIndex((grant) => grant.cause === 'taken-over');
+    const links = takeover < 0 ? chain : chain.slice(0, takeover + 1);
+    const fences = links.flatMap((grant) => grant.fences ?? []);
+    const missing = fences.filter(({ origin, seen }) => {
+      const log = this.origins.get(origin);
+      return log === undefined || !coversRanges(this.origins.seenOf(log), parseRanges(seen));
+    });
+    return [...new Set(missing.map(({ origin }) => origin))];
+  }
+
+  /** Id of the gateway or group that logged a row, or was given that session. What a dissolved group had is its heir's. */
+  readonly writerOf = (row: Row): string | undefined => {
+    const isSession = this.#groups.size > 0 && row.kind === Kind.session && row.value !== null;
+    const given = (isSession && sessionValue(row).groupId) || '';
+    const id = this.#groups.has(given) ? given : this.origins.ofRow(row)?.nodeId;
+    return id === undefined ? undefined : (this.#groups.get(id)?.heirId ?? id);
+  };
+
+  /** Whether a catalog key belongs to this gateway's own node. */
+  isOwnNode(key: string): boolean {
+    if (this.#ownNode === undefined) return false;
+    const end = key.indexOf(keySeparator);
+    return (end < 0 ? key : key.slice(0, end)) === this.#ownNode;
+  }
+
+  /** Shared by all scopes, since making one must cost little. */
+  readonly #rights: WriteRights;
+
+  /** Sorts this gateway's zones into ready ones and others. A ready zone stays ready while its term is the same. */
+  #sortZones(): void {
+    const before = new Set([...this.#ready].map(({ value }) => `${value.term} ${value.prefix}`));
+    this.#ready.clear();
+    this.#awaitingLogs.clear();
+    for (const { prefix } of this.#zones.list) {
+      const zone = this.#zones.get(prefix);
+      if (zone?.value.ownerId !== this.nodeId) continue;
+      const isReady = before.has(`${zone.value.term} ${prefix}`) || zone.value.fences === undefined;
+      (isReady && !this.#zonesPaused ? this.#ready : this.#awaitingLogs).add(zone);
+    }
+  }
+}
+
+const nothing: ReadonlySet<string> = new Set();
+const none: readonly Zone[] = [];

@@ -1,0 +1,125 @@
+import type { AclCommand, AclSeal } from '../../state/acl/commands.ts';
+import type { AclLink } from '../../state/acl/links.ts';
+import type {
+  AclAuthMethod,
+  AclBindingRule,
+  AclGrants,
+  AclPolicy,
+  AclRole,
+  AclToken,
+} from '../../state/acl/values.ts';
+import { flag, list, oneOf, struct, text, uint, type Schema } from '../../wire/schema.ts';
+
+// The encoding of commands on access control lists, for the gateway that decides them.
+
+const id = text(64);
+const name = text(1024);
+const longText = text(1024 * 1024);
+const many = 10_000;
+
+const link = struct<AclLink>({ id, name });
+const names = list(name, many);
+
+const grants = {
+  policies: list(link, many),
+  serviceIdentities: list(struct<AclGrants['serviceIdentities'][number]>({ name, datacenters: names }), many),
+  nodeIdentities: list(struct<AclGrants['nodeIdentities'][number]>({ name, datacenter: name }), many),
+  templatedPolicies: list(
+    struct<AclGrants['templatedPolicies'][number]>({ template: name, name, datacenters: names }),
+    many,
+  ),
+};
+
+/** The same with ids in place of links. */
+const held = { ...grants, policies: names };
+const tokenFields = {
+  accessorId: id,
+  secretId: longText,
+  description: longText,
+  local: flag,
+  authMethod: name,
+  createTime: id,
+  expirationTime: id,
+  expiresMs: uint(),
+  legacyType: oneOf('', 'client', 'management'),
+  legacyRules: longText,
+};
+const roleFields = { id, name, description: longText };
+const policy = struct<AclPolicy>({ ...roleFields, rules: longText, datacenters: names });
+const method = struct<AclAuthMethod>({
+  name,
+  type: name,
+  displayName: longText,
+  description: longText,
+  maxTokenTtlNs: uint(),
+  tokenLocality: name,
+  config: longText,
+});
+const rule = struct<AclBindingRule>({
+  id,
+  description: longText,
+  authMethod: name,
+  selector: longText,
+  bindType: name,
+  bindName: name,
+  bindVarsName: name,
+});
+const secret = struct<AclSeal['secrets'][number]>({
+  table: oneOf('token', 'auth-method'),
+  id: name,
+  text: longText,
+});
+
+type Of<K extends AclCommand['kind']> = Omit<Extract<AclCommand, { readonly kind: K }>, 'kind'>;
+type Variants = { readonly [K in AclCommand['kind']]: readonly [number, Schema<Of<K>>] };
+
+export const aclVariants: Variants = {
+  'acl-token-put': [
+    20,
+    struct<Of<'acl-token-put'>>({
+      isNew: flag,
+      token: struct<Of<'acl-token-put'>['token']>({ ...tokenFields, ...grants, roles: list(link, many) }),
+    }),
+  ],
+  'acl-policy-put': [21, struct<Of<'acl-policy-put'>>({ isNew: flag, policy })],
+  'acl-role-put': [
+    22,
+    struct<Of<'acl-role-put'>>({
+      isNew: flag,
+      role: struct<Of<'acl-role-put'>['role']>({ ...roleFields, ...grants }),
+    }),
+  ],
+  'acl-auth-method-put': [23, struct<Of<'acl-auth-method-put'>>({ method })],
+  'acl-binding-rule-put': [24, struct<Of<'acl-binding-rule-put'>>({ isNew: flag, rule })],
+  'acl-delete': [
+    25,
+    struct<Of<'acl-delete'>>({
+      table: oneOf('token', 'policy', 'role', 'auth-method', 'binding-rule'),
+      id: name,
+    }),
+  ],
+  'acl-bootstrap': [
+    26,
+    struct<Of<'acl-bootstrap'>>({
+      accessorId: id,
+      secretId: longText,
+      createTime: id,
+      by: oneOf('request', 'reset', 'configured'),
+      resetIndex: uint(),
+    }),
+  ],
+  'acl-expire': [27, struct<object>({})],
+  'acl-take-over': [
+    28,
+    struct<Of<'acl-take-over'>>({
+      isFirst: flag,
+      isLast: flag,
+      policies: list(policy, many),
+      roles: list(struct<AclRole>({ ...roleFields, ...held }), many),
+      tokens: list(struct<Omit<AclToken, 'authMethodTerm'>>({ ...tokenFields, ...held, roles: names }), many),
+      methods: list(method, many),
+      rules: list(rule, many),
+    }),
+  ],
+  'acl-seal': [29, struct<Of<'acl-seal'>>({ secrets: list(secret, many) })],
+};

@@ -1,0 +1,77 @@
+import { isFreshIndex } from '../../kernel/stamp.ts';
+import type { CommandOutcome } from '../../state/command.ts';
+import { getKv, matchesIndex } from '../../state/kv/kv.ts';
+import { rowOfOp } from '../../state/kv/txn.ts';
+import type { ReadView, Row } from '../../state/store.ts';
+import type { ForwardedCommand } from './command-schema.ts';
+import type { KeyIndex } from './rpc-messages.ts';
+
+// Indexes belong to one gateway, and stamps are equal on all. So a command is forwarded with stamps, and answered with indexes.
+
+/** An index that no version ever has. */
+const impossibleIndex = 2n ** 64n - 1n;
+
+/** The indexes in a client's conditions on keys that another gateway may have made. */
+export function unknownIndexes(view: ReadView, command: ForwardedCommand): readonly KeyIndex[] {
+  const unknown: KeyIndex[] = [];
+  withStamps(view, command, (key, index) => {
+    if (index <= Number.MAX_SAFE_INTEGER) unknown.push({ key, index: Number(index) });
+    return undefined;
+  });
+  return unknown;
+}
+
+/**
+ * Replaces the indexes in a client's compare-and-set, which are this gateway's own, by the stamps of the same versions,
+ * which are equal on every gateway. `elsewhere` gives the stamps behind indexes of other gateways.
+ */
+export function withStamps(
+  view: ReadView,
+  command: ForwardedCommand,
+  elsewhere: (key: string, index: bigint) => bigint | undefined,
+): ForwardedCommand {
+  const stampOf = (key: string | undefined, row: Row | undefined, index: bigint): bigint => {
+    if (row !== undefined && index > 0n && matchesIndex(row, index)) return BigInt(row.stamp);
+    // This version is gone here. The owner could take the index for one of its own.
+    if (!isFreshIndex(index)) return index;
+    return (key === undefined ? undefined : elsewhere(key, index)) ?? impossibleIndex;
+  };
+  switch (command.kind) {
+    case 'kv-put': {
+      const { key, mode } = command;
+      if (mode.kind !== 'cas') return command;
+      return { ...command, mode: { kind: 'cas', index: stampOf(key, getKv(view, key), mode.index) } };
+    }
+    case 'kv-delete':
+      if (command.cas === undefined) return command;
+      return { ...command, cas: stampOf(command.key, getKv(view, command.key), command.cas) };
+    case 'txn':
+      return {
+        ...command,
+        ops: command.ops.map((op) =>
+          op.kind === 'unknown'
+            ? op
+            : { ...op, index: stampOf(op.kind === 'kv' ? op.key : undefined, rowOfOp(view, op), op.index) },
+        ),
+      };
+    default:
+      return command;
+  }
+}
+
+/** Replaces the owner's rows in an outcome by this gateway's, so that the client sees this gateway's indexes. */
+export function withLocalRows(view: ReadView, outcome: CommandOutcome): CommandOutcome {
+  if (outcome.kind !== 'txn') return outcome;
+  return {
+    ...outcome,
+    results: outcome.results.map((result) => {
+      if (result.kind === 'kv-empty') return result;
+      const held = view.get(result.row.kind, result.row.key);
+      if (held?.value && held.stamp === result.row.stamp) return { ...result, row: held };
+      // A later write has replaced that version here. Its stamp is an index that stands for it at every gateway.
+      const { stamp, born } = result.row;
+      const createIndex = held?.born === born ? held.createIndex : born;
+      return { ...result, row: { ...result.row, createIndex, modifyIndex: stamp } };
+    }),
+  };
+}

@@ -1,0 +1,180 @@
+import type { Instant } from '../../kernel/instant.ts';
+import type { Command, CommandOutcome } from '../../state/command.ts';
+import type { Endpoint } from '../../wire/endpoint.ts';
+import type { AppliedWaiters } from './applied-waiters.ts';
+import type { GroupIntents } from '../groups/group-intents.ts';
+import { noLeaderText } from '../groups/group-leader.ts';
+import type { Groups } from '../groups/groups.ts';
+import type { Decided, LargeCommands } from '../replica/large-commands.ts';
+import { sessionsOf, type LockIntents } from '../sessions/lock-intents.ts';
+import { ownershipRefusal } from '../replica/ownership.ts';
+import type { Forward, GroupRoute, LogPosition, RpcMessage } from './rpc-messages.ts';
+import type { SessionSearch } from '../sessions/session-search.ts';
+
+export interface OwnedCommandsOptions {
+  /** Node id of this gateway. */
+  readonly nodeId: string;
+  readonly waiters: AppliedWaiters;
+  readonly intents: LockIntents;
+  readonly groupIntents: GroupIntents;
+  readonly sessions: SessionSearch;
+  readonly groups: Pick<Groups, 'leadership'>;
+  /** See `Replica.refusal`. */
+  readonly refusal: (command: Command) => CommandOutcome | undefined;
+  /** How far this gateway has logged. */
+  readonly position: () => LogPosition;
+  /** Decides a command here and now. */
+  readonly decide: (command: Command) => CommandOutcome;
+  /** See `LargeCommands.postpone`. */
+  readonly postpone?: LargeCommands['postpone'];
+  readonly send: (to: Endpoint, message: RpcMessage) => void;
+  /** How long a request waits for an owner (Consul's `rpc_hold_timeout`). */
+  readonly holdMs: number;
+  readonly counts: { received: number; held: number };
+}
+
+/** How many commands may wait for this gateway to take over a zone. Further ones are refused. */
+const heldMax = 50_000;
+
+/** A command for a zone that was granted to this gateway, which still waits for logs of earlier owners. */
+interface Held {
+  readonly command: Command;
+  readonly dueMs: number;
+  readonly done: Decided;
+}
+
+/**
+ * The owner's side of `Forwarding`: carries out commands as this gateway, or as the leader of a group. A command waits for what it
+ * depends on: its sessions, its sender's earlier writes, and the end of its zone's handoff.
+ */
+export class OwnedCommands {
+  readonly #options: OwnedCommandsOptions;
+  #held: Held[] = [];
+  /** As `#held`, at the leader of a group. */
+  readonly #awaitingZones: ((now: Instant) => void)[] = [];
+
+  constructor(options: OwnedCommandsOptions) {
+    this.#options = options;
+  }
+
+  /** When `check` must be called at the latest. */
+  get nextMs(): number {
+    let next = Infinity;
+    for (const { dueMs } of this.#held) next = Math.min(next, dueMs);
+    return next;
+  }
+
+  /** Calls `work` once this replica knows whether the sessions of a command exist, or `refuse` if it cannot find out. */
+  withSessions(command: Command, now: Instant, refuse: Decided, work: (now: Instant) => void): void {
+    const { sessions } = this.#options;
+    const id = sessionsOf(command).find((each) => !sessions.knows(each));
+    if (id === undefined) return work(now);
+    return sessions.find(id, now, (result, at) => {
+      if (result.kind === 'unconfirmed') return refuse({ ...result, kind: 'not-owned' }, at);
+      // If this one does not exist, the command fails whatever its other sessions are.
+      return sessions.knows(id) ? this.withSessions(command, at, refuse, work) : work(at);
+    });
+  }
+
+  /** Carries out a command that another gateway forwarded. */
+  serve(from: Endpoint, forward: Forward, now: Instant): void {
+    const { waiters, send, holdMs, nodeId, intents, groupIntents, groups } = this.#options;
+    const { id, after, waitMs, command, route } = forward;
+    const ownerId = route?.groupId ?? nodeId;
+    const position = (): LogPosition => groups.leadership(ownerId)?.position ?? this.#options.position();
+    if (forward.from !== nodeId) this.#options.counts.received += 1;
+    const dueMs = now.monoMs + Math.min(waitMs, holdMs);
+    const respond = (outcome: CommandOutcome): void =>
+      send(from, { kind: 'forward-reply', id, outcome, position: position() });
+    const reply: Decided = (outcome, at) => {
+      if (outcome.kind !== 'not-owned' || outcome.owner === ownerId) return respond(outcome);
+      // The sender goes on to the owner, and this gateway will not learn the outcome.
+      intents.open(command, at)(false, at);
+      // Neither of them may have heard yet that this gateway has given the session to a group.
+      const locks = route === undefined ? groupIntents.needed(command, outcome.owner) : [];
+      return groupIntents.tell(locks, at, (problem) => respond(problem ?? outcome));
+    };
+    // Only a leader that has looked for its receipt may say why a repeated command is not taken.
+    if (route?.isRepeat === true) {
+      const leadership = groups.leadership(ownerId);
+      if (leadership?.ballot !== route.ballot) return reply(noLeader(ownerId), now);
+      if (leadership.mayHaveTaken(forward, route)) return leadership.serve(forward, route, reply);
+    }
+    return waiters.add(after, from, dueMs, now, (reached, at) => {
+      if (!reached) {
+        const reason = 'the owner has not seen all that the asking gateway wrote before';
+        return reply({ kind: 'not-owned', zone: '', owner: ownerId, reason }, at);
+      }
+      return this.withSessions(command, at, reply, (found) => {
+        if (route === undefined) this.decideOrHold({ command, dueMs, done: reply }, found);
+        else this.#serveAsLeader(forward, route, dueMs, reply, found);
+      });
+    });
+  }
+
+  #serveAsLeader(forward: Forward, route: GroupRoute, dueMs: number, reply: Decided, now: Instant): void {
+    const { groupId, ballot } = route;
+    const leadership = this.#options.groups.leadership(groupId);
+    if (leadership?.ballot !== ballot) return reply(noLeader(groupId), now);
+    const refusal = ownershipRefusal(leadership.writer, forward.command);
+    const isHandoff = refusal?.kind === 'not-owned' && refusal.owner === groupId;
+    if (!isHandoff) {
+      const { groupIntents } = this.#options;
+      return groupIntents.tell(groupIntents.needed(forward.command, groupId), now, (problem, at) =>
+        problem === undefined ? leadership.serve(forward, route, reply) : reply(problem, at),
+      );
+    }
+    if (now.monoMs >= dueMs || this.#awaitingZones.length >= heldMax) return reply(refusal, now);
+    this.#awaitingZones.push((at) => this.#serveAsLeader(forward, route, dueMs, reply, at));
+    return undefined;
+  }
+
+  /** Tries the held commands again. To be called after each batch. */
+  check(now: Instant): void {
+    for (const retry of this.#awaitingZones.splice(0)) retry(now);
+    if (this.#held.length === 0) return;
+    const held = this.#held;
+    this.#held = [];
+    for (const each of held) {
+      this.decide(each.command, now, (outcome, at) => {
+        if (this.#isNotReady(outcome) && at.monoMs < each.dueMs) this.#held.push(each);
+        else each.done(outcome, at);
+      });
+    }
+  }
+
+  /** As `decide`. While this gateway owns the zone and cannot write in it yet, the command waits. */
+  decideOrHold(held: Held, now: Instant): void {
+    this.decide(held.command, now, (outcome, at) =>
+      this.#isNotReady(outcome) ? this.hold(held, outcome, at) : held.done(outcome, at),
+    );
+  }
+
+  /** Decides the command now or, if it is large, in a transaction of its own. */
+  decide(command: Command, now: Instant, done: Decided): void {
+    const { decide, postpone, groupIntents, nodeId, refusal } = this.#options;
+    const locks = groupIntents.needed(command, nodeId);
+    const refused = locks.length === 0 ? undefined : refusal(command);
+    if (refused !== undefined) return done(refused, now);
+    return groupIntents.tell(locks, now, (problem, at) => {
+      if (problem !== undefined) done(problem, at);
+      else if (postpone?.(command, done) !== true) done(decide(command), at);
+    });
+  }
+
+  /** Whether this gateway is the owner, and cannot write yet. */
+  #isNotReady(outcome: CommandOutcome): boolean {
+    return outcome.kind === 'not-owned' && outcome.owner === this.#options.nodeId;
+  }
+
+  /** Keeps a command until this gateway can write in its zone. */
+  hold(held: Held, refusal: CommandOutcome, now: Instant): void {
+    if (this.#held.length >= heldMax) return held.done(refusal, now);
+    this.#options.counts.held += 1;
+    this.#held.push(held);
+  }
+}
+
+function noLeader(groupId: string): CommandOutcome {
+  return { kind: 'not-owned', zone: '', owner: groupId, reason: noLeaderText };
+}

@@ -1,0 +1,284 @@
+import { contiguousHead, noSeqs } from '../../crdt/seq-ranges.ts';
+import type { Instant } from '../../kernel/instant.ts';
+import type { Command, CommandOutcome } from '../../state/command.ts';
+import { getSession } from '../../state/sessions/sessions.ts';
+import type { ZoneValue } from '../../state/values.ts';
+import { externalNodes, zoneOfKey, zonesUnder } from '../../state/zones/zones.ts';
+import { isLive, type Member } from '../../swim/member.ts';
+import type { Endpoint } from '../../wire/endpoint.ts';
+import { keyCharsMax } from '../../wire/record.ts';
+import { AppliedWaiters, type Fetch } from './applied-waiters.ts';
+import { Calls } from './calls.ts';
+import { incompleteText } from '../startup/completeness.ts';
+import type { Confirmation } from './confirmation.ts';
+import { ConsistentReads, type ConfirmedZone, type Purpose } from './consistent-reads.ts';
+import { Forwarding, type ForwardingOptions } from './forwarding.ts';
+import { GroupIntents } from '../groups/group-intents.ts';
+import { noLeaderText } from '../groups/group-leader.ts';
+import type { Groups } from '../groups/groups.ts';
+import { IndexQuestions } from './index-questions.ts';
+import { LockIntents, type LockIntentsOptions } from '../sessions/lock-intents.ts';
+import type { Owner } from '../replica/owner.ts';
+import type { ConfirmScope, Effect } from '../machine-port.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { LogPosition, RpcMessage } from './rpc-messages.ts';
+import { SessionSearch } from '../sessions/session-search.ts';
+import { startingText } from '../startup/startup-check.ts';
+
+export interface RpcOptions
+  extends Pick<ForwardingOptions, 'postpone' | 'firstId'>, Pick<LockIntentsOptions, 'nowMs' | 'ageMs'> {
+  readonly nodeId: string;
+  readonly replica: Replica;
+  /** How long a request waits for the owner of a zone. */
+  readonly holdMs: number;
+  readonly owner: (nodeId: string) => Owner | undefined;
+  readonly groups: Pick<
+    Groups,
+    'leadership' | 'leaderOf' | 'fellowServers' | 'writers' | 'askHead' | 'hasMajority' | 'forSessions'
+  >;
+  /** All members, this gateway included. */
+  readonly members: () => readonly Member[];
+  readonly fetch: Fetch;
+  /** See `Completeness`. */
+  readonly isComplete: () => boolean;
+  /** Whether other gateways may have more of this one's log than its database: see `StartupCheck`. */
+  readonly isStarting: () => boolean;
+  readonly decide: (command: Command) => CommandOutcome;
+  readonly send: (to: Endpoint, message: RpcMessage) => void;
+  readonly emit: (effect: Effect) => void;
+}
+
+/**
+ * Requests between gateways of one datacenter: forwarded writes, consistent reads, and calls between their processes.
+ */
+export class Rpc {
+  readonly forwarding: Forwarding;
+  readonly consistentReads: ConsistentReads;
+  readonly calls: Calls;
+  readonly #options: RpcOptions;
+  readonly #waiters: AppliedWaiters;
+  readonly #indexQuestions: IndexQuestions;
+  readonly #intents: LockIntents;
+  readonly #groupIntents: GroupIntents;
+  readonly #sessions: SessionSearch;
+
+  constructor(options: RpcOptions) {
+    this.#options = options;
+    const { nodeId, replica, holdMs, owner, groups, send, emit } = options;
+    this.#indexQuestions = new IndexQuestions(replica.view, send, options.firstId);
+    this.#waiters = new AppliedWaiters((position) => this.hasUpTo(position), options.fetch);
+    this.#intents = new LockIntents(options);
+    this.#groupIntents = new GroupIntents({
+      ...options,
+      command: (token, command, now) => this.forwarding.command(token, command, now),
+    });
+    this.#sessions = new SessionSearch({
+      ...options,
+      view: replica.view,
+      catchUp: (now, done) => this.#catchUpWithAll(now, done),
+    });
+    const position = (): LogPosition => ({ origin: replica.origin, seq: replica.headSeq });
+    const shared = { nodeId, holdMs, owner, groups, send, position, waiters: this.#waiters };
+    this.forwarding = new Forwarding({
+      ...options,
+      ...shared,
+      view: replica.view,
+      intents: this.#intents,
+      indexQuestions: this.#indexQuestions,
+      groupIntents: this.#groupIntents,
+      sessions: this.#sessions,
+      refusal: (command) => replica.refusal(command),
+      answer: (token, outcome) => {
+        if (!this.#groupIntents.answered(token, outcome)) emit({ kind: 'answer', token, outcome });
+      },
+    });
+    this.consistentReads = new ConsistentReads({
+      ...shared,
+      firstId: options.firstId,
+      ownProblem: (prefix, ownerId) => this.#ownProblem(prefix, ownerId),
+      termOf: (prefix) => this.#zone(prefix)?.term ?? 0,
+      isLost: (session) => this.#isLost(session),
+      hasZone: (prefix, term) => {
+        const zone = this.#zone(prefix);
+        return zone !== undefined && zone.term >= term && replica.zoneAwaits(zone).length === 0;
+      },
+    });
+    this.calls = new Calls({
+      nodeId,
+      send,
+      result: (token, result) => emit({ kind: 'call-result', token, result }),
+    });
+  }
+
+  get nextTickMs(): number {
+    const { forwarding, consistentReads, calls } = this;
+    return Math.min(
+      forwarding.nextTickMs,
+      consistentReads.nextTickMs,
+      calls.nextTickMs,
+      this.#waiters.nextMs,
+      this.#indexQuestions.nextMs,
+      this.#intents.nextMs,
+      this.#sessions.nextMs,
+    );
+  }
+
+  /** Whether this replica has an origin's log up to this position. */
+  hasUpTo({ origin, seq }: LogPosition): boolean {
+    const { replica } = this.#options;
+    if (origin === replica.origin) return replica.headSeq >= seq;
+    return contiguousHead(replica.originLog(origin)?.seen ?? noSeqs) >= seq;
+  }
+
+  receive(from: Endpoint, message: RpcMessage, now: Instant): void {
+    switch (message.kind) {
+      case 'forward':
+      case 'forward-reply':
+        return this.forwarding.receive(from, message, now);
+      case 'confirm':
+      case 'confirm-reply':
+        return this.consistentReads.receive(from, message, now);
+      case 'stamps-ask':
+      case 'stamps-tell':
+        return this.#indexQuestions.receive(from, message, now);
+      case 'call': {
+        const { id, service, body } = message;
+        const called = { pool: 'lan', to: from, from: message.from, id, service, body } as const;
+        return this.#options.emit({ kind: 'called', ...called });
+      }
+      case 'call-reply':
+        return this.calls.receiveReply(message);
+    }
+  }
+
+  /** Takes a client's command. A new session goes to the group of this region. Twins of Consul's sessions stay with gateways. */
+  command(token: number, command: Command, now: Instant): void {
+    const isNew =
+      command.kind === 'session-create' &&
+      command.session.paired !== true &&
+      !this.#sessions.knows(command.session.id);
+    const groupId = isNew ? this.#options.groups.forSessions() : undefined;
+    this.forwarding.command(token, isNew && groupId !== undefined ? { ...command, groupId } : command, now);
+  }
+
+  confirm(token: number, scope: ConfirmScope, now: Instant, session?: string): void {
+    const { emit } = this.#options;
+    const done = (confirmation: Confirmation): void => emit({ kind: 'confirmed', token, confirmation });
+    if (scope.kind === 'session') this.#sessions.find(scope.id, now, done);
+    else if (scope.kind === 'leader') this.#catchUpWithLeader(scope.id, now, done);
+    else this.consistentReads.confirm(() => this.#zonesOf(scope), now, done, purposeOf(scope, session));
+  }
+
+  /** Sends what waits for a group to its new leader. */
+  groupsChanged(now: Instant): void {
+    this.forwarding.groupsChanged(now);
+    this.consistentReads.groupsChanged(now);
+  }
+
+  #catchUpWithLeader(groupId: string, now: Instant, done: (result: Confirmation) => void): void {
+    const { groups, owner } = this.#options;
+    const unconfirmed = (): void =>
+      done({ kind: 'unconfirmed', zone: '', owner: groupId, reason: noLeaderText });
+    groups.askHead(groupId, (head) => {
+      const leader = owner(groupId)?.endpoint;
+      if (head === undefined || leader === undefined) return unconfirmed();
+      return this.#waiters.add(head, leader, now.monoMs + this.#options.holdMs, now, (isReached) =>
+        isReached ? done({ kind: 'confirmed' }) : unconfirmed(),
+      );
+    });
+  }
+
+  /** Confirms that this replica has all that any gateway had logged. That is not known while one of them has failed. */
+  #catchUpWithAll(now: Instant, done: (result: Confirmation) => void): void {
+    const { members, isComplete } = this.#options;
+    const unconfirmed = (owner: string, reason: string): void =>
+      done({ kind: 'unconfirmed', zone: '', owner, reason });
+    if (!isComplete()) return unconfirmed('', incompleteText);
+    return this.consistentReads.confirm(
+      () => this.#ownLogs(),
+      now,
+      (result) => {
+        const failed = members().find(({ state }) => state === 'failed');
+        if (failed === undefined) done(result);
+        else unconfirmed(failed.facts.name, 'it is not reachable, and may have created it');
+      },
+    );
+  }
+
+  /** Continues the requests whose conditions hold by now. To be called after each batch. */
+  check(now: Instant): void {
+    this.#waiters.check(now);
+    this.forwarding.check(now);
+    this.consistentReads.check(now);
+    this.#sessions.check(now);
+    this.#groupIntents.check(now);
+  }
+
+  tick(now: Instant): void {
+    this.forwarding.tick(now);
+    this.consistentReads.tick(now);
+    this.calls.tick(now);
+    this.#indexQuestions.tick(now);
+    this.#intents.tick(now);
+  }
+
+  /** The zones whose owners must be asked for a consistent read of this scope. */
+  #zonesOf(scope: Exclude<ConfirmScope, { kind: 'session' | 'leader' }>): readonly ConfirmedZone[] {
+    const { zones } = this.#options.replica;
+    switch (scope.kind) {
+      case 'key': {
+        const zone = zoneOfKey(zones, scope.key);
+        return zone === undefined ? [] : [zone];
+      }
+      case 'prefix':
+        return zonesUnder(zones, scope.prefix);
+      case 'group':
+        return [{ prefix: noZone, ownerId: scope.id, term: 0 }];
+      case 'catalog':
+      case 'sessions': {
+        const external = this.#zone(externalNodes) ?? this.#zone('');
+        return external === undefined ? [] : [external, ...this.#ownLogs()];
+      }
+    }
+  }
+
+  /** Every live gateway writes its own node and sessions, which belong to no zone. So does a group its sessions. */
+  #ownLogs(): readonly ConfirmedZone[] {
+    const { members, groups, owner } = this.#options;
+    const gateways = members().flatMap((member) => (isLive(member) ? member.facts.id : []));
+    const live = [...gateways, ...groups.writers().filter((id) => owner(id)?.reachable === true)];
+    return live.map((ownerId) => ({ prefix: noZone, ownerId, term: 0 }));
+  }
+
+  /** Whether a session's gateway or group counts as failed here, as for `LostSessions`. */
+  #isLost(session: string): boolean {
+    const { replica, groups, owner, nodeId } = this.#options;
+    const row = getSession(replica.view, session);
+    const id = (row && replica.writerOf(row)) ?? nodeId;
+    return replica.groups.has(id) ? !groups.hasMajority(id) : id !== nodeId && owner(id)?.reachable === false;
+  }
+
+  #zone(prefix: string): ZoneValue | undefined {
+    return this.#options.replica.zones.find((zone) => zone.prefix === prefix);
+  }
+
+  /** Why this gateway, or a group that it leads, does not decide for a zone now; undefined when it does. */
+  #ownProblem(prefix: string, ownerId: string): string | undefined {
+    if (prefix === noZone) return undefined;
+    const { replica, isStarting } = this.#options;
+    const zone = this.#zone(prefix);
+    if (zone?.ownerId !== ownerId) return 'the zone was given to another gateway';
+    if (ownerId === replica.nodeId && isStarting()) return startingText;
+    return replica.zoneReady(zone) ? undefined : 'its handoff to this gateway is in progress';
+  }
+}
+
+function purposeOf(scope: ConfirmScope, session: string | undefined): Purpose {
+  if (session !== undefined) return { session };
+  const prefix = scope.kind === 'key' ? scope.key : scope.kind === 'prefix' ? scope.prefix : undefined;
+  // No replicated key is that long.
+  return prefix === undefined || prefix.length > keyCharsMax ? {} : { prefix };
+}
+
+/** Stands for what a gateway writes outside of all zones: its node and its sessions. No zone has this prefix. */
+const noZone = '\u0000own';

@@ -1,0 +1,153 @@
+import type { Instant } from '../../kernel/instant.ts';
+import type { Command } from '../../state/command.ts';
+import { Kind } from '../../state/kinds.ts';
+import { sessionValue } from '../../state/sessions/health.ts';
+import { canonicalSessionId, sessionIdProblem } from '../../state/sessions/id.ts';
+import { lockOfIntent, type Lock } from '../../state/sessions/intents.ts';
+import { getSession } from '../../state/sessions/sessions.ts';
+import { zoneOfKey } from '../../state/zones/zones.ts';
+import type { Replica } from '../replica/replica.ts';
+
+interface Intent extends Lock {
+  /** Forwarded commands whose outcome is awaited here. */
+  open: number;
+  /** Until then a command whose outcome this gateway does not learn may still be carried out. */
+  untilMs: number;
+}
+
+export interface LockIntentsOptions {
+  readonly replica: Replica;
+  readonly holdMs: number;
+  readonly nowMs: number;
+  /** See `GatewayMachine.ageMs`. */
+  readonly ageMs: (nodeId: string, now: Instant) => number | undefined;
+}
+
+/** How long a forwarded command may be on its way, beside the times for which gateways hold it. */
+const transitMsMax = 30_000;
+export const sweepEveryMs = 5000;
+
+/** For how long after its intent a lock may still be granted. */
+export function intentMs(holdMs: number): number {
+  return transitMsMax + 3 * holdMs;
+}
+
+/**
+ * The locks that this gateway's sessions may hold without this replica having heard of it.
+ *
+ * A session is renewed only while the owners of its locks can be reached (`LostSessions`). So its gateway must know of a lock
+ * before the owner grants it:
+ *
+ *     client -> C      acquire k with session s
+ *     C -> B           forward; B created s. It stores the intent (s, k), and names the owner
+ *     C -> A           forward; A grants the lock, and is then cut off from B
+ *     client -> B      renew s; B asks A because of the intent, and refuses
+ *
+ * An intent is removed when this replica has the outcome, or has the owner's log from a time after the command.
+ */
+export class LockIntents {
+  readonly #options: LockIntentsOptions;
+  readonly #intents = new Map<string, Intent>();
+  #nextMs = Infinity;
+
+  constructor(options: LockIntentsOptions) {
+    this.#options = options;
+    for (const { key, value } of options.replica.view.range(Kind.lockIntent, '', undefined)) {
+      if (value === null) continue;
+      const intent = { ...lockOfIntent({ key }), open: 0, untilMs: 0 };
+      this.#intents.set(key, intent);
+      this.#keep(intent, options.nowMs);
+    }
+  }
+
+  get nextMs(): number {
+    return this.#nextMs;
+  }
+
+  /** The gateways, beside this one, that must see a command before its owner does. */
+  witnesses(command: Command): readonly string[] {
+    const { replica } = this.#options;
+    const creators = locksOf(command).flatMap((lock) => renewerOf(replica, lock) ?? []);
+    return [...new Set(creators)].filter((id) => id !== replica.nodeId && !replica.groups.has(id));
+  }
+
+  /** The command goes to another gateway. Returns a function to call at its end, with whether this replica has its outcome. */
+  open(command: Command, now: Instant): (isKnown: boolean, now: Instant) => void {
+    const { replica } = this.#options;
+    const intents = locksOf(command)
+      .filter((lock) => renewerOf(replica, lock) === replica.nodeId)
+      .map((lock) => this.#add(lock, now));
+    return (isKnown, at) => {
+      for (const intent of intents) {
+        intent.open -= 1;
+        if (!isKnown) this.#keep(intent, at.monoMs);
+        else if (intent.open === 0 && intent.untilMs === -Infinity) this.#remove(intent, at);
+      }
+    };
+  }
+
+  tick(now: Instant): void {
+    if (now.monoMs < this.#nextMs) return;
+    const { replica, ageMs } = this.#options;
+    for (const intent of this.#intents.values()) {
+      if (intent.open > 0) continue;
+      const ownerId = zoneOfKey(replica.zones, intent.key)?.ownerId ?? '';
+      const provedMs = now.monoMs - (ageMs(ownerId, now) ?? Infinity);
+      if (provedMs > intent.untilMs || getSession(replica.view, intent.session) === undefined)
+        this.#remove(intent, now);
+    }
+    this.#nextMs = this.#intents.size === 0 ? Infinity : now.monoMs + sweepEveryMs;
+  }
+
+  #add(lock: Lock, now: Instant): Intent {
+    const key = lock.session + lock.key;
+    let intent = this.#intents.get(key);
+    if (intent === undefined) {
+      this.#intents.set(key, (intent = { ...lock, open: 0, untilMs: -Infinity }));
+      const puts = [{ kind: Kind.lockIntent, key, value: Uint8Array.of(1) }];
+      this.#options.replica.step({ kind: 'local', puts, deletes: [], catalog: [] }, now);
+    }
+    intent.open += 1;
+    return intent;
+  }
+
+  #keep(intent: Intent, nowMs: number): void {
+    intent.untilMs = nowMs + intentMs(this.#options.holdMs);
+    this.#nextMs = Math.min(this.#nextMs, nowMs + sweepEveryMs);
+  }
+
+  #remove(intent: Intent, now: Instant): void {
+    const key = intent.session + intent.key;
+    this.#intents.delete(key);
+    const deletes = [{ kind: Kind.lockIntent, key }];
+    this.#options.replica.step({ kind: 'local', puts: [], deletes, catalog: [] }, now);
+  }
+}
+
+/** The gateway or group that renews the session, unless the session needs no renewal or is known to hold the lock. */
+export function renewerOf(replica: Replica, { session, key }: Lock): string | undefined {
+  const row = getSession(replica.view, session);
+  const held = row && replica.view.get(Kind.kv, key);
+  if (row === undefined || (held?.value && held.ix === session)) return undefined;
+  const { ttl, paired } = sessionValue(row);
+  return ttl === '' || paired === true ? undefined : replica.writerOf(row);
+}
+
+/** The sessions that must exist for a command to succeed. */
+export function sessionsOf(command: Command): readonly string[] {
+  if (command.kind !== 'prepared-query-put') return locksOf(command).map(({ session }) => session);
+  return lockOf('', command.query.session).map(({ session }) => session);
+}
+
+export function locksOf(command: Command): readonly Lock[] {
+  if (command.kind === 'kv-put')
+    return command.mode.kind === 'acquire' ? lockOf(command.key, command.mode.session) : [];
+  if (command.kind !== 'txn') return [];
+  return command.ops.flatMap((op) =>
+    op.kind === 'kv' && op.verb === 'lock' ? lockOf(op.key, op.session) : [],
+  );
+}
+
+function lockOf(key: string, session: string): readonly Lock[] {
+  return sessionIdProblem(session) === undefined ? [{ key, session: canonicalSessionId(session) }] : [];
+}

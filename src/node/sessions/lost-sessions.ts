@@ -1,0 +1,148 @@
+import type { Instant } from '../../kernel/instant.ts';
+import { Kind } from '../../state/kinds.ts';
+import { releaseHoldings } from '../../state/sessions/end.ts';
+import { sessionValue } from '../../state/sessions/health.ts';
+import { sessionTtlMultiplier } from '../../state/sessions/timers.ts';
+import type { ZoneValue } from '../../state/values.ts';
+import type { WriteScope } from '../../state/write-scope.ts';
+import { isLive, type Member } from '../../swim/member.ts';
+import type { Groups } from '../groups/groups.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { Writer } from '../replica/writer.ts';
+
+/**
+ * A gateway renews a session only if the owners of the locks that it holds have answered within this time. Both sides
+ * must know the same number, so it cannot be configured. Guess: a restart of an owner is bridged.
+ */
+export const renewalMsMax = 10_000;
+
+/** How often a zone whose handoff is in progress is looked at: its locks may be still to come. */
+const handoffPollMs = 1000;
+
+/**
+ * Frees the locks of sessions whose gateway has failed, so that a lock never has two holders.
+ *
+ * That gateway may live, cut off from here, and renew its sessions. Once it counts as failed, no question of it is
+ * confirmed here any more. So the last renewal is at most `renewalMsMax` later, and the session ends with its whole time
+ * after that. Only then is the lock released, and its lock-delay begins.
+ *
+ * The same holds for the sessions of a group, which counts as failed while most of its servers do.
+ */
+export class LostSessions {
+  readonly #replica: Replica;
+  readonly #ttlMsOf: (ttl: string) => number;
+  readonly #groups: Pick<Groups, 'leaderships' | 'hasMajority'> | undefined;
+  /** Since when gateways and groups count as failed, by id. */
+  readonly #failedMs = new Map<string, number>();
+  /** The node names of those that have left, by id. As in Consul, the sessions on such a node end at once. */
+  readonly #left = new Map<string, string>();
+  /** By grant: since when this gateway has decided the keys of each zone, as its owner or as the leader of its group. */
+  #ownedMs = new Map<string, number>();
+  #nextMs = Infinity;
+
+  constructor(
+    replica: Replica,
+    ttlMsOf: (ttl: string) => number,
+    groups?: Pick<Groups, 'leaderships' | 'hasMajority'>,
+  ) {
+    this.#groups = groups;
+    this.#replica = replica;
+    this.#ttlMsOf = ttlMsOf;
+  }
+
+  /** When `tick` has something to do next, on the monotonic clock. */
+  get nextMs(): number {
+    return this.#nextMs;
+  }
+
+  memberChanged({ facts: { id, name }, state }: Member, isForgotten: boolean, { monoMs }: Instant): void {
+    const hasLeft = isForgotten || state === 'left';
+    if (hasLeft) this.#left.set(id, name.toLowerCase());
+    else this.#left.delete(id);
+    if (isLive({ state }) && !hasLeft) this.#failedMs.delete(id);
+    else if (!this.#failedMs.has(id)) this.#failedMs.set(id, monoMs);
+    if (this.#failedMs.has(id)) this.#nextMs = Math.min(this.#nextMs, monoMs);
+  }
+
+  groupsChanged(now: Instant): void {
+    for (const { id, heirId } of this.#replica.groups.values()) {
+      if (heirId !== undefined || this.#groups?.hasMajority(id) === true) this.#failedMs.delete(id);
+      else if (!this.#failedMs.has(id)) this.#failedMs.set(id, now.monoMs);
+    }
+    this.zonesChanged(now);
+  }
+
+  /**
+   * A new owner, or a group's new leader, does not know when the one before it last answered a failed gateway: in its new zones the whole time begins
+   * again. A zone that it has granted to itself is not new.
+   */
+  zonesChanged({ monoMs }: Instant): void {
+    const before = this.#ownedMs;
+    const own = this.#ownZones.map((zone) => {
+      const sinceMs =
+        before.get(this.#tenure(zone)) ?? (zone.basis && before.get(this.#tenure(zone, zone.basis)));
+      return [this.#tenure(zone), sinceMs ?? monoMs] as const;
+    });
+    this.#ownedMs = new Map(own);
+    if (this.#failedMs.size > 0) this.#nextMs = monoMs;
+  }
+
+  tick(now: Instant): void {
+    if (now.monoMs < this.#nextMs) return;
+    const isReady = this.#ownZones.every((zone) => this.#replica.zoneReady(zone));
+    this.#nextMs = isReady ? Infinity : now.monoMs + handoffPollMs;
+    this.#replica.write(now, (scope, writer) => this.#release(scope, writer));
+    for (const leadership of this.#groups?.leaderships() ?? []) {
+      leadership.decide((scope) => {
+        this.#release(scope, leadership.writer);
+        return { kind: 'session' };
+      });
+    }
+  }
+
+  /** Frees what lost sessions hold in a writer's zones, and notes when the next of them ends. */
+  #release(scope: WriteScope, writer: Writer): void {
+    for (const [id, zones] of holdersOf(writer)) {
+      const row = scope.view.get(Kind.session, id);
+      if (!row?.value || scope.isOwn(row)) continue;
+      const ownerId = scope.writerOf(row) ?? '';
+      const failedMs = this.#failedMs.get(ownerId);
+      const session = sessionValue(row);
+      // The client of a twin renews it at the source Consul, through any gateway.
+      if (failedMs === undefined || session.paired === true) continue;
+      const ownedMs = zones.map((zone) => this.#ownedMs.get(this.#tenure(zone)) ?? scope.monoMs);
+      const sinceMs = this.#left.get(ownerId) === row.ix ? -Infinity : Math.max(failedMs, ...ownedMs);
+      const endMs = sinceMs + renewalMsMax + sessionTtlMultiplier * this.#ttlMsOf(session.ttl);
+      if (endMs <= scope.monoMs) releaseHoldings(scope, id, session);
+      else this.#nextMs = Math.min(this.#nextMs, endMs);
+    }
+  }
+
+  get #ownZones(): readonly ZoneValue[] {
+    const { zones, nodeId } = this.#replica;
+    return zones.filter(({ ownerId }) => ownerId === nodeId || this.#ballotOf(ownerId) !== undefined);
+  }
+
+  #ballotOf(ownerId: string): number | undefined {
+    return this.#groups?.leaderships().find(({ groupId }) => groupId === ownerId)?.ballot;
+  }
+
+  /** Names a grant together with who decides for the zone's owner. */
+  #tenure(zone: ZoneValue, { prefix, term }: Pick<ZoneValue, 'prefix' | 'term'> = zone): string {
+    return `${zone.ownerId} ${this.#ballotOf(zone.ownerId)} ${term} ${prefix}`;
+  }
+}
+
+/** The sessions that hold locks or prepared queries in a writer's ready zones, each with those zones. */
+function holdersOf(writer: Writer): ReadonlyMap<string, readonly ZoneValue[]> {
+  const holders = new Map<string, ZoneValue[]>();
+  for (const kind of [Kind.kv, Kind.preparedQuery]) {
+    for (const { key, value, ix } of writer.store.indexed(kind)) {
+      const zone = writer.zones.ofRegister(kind, key);
+      if (value === null || ix === null || zone === undefined || !writer.isReady(zone)) continue;
+      const zones = holders.get(ix) ?? [];
+      if (!zones.includes(zone.value)) holders.set(ix, [...zones, zone.value]);
+    }
+  }
+  return holders;
+}
