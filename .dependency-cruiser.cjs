@@ -1,6 +1,9 @@
 // The layering of docs/ARCHITECTURE.md, checked. Arrows point one way; the core does no I/O.
 const pure =
-  '^(src/(kernel|crdt|state|wire|swim|replication|group|node|sharing)|compat/(wire|filter|prepared-query|routes|watch)|migration/(source/rules|copy/rules|copy-back/rules|measure/(evidence|rules)))/';
+  '^(src/(kernel|crdt|state|wire|swim|replication|group|node|sharing)|compat/(wire|filter|prepared-query|routes|watch)|migration/((consul|replication|reverse|locks|report)/rules|report/evidence))/';
+
+/** The folders of a migration that know its phases, and tell the others what to do. */
+const deciding = 'routing|dual-write|steps|gates|acl|fleet|operators|report/fleet';
 
 /** Belongs to the process, as the event loop does, and not to a gateway. */
 const scheduler = '^src/runtime/scheduler';
@@ -105,36 +108,35 @@ module.exports = {
     {
       name: 'migration-layers',
       severity: 'error',
-      comment:
-        'migration/authority decides with copy, copy-back and measure; all of them stand on what is known of Consul.',
-      from: { path: '^migration/(source|ports|terminal)/' },
-      to: { path: '^migration/(authority|copy|copy-back|measure)/' },
+      comment: 'All folders of a migration stand on the client of Consul and on the ports.',
+      from: { path: '^migration/(consul|ports|terminal)/' },
+      to: { path: `^migration/(${deciding}|replication|once|reverse|locks|report|swap)/` },
     },
     {
-      name: 'copy-knows-no-neighbour',
+      name: 'replication-knows-no-neighbour',
       severity: 'error',
-      from: { path: '^migration/copy/' },
-      to: { path: '^migration/(authority|copy-back|measure)/' },
+      from: { path: '^migration/(replication|once)/' },
+      to: { path: `^migration/(${deciding}|reverse|locks|report)/` },
     },
     {
-      name: 'copy-back-knows-no-neighbour',
+      name: 'reverse-knows-no-neighbour',
       severity: 'error',
-      from: { path: '^migration/copy-back/' },
-      to: { path: '^migration/(authority|copy|measure)/' },
+      from: { path: '^migration/reverse/' },
+      to: { path: `^migration/(${deciding}|replication|once|report)/` },
     },
     {
-      name: 'measure-knows-no-neighbour',
+      name: 'report-knows-no-neighbour',
       severity: 'error',
       comment: 'What measures moves no key.',
-      from: { path: '^migration/measure/' },
-      to: { path: '^migration/(authority|copy|copy-back)/' },
+      from: { path: '^migration/report/(?!fleet/)' },
+      to: { path: `^migration/(${deciding}|replication|once|reverse|locks)/` },
     },
     {
       name: 'commands-speak-http-only',
       severity: 'error',
       comment:
         'The one-time commands talk to a gateway as any client does: they must work against one on another machine.',
-      from: { path: '^(migration/(copy/once|measure/compare|terminal)|bin/cli/migrate/once)/' },
+      from: { path: '^(migration/(once|report/compare|terminal)|compat/cli/terminal|bin/cli/migrate/once)/' },
       to: {
         path: '^(compat/(routes|http|watch|agent|checks)|src/(io|runtime|node|state)|bin/gateway|test)/',
         pathNot: scheduler,
@@ -144,8 +146,8 @@ module.exports = {
       name: 'migration-on-ports',
       severity: 'error',
       comment:
-        'A migration asks the gateway around it through migration/ports, and meets HTTP at the interceptor.',
-      from: { path: '^migration/' },
+        'A migration asks the gateway around it through migration/ports, and meets HTTP at the interceptor. A swap runs on a host, without a gateway.',
+      from: { path: '^migration/(?!swap/)' },
       to: {
         path: '^(compat/(agent|checks|config|dns|fleet|watch)|src/(io|runtime|node|swim|replication|group)|bin|test)/',
         pathNot: scheduler,
@@ -155,9 +157,9 @@ module.exports = {
       name: 'evidence-and-report-are-apart',
       severity: 'error',
       comment: 'A report is read on any machine: it knows no gateway.',
-      from: { path: '^migration/measure/(evidence|report)/' },
+      from: { path: '^migration/report/(evidence/|html/|[^/]+$)' },
       to: {
-        path: '^(migration/(measure/(shadow|bypass)|source|ports)/|compat/(?!wire/)|src/(?!kernel/|state/migration)|bin/|test/)',
+        path: '^(migration/(report/(shadow|bypass|fleet)|consul|ports)/|compat/(?!wire/|cli/terminal/)|src/(?!kernel/|state/migration)|bin/|test/)',
       },
     },
     {

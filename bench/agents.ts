@@ -4,7 +4,7 @@ import { connect, createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { GatewayClient } from '../bin/light/gateway-client.ts';
+import { GatewayClient } from '../compat/light/host/gateway-client.ts';
 import { systemPorts } from '../compat/checks/runner-ports.ts';
 import { GatewayLink } from '../compat/light/gateway-link.ts';
 import type { HostState } from '../compat/light/protocol.ts';

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
-import { addConsulCommand } from './consul/command.ts';
-import { Misuse } from './shared/failure.ts';
-import { programName } from './shared/program-name.ts';
+import { addConsulCommand } from '../../compat/cli/command.ts';
+import { Misuse } from '../../compat/cli/shared/failure.ts';
+import { programName } from '../../compat/cli/shared/program-name.ts';
 
 export function registerCompletion(program: Command): void {
   addConsulCommand<object>(program, 'completion', {

@@ -1,62 +1,62 @@
 import { Command, CommanderError, type Option } from 'commander';
 import { closest } from '../../compat/config/closest.ts';
-import { normaliseArgv, type FlagKind } from './shared/argv.ts';
-import { misuseExitCode } from './shared/failure.ts';
-import { FlagsFirstCommand } from './shared/flags-first.ts';
-import { kindOfFlag } from './shared/flags.ts';
-import { reflow } from './shared/help-text.ts';
-import { printLastHint } from './shared/hints.ts';
-import { packageDirectory } from './shared/package-version.ts';
-import { calledAsConsul, programName } from './shared/program-name.ts';
+import { normaliseArgv, type FlagKind } from '../../compat/cli/shared/argv.ts';
+import { misuseExitCode } from '../../compat/cli/shared/failure.ts';
+import { FlagsFirstCommand } from '../../compat/cli/shared/flags-first.ts';
+import { kindOfFlag } from '../../compat/cli/shared/flags.ts';
+import { reflow } from '../../compat/cli/shared/help-text.ts';
+import { printLastHint } from '../../compat/cli/shared/hints.ts';
+import { packageDirectory } from './package-version.ts';
+import { calledAsConsul, programName } from '../../compat/cli/shared/program-name.ts';
 
 type Register = (program: Command) => void;
 
 /** By name. Each is loaded when it is called, and the ones below it with it. */
 const commands: Readonly<Record<string, () => Promise<Register>>> = {
-  acl: async () => (await import('./consul/acl/register.ts')).registerAcl,
+  acl: async () => (await import('../../compat/cli/acl/register.ts')).registerAcl,
   agent: async () => (await import('./agent/agent.ts')).registerAgent,
   assess: async () => (await import('./first-look/assess.ts')).registerAssess,
-  catalog: async () => (await import('./consul/catalog.ts')).registerCatalog,
+  catalog: async () => (await import('../../compat/cli/catalog.ts')).registerCatalog,
   completion: async () => (await import('./completion.ts')).registerCompletion,
-  config: async () => (await import('./consul/refused.ts')).registerConfig,
-  connect: async () => (await import('./consul/refused.ts')).registerConnect,
-  debug: async () => (await import('./consul/debug.ts')).registerDebug,
-  event: async () => (await import('./consul/event.ts')).registerEvent,
-  exec: async () => (await import('./consul/refused.ts')).registerExec,
+  config: async () => (await import('../../compat/cli/refused.ts')).registerConfig,
+  connect: async () => (await import('../../compat/cli/refused.ts')).registerConnect,
+  debug: async () => (await import('../../compat/cli/debug.ts')).registerDebug,
+  event: async () => (await import('../../compat/cli/event.ts')).registerEvent,
+  exec: async () => (await import('../../compat/cli/refused.ts')).registerExec,
   follow: async () => (await import('./fleet/sharing.ts')).registerFollow,
   'force-leave': async () => (await import('./fleet/join.ts')).registerForceLeave,
   info: async () => (await import('./agent/info.ts')).registerInfo,
-  intention: async () => (await import('./consul/refused.ts')).registerIntention,
+  intention: async () => (await import('../../compat/cli/refused.ts')).registerIntention,
   group: async () => (await import('./fleet/group.ts')).registerGroup,
   join: async () => (await import('./fleet/join.ts')).registerJoin,
   keygen: async () => (await import('./agent/keygen.ts')).registerKeygen,
   keyring: async () => (await import('./fleet/keyring.ts')).registerKeyring,
-  kv: async () => (await import('./consul/kv/register.ts')).registerKv,
+  kv: async () => (await import('../../compat/cli/kv/register.ts')).registerKv,
   leave: async () => (await import('./agent/leave.ts')).registerLeave,
-  lock: async () => (await import('./consul/lock/register.ts')).registerLock,
-  login: async () => (await import('./consul/login.ts')).registerLogin,
-  logout: async () => (await import('./consul/login.ts')).registerLogout,
-  maint: async () => (await import('./consul/maint.ts')).registerMaint,
+  lock: async () => (await import('../../compat/cli/lock/register.ts')).registerLock,
+  login: async () => (await import('../../compat/cli/login.ts')).registerLogin,
+  logout: async () => (await import('../../compat/cli/login.ts')).registerLogout,
+  maint: async () => (await import('../../compat/cli/maint.ts')).registerMaint,
   members: async () => (await import('./fleet/members.ts')).registerMembers,
   migrate: async () => (await import('./migrate/migrate.ts')).registerMigrate,
-  monitor: async () => (await import('./consul/monitor.ts')).registerMonitor,
-  operator: async () => (await import('./consul/operator/register.ts')).registerOperator,
-  peering: async () => (await import('./consul/refused.ts')).registerPeering,
+  monitor: async () => (await import('../../compat/cli/monitor.ts')).registerMonitor,
+  operator: async () => (await import('../../compat/cli/operator/register.ts')).registerOperator,
+  peering: async () => (await import('../../compat/cli/refused.ts')).registerPeering,
   reload: async () => (await import('./agent/reload.ts')).registerReload,
   report: async () => (await import('./migrate/report.ts')).registerReport,
-  resource: async () => (await import('./consul/refused.ts')).registerResource,
-  rtt: async () => (await import('./consul/rtt.ts')).registerRtt,
-  services: async () => (await import('./consul/services.ts')).registerServices,
+  resource: async () => (await import('../../compat/cli/refused.ts')).registerResource,
+  rtt: async () => (await import('../../compat/cli/rtt.ts')).registerRtt,
+  services: async () => (await import('../../compat/cli/services.ts')).registerServices,
   share: async () => (await import('./fleet/sharing.ts')).registerShare,
   snapshot: async () => (await import('./fleet/snapshot.ts')).registerSnapshot,
   status: async () => (await import('./fleet/status.ts')).registerStatus,
   swap: async () => (await import('./agent/swap.ts')).registerSwap,
-  tls: async () => (await import('./consul/tls/register.ts')).registerTls,
-  troubleshoot: async () => (await import('./consul/refused.ts')).registerTroubleshoot,
+  tls: async () => (await import('../../compat/cli/tls/register.ts')).registerTls,
+  troubleshoot: async () => (await import('../../compat/cli/refused.ts')).registerTroubleshoot,
   try: async () => (await import('./first-look/try.ts')).registerTry,
   validate: async () => (await import('./agent/validate.ts')).registerValidate,
   version: async () => (await import('./version.ts')).registerVersion,
-  watch: async () => (await import('./consul/watch/register.ts')).registerWatch,
+  watch: async () => (await import('../../compat/cli/watch/register.ts')).registerWatch,
   why: async () => (await import('./fleet/why.ts')).registerWhy,
   zone: async () => (await import('./fleet/zone.ts')).registerZone,
 };

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
-import { formatFlag, type Format } from './shared/flags.ts';
-import { packageVersion } from './shared/package-version.ts';
-import { calledAsConsul } from './shared/program-name.ts';
+import { formatFlag, type Format } from '../../compat/cli/shared/flags.ts';
+import { packageVersion } from './package-version.ts';
+import { calledAsConsul } from '../../compat/cli/shared/program-name.ts';
 
 /** The Consul whose agent and API the behaviour is checked against. */
 const consulReference = '1.21.4';

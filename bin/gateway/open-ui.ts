@@ -8,7 +8,7 @@ import { createUi, type UiOptions } from '../../compat/http/ui.ts';
 import type { RouteContext } from '../../compat/routes/context.ts';
 import { callerOf, denied, refusalOf } from '../../compat/routes/rights.ts';
 import { Query } from '../../compat/wire/query.ts';
-import { packageDirectory } from '../cli/shared/package-version.ts';
+import { packageDirectory } from '../cli/package-version.ts';
 
 export interface UiParts extends Pick<UiOptions, 'mayWrite' | 'onDefect'> {
   readonly config: AgentConfig;

@@ -7,7 +7,7 @@ import { Logging, type Log } from '../../src/io/host/logging.ts';
 import { collectOrphans } from '../../src/io/host/orphans.ts';
 import { openServiceManager } from '../../src/io/host/service-manager.ts';
 import { fatalDatabaseError, UnusableDatabaseError } from '../../src/io/store/sqlite/open.ts';
-import { packageVersion } from '../cli/shared/package-version.ts';
+import { packageVersion } from '../cli/package-version.ts';
 import type { GatewayOptions, RunningAgent } from './gateway.ts';
 import { sourceStack } from './source-stack.ts';
 

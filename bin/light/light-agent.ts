@@ -24,15 +24,15 @@ import type { GatewayOptions, RunningAgent } from '../gateway/gateway.ts';
 import { listen, tlsOnReload } from '../gateway/listeners.ts';
 import { logDefect } from '../gateway/log-defect.ts';
 import { ownApi } from '../gateway/own-api.ts';
-import { gatewayAccess } from './gateway-access.ts';
-import { GatewayClient } from './gateway-client.ts';
-import { GatewayProxy, type OwnAnswer } from './gateway-proxy.ts';
-import { HostStore } from './host-store.ts';
+import { gatewayAccess } from '../../compat/light/host/gateway-access.ts';
+import { GatewayClient } from '../../compat/light/host/gateway-client.ts';
+import { GatewayProxy, type OwnAnswer } from '../../compat/light/host/gateway-proxy.ts';
+import { HostStore } from '../../compat/light/host/host-store.ts';
 import { openLightDns } from './light-dns.ts';
 import { openLightHttp } from './light-http.ts';
-import { openLightMetrics } from './light-metrics.ts';
-import { lightCluster, lightSelf } from './light-self.ts';
-import { remoteAliases } from './remote-aliases.ts';
+import { openLightMetrics } from '../../compat/light/host/light-metrics.ts';
+import { lightCluster, lightSelf } from '../../compat/light/host/light-self.ts';
+import { remoteAliases } from '../../compat/light/host/remote-aliases.ts';
 
 /** A light agent whose checks run. It publishes nothing before `attach`, and opens no port before `listen`. */
 export interface LightAgent extends RunningAgent {

@@ -5,7 +5,7 @@ import type { Log } from '../../src/io/host/logging.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { logDefect } from '../gateway/log-defect.ts';
-import type { GatewayProxy } from './gateway-proxy.ts';
+import type { GatewayProxy } from '../../compat/light/host/gateway-proxy.ts';
 
 /** Serves DNS where the configuration has it. All catalogs are read at the gateway, which applies the token's permissions. */
 export async function openLightDns(

@@ -17,8 +17,8 @@ import type { Logging } from '../../src/io/host/logging.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { logDefect } from '../gateway/log-defect.ts';
-import type { GatewayProxy } from './gateway-proxy.ts';
-import { forwarding, lightRoutes } from './light-routes.ts';
+import type { GatewayProxy } from '../../compat/light/host/gateway-proxy.ts';
+import { forwarding, lightRoutes } from '../../compat/light/host/light-routes.ts';
 
 export interface LightHttpParts {
   readonly config: AgentConfig;

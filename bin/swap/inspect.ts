@@ -7,7 +7,7 @@ import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { hostState } from '../../compat/light/host-state.ts';
 import type { HostFacts } from '../../migration/operators/host-facts.ts';
 import { missingFile, startProblem } from '../gateway/start-problem.ts';
-import { readConsulFiles, type Registrations } from './consul-files.ts';
+import { readConsulFiles, type Registrations } from '../../migration/swap/consul-files.ts';
 import {
   blocks,
   checkFindings,
@@ -18,10 +18,10 @@ import {
   runningFindings,
   unmovableFindings,
   type Finding,
-} from './findings.ts';
-import type { Gateways, Write } from './gateways.ts';
-import { hostRegistrations, probeOnce, type Results } from './host.ts';
-import type { RunningAgent, Self } from './running-agent.ts';
+} from '../../migration/swap/findings.ts';
+import type { Gateways, Write } from '../../migration/swap/gateways.ts';
+import { hostRegistrations, probeOnce, type Results } from '../../migration/swap/host.ts';
+import type { RunningAgent, Self } from '../../migration/swap/running-agent.ts';
 
 /** The two sides of a swap. */
 export interface Sides {

@@ -1,12 +1,12 @@
 import { agentTokens } from '../../compat/acl/agent-tokens.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
-import { plural, terminalText } from '../../migration/terminal/format.ts';
+import { plural, terminalText } from '../../compat/cli/terminal/format.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { runAgent } from '../gateway/run-agent.ts';
-import { note, stops, type Finding } from './findings.ts';
-import { Gateways } from './gateways.ts';
+import { note, stops, type Finding } from '../../migration/swap/findings.ts';
+import { Gateways } from '../../migration/swap/gateways.ts';
 import { inspect, type Sides } from './inspect.ts';
-import { RunningAgent, type TokenFlags } from './running-agent.ts';
+import { RunningAgent, type TokenFlags } from '../../migration/swap/running-agent.ts';
 import { isSwapped, takeOver } from './take-over.ts';
 import { undo, undoFindings } from './undo.ts';
 

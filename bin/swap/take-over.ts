@@ -11,8 +11,8 @@ import { StartupError } from '../../src/kernel/startup-error.ts';
 import { authorityOf } from '../../src/state/migration/phases.ts';
 import type { GatewayOptions } from '../gateway/gateway.ts';
 import { openLightAgent, type LightAgent } from '../light/light-agent.ts';
-import { sessionFindings } from './findings.ts';
-import { Follower } from './follower.ts';
+import { sessionFindings } from '../../migration/swap/findings.ts';
+import { Follower } from '../../migration/swap/follower.ts';
 import { nodeToken, type Inspection, type Sides } from './inspect.ts';
 
 // The steps of a swap. Until step 3 Consul's agent is untouched, and a failure withdraws the light agent.

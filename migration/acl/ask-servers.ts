@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import type { SourceAnswer, SourceAsker, SourceQuestion } from '../consul/proxy/source-proxy.ts';
-import { encodeKeyPath } from '../consul/rules/key-rules.ts';
+import { encodeKeyPath } from '../../compat/wire/key-path.ts';
 
 // Reads whose outcome Consul's servers decide, whichever agent takes them. An agent's headers, its /v1/agent/self and its
 // /v1/internal/acl/authorize follow that agent's own configuration, which on a client agent need not be the servers'.

@@ -1,4 +1,4 @@
-import { plural } from '../terminal/format.ts';
+import { plural } from '../../compat/cli/terminal/format.ts';
 import type { Verdict } from '../gates/gate.ts';
 import type { VerdictsFact } from './fleet-verdicts.ts';
 

@@ -5,7 +5,7 @@ import { ConnectionError, type Requester } from '../consul/http/connection.ts';
 import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
 import { bodyText, ConsulRequests } from '../consul/read/consul-requests.ts';
 import { defaultBounds } from '../consul/read/http-consul-reader.ts';
-import { addressHint } from '../terminal/hints.ts';
+import { addressHint } from '../../compat/cli/terminal/hints.ts';
 import { lackingPermissions, type Permission } from './permissions.ts';
 
 /** A Consul that a command reads, with the user's token. */

@@ -1,5 +1,5 @@
 import { msText } from '../report/number-text.ts';
-import { bytes, count, duration, plural, shellWord } from '../terminal/format.ts';
+import { bytes, count, duration, plural, shellWord } from '../../compat/cli/terminal/format.ts';
 import { commitMs, siteMs } from './distances.ts';
 import type { Assessment, PrefixUse, Verdict } from './model.ts';
 

@@ -1,5 +1,5 @@
 import { msText } from '../report/number-text.ts';
-import { count, plural } from '../terminal/format.ts';
+import { count, plural } from '../../compat/cli/terminal/format.ts';
 import { siteMs } from './distances.ts';
 import type { Distances, Verdict } from './model.ts';
 

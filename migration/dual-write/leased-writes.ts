@@ -1,6 +1,6 @@
 import type { Reply } from '../../compat/wire/http.ts';
 import type { PhaseRule } from '../../src/state/migration/phases.ts';
-import { unreachable } from '../consul/proxy/replies.ts';
+import { unreachable } from '../../compat/proxy/replies.ts';
 import { readKey, type KeyReading } from '../consul/read/read-key.ts';
 import { gatewayKeys } from '../consul/rules/gateway-keys.ts';
 import { isDenied, plainAnswerOf } from '../consul/write/consul-txn.ts';

@@ -3,7 +3,7 @@ import { isJsonObject, type JsonObject } from '../../compat/wire/go-json.ts';
 import { failure, type Reply } from '../../compat/wire/http.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { Phases } from '../ports/parts.ts';
-import { unreachable } from '../consul/proxy/replies.ts';
+import { unreachable } from '../../compat/proxy/replies.ts';
 import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
 import { isRateLimit } from '../consul/http/retry-policy.ts';
 import { gatewayKeys } from '../consul/rules/gateway-keys.ts';

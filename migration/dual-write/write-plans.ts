@@ -10,7 +10,7 @@ import type { TxnOp } from '../../src/state/kv/txn.ts';
 import type { Zones } from '../../src/state/zones/zones.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { Phases } from '../ports/parts.ts';
-import { upstreamRequest, without, type UpstreamRequest } from '../consul/proxy/upstream-request.ts';
+import { upstreamRequest, without, type UpstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import { isGatewayKey } from '../consul/rules/gateway-keys.ts';
 import { kvAbsence, kvRecord } from '../consul/rules/kv-record.ts';
 import {

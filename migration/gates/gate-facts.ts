@@ -1,10 +1,5 @@
 import { z } from 'zod';
-import {
-  phases,
-  type MigrationKind,
-  type Phase,
-  type PhaseRule,
-} from '../../src/state/migration/phases.ts';
+import { phases, type MigrationKind, type Phase, type PhaseRule } from '../../src/state/migration/phases.ts';
 import type { CatalogExportPart } from '../reverse/catalog/catalog-export.ts';
 import type { KeyCopyBack } from '../reverse/keys/key-copy-back.ts';
 import type { Copier, PartContext, TailControl } from '../ports/parts.ts';

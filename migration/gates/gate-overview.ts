@@ -1,11 +1,6 @@
 import { countsByKind, sumCells } from '../report/evidence/sums.ts';
 import type { EvidenceSnapshot } from '../report/evidence/snapshot.ts';
-import {
-  phases,
-  type MigrationKind,
-  type Phase,
-  type PhaseRule,
-} from '../../src/state/migration/phases.ts';
+import { phases, type MigrationKind, type Phase, type PhaseRule } from '../../src/state/migration/phases.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { gatherGateFacts, type GateFactParts } from './gate-facts.ts';
 import { gatesOf, type Gate } from './gates.ts';

@@ -1,9 +1,4 @@
-import {
-  phases,
-  type MigrationKind,
-  type Phase,
-  type SourceAcl,
-} from '../../src/state/migration/phases.ts';
+import { phases, type MigrationKind, type Phase, type SourceAcl } from '../../src/state/migration/phases.ts';
 import type { VerdictsFact } from '../acl/fleet-verdicts.ts';
 import { judgeVerdicts } from '../acl/verdicts-gate.ts';
 import { judgeCatalogPermissions, judgeDatacenter, judgeEdition, type SourceFit } from './source-gates.ts';

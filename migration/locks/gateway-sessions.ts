@@ -9,7 +9,7 @@ import { sessionCheckIds } from '../../src/state/sessions/health.ts';
 import { sessionIdProblem } from '../../src/state/sessions/id.ts';
 import type { PartContext } from '../ports/parts.ts';
 import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
-import { upstreamRequest, without, type UpstreamRequest } from '../consul/proxy/upstream-request.ts';
+import { upstreamRequest, without, type UpstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import { gatewayHealthCheck, gatewayNodePrefix, ownNodeName } from '../consul/rules/gateway-nodes.ts';
 import { SourceEntries } from '../reverse/catalog/source-entries.ts';
 import { gatewayNode, lightAgentNode } from '../reverse/rules/wanted-nodes.ts';

@@ -15,7 +15,7 @@ import { LeafSizer, namesOfReader, planLeaves } from '../consul/read/plan-leaves
 import type { PlannedLeaf } from '../consul/rules/leaves.ts';
 import { copiedValueBytesMax } from '../consul/rules/uncopied-keys.ts';
 import type { UsageSummary } from '../report/usage/usage-model.ts';
-import { plural } from '../terminal/format.ts';
+import { plural } from '../../compat/cli/terminal/format.ts';
 import type { Phase } from '../../src/state/migration/phases.ts';
 import { missingRights } from '../reverse/rights.ts';
 import { mayReadPolicies, readSourceAcl } from '../acl/read-acl.ts';

@@ -5,7 +5,7 @@ import { decodeKv } from '../../src/state/values.ts';
 import { keyPairs } from '../reverse/keys/key-pairs.ts';
 import type { MigrationPart, PartContext } from '../ports/parts.ts';
 import type { ConsulReader } from '../consul/read/consul-reader.ts';
-import { encodeKeyPath } from '../consul/rules/key-rules.ts';
+import { encodeKeyPath } from '../../compat/wire/key-path.ts';
 import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import type { StepCoordinator, StepResult } from '../steps/step-coordinator.ts';

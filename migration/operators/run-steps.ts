@@ -1,10 +1,5 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
-import {
-  phases,
-  rehearsalPrefix,
-  type MigrationKind,
-  type Phase,
-} from '../../src/state/migration/phases.ts';
+import { phases, rehearsalPrefix, type MigrationKind, type Phase } from '../../src/state/migration/phases.ts';
 import type { Gate } from '../gates/gates.ts';
 
 // What `migrate run` does next. It keeps no state, so a run can be interrupted and repeated.

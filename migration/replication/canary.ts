@@ -1,6 +1,6 @@
 import { gatewayKeys } from '../consul/rules/gateway-keys.ts';
 import type { TailReader } from './reader/tail-reader.ts';
-import { duration } from '../terminal/format.ts';
+import { duration } from '../../compat/cli/terminal/format.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 
 /** A value that is on its way. */

@@ -1,5 +1,5 @@
 import { must } from '../../src/kernel/assert.ts';
-import { bytes, count, duration } from '../terminal/format.ts';
+import { bytes, count, duration } from '../../compat/cli/terminal/format.ts';
 import { RateMeter } from '../terminal/rate-meter.ts';
 import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
 import type { MigrationKind } from '../../src/state/migration/phases.ts';

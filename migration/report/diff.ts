@@ -1,4 +1,4 @@
-import { count, plural } from '../terminal/format.ts';
+import { count, plural } from '../../compat/cli/terminal/format.ts';
 import { differencesOf, keyText, lastingCount } from './differences.ts';
 import { isFundamental, loadNotes, phasesOf, obstaclesTo, type Obstacle } from './obstacles.ts';
 import type { Metric, MetricVerdict } from './judge-metric.ts';

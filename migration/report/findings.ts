@@ -1,4 +1,4 @@
-import { count, plural } from '../terminal/format.ts';
+import { count, plural } from '../../compat/cli/terminal/format.ts';
 import { clientText } from './client-text.ts';
 import { differencesOf } from './differences.ts';
 import { upperOf } from './gates.ts';

@@ -1,5 +1,5 @@
 import { wilson95 } from './evidence/intervals.ts';
-import { count, plural } from '../terminal/format.ts';
+import { count, plural } from '../../compat/cli/terminal/format.ts';
 import { isSameRule, type RuleRef } from './evidence/window.ts';
 import { lastingCount } from './differences.ts';
 import type { ReportGateName } from './gate-names.ts';

@@ -1,4 +1,4 @@
-import { shellWord } from '../terminal/format.ts';
+import { shellWord } from '../../compat/cli/terminal/format.ts';
 import { isSameRule, type RuleRef } from './evidence/window.ts';
 import { decisionOf, nextRules } from './decision.ts';
 import { differencesOf, lastingCount } from './differences.ts';

@@ -1,4 +1,4 @@
-import { count, plural } from '../terminal/format.ts';
+import { count, plural } from '../../compat/cli/terminal/format.ts';
 import { usageInReport } from './usage/usage-text.ts';
 import { decisionReasons, decisionText, verdictWord } from './decision.ts';
 import type { Comparison, RunRef } from './diff.ts';

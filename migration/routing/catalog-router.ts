@@ -5,7 +5,7 @@ import { decodeJsonBody } from '../../compat/wire/json-body.ts';
 import { authorityOf, isDual, readerOf } from '../../src/state/migration/phases.ts';
 import { inTime } from '../ports/in-time.ts';
 import type { PartContext } from '../ports/parts.ts';
-import { upstreamRequest } from '../consul/proxy/upstream-request.ts';
+import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import { readSourceNode } from '../consul/read/read-node.ts';
 import { ownNodes } from '../consul/rules/gateway-nodes.ts';
 import { catalogTarget } from '../dual-write/write-target.ts';

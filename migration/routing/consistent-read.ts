@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 import type { ProxiedReply, ProxiedRequest } from '../../compat/http/interceptor.ts';
 import { failure, type Reply } from '../../compat/wire/http.ts';
 import type { GatewayPort, ReadScope } from '../ports/gateway-port.ts';
-import { ownReply } from '../consul/proxy/replies.ts';
+import { ownReply } from '../../compat/proxy/replies.ts';
 
 export interface StepCheck {
   /** Resolves when the hold on its keys is over; undefined: there is none. */

@@ -13,7 +13,7 @@ import type { SessionStrategy } from '../locks/session-pairs.ts';
 import { countKeyRequest, countTxn } from '../report/usage/count-request.ts';
 import type { UsageCounts } from '../report/usage/usage-counts.ts';
 import { isTrial, type PartContext } from '../ports/parts.ts';
-import { ownReply } from '../consul/proxy/replies.ts';
+import { ownReply } from '../../compat/proxy/replies.ts';
 import { isGatewayKey } from '../consul/rules/gateway-keys.ts';
 import { changesOf } from '../dual-write/client-txn.ts';
 import type { DualWriter } from '../dual-write/dual-writer.ts';

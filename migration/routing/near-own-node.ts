@@ -4,7 +4,7 @@ import { isJsonObject, renderJson, type JsonValue } from '../../compat/wire/go-j
 import type { ApiRequest } from '../../compat/wire/http.ts';
 import { decodeJsonBody } from '../../compat/wire/json-body.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
-import { without, type UpstreamRequest } from '../consul/proxy/upstream-request.ts';
+import { without, type UpstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import { gatewayNodePrefix, ownNodeName } from '../consul/rules/gateway-nodes.ts';
 
 // `?near=_agent` and `?near=NAME`, where Consul responds. It knows the agent's node as `grapevine-NAME`, and has no coordinate

@@ -11,7 +11,7 @@ import { abandon, take, type Taken } from '../../compat/wire/take-answer.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
-import { ownReply } from '../consul/proxy/replies.ts';
+import { ownReply } from '../../compat/proxy/replies.ts';
 
 /** Refuses a request that the source would answer, at a gateway that has no source. `what`: names the request. */
 export function noSource(what: string): Reply {

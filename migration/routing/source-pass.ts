@@ -3,7 +3,7 @@ import type { ProxiedRequest, ProxiedReply } from '../../compat/http/interceptor
 import type { Reply } from '../../compat/wire/http.ts';
 import { authorityOf, clientRules, isCompared, type PhaseRule } from '../../src/state/migration/phases.ts';
 import { isTrial, type PartContext } from '../ports/parts.ts';
-import { upstreamRequest } from '../consul/proxy/upstream-request.ts';
+import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import { answerHere, type Asked } from '../../compat/routes/answer-here.ts';
 import { renewed } from '../../compat/routes/rights.ts';
 import { type Routed } from './asked.ts';

@@ -46,10 +46,10 @@ export const Kind = {
   copyProgress: 69,
   /**
    * Keys with a dual write under way, or whose result at the source must still be read: see
-   * migration/authority/dual-write.
+   * migration/dual-write.
    */
   openDualWrite: 70,
-  /** What was copied back to the source, and what must not be: see migration/copy-back/keys. */
+  /** What was copied back to the source, and what must not be: see migration/reverse/keys. */
   copiedBack: 71,
   /** Rehearsals of a cutover that operators ran on this gateway. */
   rehearsal: 72,

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import * as fc from 'fast-check';
-import { normaliseArgv, parseGoBool, type FlagKind } from '../../bin/cli/shared/argv.ts';
+import { normaliseArgv, parseGoBool, type FlagKind } from '../../compat/cli/shared/argv.ts';
 
 const kinds: Readonly<Record<string, FlagKind>> = {
   'data-dir': 'value',

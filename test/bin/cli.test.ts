@@ -6,7 +6,7 @@ import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { reflow } from '../../bin/cli/shared/help-text.ts';
+import { reflow } from '../../compat/cli/shared/help-text.ts';
 import { buildProgram } from '../../bin/cli/main.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
 

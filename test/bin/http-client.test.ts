@@ -8,9 +8,9 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { findTarget, openClient } from '../../bin/cli/shared/http-client.ts';
-import { Api, jsonOf } from '../../bin/cli/shared/api.ts';
-import type { ClientFlags } from '../../bin/cli/shared/client-flags.ts';
+import { findTarget, openClient } from '../../compat/cli/shared/http-client.ts';
+import { Api, jsonOf } from '../../compat/cli/shared/api.ts';
+import type { ClientFlags } from '../../compat/cli/shared/client-flags.ts';
 import { TestAuthority } from '../support/certificates.ts';
 
 describe('where the client connects', () => {

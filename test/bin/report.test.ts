@@ -5,13 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buildReport } from '../../migration/report/build.ts';
 import type { Report } from '../../migration/report/model.ts';
-import {
-  endMs,
-  facts,
-  healthy,
-  syntheticEvidence,
-  type Process,
-} from '../migration/report/synthetic.ts';
+import { endMs, facts, healthy, syntheticEvidence, type Process } from '../migration/report/synthetic.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
 
 interface Ran {

@@ -1,6 +1,11 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
-import { decideFounding, foundingTags, type Founding, type FoundingMember } from '../../src/node/startup/founding.ts';
+import {
+  decideFounding,
+  foundingTags,
+  type Founding,
+  type FoundingMember,
+} from '../../src/node/startup/founding.ts';
 
 function member(
   id: string,

@@ -4,7 +4,7 @@ import { Command } from 'commander';
 import { parse } from 'yaml';
 import { z } from 'zod';
 import { agentOptions, flagsToFragment } from '../../bin/cli/agent/agent-flags.ts';
-import { listFlag } from '../../bin/cli/shared/flags.ts';
+import { listFlag } from '../../compat/cli/shared/flags.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import type { HostFacts } from '../../compat/config/ip-address.ts';
 import { loadAgentConfig } from '../../compat/config/load-config.ts';

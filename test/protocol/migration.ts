@@ -6,10 +6,7 @@ import type { Route } from '../../compat/routes/route.ts';
 import type { Reply } from '../../compat/wire/http.ts';
 import { ClientRequests } from '../../migration/client-requests.ts';
 import { ReplicaPhases } from '../../migration/fleet/replica-phases.ts';
-import {
-  StepCoordinator,
-  type StepCoordinatorParts,
-} from '../../migration/steps/step-coordinator.ts';
+import { StepCoordinator, type StepCoordinatorParts } from '../../migration/steps/step-coordinator.ts';
 import { serveStepCalls } from '../../migration/steps/step-participant.ts';
 import { WriteHolds } from '../../migration/routing/write-holds.ts';
 import type { KeyCopyBack } from '../../migration/reverse/keys/key-copy-back.ts';

@@ -1,6 +1,6 @@
 import type { Option } from 'commander';
 import type { Fragment } from '../../../compat/config/config-schema.ts';
-import { boolFlag, intFlag, listFlag, mapFlag, textFlag } from '../shared/flags.ts';
+import { boolFlag, intFlag, listFlag, mapFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
 
 /** A flag of the agent that stands for a key of the configuration. */
 interface AgentFlag {

@@ -3,8 +3,8 @@ import type { AgentConfig } from '../../../compat/config/agent-config.ts';
 import type { ConfigFormat } from '../../../compat/config/config-sources.ts';
 import type { LoadOptions } from '../../../compat/config/load-options.ts';
 import { agentOptions, flagsToFragment } from './agent-flags.ts';
-import { boolFlag, listFlag } from '../shared/flags.ts';
-import { allowSlowAddresses } from '../shared/slow-addresses.ts';
+import { boolFlag, listFlag } from '../../../compat/cli/shared/flags.ts';
+import { allowSlowAddresses } from '../../../compat/cli/shared/slow-addresses.ts';
 import { configFormatFlag } from './validate.ts';
 
 const configuration = 'Configuration:';

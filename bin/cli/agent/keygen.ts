@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import type { Command } from 'commander';
-import { addConsulCommand } from '../consul/command.ts';
+import { addConsulCommand } from '../../../compat/cli/command.ts';
 
 /** AES-256. */
 const keyBytes = 32;

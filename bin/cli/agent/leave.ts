@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
 import type { MemberRow } from '../../../compat/fleet/fleet-json.ts';
-import { addConsulCommand } from '../consul/command.ts';
-import { CommandFailure, during, Misuse } from '../shared/failure.ts';
-import { boolFlag } from '../shared/flags.ts';
-import type { Api } from '../shared/api.ts';
-import { count } from '../shared/table.ts';
+import { addConsulCommand } from '../../../compat/cli/command.ts';
+import { CommandFailure, during, Misuse } from '../../../compat/cli/shared/failure.ts';
+import { boolFlag } from '../../../compat/cli/shared/flags.ts';
+import type { Api } from '../../../compat/cli/shared/api.ts';
+import { count } from '../../../compat/cli/shared/table.ts';
 import { readZones, zoneName } from '../fleet/zone.ts';
 
 export function registerLeave(program: Command): void {

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import { addConsulCommand } from '../consul/command.ts';
-import { during } from '../shared/failure.ts';
+import { addConsulCommand } from '../../../compat/cli/command.ts';
+import { during } from '../../../compat/cli/shared/failure.ts';
 
 export function registerReload(program: Command): void {
   addConsulCommand<object>(program, 'reload', {

@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
 import { parseGoDuration } from '../../../compat/wire/go-duration.ts';
 import type { SwapOptions } from '../../swap/swap.ts';
-import { exitCodeOf, Misuse } from '../shared/failure.ts';
-import { boolFlag, textFlag } from '../shared/flags.ts';
+import { exitCodeOf, Misuse } from '../../../compat/cli/shared/failure.ts';
+import { boolFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
 import { addAgentFlags } from './agent.ts';
 
 type SwapFlags = Omit<SwapOptions, 'timeoutMs'> & { readonly timeout?: string };

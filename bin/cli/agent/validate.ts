@@ -1,10 +1,10 @@
 import { InvalidArgumentError, type Command } from 'commander';
 import type { ConfigFormat } from '../../../compat/config/config-sources.ts';
 import { noOptions } from '../../../compat/config/load-options.ts';
-import { addConsulCommand, type Printed } from '../consul/command.ts';
-import { CommandFailure, Misuse } from '../shared/failure.ts';
-import { boolFlag, textFlag } from '../shared/flags.ts';
-import { calledAsConsul } from '../shared/program-name.ts';
+import { addConsulCommand, type Printed } from '../../../compat/cli/command.ts';
+import { CommandFailure, Misuse } from '../../../compat/cli/shared/failure.ts';
+import { boolFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
+import { calledAsConsul } from '../../../compat/cli/shared/program-name.ts';
 
 interface ValidateFlags {
   readonly configFormat?: ConfigFormat;

@@ -3,7 +3,7 @@ import type { Consul } from '../../../migration/assess/contact.ts';
 import { Connection, ConnectionError, type Requester } from '../../../migration/consul/http/connection.ts';
 import type { ExitCode, Host } from '../migrate/host.ts';
 import { readSourceSettings, withTokenHint, type SourceSettings } from '../migrate/once/settings.ts';
-import type { SourceFlags } from '../shared/source-flags.ts';
+import type { SourceFlags } from '../migrate/source-flags.ts';
 
 export interface ReadOnlyConsul extends Consul {
   readonly settings: SourceSettings;

@@ -4,12 +4,12 @@ import { makeContact } from '../../../migration/assess/contact.ts';
 import { fetchedCommand, type FetchedFlags } from '../../../migration/report/command.ts';
 import type { Report } from '../../../migration/report/model.ts';
 import { enterpriseProblem } from '../../../migration/consul/cluster/source-fit.ts';
-import { plural } from '../../../migration/terminal/format.ts';
+import { plural } from '../../../compat/cli/terminal/format.ts';
 import { startTrial, type Trial } from '../../gateway/trial.ts';
 import type { ExitCode, Host } from '../migrate/host.ts';
 import type { RuleStatus } from '../migrate/live-text.ts';
 import { reportHost } from '../migrate/report.ts';
-import type { SourceFlags } from '../shared/source-flags.ts';
+import type { SourceFlags } from '../migrate/source-flags.ts';
 import { withReadOnlyConsul } from './read-only-consul.ts';
 
 export type TryFlags = SourceFlags &

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { runOn } from '../migrate/run-on.ts';
-import { boolFlag, durationFlag, intFlag, textFlag } from '../shared/flags.ts';
-import { addSourceFlags } from '../shared/source-flags.ts';
+import { boolFlag, durationFlag, intFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
+import { addSourceFlags } from '../migrate/source-flags.ts';
 import type { TryFlags } from './try-command.ts';
 
 export function registerTry(program: Command): void {

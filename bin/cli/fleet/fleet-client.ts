@@ -1,8 +1,8 @@
-import { terminalText } from '../../../migration/terminal/format.ts';
-import { Api } from '../shared/api.ts';
-import type { ClientFlags } from '../shared/client-flags.ts';
-import { during, exitCodeOf } from '../shared/failure.ts';
-import { boolFlag } from '../shared/flags.ts';
+import { terminalText } from '../../../compat/cli/terminal/format.ts';
+import { Api } from '../../../compat/cli/shared/api.ts';
+import type { ClientFlags } from '../../../compat/cli/shared/client-flags.ts';
+import { during, exitCodeOf } from '../../../compat/cli/shared/failure.ts';
+import { boolFlag } from '../../../compat/cli/shared/flags.ts';
 
 export interface JsonFlag {
   readonly json?: boolean;

@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
 import type { GroupRow } from '../../../compat/fleet/fleet-json.ts';
-import type { Api } from '../shared/api.ts';
-import { addClientFlags, type ClientFlags } from '../shared/client-flags.ts';
-import { during } from '../shared/failure.ts';
-import { boolFlag, textFlag } from '../shared/flags.ts';
+import type { Api } from '../../../compat/cli/shared/api.ts';
+import { addClientFlags, type ClientFlags } from '../../../compat/cli/shared/client-flags.ts';
+import { during } from '../../../compat/cli/shared/failure.ts';
+import { boolFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
 import { jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
 import { groupWarnings, renderGroups } from './render-groups.ts';
 import { delegate, readZones, zoneName } from './zone.ts';

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
-import { count } from '../shared/table.ts';
-import { addConsulCommand, partitionFlag } from '../consul/command.ts';
-import { CommandFailure, during, Misuse } from '../shared/failure.ts';
-import { printFailure } from '../shared/hints.ts';
-import { boolFlag } from '../shared/flags.ts';
-import type { Api } from '../shared/api.ts';
+import { count } from '../../../compat/cli/shared/table.ts';
+import { addConsulCommand, partitionFlag } from '../../../compat/cli/command.ts';
+import { CommandFailure, during, Misuse } from '../../../compat/cli/shared/failure.ts';
+import { printFailure } from '../../../compat/cli/shared/hints.ts';
+import { boolFlag } from '../../../compat/cli/shared/flags.ts';
+import type { Api } from '../../../compat/cli/shared/api.ts';
 import { readZones } from './zone.ts';
 
 export function registerJoin(program: Command): void {

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
 import { renderJson } from '../../../compat/wire/go-json.ts';
-import { addConsulCommand, expectOperands } from '../consul/command.ts';
-import { addConsulKeyring, type KeyringRow } from '../consul/keyring.ts';
-import { during, Misuse } from '../shared/failure.ts';
+import { addConsulCommand, expectOperands } from '../../../compat/cli/command.ts';
+import { addConsulKeyring, type KeyringRow } from '../../../compat/cli/keyring.ts';
+import { during, Misuse } from '../../../compat/cli/shared/failure.ts';
 import { jsonFlag, type JsonFlag } from './fleet-client.ts';
-import { boolFlag } from '../shared/flags.ts';
+import { boolFlag } from '../../../compat/cli/shared/flags.ts';
 
 interface ListFlags extends JsonFlag {
   readonly localOnly?: boolean;

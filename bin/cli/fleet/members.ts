@@ -1,14 +1,14 @@
 import type { Command } from 'commander';
 import type { MemberRow } from '../../../compat/fleet/fleet-json.ts';
 import { compileGoRegexp } from '../../../compat/filter/go-regexp.ts';
-import { partitionFlag } from '../consul/command.ts';
+import { partitionFlag } from '../../../compat/cli/command.ts';
 import { jsonFlag, type JsonFlag } from './fleet-client.ts';
-import { boolFlag, formatFlag, textFlag, type Format } from '../shared/flags.ts';
-import { addClientFlags, type ClientFlags } from '../shared/client-flags.ts';
-import { Api } from '../shared/api.ts';
-import { during, exitCodeOf } from '../shared/failure.ts';
-import { calledAsConsul } from '../shared/program-name.ts';
-import { columns, roundTrip } from '../shared/table.ts';
+import { boolFlag, formatFlag, textFlag, type Format } from '../../../compat/cli/shared/flags.ts';
+import { addClientFlags, type ClientFlags } from '../../../compat/cli/shared/client-flags.ts';
+import { Api } from '../../../compat/cli/shared/api.ts';
+import { during, exitCodeOf } from '../../../compat/cli/shared/failure.ts';
+import { calledAsConsul } from '../../../compat/cli/shared/program-name.ts';
+import { columns, roundTrip } from '../../../compat/cli/shared/table.ts';
 
 /** One of `/v1/agent/members`. */
 export interface Member {

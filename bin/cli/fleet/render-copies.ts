@@ -1,6 +1,6 @@
 import type { CopyRow } from '../../../compat/routes/grapevine/sharing-port.ts';
-import { duration } from '../../../migration/terminal/format.ts';
-import { columns, count, printable } from '../shared/table.ts';
+import { duration } from '../../../compat/cli/terminal/format.ts';
+import { columns, count, printable } from '../../../compat/cli/shared/table.ts';
 
 /** An older copy needs attention even if no call has failed: its home writes faster than the budget allows, or nobody copies. */
 const ageMsWorrying = 10_000;

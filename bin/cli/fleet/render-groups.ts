@@ -1,5 +1,5 @@
 import type { GroupRow, MemberRow, ZoneRow } from '../../../compat/fleet/fleet-json.ts';
-import { columns, count, printable, roundTrip } from '../shared/table.ts';
+import { columns, count, printable, roundTrip } from '../../../compat/cli/shared/table.ts';
 import { zoneName } from './zone.ts';
 
 /** Every write of a group waits for a round trip between its servers. */

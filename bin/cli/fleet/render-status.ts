@@ -1,6 +1,6 @@
 import type { GroupRow, MemberRow, OriginRow, ZoneRow } from '../../../compat/fleet/fleet-json.ts';
-import { duration } from '../../../migration/terminal/format.ts';
-import { ago, columns, count, roundTrip } from '../shared/table.ts';
+import { duration } from '../../../compat/cli/terminal/format.ts';
+import { ago, columns, count, roundTrip } from '../../../compat/cli/shared/table.ts';
 import { groupProblems, groupWarnings, renderGroups, standbyNote } from './render-groups.ts';
 import { causeText, ownerName, zoneName } from './zone.ts';
 import { copiesTable, copyProblems } from './render-copies.ts';

@@ -1,11 +1,11 @@
 import { setTimeout } from 'node:timers/promises';
 import type { Command } from 'commander';
 import type { CopyChange, SharingView } from '../../../compat/routes/grapevine/sharing.ts';
-import type { Api } from '../shared/api.ts';
-import { addClientFlags, type ClientFlags } from '../shared/client-flags.ts';
-import { CommandFailure } from '../shared/failure.ts';
-import { boolFlag, listFlag } from '../shared/flags.ts';
-import { count, printable } from '../shared/table.ts';
+import type { Api } from '../../../compat/cli/shared/api.ts';
+import { addClientFlags, type ClientFlags } from '../../../compat/cli/shared/client-flags.ts';
+import { CommandFailure } from '../../../compat/cli/shared/failure.ts';
+import { boolFlag, listFlag } from '../../../compat/cli/shared/flags.ts';
+import { count, printable } from '../../../compat/cli/shared/table.ts';
 import { jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
 import { copiesTable, copyName, copyProblems } from './render-copies.ts';
 

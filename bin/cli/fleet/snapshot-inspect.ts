@@ -9,12 +9,12 @@ import {
   type SnapshotMeta,
 } from '../../../compat/snapshot/archive-format.ts';
 import { readArchive, type ReadArchive } from '../../../compat/snapshot/archive-reader.ts';
-import type { Printed } from '../consul/command.ts';
-import { tabbed } from '../consul/tabbed.ts';
-import { CommandFailure } from '../shared/failure.ts';
-import { fileProblem } from '../shared/file-problem.ts';
-import { calledAsConsul } from '../shared/program-name.ts';
-import { printable } from '../shared/table.ts';
+import type { Printed } from '../../../compat/cli/command.ts';
+import { tabbed } from '../../../compat/cli/tabbed.ts';
+import { CommandFailure } from '../../../compat/cli/shared/failure.ts';
+import { fileProblem } from '../../../compat/cli/shared/file-problem.ts';
+import { calledAsConsul } from '../../../compat/cli/shared/program-name.ts';
+import { printable } from '../../../compat/cli/shared/table.ts';
 import { recordsOfConsul, recordsOfGateway, type StateRecord } from './snapshot-records.ts';
 
 export interface InspectFlags {

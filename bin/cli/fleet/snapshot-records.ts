@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { Decoder } from '@msgpack/msgpack';
 import { Kind } from '../../../src/state/kinds.ts';
 import { scanRows } from '../../../src/state/scan-rows.ts';
-import { CommandFailure } from '../shared/failure.ts';
+import { CommandFailure } from '../../../compat/cli/shared/failure.ts';
 
 /** One record in the state of an archive. */
 export interface StateRecord {

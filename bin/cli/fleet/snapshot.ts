@@ -4,13 +4,13 @@ import { extname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
 import type { SnapshotMeta } from '../../../compat/snapshot/archive-format.ts';
-import { jsonOf, unexpected, type Api } from '../shared/api.ts';
-import { addConsulCommand, addGroup, expectOperands } from '../consul/command.ts';
-import { addRefused } from '../consul/refused.ts';
-import { CommandFailure, during, Misuse, warnNoEffect } from '../shared/failure.ts';
-import { fileProblem } from '../shared/file-problem.ts';
-import { boolFlag, intFlag, textFlag } from '../shared/flags.ts';
-import { calledAsConsul } from '../shared/program-name.ts';
+import { jsonOf, unexpected, type Api } from '../../../compat/cli/shared/api.ts';
+import { addConsulCommand, addGroup, expectOperands } from '../../../compat/cli/command.ts';
+import { addRefused } from '../../../compat/cli/refused.ts';
+import { CommandFailure, during, Misuse, warnNoEffect } from '../../../compat/cli/shared/failure.ts';
+import { fileProblem } from '../../../compat/cli/shared/file-problem.ts';
+import { boolFlag, intFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
+import { calledAsConsul } from '../../../compat/cli/shared/program-name.ts';
 import type { InspectFlags } from './snapshot-inspect.ts';
 
 /** `grapevine snapshot save|inspect|restore`, as `consul snapshot` has them. */

@@ -1,12 +1,12 @@
 import { setTimeout } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { parseGoDuration } from '../../../compat/wire/go-duration.ts';
-import { terminalText } from '../../../migration/terminal/format.ts';
+import { terminalText } from '../../../compat/cli/terminal/format.ts';
 import { jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
-import { boolFlag, textFlag } from '../shared/flags.ts';
-import { addClientFlags, type ClientFlags } from '../shared/client-flags.ts';
-import { CommandFailure } from '../shared/failure.ts';
-import type { Api } from '../shared/api.ts';
+import { boolFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
+import { addClientFlags, type ClientFlags } from '../../../compat/cli/shared/client-flags.ts';
+import { CommandFailure } from '../../../compat/cli/shared/failure.ts';
+import type { Api } from '../../../compat/cli/shared/api.ts';
 import { migrationTroubles, type StatusBody } from '../migrate/live-text.ts';
 import { renderStatus, type StatusView } from './render-status.ts';
 

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
 import type { OriginRow, ZoneRow } from '../../../compat/fleet/fleet-json.ts';
-import { duration } from '../../../migration/terminal/format.ts';
+import { duration } from '../../../compat/cli/terminal/format.ts';
 import { jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
-import { addClientFlags, type ClientFlags } from '../shared/client-flags.ts';
+import { addClientFlags, type ClientFlags } from '../../../compat/cli/shared/client-flags.ts';
 import { gapText } from './render-status.ts';
-import { ago, count, printable } from '../shared/table.ts';
+import { ago, count, printable } from '../../../compat/cli/shared/table.ts';
 import { causeText, ownerName, zoneName } from './zone.ts';
 
 /** `/v1/grapevine/why/kv/:key`. */

@@ -2,11 +2,11 @@ import type { Command } from 'commander';
 import { parseGoDuration } from '../../../compat/wire/go-duration.ts';
 import type { ConflictRow, ZoneRow } from '../../../compat/fleet/fleet-json.ts';
 import { jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
-import { boolFlag, listFlag, textFlag } from '../shared/flags.ts';
-import { addClientFlags, type ClientFlags } from '../shared/client-flags.ts';
-import { CommandFailure } from '../shared/failure.ts';
-import type { Api } from '../shared/api.ts';
-import { ago, columns, count, printable } from '../shared/table.ts';
+import { boolFlag, listFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
+import { addClientFlags, type ClientFlags } from '../../../compat/cli/shared/client-flags.ts';
+import { CommandFailure } from '../../../compat/cli/shared/failure.ts';
+import type { Api } from '../../../compat/cli/shared/api.ts';
+import { ago, columns, count, printable } from '../../../compat/cli/shared/table.ts';
 
 interface ZoneFlags extends ClientFlags, JsonFlag {
   readonly externalNodes?: boolean;

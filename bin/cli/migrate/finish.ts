@@ -1,11 +1,11 @@
 import type { Command } from 'commander';
 import { subjectsOf, subjectText, type RuleAt } from '../../../migration/operators/run-steps.ts';
 import { systemClock } from '../../../migration/ports/clock.ts';
-import { plural } from '../../../migration/terminal/format.ts';
+import { plural } from '../../../compat/cli/terminal/format.ts';
 import { authorityOf } from '../../../src/state/migration/phases.ts';
-import { addClientFlags } from '../shared/client-flags.ts';
-import { CommandFailure } from '../shared/failure.ts';
-import { boolFlag, listFlag, textFlag } from '../shared/flags.ts';
+import { addClientFlags } from '../../../compat/cli/shared/client-flags.ts';
+import { CommandFailure } from '../../../compat/cli/shared/failure.ts';
+import { boolFlag, listFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
 import { runOn } from './run-on.ts';
 import { runSteps, type StepRunner, type StepFlags } from './step-runner.ts';
 

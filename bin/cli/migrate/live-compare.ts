@@ -4,11 +4,11 @@ import type { RehearsalReport } from '../../../migration/operators/rehearse.ts';
 import { isEqual, type Verification } from '../../../migration/report/fleet/verification.ts';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import { jsonFlag } from '../fleet/fleet-client.ts';
-import { listFlag, textFlag } from '../shared/flags.ts';
-import { addClientFlags } from '../shared/client-flags.ts';
+import { listFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
+import { addClientFlags } from '../../../compat/cli/shared/client-flags.ts';
 import { sendOrder, showAnswer, type MigrateFlags } from './live-request.ts';
 import { renderRehearsal, renderVerification } from './live-text.ts';
-import { printable } from '../shared/table.ts';
+import { printable } from '../../../compat/cli/shared/table.ts';
 
 // The commands that compare both sides and mend what differs, and the rehearsal of a cutover.
 

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { jsonFlag } from '../fleet/fleet-client.ts';
-import { textFlag } from '../shared/flags.ts';
-import { addClientFlags } from '../shared/client-flags.ts';
+import { textFlag } from '../../../compat/cli/shared/flags.ts';
+import { addClientFlags } from '../../../compat/cli/shared/client-flags.ts';
 import { sendOrder, type MigrateFlags } from './live-request.ts';
 
 // The commands that pause and allow copying, say which cluster is the source, and send everything back to it.

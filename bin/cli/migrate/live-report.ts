@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
 import type { FetchedFlags } from '../../../migration/report/command.ts';
 import { jsonFlag } from '../fleet/fleet-client.ts';
-import { addClientFlags } from '../shared/client-flags.ts';
-import { CommandFailure, during, exitCodeOf } from '../shared/failure.ts';
-import { boolFlag, textFlag } from '../shared/flags.ts';
-import { Api } from '../shared/api.ts';
+import { addClientFlags } from '../../../compat/cli/shared/client-flags.ts';
+import { CommandFailure, during, exitCodeOf } from '../../../compat/cli/shared/failure.ts';
+import { boolFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
+import { Api } from '../../../compat/cli/shared/api.ts';
 import type { MigrateFlags } from './live-request.ts';
 import { reportHost } from './report.ts';
 

@@ -1,5 +1,5 @@
 import { withGateway, type JsonFlag } from '../fleet/fleet-client.ts';
-import type { ClientFlags } from '../shared/client-flags.ts';
+import type { ClientFlags } from '../../../compat/cli/shared/client-flags.ts';
 
 export type MigrateFlags = ClientFlags & JsonFlag;
 

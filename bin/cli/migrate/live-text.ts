@@ -10,9 +10,9 @@ import {
 import type { Gate } from '../../../migration/gates/gates.ts';
 import { usageLines } from '../../../migration/report/usage/usage-text.ts';
 import { uncopiedText, type UncopiedKeys } from '../../../migration/consul/rules/uncopied-keys.ts';
-import { duration, shellWord } from '../../../migration/terminal/format.ts';
+import { duration, shellWord } from '../../../compat/cli/terminal/format.ts';
 import { phases } from '../../../src/state/migration/phases.ts';
-import { columns, count, printable } from '../shared/table.ts';
+import { columns, count, printable } from '../../../compat/cli/shared/table.ts';
 
 // The texts that the commands of a live migration print.
 

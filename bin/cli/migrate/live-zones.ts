@@ -5,11 +5,11 @@ import type { UsageSummary } from '../../../migration/report/usage/usage-model.t
 import { prefixText, usageLines } from '../../../migration/report/usage/usage-text.ts';
 import { jsonFlag, withGateway } from '../fleet/fleet-client.ts';
 import { delegate } from '../fleet/zone.ts';
-import { addClientFlags } from '../shared/client-flags.ts';
-import { CommandFailure } from '../shared/failure.ts';
-import { boolFlag } from '../shared/flags.ts';
-import type { Api } from '../shared/api.ts';
-import { columns } from '../shared/table.ts';
+import { addClientFlags } from '../../../compat/cli/shared/client-flags.ts';
+import { CommandFailure } from '../../../compat/cli/shared/failure.ts';
+import { boolFlag } from '../../../compat/cli/shared/flags.ts';
+import type { Api } from '../../../compat/cli/shared/api.ts';
+import { columns } from '../../../compat/cli/shared/table.ts';
 import type { MigrateFlags } from './live-request.ts';
 
 const rowsShown = 20;

@@ -1,6 +1,6 @@
 import { SingleBar } from 'cli-progress';
 import type { Clock } from '../../../migration/ports/clock.ts';
-import { count, duration, terminalText } from '../../../migration/terminal/format.ts';
+import { count, duration, terminalText } from '../../../compat/cli/terminal/format.ts';
 import type { ProgressDisplay, ProgressStep } from './host.ts';
 import { RateMeter } from '../../../migration/terminal/rate-meter.ts';
 

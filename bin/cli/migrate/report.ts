@@ -1,6 +1,6 @@
 import { text } from 'node:stream/consumers';
 import type { Command } from 'commander';
-import { terminalText } from '../../../migration/terminal/format.ts';
+import { terminalText } from '../../../compat/cli/terminal/format.ts';
 import type {
   DiffFlags,
   GateFlags,
@@ -8,7 +8,7 @@ import type {
   ReportHost,
   ShowFlags,
 } from '../../../migration/report/command.ts';
-import { boolFlag, textFlag } from '../shared/flags.ts';
+import { boolFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
 
 export function registerReport(program: Command): void {
   const report = program

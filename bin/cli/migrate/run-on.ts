@@ -1,8 +1,8 @@
 import { createInterface } from 'node:readline/promises';
-import { terminalText } from '../../../migration/terminal/format.ts';
+import { terminalText } from '../../../compat/cli/terminal/format.ts';
 import type { Host } from './host.ts';
-import { packageVersion } from '../shared/package-version.ts';
-import { allowSlowAddresses } from '../shared/slow-addresses.ts';
+import { packageVersion } from '../package-version.ts';
+import { allowSlowAddresses } from '../../../compat/cli/shared/slow-addresses.ts';
 
 /** Gives a command the process: its streams, its signals, its exit code. */
 export async function runOn(command: (host: Host) => Promise<number>): Promise<void> {

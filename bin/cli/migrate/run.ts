@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
 import { subjectsOf } from '../../../migration/operators/run-steps.ts';
 import { phases } from '../../../src/state/migration/phases.ts';
-import { addClientFlags } from '../shared/client-flags.ts';
-import { Misuse } from '../shared/failure.ts';
-import { boolFlag, durationFlag, listFlag, textFlag } from '../shared/flags.ts';
+import { addClientFlags } from '../../../compat/cli/shared/client-flags.ts';
+import { Misuse } from '../../../compat/cli/shared/failure.ts';
+import { boolFlag, durationFlag, listFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
 import { runSteps, type StepRunner, type StepFlags } from './step-runner.ts';
 
 interface RunFlags extends StepFlags {

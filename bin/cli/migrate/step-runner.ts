@@ -11,11 +11,11 @@ import { isEqual, type Verification } from '../../../migration/report/fleet/veri
 import type { Gate } from '../../../migration/gates/gates.ts';
 import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import { systemClock } from '../../../migration/ports/clock.ts';
-import { duration, terminalText } from '../../../migration/terminal/format.ts';
+import { duration, terminalText } from '../../../compat/cli/terminal/format.ts';
 import { phases, type Phase } from '../../../src/state/migration/phases.ts';
-import type { ClientFlags } from '../shared/client-flags.ts';
-import { CommandFailure, during, exitCodeOf } from '../shared/failure.ts';
-import { Api } from '../shared/api.ts';
+import type { ClientFlags } from '../../../compat/cli/shared/client-flags.ts';
+import { CommandFailure, during, exitCodeOf } from '../../../compat/cli/shared/failure.ts';
+import { Api } from '../../../compat/cli/shared/api.ts';
 import { renderRehearsal, renderVerification } from './live-text.ts';
 
 export interface StepFlags extends ClientFlags {

@@ -6,10 +6,10 @@ import { backoffMs } from '../../../src/kernel/backoff.ts';
 import { Slots } from '../../../src/kernel/slots.ts';
 import { TokenBucket } from '../../../src/kernel/token-bucket.ts';
 import type { Clock } from '../../ports/clock.ts';
-import { connectionHint } from '../../terminal/hints.ts';
+import { connectionHint } from '../../../compat/cli/terminal/hints.ts';
 import { changesNothing, readOnlyRefusal } from '../rules/reads-only.ts';
 import { parseAddress, type TlsSettings } from './address.ts';
-import { tooLarge, wholeBody } from './bodies.ts';
+import { tooLarge, wholeBody } from '../../../compat/proxy/bodies.ts';
 import { backoffs, judgeAttempt, limitedAttempts, type Attempt } from './retry-policy.ts';
 
 /** A request got no answer, or none that the caller can use. `message` is one line for people. */

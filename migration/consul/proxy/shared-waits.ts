@@ -1,7 +1,7 @@
 import type { ProxiedReply } from '../../../compat/http/interceptor.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
-import { ownReply, unreachable } from './replies.ts';
-import { jitterFraction, type UpstreamRequest } from './upstream-request.ts';
+import { ownReply, unreachable } from '../../../compat/proxy/replies.ts';
+import { jitterFraction, type UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
 import { isNewer, pollOf, watchOf, type WatchQuestion } from './watch-question.ts';
 
 /** How one blocking query at the source ended. */

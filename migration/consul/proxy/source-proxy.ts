@@ -7,13 +7,13 @@ import { Slots, type Release } from '../../../src/kernel/slots.ts';
 import type { GatewayPort, SourceSettings } from '../../ports/gateway-port.ts';
 import type { AddressHealth } from '../http/address-health.ts';
 import { backoffs, isRateLimit, limitedAttempts } from '../http/retry-policy.ts';
-import { beginning, wholeBody } from '../http/bodies.ts';
+import { beginning, wholeBody } from '../../../compat/proxy/bodies.ts';
 import { refusedAsReadOnly } from '../http/connection.ts';
 import { changesNothing } from '../rules/reads-only.ts';
-import { ownReply, passedHeaders, unreachable } from './replies.ts';
+import { ownReply, passedHeaders, unreachable } from '../../../compat/proxy/replies.ts';
 import { SharedWaits, type PollOutcome } from './shared-waits.ts';
 import { codeOf, Transport, type Response } from './transport.ts';
-import type { UpstreamRequest } from './upstream-request.ts';
+import type { UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
 
 /** The source's answer to a question of this gateway, with its whole body. */
 export interface SourceAnswer {

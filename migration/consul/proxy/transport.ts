@@ -7,9 +7,9 @@ import { parseAddress } from '../http/address.ts';
 import { ConnectionError } from '../http/connection.ts';
 import { isServing, AddressHealth, probePath } from '../http/address-health.ts';
 import type { GatewayPort, SourceSettings } from '../../ports/gateway-port.ts';
-import { wholeBody } from '../http/bodies.ts';
+import { wholeBody } from '../../../compat/proxy/bodies.ts';
 import { neverConnected } from '../http/retry-policy.ts';
-import type { UpstreamRequest } from './upstream-request.ts';
+import type { UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
 
 /** How long after the end of its wait a blocking query may still be answered. Guess. */
 const blockSlackMs = 15_000;

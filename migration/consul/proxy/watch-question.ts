@@ -1,4 +1,9 @@
-import { isUnordered, jitterFraction, queryParts, type UpstreamRequest } from './upstream-request.ts';
+import {
+  isUnordered,
+  jitterFraction,
+  queryParts,
+  type UpstreamRequest,
+} from '../../../compat/proxy/upstream-request.ts';
 
 /** A blocking query without its index and wait. Clients with equal questions can share an answer. */
 export interface WatchQuestion {

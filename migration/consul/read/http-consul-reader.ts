@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { isJsonObject, type JsonObject } from '../../../compat/wire/go-json.ts';
 import type { Requester } from '../http/connection.ts';
-import { encodeKeyPath } from '../rules/key-rules.ts';
+import { encodeKeyPath } from '../../../compat/wire/key-path.ts';
 import { bodyText, ConsulRequests, isConsul404, metaOf, type Answer } from './consul-requests.ts';
 import type {
   CatalogEntry,

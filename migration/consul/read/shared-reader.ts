@@ -1,5 +1,5 @@
 import { ConnectionError, type Requester } from '../http/connection.ts';
-import { tooLarge } from '../http/bodies.ts';
+import { tooLarge } from '../../../compat/proxy/bodies.ts';
 import type { SourceAsker } from '../proxy/source-proxy.ts';
 import { defaultBounds, HttpConsulReader } from './http-consul-reader.ts';
 import { UrlNames } from './url-names.ts';

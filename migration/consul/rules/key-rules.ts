@@ -51,11 +51,6 @@ export function isPathSafe(key: string): boolean {
   );
 }
 
-/** A key's path under `/v1/kv/`, each segment percent-encoded. The key must be path-safe. */
-export function encodeKeyPath(key: string): string {
-  return key.split('/').map(encodeURIComponent).join('/');
-}
-
 function hasDotSegment(key: string): boolean {
   return key.includes('.') && key.split('/').some((segment) => segment === '.' || segment === '..');
 }

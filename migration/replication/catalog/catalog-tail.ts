@@ -4,7 +4,7 @@ import type { PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { ReadOptions } from '../../consul/read/consul-reader.ts';
 import type { CatalogKind } from '../../consul/rules/canonical.ts';
 import { isNodeNameMirrored } from '../../consul/rules/key-rules.ts';
-import { plural } from '../../terminal/format.ts';
+import { plural } from '../../../compat/cli/terminal/format.ts';
 import { tripsBreaker } from '../rules/breaker.ts';
 import { agreeOnCatalog, compareCatalog, hidesSilently } from '../rules/catalog-decision.ts';
 import type { Held } from '../rules/held.ts';

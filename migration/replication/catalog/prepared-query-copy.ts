@@ -10,7 +10,7 @@ import {
   queryRecord,
   type SourceQuery,
 } from '../../consul/rules/prepared-query.ts';
-import { plural } from '../../terminal/format.ts';
+import { plural } from '../../../compat/cli/terminal/format.ts';
 import { absenceIndex, agreeOnCatalog, compareCatalog } from '../rules/catalog-decision.ts';
 import type { Held } from '../rules/held.ts';
 import type { TailDeps } from '../deps.ts';

@@ -1,4 +1,4 @@
-import { count, plural } from '../../terminal/format.ts';
+import { count, plural } from '../../../compat/cli/terminal/format.ts';
 import type { LeafState } from './leaf-state.ts';
 
 // The source may answer, and yet leave keys out. Such keys are not deleted here, and no gate of a step may take the copy for

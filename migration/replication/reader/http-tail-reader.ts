@@ -12,7 +12,7 @@ import { decodeInSlices } from '../../consul/read/decode-in-slices.ts';
 import { decodeKvEntries, encodeEntry } from '../../consul/read/decode-kv.ts';
 import { decodeCatalogEntry, decodeObject, decodeObjects, stringOf } from '../../consul/read/decode.ts';
 import { defaultBounds, HttpConsulReader } from '../../consul/read/http-consul-reader.ts';
-import { encodeKeyPath } from '../../consul/rules/key-rules.ts';
+import { encodeKeyPath } from '../../../compat/wire/key-path.ts';
 import { isNameRefusal, UrlNames } from '../../consul/read/url-names.ts';
 import { gatewayKeys } from '../../consul/rules/gateway-keys.ts';
 import { decodeList, type DecodedList } from './decode-list.ts';

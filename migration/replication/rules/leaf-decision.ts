@@ -9,7 +9,7 @@ import type { AnswerTrust, Held, Listed, SourceTermOf } from './held.ts';
  *   to be proved where that index is lower: Consul forgot a tombstone, or the answer is older than the key;
  *   a fork       where the source contradicts what it said before: its history was replaced.
  *
- * A randomised model of Consul's indexes runs these functions (test/migration/copy/rules).
+ * A randomised model of Consul's indexes runs these functions (test/migration/replication/rules).
  */
 export type LeafAnswer = AnswerTrust & {
   /**

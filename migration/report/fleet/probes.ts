@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { plural } from '../../terminal/format.ts';
+import { plural } from '../../../compat/cli/terminal/format.ts';
 import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 import { addValue, emptyHistogram, type Histogram } from '../evidence/histogram.ts';
 import type { Shadow } from '../shadow/shadow.ts';

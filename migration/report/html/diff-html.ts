@@ -1,4 +1,4 @@
-import { count } from '../../terminal/format.ts';
+import { count } from '../../../compat/cli/terminal/format.ts';
 import type { Comparison, KeySets } from '../diff.ts';
 import type { Report } from '../model.ts';
 import { comparisonHeadline, notJudgedText } from '../report-text.ts';

@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import type { Logger } from '../../../src/kernel/logger.ts';
 import type { SavedPeriod } from '../evidence/periods.ts';
 import type { EvidencePart } from '../evidence/snapshot.ts';
-import { replaceFile } from '../replace-file.ts';
+import { replaceFile } from '../files/replace-file.ts';
 import { parsePart, parsePeriods } from './evidence-schema.ts';
 import type { DatedSecret } from './fleet-secret.ts';
 

@@ -1,4 +1,4 @@
-import { count, percent, plural, shownKey } from '../../terminal/format.ts';
+import { count, percent, plural, shownKey } from '../../../compat/cli/terminal/format.ts';
 import { clientText } from '../client-text.ts';
 import type { Immutable, Report } from '../model.ts';
 import type { UsageSummary } from './usage-model.ts';

@@ -4,7 +4,8 @@ import type { SourceAnswer, SourceAsker, NoAnswer } from '../../consul/proxy/sou
 import { readKey } from '../../consul/read/read-key.ts';
 import { isNameRefusal } from '../../consul/read/url-names.ts';
 import { gatewayKeys } from '../../consul/rules/gateway-keys.ts';
-import { encodeKeyPath, isPathSafe } from '../../consul/rules/key-rules.ts';
+import { encodeKeyPath } from '../../../compat/wire/key-path.ts';
+import { isPathSafe } from '../../consul/rules/key-rules.ts';
 import { entryOf, isDenied, readTxnAnswer, txnBody, type IndexCheck } from '../../consul/write/consul-txn.ts';
 import type { LockOp } from '../../locks/rules/lock-ops.ts';
 import type { Content } from '../rules/verdict.ts';

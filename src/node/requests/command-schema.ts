@@ -1,6 +1,11 @@
 import { originForm, type OriginId } from '../../crdt/log-entry.ts';
 import type { Command } from '../../state/command.ts';
-import { phases, sourceAcls, type MigrationKind, type MigrationSource } from '../../state/migration/phases.ts';
+import {
+  phases,
+  sourceAcls,
+  type MigrationKind,
+  type MigrationSource,
+} from '../../state/migration/phases.ts';
 import type { KvVerb, CatalogVerb, TxnOp } from '../../state/kv/txn.ts';
 import type {
   CheckValue,

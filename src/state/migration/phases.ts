@@ -46,7 +46,7 @@ export interface PastStep {
 
 /** The source Consul of the migration. */
 export interface MigrationSource {
-  /** Made of its datacenter and the node ids of its servers: see migration/source/identity.ts. */
+  /** Made of its datacenter and the node ids of its servers: see migration/consul/cluster/cluster-id.ts. */
   readonly id: string;
   /**
    * The current timeline: how many times the source's history was replaced by another one (a restored snapshot, a

@@ -4,7 +4,7 @@ import { mkdtemp, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { refusedSummary } from '../../../bin/cli/consul/refused.ts';
+import { refusedSummary } from '../../../compat/cli/refused.ts';
 import { buildProgram } from '../../../bin/cli/main.ts';
 import type { CommandResult } from '../../support/agent-process.ts';
 import { gatewayCommand, startGateway, type GatewayProcess } from '../../support/gateway-process.ts';

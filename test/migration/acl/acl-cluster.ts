@@ -11,13 +11,7 @@ import type { PartContext } from '../../../migration/ports/parts.ts';
 import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
 import type { SourceAcl } from '../../../src/state/migration/phases.ts';
 import { startAgent, type AgentProcess } from '../../support/agent-process.ts';
-import {
-  FakePhases,
-  LiveGateway,
-  partContext,
-  ruleOf,
-  sourceSettings,
-} from '../../support/live-gateway.ts';
+import { FakePhases, LiveGateway, partContext, ruleOf, sourceSettings } from '../../support/live-gateway.ts';
 import { consulBinary, startRealConsul, withoutGrpc } from '../../support/real-consul.ts';
 
 export const root = '11111111-aaaa-4bbb-8ccc-222222222222';

@@ -1,10 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { readSourceAcl } from '../../../migration/acl/read-acl.ts';
-import {
-  judgeDatacenter,
-  judgeEdition,
-  readSourceFit,
-} from '../../../migration/gates/source-gates.ts';
+import { judgeDatacenter, judgeEdition, readSourceFit } from '../../../migration/gates/source-gates.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { AclCluster, anonymousId, root } from './acl-cluster.ts';
 

@@ -1,8 +1,5 @@
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
-import {
-  judgeCatalogPermissions,
-  readUnreadable,
-} from '../../../migration/gates/source-gates.ts';
+import { judgeCatalogPermissions, readUnreadable } from '../../../migration/gates/source-gates.ts';
 import { sourceSettings } from '../../support/live-gateway.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { TailFixture, until } from '../replication/fixture.ts';

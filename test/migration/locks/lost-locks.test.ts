@@ -4,13 +4,7 @@ import type { Phase } from '../../../src/state/migration/phases.ts';
 import { SessionTimers } from '../../../src/state/sessions/timers.ts';
 import { topic } from '../../../src/state/topics.ts';
 import type { SessionValue } from '../../../src/state/values.ts';
-import {
-  FakePhases,
-  LiveGateway,
-  partContext,
-  ruleOf,
-  sourceSettings,
-} from '../../support/live-gateway.ts';
+import { FakePhases, LiveGateway, partContext, ruleOf, sourceSettings } from '../../support/live-gateway.ts';
 import { putCatalog } from '../reverse/catalog/put-catalog.ts';
 
 const id = '11111111-2222-3333-4444-555555555555';

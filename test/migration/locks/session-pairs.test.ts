@@ -1,10 +1,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import type { ProxiedReply } from '../../../compat/http/interceptor.ts';
 import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
-import {
-  openSessionPairs,
-  type SessionPairs,
-} from '../../../migration/locks/session-pairs.ts';
+import { openSessionPairs, type SessionPairs } from '../../../migration/locks/session-pairs.ts';
 import { sessionModeOf } from '../../../migration/locks/rules/session-mode.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { Kind } from '../../../src/state/kinds.ts';
@@ -13,13 +10,7 @@ import { getSession } from '../../../src/state/sessions/sessions.ts';
 import { check } from '../../node/machine.ts';
 import { apiRequest as ask } from '../../support/state.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
-import {
-  FakePhases,
-  LiveGateway,
-  partContext,
-  ruleOf,
-  sourceSettings,
-} from '../../support/live-gateway.ts';
+import { FakePhases, LiveGateway, partContext, ruleOf, sourceSettings } from '../../support/live-gateway.ts';
 import { describeRealConsul, type RealConsul, startRealConsul } from '../../support/real-consul.ts';
 
 test('sessions are paired from the phase local-reads on, until all keys are final', () => {

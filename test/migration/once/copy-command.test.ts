@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { MemoryTarget } from './memory-target.ts';
 import { copyCommand, type CopyFlags } from '../../../bin/cli/migrate/once/copy-command.ts';
-import { bytes, duration, percent, shellWord } from '../../../migration/terminal/format.ts';
+import { bytes, duration, percent, shellWord } from '../../../compat/cli/terminal/format.ts';
 import { lineDisplay } from '../../../bin/cli/migrate/progress-display.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 import { startMirrorServer, type MirrorServer } from './mirror-server.ts';

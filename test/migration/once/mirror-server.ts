@@ -3,11 +3,7 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { GoFields, parseJson, renderJson, type JsonValue } from '../../../compat/wire/go-json.ts';
 import type { MemoryTarget } from './memory-target.ts';
-import {
-  batchBytesMax,
-  recordsPerBatchMax,
-  type MirrorRecord,
-} from '../../../migration/once/target.ts';
+import { batchBytesMax, recordsPerBatchMax, type MirrorRecord } from '../../../migration/once/target.ts';
 import type { MirrorKind } from '../../../migration/consul/rules/canonical.ts';
 
 export type MirrorServer = {

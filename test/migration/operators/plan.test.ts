@@ -1,9 +1,5 @@
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import {
-  planMigration,
-  type Plan,
-  type PlanProgress,
-} from '../../../migration/operators/plan.ts';
+import { planMigration, type Plan, type PlanProgress } from '../../../migration/operators/plan.ts';
 import { missingRights } from '../../../migration/reverse/rights.ts';
 import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
 import { sharedReader } from '../../../migration/consul/read/shared-reader.ts';

@@ -1,13 +1,7 @@
 import { expect, test } from '@jest/globals';
 import type { ObservedRead } from '../../../migration/ports/parts.ts';
 import { SourceReplyObserver } from '../../../migration/routing/source-reply-observer.ts';
-import {
-  FakePhases,
-  LiveGateway,
-  partContext,
-  ruleOf,
-  sourceSettings,
-} from '../../support/live-gateway.ts';
+import { FakePhases, LiveGateway, partContext, ruleOf, sourceSettings } from '../../support/live-gateway.ts';
 import { apiRequest } from '../../support/state.ts';
 
 test('a read that the source answered is reported with its index and type, unless nobody wants it', async () => {

@@ -1,6 +1,6 @@
 import { renderJson, type JsonObject } from '../../../../compat/wire/go-json.ts';
 import type { Requester } from '../../../../migration/consul/http/connection.ts';
-import { count } from '../../../../migration/terminal/format.ts';
+import { count } from '../../../../compat/cli/terminal/format.ts';
 import type { ExitCode, Host } from '../host.ts';
 import { openSides, readSettings, withTokenHint, type CommonFlags } from './settings.ts';
 import { passAclGates, skippableGates } from '../../../../migration/once/acl-gates.ts';

@@ -5,11 +5,11 @@ import { ConnectionError } from '../../../../migration/consul/http/connection.ts
 import type { ConsulReader } from '../../../../migration/consul/read/consul-reader.ts';
 import { HttpConsulReader } from '../../../../migration/consul/read/http-consul-reader.ts';
 import { withoutGatewayKeys } from '../../../../migration/consul/read/without-gateway-keys.ts';
-import { count, shellWord } from '../../../../migration/terminal/format.ts';
-import { filteredHint } from '../../../../migration/terminal/hints.ts';
+import { count, shellWord } from '../../../../compat/cli/terminal/format.ts';
+import { filteredHint } from '../../../../compat/cli/terminal/hints.ts';
 import type { ExitCode, Host } from '../host.ts';
 import { openSides, parseDelays, readSettings, withTokenHint, type CommonFlags } from './settings.ts';
-import { replaceFile } from '../../../../migration/report/replace-file.ts';
+import { replaceFile } from '../../../../migration/report/files/replace-file.ts';
 import { Redactor } from '../../../../migration/report/rules/redactor.ts';
 import { compareText } from '../../../../migration/report/compare/compare-text.ts';
 import { Sweep } from '../../../../migration/report/compare/sweep.ts';

@@ -9,7 +9,7 @@ import { enterpriseProblem } from '../../../../migration/consul/cluster/source-f
 import { sourceIdentity } from '../../../../migration/consul/cluster/cluster-id.ts';
 import { HttpTarget } from '../../../../migration/once/http-target.ts';
 import { copyText, needsDecision } from '../../../../migration/once/copy-text.ts';
-import { bytes, count, shellWord, shownKey } from '../../../../migration/terminal/format.ts';
+import { bytes, count, shellWord, shownKey } from '../../../../compat/cli/terminal/format.ts';
 import type { ExitCode, Host } from '../host.ts';
 import { openSides, readSettings, withTokenHint, type CommonFlags } from './settings.ts';
 

@@ -15,8 +15,8 @@ import {
   verificationOf,
   type Environment,
 } from '../../../../migration/terminal/tls-environment.ts';
-import { tokenHint } from '../../../../migration/terminal/hints.ts';
-import type { SourceFlags } from '../../shared/source-flags.ts';
+import { tokenHint } from '../../../../compat/cli/terminal/hints.ts';
+import type { SourceFlags } from '../source-flags.ts';
 
 /** The flags that `migrate copy` and `migrate compare` share, as typed. */
 export type CommonFlags = SourceFlags & {

@@ -14,7 +14,7 @@ import {
 import { Query } from '../../../../compat/wire/query.ts';
 import { abandon, take } from '../../../../compat/wire/take-answer.ts';
 import { scheduler } from '../../../../src/runtime/scheduler.ts';
-import { concatChunks } from '../../../consul/http/bodies.ts';
+import { concatChunks } from '../../../../compat/proxy/bodies.ts';
 import type { Requester, WireAnswer, WireRequest } from '../../../consul/http/connection.ts';
 import type { GatewayPort } from '../../../ports/gateway-port.ts';
 import { unpackedBytesMax } from '../limits.ts';

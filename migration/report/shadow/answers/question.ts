@@ -1,6 +1,7 @@
 import type { ApiRequest } from '../../../../compat/wire/http.ts';
 import type { MigrationKind } from '../../../../src/state/migration/phases.ts';
-import { encodeKeyPath, isPathSafe } from '../../../consul/rules/key-rules.ts';
+import { encodeKeyPath } from '../../../../compat/wire/key-path.ts';
+import { isPathSafe } from '../../../consul/rules/key-rules.ts';
 import { isGatewayKey } from '../../../consul/rules/gateway-keys.ts';
 
 /** How the body of an answer is taken apart for comparing. */

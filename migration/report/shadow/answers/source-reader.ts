@@ -1,4 +1,4 @@
-import { tooLarge } from '../../../consul/http/bodies.ts';
+import { tooLarge } from '../../../../compat/proxy/bodies.ts';
 import type { Requester } from '../../../consul/http/connection.ts';
 import type { SourceAnswer, SourceAsker, SourceQuestion } from '../../../consul/proxy/source-proxy.ts';
 import { sharedRequester } from '../../../consul/read/shared-reader.ts';

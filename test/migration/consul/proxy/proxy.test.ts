@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { setMaxListeners } from 'node:events';
-import { upstreamRequest } from '../../../../migration/consul/proxy/upstream-request.ts';
+import { upstreamRequest } from '../../../../compat/proxy/upstream-request.ts';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
 import { apiRequest } from '../../../support/state.ts';
 import { MigratingGateway } from '../../migrating-gateway.ts';

@@ -5,10 +5,7 @@ import {
   type EvidenceSnapshot,
   type SweepEvidence,
 } from '../../../../migration/report/evidence/snapshot.ts';
-import {
-  ChangedSinceSweep,
-  ofThisHistory,
-} from '../../../../migration/report/fleet/changed-since-sweep.ts';
+import { ChangedSinceSweep, ofThisHistory } from '../../../../migration/report/fleet/changed-since-sweep.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import { PhaseTable } from '../../../../src/state/migration/rules.ts';
 import type { MigrationKind, Phase, PhaseRule } from '../../../../src/state/migration/phases.ts';

@@ -1,4 +1,4 @@
-import { tooLarge } from '../../../../migration/consul/http/bodies.ts';
+import { tooLarge } from '../../../../compat/proxy/bodies.ts';
 import type {
   NoAnswer,
   SourceAnswer,

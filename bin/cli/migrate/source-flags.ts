@@ -1,0 +1,39 @@
+import type { Command } from 'commander';
+import { boolFlag, intFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
+
+/** How a command reaches the Consul that it reads, as typed. */
+export type SourceFlags = {
+  readonly from?: string;
+  readonly token?: string;
+  readonly fromTokenFile?: string;
+  readonly caFile?: string;
+  readonly clientCert?: string;
+  readonly clientKey?: string;
+  readonly tlsServerName?: string;
+  readonly tlsSkipVerify?: boolean;
+  readonly timeout?: string;
+  readonly rps?: number;
+  readonly concurrency?: number;
+};
+
+export function addSourceFlags(command: Command): Command {
+  const flags = [
+    textFlag(
+      'from',
+      'address',
+      "Consul's HTTP address: host:port, https://host:port or unix:///path. Required.",
+    ),
+    textFlag('token', 'token', 'Token for Consul. Default: $CONSUL_HTTP_TOKEN.'),
+    textFlag('from-token-file', 'file', 'File that holds the token for Consul.'),
+    textFlag('ca-file', 'file', 'CA that signed the certificate of Consul. Default: $CONSUL_CACERT.'),
+    textFlag('client-cert', 'file', 'Certificate to show to Consul.'),
+    textFlag('client-key', 'file', 'Key of that certificate.'),
+    textFlag('tls-server-name', 'name', "Name that Consul's certificate must carry."),
+    boolFlag('tls-skip-verify', "Do not check Consul's certificate."),
+    textFlag('timeout', 'duration', 'Timeout for one response. Default: 30s.'),
+    intFlag('rps', 'number', 'Requests per second at Consul, at most. Default: 200.'),
+    intFlag('concurrency', 'number', 'Requests in flight, at most. Default: 8.'),
+  ];
+  for (const flag of flags) command.addOption(flag.helpGroup('Consul:'));
+  return command;
+}

@@ -1,0 +1,80 @@
+import { agentCheckRoutes } from '../../routes/agent/checks.ts';
+import { agentClusterRoutes } from '../../routes/agent/cluster.ts';
+import { eventRoutes } from '../../routes/agent/event.ts';
+import { agentHealthRoutes } from '../../routes/agent/health.ts';
+import { agentRefusedRoutes } from '../../routes/agent/refused.ts';
+import { agentSelfRoutes } from '../../routes/agent/self.ts';
+import { agentServiceRoutes } from '../../routes/agent/services.ts';
+import { agentObserveRoutes } from '../../routes/agent/telemetry.ts';
+import { agentTokenRoutes } from '../../routes/agent/tokens.ts';
+import type { Interceptor, ProxiedRequest } from '../../http/interceptor.ts';
+import type { GatewayLink } from '../gateway-link.ts';
+import { agentsPath } from '../protocol.ts';
+import type { Route } from '../../routes/route.ts';
+import { failure, json, type ApiRequest } from '../../wire/http.ts';
+import { ownReply } from '../../proxy/replies.ts';
+import type { GatewayProxy } from './gateway-proxy.ts';
+
+const eventList = '/v1/event/list';
+
+/** These concern all members, which only gateways know. */
+const forwarded: ReadonlySet<string> = new Set([
+  '/v1/agent/members',
+  '/v1/agent/force-leave/',
+  '/v1/event/fire/',
+]);
+
+/** The endpoints that a light agent serves itself. It forwards all others. */
+export function lightRoutes(link: GatewayLink): readonly Route[] {
+  const ready: Route = {
+    path: '/v1/grapevine/ready',
+    methods: {
+      GET: () =>
+        link.isAttached ? json(true) : failure(503, link.problem ?? 'this agent is not attached yet'),
+    },
+    resolvesNoToken: true,
+    common: 'none',
+    state: 'differs',
+  };
+  return [
+    ...agentCheckRoutes,
+    ...agentClusterRoutes,
+    ...agentHealthRoutes,
+    ...agentObserveRoutes,
+    ...agentRefusedRoutes,
+    ...agentSelfRoutes,
+    ...agentServiceRoutes,
+    ...agentTokenRoutes,
+    ...eventRoutes,
+    ready,
+  ].filter(({ path }) => !forwarded.has(path));
+}
+
+/** Every request ends with this reason. Without one, Node would make an error with a stack for each. */
+const closed = new Error('the response has ended');
+
+export function forwarding(proxy: GatewayProxy, link: GatewayLink): Interceptor {
+  const pass = (request: ApiRequest): ProxiedRequest => {
+    const gone = new AbortController();
+    const reply = proxy.pass(request, gone.signal).then(
+      async (passed) => {
+        // The client that has fired an event finds it in this agent's list.
+        if (request.path.startsWith('/v1/event/fire/') && link.isAttached) await link.beat();
+        return passed;
+      },
+      // The body of the request or of the response has broken off.
+      (error: Error) => ownReply(failure(500, `rpc error making call: ${error.message}`)),
+    );
+    return { kind: 'proxied', reply, cancel: () => gone.abort(closed) };
+  };
+  return {
+    proxiesUnknownPath: (path) =>
+      // Any other endpoint of an agent would act on the gateway.
+      path.startsWith('/v1/agent/')
+        ? [...forwarded].some((each) => `${path}/`.startsWith(each))
+        : path.startsWith('/v1/') && !path.startsWith(agentsPath),
+    judgesRequests: true,
+    intercept: (request, { path }) =>
+      path === '' || (path === eventList && link.eventsAtSource) ? pass(request) : undefined,
+  };
+}

@@ -1,0 +1,67 @@
+import { IncomingMessage } from 'node:http';
+import type { Readable } from 'node:stream';
+import { forEach } from '../../src/kernel/steps.ts';
+import { scheduler } from '../../src/runtime/scheduler.ts';
+
+// Reads the bodies of the source's answers.
+
+/** As `Buffer.concat`, without stalling the event loop. */
+export async function concatChunks(chunks: readonly Uint8Array[]): Promise<Buffer> {
+  const whole = Buffer.allocUnsafe(chunks.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  const append = (chunk: Uint8Array): void => {
+    whole.set(chunk, at);
+    at += chunk.length;
+  };
+  await scheduler.run('reading a long response', forEach(chunks, append));
+  return whole;
+}
+
+/** The body if all of it has arrived, as most have with their headers. Iterating over a stream takes much longer. */
+export function arrived(stream: Readable, bytesMax: number): Buffer | undefined {
+  if (!(stream instanceof IncomingMessage) || !stream.complete || stream.destroyed) return undefined;
+  if (stream.readableLength > bytesMax) return undefined;
+  const body = stream.read(stream.readableLength) as Buffer | null;
+  // Its end frees the connection.
+  stream.resume();
+  return body ?? Buffer.alloc(0);
+}
+
+/** The body in one piece, or as a stream where it is longer than `bytesMax`. */
+export async function beginning(
+  stream: Readable,
+  bytesMax: number,
+): Promise<Buffer | AsyncIterable<Uint8Array>> {
+  const whole = arrived(stream, bytesMax);
+  if (whole !== undefined) return whole;
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  const rest = scheduler.paced<Buffer>(stream);
+  while (bytes <= bytesMax) {
+    // oxlint-disable-next-line no-await-in-loop -- one chunk comes after the other
+    const next = await rest.next();
+    if (next.done === true) return chunks.length === 1 ? (chunks[0] as Buffer) : concatChunks(chunks);
+    chunks.push(next.value);
+    bytes += next.value.length;
+  }
+  return (async function* () {
+    yield* chunks;
+    yield* rest;
+  })();
+}
+
+export const tooLarge = 'the answer is too large';
+
+/** Rejects with `tooLarge` where the body is longer than that. */
+export async function wholeBody(stream: Readable, bytesMax: number): Promise<Buffer> {
+  const whole = arrived(stream, bytesMax);
+  if (whole !== undefined) return whole;
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of scheduler.paced<Buffer>(stream)) {
+    bytes += chunk.length;
+    if (bytes > bytesMax) throw new Error(tooLarge);
+    chunks.push(chunk);
+  }
+  return chunks.length === 1 ? (chunks[0] as Buffer) : concatChunks(chunks);
+}

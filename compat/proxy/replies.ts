@@ -1,0 +1,44 @@
+import { Readable } from 'node:stream';
+import type { ProxiedReply } from '../http/interceptor.ts';
+import { failure, type Reply } from '../wire/http.ts';
+import { scheduler } from '../../src/runtime/scheduler.ts';
+
+/** Headers of this gateway's connection to the source, which mean nothing on the client's. */
+const hopByHop: ReadonlySet<string> = new Set([
+  'connection',
+  'keep-alive',
+  'proxy-authenticate',
+  'proxy-authorization',
+  'te',
+  'trailer',
+  'transfer-encoding',
+  'upgrade',
+]);
+
+/** What a Consul agent says when it cannot reach a server. Clients retry a 500. */
+export function unreachable(why: string): Reply {
+  return failure(500, `rpc error making call: Consul did not respond: ${why}`);
+}
+
+/** A reply of this gateway in the form of one that was passed on. */
+export function ownReply(reply: Reply): ProxiedReply {
+  const body = typeof reply.body === 'string' ? Buffer.from(reply.body) : reply.body;
+  const headers = ['Vary', 'Accept-Encoding'];
+  if (reply.contentType !== undefined) headers.push('Content-Type', reply.contentType);
+  for (const [name, value] of Object.entries(reply.headers ?? {})) headers.push(name, value);
+  const { status, stored } = reply;
+  headers.push('Content-Length', String(stored?.bytes ?? body.length));
+  if (stored === undefined) return { status, headers, body };
+  const stream = Readable.from(scheduler.paced(stored.chunks()), { objectMode: false });
+  return { status, headers, body: stream.once('close', () => stored.release()) };
+}
+
+/** The source's headers that go on to the client, as pairs in one list. */
+export function passedHeaders(raw: readonly string[]): readonly string[] {
+  const kept: string[] = [];
+  for (let at = 0; at + 1 < raw.length; at += 2) {
+    const name = raw[at] as string;
+    if (!hopByHop.has(name.toLowerCase())) kept.push(name, raw[at + 1] as string);
+  }
+  return kept;
+}

@@ -1,0 +1,130 @@
+import { parseGoDuration } from '../wire/go-duration.ts';
+import type { ApiRequest, Method } from '../wire/http.ts';
+import { encodeKeyPath } from '../wire/key-path.ts';
+
+/** A request as it goes to the source. */
+export interface UpstreamRequest {
+  readonly method: Method;
+  /** Path and query, percent-encoded. */
+  readonly path: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: Uint8Array | AsyncIterable<Uint8Array> | undefined;
+  /** How long the source may wait before it answers. Undefined: the request is no blocking query. */
+  readonly blocksMs: number | undefined;
+}
+
+/** The client's headers that mean something to Consul. */
+const passedOn = [
+  'accept',
+  'accept-encoding',
+  'authorization',
+  'cache-control',
+  'content-encoding',
+  'content-type',
+  'user-agent',
+  'x-consul-namespace',
+  'x-consul-partition',
+  'x-consul-token',
+] as const;
+
+/** Consul waits this long by default and at most. It adds up to a sixteenth at random. */
+const waitMsDefault = 300_000;
+const waitMsMax = 600_000;
+export const jitterFraction = 16;
+
+/** The index of events is a hash: a higher one is not a later one. */
+const unorderedIndexes = '/v1/event/list';
+
+/**
+ * A client's request as it is passed on. An index above `highWater`, the highest that the source has shown, is left out: the
+ * client has it from a gateway, and Consul would let it wait for its whole time. Infinity keeps every index.
+ */
+export function upstreamRequest(request: ApiRequest, highWater: number): UpstreamRequest {
+  const { method, query, body } = request;
+  const strip =
+    method === 'GET' &&
+    request.path !== unorderedIndexes &&
+    Number.isFinite(highWater) &&
+    indexOf(request) > BigInt(highWater);
+  const raw = strip ? without(query.raw, 'index') : query.raw;
+  const headers: Record<string, string> = {};
+  for (const name of passedOn) {
+    const value = request.header(name);
+    if (value !== undefined) headers[name] = value;
+  }
+  // A request without a token has this gateway's default one.
+  const isGiven =
+    query.has('token') || headers['x-consul-token'] !== undefined || headers['authorization'] !== undefined;
+  if (!isGiven && request.token !== '') headers['x-consul-token'] = request.token;
+  // Prepared queries may sort by the address of the client, which the source sees only so.
+  if (request.path.startsWith('/v1/query/'))
+    headers['x-forwarded-for'] = request.header('x-forwarded-for') ?? request.remoteAddress;
+  return {
+    method,
+    path: `${encodeKeyPath(request.path)}${raw === '' ? '' : `?${raw}`}`,
+    headers,
+    body: body.length > 0 ? body : method === 'GET' ? undefined : streamOf(request),
+    blocksMs: method === 'GET' && !strip && blocks(request) ? blocksMs(query.get('wait')) : undefined,
+  };
+}
+
+function streamOf(request: ApiRequest): AsyncIterable<Uint8Array> | undefined {
+  return request.header('content-length') === '0' ? undefined : request.stream;
+}
+
+function blocks(request: ApiRequest): boolean {
+  return indexOf(request) > 0n || (request.query.has('hash') && request.path.startsWith('/v1/agent/'));
+}
+
+function indexOf({ query }: ApiRequest): bigint {
+  const text = query.get('index');
+  return /^\d{1,20}$/.test(text) ? BigInt(text) : 0n;
+}
+
+/** The wait with the most that Consul may add. */
+function blocksMs(text: string): number {
+  const parsed = parseGoDuration(text === '' ? '0' : text);
+  const ms = parsed.ok ? parsed.value / 1e6 : 0;
+  const bounded = Math.min(ms <= 0 ? waitMsDefault : ms, waitMsMax);
+  return bounded * (1 + 1 / jitterFraction);
+}
+
+/** Whether a higher index of an endpoint is not a later one. `path` has no query. */
+export function isUnordered(path: string): boolean {
+  return path === unorderedIndexes;
+}
+
+export interface QueryPart {
+  /** Decoded. */
+  readonly name: string;
+  /** Decoded. */
+  readonly value: string;
+  /** As it came. */
+  readonly raw: string;
+}
+
+/** The parameters of a query, in their order. */
+export function queryParts(raw: string): readonly QueryPart[] {
+  if (raw === '') return [];
+  return raw.split('&').map((pair) => {
+    const cut = pair.indexOf('=');
+    const [name, value] = cut < 0 ? [pair, ''] : [pair.slice(0, cut), pair.slice(cut + 1)];
+    return { name: decode(name), value: decode(value), raw: pair };
+  });
+}
+
+/** A query without one of its parameters. */
+export function without(raw: string, unwanted: string): string {
+  return queryParts(raw)
+    .filter(({ name }) => name !== unwanted)
+    .map((part) => part.raw)
+    .join('&');
+}
+
+function decode(text: string): string {
+  try {
+    return decodeURIComponent(text.replaceAll('+', ' '));
+  } catch {
+    return text;
+  }
+}

@@ -1,0 +1,181 @@
+import type { AgentConfig } from '../../compat/config/agent-config.ts';
+import type { HostFacts } from '../operators/host-facts.ts';
+import { plural } from '../../compat/cli/terminal/format.ts';
+import { meshProblem, type ConsulFiles, type Registrations } from './consul-files.ts';
+import type { Results } from './host.ts';
+import type { Running, Self } from './running-agent.ts';
+
+// What speaks against a swap. These functions only compare; `inspect.ts` gathers what they need.
+
+export interface Finding {
+  /** `blocks`: a swap cannot work. `loses`: it works and something is lost, so it takes `-force`. */
+  readonly level: 'blocks' | 'loses' | 'note';
+  readonly text: string;
+}
+
+export const blocks = (text: string): Finding => ({ level: 'blocks', text });
+export const loses = (text: string): Finding => ({ level: 'loses', text });
+export const note = (text: string): Finding => ({ level: 'note', text });
+
+const quoted = (name: string): string => JSON.stringify(name);
+
+/** The light agent must be the same node as Consul's agent. `nodeId`: the one that it would take. */
+export function identityFindings(
+  config: AgentConfig,
+  nodeId: string,
+  { Config, Member }: Self,
+): readonly Finding[] {
+  if (Config.Server) return [blocks("this is one of Consul's servers: only client agents are swapped")];
+  const facts = [
+    ['node name', Config.NodeName, config.nodeName, '-node'],
+    ['datacenter', Config.Datacenter, config.datacenter, '-datacenter'],
+    ['address', Member.Addr, config.advertiseAddr, '-advertise'],
+    ['node id', Config.NodeID, nodeId, '-data-dir'],
+  ] as const;
+  return facts
+    .filter(([, running, configured]) => running !== configured)
+    .map(([what, running, configured, flag]) =>
+      blocks(
+        `Consul's agent has the ${what} ${quoted(running)}, and this configuration gives ${quoted(configured)}: ` +
+          `pass the flags and files that Consul's agent was started with (${flag})`,
+      ),
+    );
+}
+
+export function unmovableFindings(
+  { unmovable }: ConsulFiles,
+  { services }: Registrations,
+): readonly Finding[] {
+  return [
+    ...unmovable.map(({ what, id, file, why }) =>
+      loses(id === '' ? `${file} is left behind: ${why}` : `${what} ${quoted(id)} is left behind: ${why}`),
+    ),
+    ...services.flatMap(({ value }) => {
+      const why = meshProblem(value);
+      return why === undefined
+        ? []
+        : loses(`service ${quoted(value.id)} stays registered but cannot work: ${why}`);
+    }),
+  ];
+}
+
+/** Compares what Consul's agent runs with what its files say. They differ after an edit without a reload, or with a missing flag. */
+export function runningFindings(
+  { Stats }: Self,
+  running: Running,
+  host: Registrations,
+  files: ConsulFiles,
+): readonly Finding[] {
+  const remedy = 'pass all of its -config-dir and -config-file flags, or run "consul reload" first';
+  const compare = (
+    what: 'service' | 'check',
+    total: number,
+    seen: readonly string[],
+    moving: readonly string[],
+  ): readonly Finding[] => {
+    const stored = what === 'check' ? files.checks.map(({ definition }) => definition.checkId) : [];
+    const known = new Set([
+      ...moving,
+      ...stored,
+      ...files.unmovable.flatMap((each) => (each.what === what ? each.id : [])),
+    ]);
+    const unknown = seen.filter((id) => !known.has(id));
+    const hidden = total - known.size - unknown.length;
+    const extra = seen.length >= total ? moving.filter((id) => !seen.includes(id)) : [];
+    return [
+      ...unknown.map((id) =>
+        loses(`Consul's agent runs ${what} ${quoted(id)}, which is in none of these files: ${remedy}`),
+      ),
+      ...(hidden > 0
+        ? [loses(`Consul's agent runs ${plural(hidden, what)} more than these files have: ${remedy}`)]
+        : []),
+      ...extra.map((id) =>
+        loses(
+          `${what} ${quoted(id)} is in these files, but Consul's agent does not run it: run "consul reload" first`,
+        ),
+      ),
+    ];
+  };
+  const changed = host.services.filter(({ value: { id, service, address, port, tags } }) => {
+    const { Service, Address, Port, Tags } = running.services[id] ?? {
+      Service: service,
+      Address: address,
+      Port: port,
+      Tags: tags,
+    };
+    return (
+      JSON.stringify([Service, Address, Port || port, Tags ?? []]) !==
+      JSON.stringify([service, address, port, tags])
+    );
+  });
+  return [
+    ...compare(
+      'service',
+      Number(Stats.agent.services),
+      Object.keys(running.services),
+      host.services.map(({ value }) => value.id),
+    ),
+    ...compare(
+      'check',
+      Number(Stats.agent.checks),
+      [...running.results.keys()],
+      host.checks.map(({ definition }) => definition.checkId),
+    ),
+    ...changed.map(({ value }) =>
+      loses(
+        `service ${quoted(value.id)} runs with another name, address, port or tags than its file has: run "consul reload", or register it again`,
+      ),
+    ),
+  ];
+}
+
+/** A check that works only for Consul's process, for example a script that a container lacks, would take its service out. */
+export function checkFindings(atConsul: Results, here: Results): readonly Finding[] {
+  return [...here]
+    .filter(
+      ([id, { status }]) => status === 'critical' && (atConsul.get(id)?.status ?? 'critical') !== 'critical',
+    )
+    .map(([id, { output }]) =>
+      loses(
+        `check ${quoted(id)} is ${atConsul.get(id)?.status} at Consul's agent, but fails here: ${quoted(output.slice(0, 200))}`,
+      ),
+    );
+}
+
+/** `facts`: undefined if the gateways migrate nothing. */
+export function consulFindings(facts: HostFacts | undefined): readonly Finding[] {
+  if (facts === undefined)
+    return [loses("no gateway has a migration.source, so Consul's clients would no longer see this host")];
+  const { phase, consul } = facts;
+  if (consul === null) {
+    const text = "the gateways cannot read this host at Consul's servers";
+    return [
+      phase === 'final'
+        ? note(text)
+        : loses(`${text}, so Consul's clients may lose it: see "grapevine migrate status"`),
+    ];
+  }
+  const missing = phase === 'final' ? [] : consul.missingRights;
+  return [
+    ...sessionFindings(facts),
+    ...missing.map((rule) =>
+      loses(`Consul's clients would lose this host's services: the migration token lacks ${rule}`),
+    ),
+    ...(phase === 'final'
+      ? [note("the catalog is final, so Consul's clients will no longer see this host")]
+      : []),
+  ];
+}
+
+export function sessionFindings({ consul }: HostFacts): readonly Finding[] {
+  return (consul?.sessions ?? []).map((name) =>
+    loses(
+      `session ${quoted(name)} ends with Consul's node, and its locks are released: move its holder to another host first`,
+    ),
+  );
+}
+
+/** Whether these findings stop a swap. */
+export function stops(findings: readonly Finding[], isForced: boolean): boolean {
+  return findings.some(({ level }) => level === 'blocks' || (level === 'loses' && !isForced));
+}

@@ -1,0 +1,97 @@
+import type { AgentConfig } from '../../compat/config/agent-config.ts';
+import type { HostFacts } from '../operators/host-facts.ts';
+import { wholeBody } from '../../compat/proxy/bodies.ts';
+import { err, ok, type Result } from '../../src/kernel/result.ts';
+import { GatewayClient } from '../../compat/light/host/gateway-client.ts';
+
+/** A permission to write, as `/v1/internal/acl/authorize` names it. */
+export type Write = readonly [resource: 'node' | 'service', name: string];
+
+const answerMsMax = 10_000;
+const answerBytesMax = 4 * 1024 * 1024;
+/** Consul's limit. */
+const questionsMax = 64;
+
+/** What a swap asks the gateways, apart from the light agent's own traffic. */
+export class Gateways {
+  readonly #config: AgentConfig;
+  readonly #client: GatewayClient;
+  #gateway: string | undefined;
+
+  constructor(config: AgentConfig) {
+    this.#config = config;
+    this.#client = new GatewayClient(config.gatewayTls);
+  }
+
+  /** Chooses one that takes light agents. Returns what is wrong with the others, and whether one is left. */
+  async choose(): Promise<{ readonly isFound: boolean; readonly problems: readonly string[] }> {
+    const { gateways } = this.#config;
+    const troubles = await Promise.all(gateways.map((gateway) => this.#client.ready(gateway)));
+    this.#gateway = gateways.find((_, at) => troubles[at] === undefined);
+    const problems = troubles.flatMap((trouble, at) =>
+      trouble ? `${gateways[at]}: ${trouble.problem}` : [],
+    );
+    return { isFound: this.#gateway !== undefined, problems };
+  }
+
+  /** What Consul has of this host. Undefined: the gateways migrate nothing. */
+  async hostFacts(
+    token: string,
+    services: readonly string[] = [],
+  ): Promise<Result<HostFacts | undefined, string>> {
+    const order = { node: this.#config.nodeName, services };
+    const answer = await this.#ask('PUT', '/v1/grapevine/migration/host', token, order);
+    if (!answer.ok) return answer;
+    const { status, text } = answer.value;
+    if (status === 409) return ok(undefined);
+    return status === 200
+      ? ok(JSON.parse(text) as HostFacts)
+      : err(`${this.#gateway}: ${status} ${text.slice(0, 300)}`);
+  }
+
+  /** Those that the token may not write. */
+  async denied(token: string, writes: readonly Write[]): Promise<Result<readonly Write[], string>> {
+    const denied: Write[] = [];
+    for (let from = 0; from < writes.length; from += questionsMax) {
+      const part = writes.slice(from, from + questionsMax);
+      const questions = part.map(([Resource, Segment]) => ({ Resource, Segment, Access: 'write' }));
+      const answer = await this.#ask('POST', '/v1/internal/acl/authorize', token, questions);
+      if (!answer.ok) return answer;
+      const { status, text } = answer.value;
+      // 401: there are no ACLs. 403: the token does not exist.
+      if (status === 401) return ok([]);
+      if (status === 403) return ok(writes);
+      if (status !== 200) return err(`${this.#gateway}: ${status} ${text.slice(0, 300)}`);
+      const verdicts = JSON.parse(text) as readonly { readonly Allow: boolean }[];
+      denied.push(...part.filter((_, at) => verdicts[at]?.Allow !== true));
+    }
+    return ok(denied);
+  }
+
+  async #ask(
+    method: 'PUT' | 'POST',
+    path: string,
+    token: string,
+    content: object,
+  ): Promise<Result<{ readonly status: number; readonly text: string }, string>> {
+    if (this.#gateway === undefined) await this.choose();
+    const gateway = this.#gateway;
+    if (gateway === undefined) return err('no gateway is ready');
+    // Without a token the gateway's default one would count.
+    const headers = { 'x-consul-token': token || 'anonymous' };
+    const request = {
+      method,
+      path,
+      headers,
+      body: Buffer.from(JSON.stringify(content)),
+      blocksMs: undefined,
+    };
+    const sent = await this.#client.send(gateway, request, AbortSignal.timeout(answerMsMax), 'once');
+    const body =
+      sent.kind === 'response' && (await wholeBody(sent.stream, answerBytesMax).catch(() => undefined));
+    if (sent.kind === 'response' && body)
+      return ok({ status: sent.stream.statusCode ?? 0, text: body.toString() });
+    this.#gateway = undefined;
+    return err(`${gateway}: ${sent.kind === 'failed' ? sent.why : 'the response broke off'}`);
+  }
+}

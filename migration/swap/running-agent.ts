@@ -1,0 +1,178 @@
+import { connect } from 'node:net';
+import * as z from 'zod/mini';
+import type { AgentTokens } from '../../compat/acl/agent-tokens.ts';
+import { isCheckStatus } from '../../compat/checks/thresholds.ts';
+import type { AgentConfig, Listener } from '../../compat/config/agent-config.ts';
+import { StartupError } from '../../src/kernel/startup-error.ts';
+import type { ClientFlags } from '../../compat/cli/shared/client-flags.ts';
+import { findTarget, openClient } from '../../compat/cli/shared/http-client.ts';
+import type { Results } from './host.ts';
+
+export type TokenFlags = Pick<ClientFlags, 'token' | 'tokenFile'>;
+
+const selfForm = z.object({
+  Config: z.object({ Datacenter: z.string(), NodeName: z.string(), NodeID: z.string(), Server: z.boolean() }),
+  Member: z.object({ Addr: z.string() }),
+  Stats: z.object({ agent: z.object({ services: z.string(), checks: z.string() }) }),
+});
+export type Self = z.infer<typeof selfForm>;
+
+const servicesForm = z.record(
+  z.string(),
+  z.object({
+    Service: z.string(),
+    Address: z.string(),
+    Port: z.optional(z.number()),
+    Tags: z.nullish(z.array(z.string())),
+  }),
+);
+const checksForm = z.record(z.string(), z.object({ Status: z.string(), Output: z.string() }));
+
+/** What an agent runs, as far as some tokens may see it. */
+export interface Running {
+  readonly services: z.infer<typeof servicesForm>;
+  readonly results: Results;
+}
+
+const answerMsMax = 10_000;
+
+/** The agent that listens where the configuration says: Consul's, or a light agent. No other address is ever asked. */
+export class RunningAgent {
+  readonly address: string;
+  readonly #listener: Listener;
+  readonly #tls: ClientFlags;
+  /** Those that may make it leave, as far as is known. */
+  #tokens: readonly string[];
+
+  /** @throws StartupError if the configuration has no HTTP API */
+  constructor(
+    { httpListeners, httpsListeners, httpsTls }: AgentConfig,
+    flags: TokenFlags,
+    tokens: AgentTokens,
+  ) {
+    const [listener] = [...httpListeners, ...httpsListeners];
+    if (listener === undefined)
+      throw new StartupError(
+        'this configuration has no HTTP API, by which an agent could be told to leave: set ports.http',
+      );
+    if (listener.kind === 'unix') {
+      this.#listener = listener;
+      this.address = `unix://${listener.path}`;
+    } else {
+      const host = { '0.0.0.0': '127.0.0.1', '::': '::1' }[listener.host] ?? listener.host;
+      this.#listener = { ...listener, host };
+      const scheme = httpListeners.length > 0 ? 'http' : 'https';
+      this.address = `${scheme}://${host.includes(':') ? `[${host}]` : host}:${listener.port}`;
+    }
+    const { env } = process;
+    const given = findTarget({ ...flags, httpAddr: this.address }, env);
+    if (!given.ok) throw new StartupError(given.error);
+    const own = (['agent_recovery', 'agent', 'default'] as const).map((name) => tokens.get(name));
+    this.#tokens = [...new Set([given.value.headers['X-Consul-Token'] ?? '', ...own])];
+    const { caFile, caPath, certFile, keyFile, verifyIncoming } = httpsTls;
+    this.#tls = {
+      ...(caFile !== undefined && !env['CONSUL_CACERT'] && { caFile }),
+      ...(caPath !== undefined && !env['CONSUL_CAPATH'] && { caPath }),
+      ...(verifyIncoming &&
+        !env['CONSUL_CLIENT_CERT'] && { clientCert: certFile ?? '', clientKey: keyFile ?? '' }),
+    };
+  }
+
+  /** Only a refused connection counts as nobody. */
+  isListening(): Promise<boolean> {
+    return new Promise((resolve) => {
+      const socket = connect(this.#listener);
+      const end = (isListening: boolean): void => {
+        socket.destroy();
+        resolve(isListening);
+      };
+      socket.setTimeout(answerMsMax, () => end(true));
+      socket.once('connect', () => end(true));
+      socket.once('error', ({ code }: NodeJS.ErrnoException) =>
+        end(code !== 'ECONNREFUSED' && code !== 'ENOENT'),
+      );
+    });
+  }
+
+  /** Needs no token: Consul has no such endpoint, and Grapevine responds 503 while it is not ready. */
+  async isGrapevine(): Promise<boolean> {
+    return [200, 503].includes((await this.#ask('GET', '/v1/grapevine/ready', '')).status);
+  }
+
+  /** Finds a token that may make Consul's agent leave, and returns who the agent is. @throws StartupError */
+  async identify(): Promise<Self> {
+    for (const token of this.#tokens) {
+      const { status, text } = await this.#ask('GET', '/v1/agent/self', token);
+      if (status === 403) continue;
+      const self = this.#decoded(selfForm, status, text);
+      const question = JSON.stringify([
+        { Resource: 'agent', Segment: self.Config.NodeName, Access: 'write' },
+      ]);
+      const verdict = await this.#ask('POST', '/v1/internal/acl/authorize', token, question);
+      // An agent that cannot tell, for lack of ACLs or of servers, may still leave.
+      if (verdict.status === 403 || verdict.text.replaceAll(/\s/g, '').includes('"Allow":false')) continue;
+      this.#tokens = [token];
+      return self;
+    }
+    throw new StartupError(
+      `no token may make the agent at ${this.address} leave: give one with agent:write on its node by -token-file or ` +
+        'CONSUL_HTTP_TOKEN, or set acl.tokens.agent_recovery. Check http_config.allow_write_http_from, too',
+    );
+  }
+
+  /** Each token sees at least what was registered with it. */
+  async running(tokens: readonly string[]): Promise<Running> {
+    const services: Running['services'] = {};
+    const checks: z.infer<typeof checksForm> = {};
+    for (const token of new Set([...this.#tokens, ...tokens])) {
+      for (const [name, form, into] of [
+        ['services', servicesForm, services],
+        ['checks', checksForm, checks],
+      ] as const) {
+        const { status, text } = await this.#ask('GET', `/v1/agent/${name}`, token);
+        if (status !== 403) Object.assign(into, this.#decoded<object>(form, status, text));
+      }
+    }
+    const results = Object.entries(checks).flatMap(([id, { Status: status, Output: output }]) =>
+      isCheckStatus(status) ? [[id, { status, output }] as const] : [],
+    );
+    return { services, results: new Map(results) };
+  }
+
+  /** Returns why it refuses. An agent that ends may not respond, which is no refusal. */
+  async leave(): Promise<string | undefined> {
+    let refusal: string | undefined;
+    for (const token of this.#tokens) {
+      const answer = await this.#ask('PUT', '/v1/agent/leave', token).catch(() => undefined);
+      if (answer === undefined || answer.status === 200) return undefined;
+      refusal = `${answer.status} ${answer.text.slice(0, 300)}`;
+    }
+    return refusal;
+  }
+
+  async #ask(
+    method: string,
+    path: string,
+    token: string,
+    body?: string,
+  ): Promise<{ status: number; text: string }> {
+    const env = { ...process.env, CONSUL_HTTP_SSL: '', CONSUL_HTTP_TOKEN: '', CONSUL_HTTP_TOKEN_FILE: '' };
+    const client = openClient({ ...this.#tls, httpAddr: this.address, token }, env);
+    const answer = client.ok
+      ? await client.value.request(method, path, body, AbortSignal.timeout(answerMsMax))
+      : client;
+    if (!answer.ok) throw new StartupError(`cannot ask the agent on this host: ${answer.error}`);
+    return { status: answer.value.status, text: answer.value.body.toString() };
+  }
+
+  #decoded<T>(form: z.ZodMiniType<T>, status: number, text: string): T {
+    try {
+      if (status === 200) return form.parse(JSON.parse(text));
+    } catch {
+      // The body may hold secrets, and is not shown.
+    }
+    const why =
+      status === 200 ? 'its response is not that of an agent' : `it responds ${status} ${text.slice(0, 300)}`;
+    throw new StartupError(`cannot ask the agent at ${this.address}: ${why}`);
+  }
+}
