@@ -24,12 +24,12 @@ export class TestAuthority {
     return this.#ca.certFile;
   }
 
-  /** A certificate for 127.0.0.1 and a host, good for servers and clients. */
-  issue(name: string, host = 'localhost'): CertificatePair {
+  /** A certificate for an address and a host, good for servers and clients. */
+  issue(name: string, host = 'localhost', address = '127.0.0.1'): CertificatePair {
     const pair = this.#pair(name);
     const request = join(this.directory, `${name}.csr`);
     const extensions = join(this.directory, `${name}.ext`);
-    writeFileSync(extensions, `subjectAltName=IP:127.0.0.1,DNS:${host}\n`);
+    writeFileSync(extensions, `subjectAltName=IP:${address},DNS:${host}\n`);
     openssl('req', ...newKey({ ...pair, certFile: request }), '-subj', `/CN=${name}`);
     openssl(
       ...['x509', '-req', '-in', request, '-out', pair.certFile, '-days', '2', '-extfile', extensions],

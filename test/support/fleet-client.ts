@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Agent, request } from 'node:http';
+import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
 
 /** What a gateway answered, whole. */
 export interface FleetAnswer {
@@ -21,19 +22,31 @@ export interface KvEntry {
   readonly modifyIndex: number;
 }
 
+export interface Credentials {
+  readonly token?: string;
+  /** The CA of an `https` address, as PEM text. */
+  readonly ca?: string;
+}
+
 /** Requests to one gateway over kept connections. An answer that did not come whole is an error. */
 export class FleetClient {
   readonly #url: string;
-  readonly #agent = new Agent({ keepAlive: true });
+  readonly #agent: Agent;
+  readonly #headers: Readonly<Record<string, string>>;
 
-  constructor(url: string) {
+  constructor(url: string, { token, ca }: Credentials = {}) {
     this.#url = url;
+    this.#agent = url.startsWith('https:')
+      ? new TlsAgent({ keepAlive: true, ca })
+      : new Agent({ keepAlive: true });
+    this.#headers = token === undefined ? {} : { 'X-Consul-Token': token };
   }
 
   ask(method: string, path: string, body?: string, signal?: AbortSignal): Promise<FleetAnswer> {
     return new Promise((resolve, reject) => {
-      const options = { method, agent: this.#agent, ...(signal === undefined ? {} : { signal }) };
-      const sent = request(`${this.#url}${path}`, options, (answer) => {
+      const options = { method, agent: this.#agent, headers: this.#headers, ...(signal && { signal }) };
+      const send = this.#agent instanceof TlsAgent ? tlsRequest : request;
+      const sent = send(`${this.#url}${path}`, options, (answer) => {
         let text = '';
         answer.setEncoding('utf8');
         answer.on('data', (part: string) => (text += part));
