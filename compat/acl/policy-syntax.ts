@@ -1,5 +1,6 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
-import { parseHclTree, type HclBody, type HclItem, type HclNode } from '../config/hcl.ts';
+import { nestingMax, parseHclTree, type HclBody, type HclItem, type HclNode } from '../config/hcl.ts';
+import { hasMoreValues, jsonValuesMax } from '../wire/json-size.ts';
 
 // Consul reads policies with HCL 1, which also accepts a dialect of JSON. `JSON.parse` cannot replace it: it keeps only the
 // last of two equal keys, and so could drop a `deny`.
@@ -16,6 +17,7 @@ export function parsePolicySyntax(text: string): Result<PolicySyntax, string> {
     const parsed = parseHclTree(text);
     return parsed.ok ? ok({ body: parsed.value, unread: '' }) : parsed;
   }
+  if (hasMoreValues(Buffer.from(text), jsonValuesMax)) return err(`more than ${jsonValuesMax} values`);
   try {
     return ok(new JsonParser(text).file());
   } catch (error) {
@@ -28,12 +30,14 @@ export function isBody(node: HclNode): node is HclBody {
   return typeof node === 'object' && 'items' in node;
 }
 
-const jsonToken = /\s*("(?:[^"\\\n]|\\.)*"|[{}[\]:,]|true|false|null|-?\d+(?:\.\d*)?(?:[eE][+-]?\d+)?|$)/y;
+const jsonToken =
+  /\s*("[^"\\\n]*(?:\\.[^"\\\n]*)*"|[{}[\]:,]|true|false|null|-?\d+(?:\.\d*)?(?:[eE][+-]?\d+)?|$)/y;
 
 /** As in Consul, a comma may precede `}`, and any other token than a comma after a value closes its object. */
 class JsonParser {
   readonly #text: string;
   #at = 0;
+  #depth = 0;
   /** Where the token that was read last starts. */
   #start = 0;
 
@@ -55,14 +59,19 @@ class JsonParser {
       if (!token.startsWith('"')) this.#fail('a name in double quotes');
       const key = { kind: 'string', text: unquote(token), at: this.#start } as const;
       if (this.#next() !== ':') this.#fail('a colon');
-      items.push(...flattened({ keys: [key], isAssigned: false, value: this.#value(this.#next()) }));
+      const value = this.#value(this.#next());
+      for (const item of flattened({ keys: [key], isAssigned: false, value })) items.push(item);
     } while (this.#next() === ',');
     return { items };
   }
 
   #value(token: string): HclNode {
-    if (token === '{') return this.#object();
-    if (token === '[') return this.#list();
+    if (token === '{' || token === '[') {
+      if (++this.#depth > nestingMax) throw new SyntaxError(`nested more than ${nestingMax} levels deep`);
+      const node = token === '{' ? this.#object() : this.#list();
+      this.#depth--;
+      return node;
+    }
     if (token.startsWith('"')) return unquote(token);
     if (token === 'null') return '';
     if (token === 'true' || token === 'false') return token === 'true';

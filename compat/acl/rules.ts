@@ -62,8 +62,12 @@ export function readPolicy(text: string): Result<PolicyReading, string> {
   return ok({ rules: reader.rules(), refusals: reader.refusals, remarks: reader.remarks });
 }
 
+/** Room for about 70,000 rules. */
+const policyLengthMax = 4 * 1024 * 1024;
+
 /** The rules of a policy that is being written. The error is why Consul would refuse it. */
 export function parseRules(text: string): Result<Rules, string> {
+  if (text.length > policyLengthMax) return err(unparsable('the text is longer than 4 MiB'));
   const read = readPolicy(text);
   if (!read.ok) return read;
   const [refusal] = read.value.refusals;
@@ -110,7 +114,9 @@ class Reader {
 
   constructor(text: string, body: HclBody) {
     this.#body = body;
-    this.refusals = [...repeatedAttributes(text, body)];
+    this.refusals = [];
+    // Finding the line of each repeated attribute reads the whole text.
+    for (const refusal of repeatedAttributes(text, body)) if (this.refusals.push(refusal) === 10) break;
     this.#hasRepeats = this.refusals.length > 0;
   }
 

@@ -1,3 +1,5 @@
+import { isUtf8 } from 'node:buffer';
+
 /** A token of HCL 1. `text`: the decoded text of a string or heredoc, or the spelling of a name or number. */
 export interface HclToken {
   readonly kind: 'name' | 'string' | 'number' | '{' | '}' | '[' | ']' | '=' | ',' | 'end';
@@ -22,6 +24,8 @@ const name = /[\p{L}_][\p{L}\p{N}_.-]*/uy;
 const number = /-?(?:0[xX][\da-fA-F]+|\d+(?:\.\d+)?(?:[eE][+-]?\d+)?)/y;
 const heredocStart = /<<(-?)([\p{L}\p{N}_]+)\r?\n/uy;
 const punctuation = '{}[]=,';
+/** Each token takes about 60 bytes of memory. A rule of a policy has seven. */
+const tokensMax = 500_000;
 
 /**
  * Splits a file into tokens, of which the last is `end`.
@@ -33,7 +37,7 @@ export function tokenizeHcl(source: string): readonly HclToken[] {
   let at = 0;
 
   const push = (kind: HclToken['kind'], text: string, start: number): void => {
-    tokens.push({ kind, text, at: start });
+    if (tokens.push({ kind, text, at: start }) > tokensMax) fail(start, `more than ${tokensMax} tokens`);
   };
 
   for (;;) {
@@ -93,9 +97,10 @@ const escapes: Readonly<Record<string, string>> = {
   '\\': '\\',
   '"': '"',
 };
+const ordinary = /[^"\\${}\n]+/y;
 const codePoint = /\\(?:u[\da-fA-F]{4}|U[\da-fA-F]{8})/y;
 /** As in Go, these escapes are bytes of UTF-8: `\xc3\xa9` is one character. */
-const bytes = /(?:\\(?:x[\da-fA-F]{2}|[0-3][0-7]{2}))+/y;
+const bytes = /(?:\\(?:x[\da-fA-F]{2}|[0-3][0-7]{2})){1,4096}/y;
 
 /** Reads a string in double quotes. As in Consul, text inside `${…}` is kept unchanged, even quotes. */
 function readString(source: string, start: number): { readonly text: string; readonly end: number } {
@@ -112,16 +117,12 @@ function readString(source: string, start: number): { readonly text: string; rea
       at += 2;
       continue;
     }
-    if (depth > 0) {
-      if (char === '{') depth++;
-      if (char === '}') depth--;
-      text += char;
-      at++;
-      continue;
-    }
-    if (char !== '\\') {
-      text += char;
-      at++;
+    if (depth > 0 && char === '{') depth++;
+    if (depth > 0 && char === '}') depth--;
+    if (depth > 0 || char !== '\\') {
+      const run = match(ordinary, source, at) ?? char;
+      text += run;
+      at += run.length;
       continue;
     }
     const escape = readEscape(source, at);
@@ -139,12 +140,18 @@ function readEscape(source: string, at: number): { readonly text: string; readon
       .split('\\')
       .slice(1)
       .map((each) => Number(each.startsWith('x') ? `0${each}` : `0o${each}`));
-    return { text: Buffer.from(values).toString('utf8'), length: run.length };
+    return { text: textOfBytes(Buffer.from(values)), length: run.length };
   }
   const code = match(codePoint, source, at) ?? fail(at + 1, 'illegal char escape');
   const point = Number.parseInt(code.slice(2), 16);
   if (point > 0x10ffff) fail(at, 'illegal char escape');
   return { text: String.fromCodePoint(point), length: code.length };
+}
+
+/** Bytes that are not UTF-8 become lone surrogates, so that a policy keeps them: see compat/acl/name-bytes.ts. */
+function textOfBytes(values: Buffer): string {
+  if (isUtf8(values)) return values.toString();
+  return Array.from(values, (byte) => String.fromCharCode(byte < 0x80 ? byte : 0xdc00 + byte)).join('');
 }
 
 /**

@@ -57,9 +57,13 @@ export function placeIn(source: string, at: number): string {
   return `${before.split('\n').length}:${at - before.lastIndexOf('\n')}`;
 }
 
+/** The parser is recursive. Configurations and policies nest a few levels. */
+export const nestingMax = 100;
+
 class Parser {
   readonly #tokens: readonly HclToken[];
   #position = 0;
+  #depth = 0;
 
   constructor(tokens: readonly HclToken[]) {
     this.#tokens = tokens;
@@ -89,12 +93,13 @@ class Parser {
         if (keys.length > 1) fail(token, 'nested object expected: LBRACE got: ASSIGN');
         return { keys, isAssigned: true, value: this.#value(this.#next()) };
       }
-      if (token.kind === '{') return { keys, isAssigned: false, value: this.#body('}') };
+      if (token.kind === '{')
+        return { keys, isAssigned: false, value: this.#nested(token, () => this.#body('}')) };
       if (token.kind !== 'name' && token.kind !== 'string') {
         const names = keys.map(({ text }) => text).join(' ');
         fail(token, `key '${names}' expected start of object ('{') or assignment ('=')`);
       }
-      keys.push(token);
+      if (keys.push(token) > nestingMax) fail(token, `more than ${nestingMax} labels`);
     }
   }
 
@@ -116,12 +121,19 @@ class Parser {
           `Unknown token: ${describe(token)} ${token.text} (text must stand in double quotes)`,
         );
       case '{':
-        return this.#body('}');
+        return this.#nested(token, () => this.#body('}'));
       case '[':
-        return this.#list();
+        return this.#nested(token, () => this.#list());
       default:
         return fail(token, `Unknown token: ${describe(token)}`);
     }
+  }
+
+  #nested<T>(opening: HclToken, read: () => T): T {
+    if (++this.#depth > nestingMax) fail(opening, `nested more than ${nestingMax} levels deep`);
+    const node = read();
+    this.#depth--;
+    return node;
   }
 
   #list(): readonly HclNode[] {
@@ -164,6 +176,7 @@ function objectOf({ items }: HclBody): HclObject {
 }
 
 function valueOf(node: HclNode): HclValue {
+  if (typeof node === 'string') return node.replaceAll(/\p{Surrogate}/gu, '\ufffd');
   if (typeof node !== 'object') return node;
   return 'items' in node ? objectOf(node) : node.map(valueOf);
 }

@@ -1,7 +1,7 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { parseBoolLiteral, parseGoInteger, quoteGo } from './go-literal.ts';
 import { compileGoRegexp, type RegexpBudget } from './go-regexp.ts';
-import { type Expression, type MatchExpression, parseExpression } from './parse.ts';
+import { type Expression, type MatchExpression, parseExpression, tooDeepText } from './parse.ts';
 
 /**
  * The fields that a filter can use, as go-bexpr derives them from Consul's Go structs. A row is an object of the
@@ -32,6 +32,8 @@ export const filterLimits = {
 
 /** Why an expression is refused. Consul 1.8.7 answers with status 500 and this text. */
 export interface FilterError {
+  /** 400 for what exceeds a limit of Grapevine's own. */
+  readonly status: 400 | 500;
   /** Consul's text, if it has one for this error. */
   readonly text: string;
   /** The text at `/v1/agent/checks`, where 1.8.7 checks the fields later. */
@@ -45,16 +47,21 @@ export function compileFilter(expression: string, shape: FilterShape): Result<Ro
   if (expression === '') return ok(() => true);
   const { expressionLengthMax } = filterLimits;
   if (expression.length > expressionLengthMax) {
-    return refuse(`The expression has ${expression.length} characters, more than ${expressionLengthMax}`);
+    return refuse(
+      `The expression has ${expression.length} characters, more than ${expressionLengthMax}`,
+      400,
+    );
   }
   const parsed = parseExpression(expression);
-  if (!parsed.ok) return refuse(parsed.error);
+  if (!parsed.ok) return refuse(parsed.error, parsed.error === tooDeepText ? 400 : 500);
   const compiled = compile(parsed.value, shape, { instructions: 0, expandedLength: 0 });
-  return compiled.ok ? compiled : err({ text: prefix + compiled.error, agentChecksText: compiled.error });
+  return compiled.ok
+    ? compiled
+    : err({ status: 500, text: prefix + compiled.error, agentChecksText: compiled.error });
 }
 
-function refuse(reason: string): Result<RowFilter, FilterError> {
-  return err({ text: prefix + reason, agentChecksText: prefix + reason });
+function refuse(reason: string, status: FilterError['status']): Result<RowFilter, FilterError> {
+  return err({ status, text: prefix + reason, agentChecksText: prefix + reason });
 }
 
 function compile(

@@ -36,6 +36,7 @@ type Attempt<T> = Parsed<T> | undefined;
  * Deepest nesting of parentheses and `not`. Consul has no limit, but its parser takes minutes at a depth of twelve.
  */
 const nestingMax = 64;
+export const tooDeepText = `The expression is nested more than ${nestingMax} deep`;
 
 /**
  * Parses the filter language of go-bexpr 0.1.2, which Consul uses from 1.8 to at least the development of 1.17.
@@ -294,7 +295,7 @@ export function parseExpression(text: string): Result<Expression, string> {
   }
 
   const whole = input();
-  if (tooDeep) return err(`The expression is nested more than ${nestingMax} deep`);
+  if (tooDeep) return err(tooDeepText);
   if (errors.size > 0) return err([...errors].join('\n'));
   if (whole !== undefined) return ok(whole.value);
   return err(`${position(text, farthest)}: no match found, expected: ${listed(expected)}`);

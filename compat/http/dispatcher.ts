@@ -25,6 +25,7 @@ import type { DispatcherOptions, ForwardRequest } from './dispatcher-options.ts'
 import { limitWaitOnHalfClose, onHalfClose } from './half-close.ts';
 import { IncomingRequest, tokenOf } from './incoming-request.ts';
 import { frontPage, notFoundPage, redirect } from './pages.ts';
+import { ParsingLimits, tooManyBodies } from './parsing-limits.ts';
 import { pushHeaders, writeReply, type FlatHeaders } from './reply-writer.ts';
 import { readBody } from './request-body.ts';
 import { cleanPath } from './request-path.ts';
@@ -54,6 +55,7 @@ export class Dispatcher {
   readonly #options: DispatcherOptions;
   readonly #router: Router;
   readonly #sender: ResultSender;
+  readonly #parsing = new ParsingLimits();
 
   constructor(options: DispatcherOptions) {
     this.#options = options;
@@ -161,7 +163,12 @@ export class Dispatcher {
     if (method === 'GET' || route.streamsBody === true) return answer(noBody);
     const bytesMax = route.bodyBytesMax?.(context) ?? bodyBytesMaxDefault;
     readBody(req, bytesMax, (outcome) => {
-      if (outcome.kind === 'body') return answer(outcome.body);
+      if (outcome.kind === 'body') {
+        const refusal = this.#parsing.refusalOf(outcome.body, route, exchange.res);
+        return refusal === undefined ? answer(outcome.body) : this.#sender.reply(exchange, refusal);
+      }
+      if (outcome.kind === 'busy')
+        return this.#sender.reply(exchange, tooManyBodies, ['Connection', 'close']);
       if (outcome.kind === 'aborted') return undefined;
       const refusal = bodyTooLarge(outcome.bytes, bytesMax, route.bodySetting);
       return this.#sender.reply(exchange, refusal, ['Connection', 'close']);

@@ -1,10 +1,13 @@
 import { IncomingMessage } from 'node:http';
+import { ByteBudget } from '../../src/kernel/byte-budget.ts';
 import { PlainRequest } from './plain-request.ts';
 
 export type BodyOutcome =
   | { readonly kind: 'body'; readonly body: Uint8Array }
   /** Above the limit. `bytes` is the declared length, or what had arrived. */
   | { readonly kind: 'too-large'; readonly bytes: number }
+  /** Too many large bodies are being received. This one was discarded. */
+  | { readonly kind: 'busy' }
   | { readonly kind: 'aborted' };
 
 /**
@@ -13,6 +16,12 @@ export type BodyOutcome =
  * reason.
  */
 export const drainBytesMax = 32 * 1024 * 1024;
+
+/** Bodies up to this size are limited only by the number of connections. */
+export const smallBodyBytesMax = 1024 * 1024;
+
+/** For the bytes beyond that size, of all bodies that are being received. */
+const receiving = new ByteBudget(128 * 1024 * 1024);
 
 const none = new Uint8Array();
 
@@ -40,14 +49,22 @@ export function readBody(
   let chunks: Uint8Array[] = [];
   let bytes = 0;
   let finished = false;
+  let isBusy = false;
+  const releases: (() => void)[] = [];
+  const discard = (): void => {
+    chunks = [];
+    for (const release of releases.splice(0)) release();
+  };
   const finish = (outcome: BodyOutcome): void => {
     if (finished) return;
     finished = true;
+    discard();
     done(outcome);
   };
   const take = (chunk: Uint8Array | null): void => {
     if (chunk === null) {
       if (bytes > bytesMax) finish({ kind: 'too-large', bytes });
+      else if (isBusy) finish({ kind: 'busy' });
       else {
         const body = chunks.length === 1 ? (chunks[0] as Uint8Array) : Buffer.concat(chunks);
         finish({ kind: 'body', body });
@@ -55,14 +72,19 @@ export function readBody(
       return;
     }
     bytes += chunk.length;
-    if (bytes <= bytesMax) chunks.push(chunk);
-    else chunks = [];
+    if (bytes > smallBodyBytesMax && bytes <= bytesMax && !isBusy && !finished) {
+      const release = receiving.take(chunk.length);
+      if (release === undefined) isBusy = true;
+      else releases.push(release);
+    }
+    if (bytes <= bytesMax && !isBusy) chunks.push(chunk);
+    else discard();
     if (bytes > drainBytesMax && bytes > bytesMax) finish({ kind: 'too-large', bytes });
   };
+  req.on('close', () => finish({ kind: 'aborted' }));
   if (req instanceof DirectRequest && req.divert(take)) return;
   req.on('data', take);
   req.on('end', () => take(null));
-  req.on('close', () => finish({ kind: 'aborted' }));
 }
 
 /**

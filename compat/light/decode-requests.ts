@@ -5,6 +5,8 @@ import { metaProblem, serviceMetaProblem } from '../../src/state/catalog/meta.ts
 import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values.ts';
 import { decodeServiceExtra } from '../wire/catalog-extra.ts';
 import { GoFields, isJsonObject, parseJson } from '../wire/go-json.ts';
+import { listOf, mapOf } from '../wire/first-error.ts';
+import { hasMoreValues } from '../wire/json-size.ts';
 import type { AttachRequest, HeartbeatRequest, HostState } from './protocol.ts';
 
 // Hosts are not trusted: what one sends is replicated to all gateways and shown to all clients. Unknown fields are dropped.
@@ -13,12 +15,16 @@ const text = z.string();
 const name = text.check(
   z.refine((each) => each !== '' && !each.includes(keySeparator) && !/\p{Surrogate}/u.test(each)),
 );
-const texts = z.nullable(z.record(text, text));
+const texts = z.nullable(mapOf(text));
 const count = z.int().check(z.minimum(0));
+
+/** For the settings of a proxy, which are the largest of these objects. */
+const extraValuesMax = 20_000;
 
 /** Answers contain this text as it is. */
 const jsonObject = text.check(
   z.refine((each) => {
+    if (hasMoreValues(Buffer.from(each), extraValuesMax)) return false;
     const parsed = parseJson(each);
     return parsed.ok && isJsonObject(parsed.value);
   }),
@@ -37,9 +43,9 @@ const service: z.ZodMiniType<ServiceValue> = z.object({
   node: text,
   id: name,
   service: name,
-  tags: z.array(text),
+  tags: listOf(text),
   address: text,
-  taggedAddresses: z.nullable(z.record(text, z.object({ address: text, port: z.int() }))),
+  taggedAddresses: z.nullable(mapOf(z.object({ address: text, port: z.int() }))),
   port: z.int(),
   meta: texts,
   weights: z.object({ passing: z.int(), warning: z.int() }),
@@ -56,7 +62,7 @@ const check: z.ZodMiniType<CheckValue> = z.object({
   output: text,
   serviceId: text,
   serviceName: text,
-  serviceTags: z.array(text),
+  serviceTags: listOf(text),
   type: text,
   definition: z.literal(''),
   interval: z.exactOptional(text),
@@ -65,8 +71,8 @@ const check: z.ZodMiniType<CheckValue> = z.object({
 
 const state = z.object({
   node,
-  services: z.array(z.object({ value: service, token: text })),
-  checks: z.array(z.object({ value: check, token: text })),
+  services: listOf(z.object({ value: service, token: text })),
+  checks: listOf(z.object({ value: check, token: text })),
 });
 
 const attach = z.object({
@@ -75,9 +81,11 @@ const attach = z.object({
   token: text,
   state,
   missedMs: count,
+  readsDigests: z.optional(z.boolean()),
+  violatesTls: z.optional(z.boolean()),
 });
 
-const heartbeat = z.object({ id: text, state: z.optional(state) });
+const heartbeat = z.object({ id: text, token: z.optional(text), state: z.optional(state) });
 
 export function decodeAttach(body: Uint8Array): Result<AttachRequest, string> {
   return decoded(attach, body);

@@ -39,6 +39,8 @@ export interface Route {
   readonly resolvesNoToken?: boolean;
   /** Largest allowed body in bytes. Default: that of the dispatcher. */
   readonly bodyBytesMax?: (context: RouteContext) => number;
+  /** The most values that the JSON of a body may have. Default: `jsonValuesMax`. `Infinity`: the body is not JSON. */
+  readonly bodyValuesMax?: number;
   /** The key of Consul's configuration that sets this limit, for the message about larger bodies. */
   readonly bodySetting?: 'kv_max_value_size' | 'txn_max_req_len';
   /**

@@ -16,7 +16,7 @@ import type { Handler, Route } from '../route.ts';
 function listChecks(request: ApiRequest, { agent }: RouteContext): RouteResult {
   const { query } = request;
   const compiled = compileFilter(query.get('filter'), healthCheckShape);
-  if (!compiled.ok) return failure(500, compiled.error.agentChecksText);
+  if (!compiled.ok) return failure(compiled.error.status, compiled.error.agentChecksText);
   const visible = new Visible(request.caller);
   const rows = [...agent.local.checks()]
     .filter(([, { serviceName, node }]) =>

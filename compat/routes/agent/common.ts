@@ -32,7 +32,7 @@ export function laterOutcome(outcome: Promise<AgentOutcome>): DeferredReply {
 /** Compiles `?filter=`. Returns a reply if it is invalid. */
 export function filterOf(request: ApiRequest, shape: FilterShape): RowFilter | Reply {
   const compiled = compileFilter(request.query.get('filter'), shape);
-  return compiled.ok ? compiled.value : failure(500, compiled.error.text);
+  return compiled.ok ? compiled.value : failure(compiled.error.status, compiled.error.text);
 }
 
 /** Parses `?enable=` of the maintenance endpoints. Returns a reply if it is invalid. */

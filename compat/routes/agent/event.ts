@@ -80,6 +80,7 @@ export const eventRoutes: readonly Route[] = [
     path: '/v1/event/fire/',
     methods: { PUT: fireRoute },
     common: 'dc',
+    bodyValuesMax: Infinity,
     enterprise: 'ignored',
     state: 'same',
   },

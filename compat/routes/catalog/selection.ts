@@ -62,7 +62,7 @@ export function parseSelection(
   if (filter !== '') {
     const compiled = compileFilter(filter, shape);
     if (!compiled.ok) {
-      return err({ ...failure(500, compiled.error.text), headers: unansweredHeaders });
+      return err({ ...failure(compiled.error.status, compiled.error.text), headers: unansweredHeaders });
     }
     keep = compiled.value;
   }

@@ -277,6 +277,7 @@ export const mirrorRoutes: readonly Route[] = [
     methods: { POST: applyRoute },
     common: 'none',
     bodyBytesMax: () => bodyBytesMax,
+    bodyValuesMax: 500 * recordsMax,
     state: 'differs',
     note,
   },

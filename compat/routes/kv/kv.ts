@@ -193,6 +193,7 @@ export const kvRoutes: readonly Route[] = [
     common: 'read',
     short: (query) => !query.has('recurse') && !query.has('keys') && !query.has('stream'),
     bodyBytesMax: (context) => context.limits.kvValueBytesMax,
+    bodyValuesMax: Infinity,
     bodySetting,
     state: 'same',
     note: 'Beyond Consul: lists in parts (`limit`), and changes as a stream (`stream`), see [limits.md](limits.md).',
