@@ -272,6 +272,18 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   cert_file: ['As `tls.defaults.cert_file`.', ''],
   key_file: ['As `tls.defaults.key_file`.', ''],
   tls_min_version: ['As `tls.defaults.tls_min_version`.', '`tls12`'],
+  ...Object.fromEntries(
+    ['', 'tls.defaults.'].flatMap((block) => [
+      [
+        `${block}verify_outgoing`,
+        ['A light agent must reach its gateways over HTTPS. `tls.internal_rpc` overrides it.', '`false`'],
+      ],
+      [
+        `${block}verify_server_hostname`,
+        ['Implies `verify_outgoing`. The name in the certificate is always checked.', '`false`'],
+      ],
+    ]),
+  ),
   verify_incoming: ['As `tls.defaults.verify_incoming`.', '`false`'],
   verify_incoming_https: ['As `tls.https.verify_incoming`.', '`false`'],
 

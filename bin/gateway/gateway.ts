@@ -182,10 +182,11 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       config = before;
       return failed(outcome.message);
     }
+    tokens.reload(loaded.value);
     logging.level = next.log.level;
     dns?.reconfigure(next.dns);
     http.connectionsPerClientMax = next.limits.httpConnsPerClientMax;
-    if (tls.value !== undefined) http.renewTls(tls.value);
+    if (tls.value !== undefined) await http.renewTls(tls.value);
     renewMachineAuthorities();
     watches.replace(next.watches);
     const waiting = keysForRestart(options.config.given, loaded.value.given, loaded.value.ignoredKeys);

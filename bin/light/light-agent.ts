@@ -18,6 +18,7 @@ import { systemPorts } from '../../compat/checks/runner-ports.ts';
 import { renewMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import { fatalDatabaseError } from '../../src/io/store/sqlite/open.ts';
 import { assert } from '../../src/kernel/assert.ts';
+import { StartupError } from '../../src/kernel/startup-error.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import { gatewayFacts } from '../gateway/gateway-facts.ts';
 import type { GatewayOptions, RunningAgent } from '../gateway/gateway.ts';
@@ -69,6 +70,15 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
   const log = logging.log.child({ name: 'agent' });
   const client = new GatewayClient(config.gatewayTls);
   const store = new HostStore(config);
+  const { plaintextProblem } = config;
+  if (plaintextProblem !== undefined) {
+    // Release 0.3 ignored the setting. A host that has attached before must not fail at its upgrade.
+    if (store.generation.get() === 0) {
+      store.close();
+      throw new StartupError(plaintextProblem);
+    }
+    log.warn(plaintextProblem);
+  }
   const gateway = gatewayFacts(() => config, store.nodeId, options.version);
   const link: GatewayLink = new GatewayLink({
     gateways: config.gateways,
@@ -76,6 +86,7 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
     calls: client,
     state: () => hostState(local.published(), (name) => tokens.get(name)),
     token: () => tokens.get('agent') || tokens.get('default'),
+    violatesTls: plaintextProblem !== undefined,
     generation: store.generation,
     onEvent: (event) => {
       if (events.list().every(({ id }) => id !== event.id))
@@ -148,6 +159,8 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
     const loaded = await loadAgentConfig(config.loadOptions);
     if (!loaded.ok) return failed(renderProblems(loaded.error.problems));
     const next = reloaded(before, loaded.value);
+    if (plaintextProblem === undefined && loaded.value.plaintextProblem !== undefined)
+      return failed(loaded.value.plaintextProblem);
     const tls = await tlsOnReload(next);
     if (!tls.ok) return failed(tls.error);
     try {
@@ -158,18 +171,20 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
     config = next;
     const outcome = await local.reload(next);
     if (outcome.kind === 'refused') return failed(outcome.message);
-    // Tokens of the configuration's services may be all that has changed.
+    tokens.reload(loaded.value);
+    // Tokens may be all that has changed.
     await link.changed();
     logging.level = next.log.level;
     renewMachineAuthorities();
     if (serving !== undefined) {
       serving.dns?.reconfigure(next.dns);
       serving.http.connectionsPerClientMax = next.limits.httpConnsPerClientMax;
-      if (tls.value !== undefined) serving.http.renewTls(tls.value);
+      if (tls.value !== undefined) await serving.http.renewTls(tls.value);
       serving.watches.replace(next.watches);
     }
     const waiting = keysForRestart(options.config.given, loaded.value.given, loaded.value.ignoredKeys);
-    if (waiting.length > 0) log.warn({ keys: waiting.join(', ') }, 'these keys are taken at a restart only');
+    if (waiting.length > 0)
+      log.warn({ keys: waiting.join(', ') }, 'these configuration keys take effect only after a restart');
     log.info('configuration reloaded');
     return outcome;
   };

@@ -110,6 +110,7 @@ async function startFindings(config: AgentConfig): Promise<readonly Finding[]> {
   const tcp = [...httpListeners, ...httpsListeners, ...dnsListeners].filter((each) => each.kind === 'tcp');
   const problems = [
     startProblem(config),
+    config.plaintextProblem,
     await missingFile(config),
     ...(await Promise.all(tcp.map(listenProblem))),
   ];

@@ -8,6 +8,8 @@ export interface Caller {
   readonly accessorId: string;
   /** Callers for whom this is equal get the same answers, so they may share them. '': nothing is hidden from anybody. */
   readonly shares: string;
+  /** When the token expires, in milliseconds since the epoch. Left out: never. */
+  readonly expiresMs?: number;
   /** What it is answered whatever it asks for: its token does not exist, or nobody knows now what it may do. */
   readonly refusal?: { readonly status: 403 | 500; readonly message: string };
   /** It has the agent's recovery token, which some routes take whatever the source says (`Route.takesRecoveryToken`). */
@@ -36,8 +38,9 @@ export interface AccessControl {
   policyWarnings?(): readonly PolicyWarning[];
 }
 
-export function callerWith(rights: Authorizer, accessorId: string): Caller {
-  return { rights, accessorId, shares: `${accessorId === '' ? 'anonymous' : 'token'} ${rights.fingerprint}` };
+export function callerWith(rights: Authorizer, accessorId: string, expiresMs?: number): Caller {
+  const shares = `${accessorId === '' ? 'anonymous' : 'token'} ${rights.fingerprint}`;
+  return { rights, accessorId, shares, ...(expiresMs !== undefined && { expiresMs }) };
 }
 
 /** The caller of every request where ACLs are off. */

@@ -29,6 +29,8 @@ export function agentTokenName(given: string): AgentTokenName | undefined {
   return agentTokenNames.find((name) => name === given) ?? olderNames[given];
 }
 
+type Configured = Readonly<Partial<Record<AgentTokenName, string>>>;
+
 const fileForm = z.record(z.string(), z.string());
 
 /**
@@ -36,16 +38,16 @@ const fileForm = z.record(z.string(), z.string());
  * directory where the configuration wants it: in Consul's format, so a swapped agent finds its tokens.
  */
 export class AgentTokens {
-  readonly #configured: Readonly<Partial<Record<AgentTokenName, string>>>;
+  #configured: Configured;
   readonly #set = new Map<AgentTokenName, string>();
-  readonly #file: string | undefined;
+  #file: string | undefined;
   /** Called after a token was set. */
   onSet = (): void => undefined;
 
   /** `directory`: where tokens are kept that were set; undefined: in memory only. @throws StartupError if they cannot be read */
-  constructor(configured: Readonly<Partial<Record<AgentTokenName, string>>>, directory: string | undefined) {
+  constructor(configured: Configured, directory: string | undefined) {
     this.#configured = configured;
-    this.#file = directory === undefined ? undefined : join(directory, 'acl-tokens.json');
+    this.#file = fileIn(directory);
     if (this.#file === undefined || !existsSync(this.#file)) return;
     for (const [given, secret] of Object.entries(readTokens(this.#file))) {
       const name = agentTokenName(given);
@@ -61,6 +63,14 @@ export class AgentTokens {
   set(name: AgentTokenName, secret: string): void {
     this.#set.set(name, secret);
     if (this.#file !== undefined) replaceFile(this.#file, JSON.stringify(Object.fromEntries(this.#set)));
+    this.onSet();
+  }
+
+  /** Takes the tokens of a reloaded configuration. As in Consul, tokens that were set over HTTP stay only if they are persisted. */
+  reload(config: AgentConfig): void {
+    this.#configured = configuredTokens(config);
+    this.#file = fileIn(directoryOf(config));
+    if (!config.fleetAcl.persistsTokens) this.#set.clear();
     this.onSet();
   }
 
@@ -93,8 +103,20 @@ function readTokens(file: string): Readonly<Record<string, string>> {
   }
 }
 
-export function agentTokens({ acl, fleetAcl, dataDir, stateInMemory }: AgentConfig): AgentTokens {
-  const configured = {
+export function agentTokens(config: AgentConfig): AgentTokens {
+  return new AgentTokens(configuredTokens(config), directoryOf(config));
+}
+
+function directoryOf({ fleetAcl, dataDir, stateInMemory }: AgentConfig): string | undefined {
+  return fleetAcl.persistsTokens && !stateInMemory ? dataDir : undefined;
+}
+
+function fileIn(directory: string | undefined): string | undefined {
+  return directory === undefined ? undefined : join(directory, 'acl-tokens.json');
+}
+
+function configuredTokens({ acl, fleetAcl }: AgentConfig): Configured {
+  return {
     default: acl.defaultToken,
     agent_recovery: acl.recoveryToken,
     // Without one of its own DNS has the default token, also once that is set over HTTP.
@@ -103,5 +125,4 @@ export function agentTokens({ acl, fleetAcl, dataDir, stateInMemory }: AgentConf
     replication: fleetAcl.replicationToken,
     config_file_service_registration: fleetAcl.configFileToken,
   };
-  return new AgentTokens(configured, fleetAcl.persistsTokens && !stateInMemory ? dataDir : undefined);
 }

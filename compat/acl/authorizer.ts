@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { assert } from '../../src/kernel/assert.ts';
+import { isAscii, nameBytes } from './name-bytes.ts';
 import {
   levels,
   type Level,
@@ -17,6 +18,8 @@ export interface Authorizer {
   readonly fingerprint: string;
   /** A right on one key, node, service, session (by its node), event, query, agent or identity. */
   allows(resource: NamedResource, name: string, access: Access): boolean;
+  /** Whether no name is excluded. A response that may name any service, for example, requires this. */
+  allowsEvery(resource: NamedResource, access: Access): boolean;
   allowsPlain(resource: PlainResource, access: 'read' | 'write'): boolean;
   /** `service` names the destination. `*` stands for every service: read needs one rule that allows it, write all. */
   allowsIntentions(service: string, access: 'read' | 'write'): boolean;
@@ -32,6 +35,7 @@ export type DefaultPolicy = 'allow' | 'deny';
 export const allowsAll: Authorizer = {
   fingerprint: '',
   allows: () => true,
+  allowsEvery: () => true,
   allowsPlain: () => true,
   allowsIntentions: () => true,
   allowsKeyTree: () => true,
@@ -101,7 +105,7 @@ export function describedAuthorizer({
 function mergedRules(all: readonly NamedRule[]): Iterable<NamedRule> {
   const merged = new Map<string, NamedRule>();
   for (const rule of all) {
-    const id = `${rule.resource} ${rule.isPrefix} ${rule.name}`;
+    const id = `${rule.resource} ${rule.isPrefix} ${nameBytes(rule.name)}`;
     const held = merged.get(id) ?? rule;
     const winner = prevailing(rule, held);
     const intentions = strongest(rule.intentions, held.intentions);
@@ -151,6 +155,12 @@ class PolicyAuthorizer implements Authorizer {
     return covers(this.#rules.get(resource)?.levelFor(name) ?? this.#default, access);
   }
 
+  allowsEvery(resource: NamedResource, access: Access): boolean {
+    const tree = this.#rules.get(resource);
+    const all = [...(tree?.levels() ?? []), tree?.levelForAll() ?? this.#default];
+    return all.every((level) => covers(level, access));
+  }
+
   allowsPlain(resource: PlainResource, access: 'read' | 'write'): boolean {
     const level = this.#plain.get(resource);
     if (level !== undefined) return covers(level, access);
@@ -182,55 +192,64 @@ class PolicyAuthorizer implements Authorizer {
 
 type Listed = readonly (readonly [name: string, level: Level])[];
 
-/** The rules of one resource. */
+/** The rules of one resource, by the bytes of their names. */
 class RuleTree {
-  readonly #exact = new Map<string, Level>();
-  readonly #prefixes = new Map<string, Level>();
+  readonly #exact = new Map<string, Listed[number]>();
+  readonly #prefixes = new Map<string, Listed[number]>();
   /** Of the prefixes, each once, longest first. */
   #lengths: readonly number[] = [];
+  /** While all rules are ASCII, a name matches as it is. */
+  #isAscii = true;
 
   add(name: string, isPrefix: boolean, level: Level): void {
-    const rules = isPrefix ? this.#prefixes : this.#exact;
-    rules.set(name, level);
-    if (!isPrefix || this.#lengths.includes(name.length)) return;
-    this.#lengths = [...this.#lengths, name.length].toSorted((a, b) => b - a);
+    this.#isAscii &&= isAscii(name);
+    const bytes = this.#bytes(name);
+    (isPrefix ? this.#prefixes : this.#exact).set(bytes, [name, level]);
+    if (!isPrefix || this.#lengths.includes(bytes.length)) return;
+    this.#lengths = [...this.#lengths, bytes.length].toSorted((a, b) => b - a);
   }
 
   /** Undefined: no rule is for this name. */
   levelFor(name: string): Level | undefined {
-    return this.#exact.get(name) ?? this.levelOfPrefix(name);
+    return this.#exact.get(this.#bytes(name))?.[1] ?? this.levelOfPrefix(name);
   }
 
   levelOfPrefix(name: string): Level | undefined {
+    const bytes = this.#bytes(name);
     for (const length of this.#lengths) {
-      if (length > name.length) continue;
-      const level = this.#prefixes.get(name.slice(0, length));
-      if (level !== undefined) return level;
+      if (length > bytes.length) continue;
+      const rule = this.#prefixes.get(bytes.slice(0, length));
+      if (rule !== undefined) return rule[1];
     }
     return undefined;
   }
 
   /** Of the rule for the empty prefix. */
   levelForAll(): Level | undefined {
-    return this.#prefixes.get('');
+    return this.#prefixes.get('')?.[1];
   }
 
   levels(): readonly Level[] {
-    return [...this.#exact.values(), ...this.#prefixes.values()];
+    return [...this.#exact.values(), ...this.#prefixes.values()].map(([, level]) => level);
   }
 
   allBelowAre(level: Level, prefix: string): boolean {
+    const bytes = this.#bytes(prefix);
     return [this.#exact, this.#prefixes].every((rules) =>
-      [...rules].every(([name, given]) => given === level || !name.startsWith(prefix)),
+      [...rules].every(([name, [, given]]) => given === level || !name.startsWith(bytes)),
     );
   }
 
   listed(): readonly [exact: Listed, prefixes: Listed] {
-    return [sorted([...this.#exact]), sorted([...this.#prefixes])];
+    return [sorted([...this.#exact.values()]), sorted([...this.#prefixes.values()])];
+  }
+
+  #bytes(name: string): string {
+    return this.#isAscii ? name : nameBytes(name);
   }
 }
 
-function covers(level: Level, access: Access): boolean {
+export function covers(level: Level, access: Access): boolean {
   return levels.indexOf(level) >= levels.indexOf(access);
 }
 

@@ -1,3 +1,4 @@
+import { flat } from '../../src/kernel/flat-text.ts';
 import { aclKey, findAcl, getAcl, isOver, listAcl, anonymousSecret } from '../../src/state/acl/values.ts';
 import { anonymousTokenId, type AclTable, type AclToken } from '../../src/state/acl/values.ts';
 import { Kind } from '../../src/state/kinds.ts';
@@ -172,9 +173,13 @@ export class FleetAccess implements AccessControl {
     const rights = rightsOf(record, found, policies, this.#options);
     if (!rights.ok) return { kind: 'unavailable', message: rights.error };
     const accessorId = secret === anonymousSecret ? '' : token.accessorId;
-    const resolution: Resolution = { kind: 'caller', caller: callerWith(rights.value, accessorId) };
-    this.#resolved.set(secret, { resolution, expiresMs: token.expiresMs });
-    this.#secrets.set(token.accessorId, secret);
+    const resolution: Resolution = {
+      kind: 'caller',
+      caller: callerWith(rights.value, accessorId, record.expiresMs),
+    };
+    const key = flat(secret);
+    this.#resolved.set(key, { resolution, expiresMs: token.expiresMs });
+    this.#secrets.set(token.accessorId, key);
     if (this.#resolved.size > tokensMax) this.#dropOldest();
     return resolution;
   }

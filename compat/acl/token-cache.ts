@@ -1,4 +1,6 @@
+import { createHash } from 'node:crypto';
 import type { AclSettings } from './acl-settings.ts';
+import { flat } from '../../src/kernel/flat-text.ts';
 import { callerWith, type Resolution } from './access-control.ts';
 import { allowsAll, authorizerOf } from './authorizer.ts';
 import { policyWarning, type PolicyWarning } from './rules.ts';
@@ -81,7 +83,7 @@ export class TokenCache {
 
   resolve(secret: string): Resolution | Promise<Resolution> {
     const { monoMs, nowMs, downPolicy } = this.#options;
-    const held = this.#tokens.get(secret);
+    const held = this.#tokens.get(keyOf(secret));
     if (held === undefined) return this.#ask(secret);
     // Expiry counts at once, whether the store answers or not.
     if (held.expiresMs !== undefined && held.expiresMs <= nowMs()) return notFound;
@@ -140,7 +142,8 @@ export class TokenCache {
         return notFound;
       }
       if ('kind' in token) {
-        this.#keep(secret, { resolution: token, untilMs: atMs + tokenTtlMs, expiresMs: undefined });
+        const expiresMs = token.kind === 'caller' ? token.caller.expiresMs : undefined;
+        this.#keep(secret, { resolution: token, untilMs: atMs + tokenTtlMs, expiresMs });
         return token;
       }
       const { resolution, untilMs } = await this.#callerOf(secret, token);
@@ -166,13 +169,13 @@ export class TokenCache {
     const rights = rightsOf(token, roles, new Map(known), { ...this.#options, keyListPolicy });
     if (!rights.ok) return { resolution: { kind: 'unavailable', message: rights.error }, untilMs };
     const isAnonymous = secret === '' || token.accessorId === anonymousAccessorId;
-    const caller = callerWith(rights.value, isAnonymous ? '' : token.accessorId);
+    const caller = callerWith(rights.value, isAnonymous ? '' : token.accessorId, token.expiresMs);
     return { resolution: { kind: 'caller', caller }, untilMs };
   }
 
   #whileDown(secret: string, why: string): Resolution {
     const { downPolicy, monoMs, tokenTtlMs } = this.#options;
-    const held = this.#tokens.get(secret);
+    const held = this.#tokens.get(keyOf(secret));
     const keeps = downPolicy === 'extend-cache' || downPolicy === 'async-cache';
     if (keeps && held !== undefined) {
       this.#keep(secret, { ...held, untilMs: monoMs() + tokenTtlMs });
@@ -184,8 +187,13 @@ export class TokenCache {
   }
 
   #keep(secret: string, resolved: Resolved): void {
-    keepNewest(this.#tokens, secret, resolved, tokensMax);
+    keepNewest(this.#tokens, flat(keyOf(secret)), resolved, tokensMax);
   }
+}
+
+/** Anybody can send a token as long as the headers may be, so a long one is kept by its digest. Secrets are UUIDs. */
+function keyOf(secret: string): string {
+  return secret.length < 64 ? secret : createHash('sha256').update(secret).digest('hex');
 }
 
 /** Sets an entry as the newest of a map, and drops the oldest beyond `max`. */

@@ -280,6 +280,8 @@ export interface AgentConfig {
   readonly gateways: readonly string[];
   /** Set if one of them is reached by HTTPS. */
   readonly gatewayTls: (AgentTlsConfig & { readonly serverName: string | undefined }) | undefined;
+  /** Set if `verify_outgoing` requires TLS and a gateway is listed with plain HTTP: what is wrong, and what to do. */
+  readonly plaintextProblem: string | undefined;
   /** More than this share of a gateway's light agents, silent at once, is a mass failure. */
   readonly massFailurePercent: number;
   readonly acl: AclSettings;

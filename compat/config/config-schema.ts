@@ -188,7 +188,7 @@ export const fragmentSchema = block({
 
   // TLS. The top-level keys are those of Consul before 1.12.
   tls: block({
-    defaults: block(tlsKeys),
+    defaults: block({ ...tlsKeys, verify_outgoing: flag(), verify_server_hostname: flag() }),
     https: block(tlsKeys),
     internal_rpc: ignoredBlock(tlsKeys),
     grpc: ignoredBlock(tlsKeys),
@@ -201,8 +201,8 @@ export const fragmentSchema = block({
   verify_incoming: flag(),
   verify_incoming_https: flag(),
   verify_incoming_rpc: ignored(flag()),
-  verify_outgoing: ignored(flag()),
-  verify_server_hostname: ignored(flag()),
+  verify_outgoing: flag(),
+  verify_server_hostname: flag(),
   server_name: ignored(text()),
   tls_cipher_suites: ignored(text()),
   tls_ecdh_curves: ignored(textOrTexts('names of curves')),

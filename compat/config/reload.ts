@@ -1,10 +1,7 @@
 import type { AgentConfig } from './agent-config.ts';
 import type { Fragment } from './config-schema.ts';
 
-/**
- * Keys that a reload applies, including those below them: those of Consul 1.8.7, and
- * two of `limits` as in later versions. HTTPS certificates are also read again.
- */
+/** Keys that a reload applies, including those below them: all that Consul 1.21 reloads and that have an effect here. */
 export const reloadableKeys: readonly string[] = [
   'service',
   'services',
@@ -18,6 +15,32 @@ export const reloadableKeys: readonly string[] = [
   'telemetry.filter_default',
   'limits.http_max_conns_per_client',
   'limits.request_limits',
+  'dns_config',
+  'recursors',
+  'acl.enable_token_persistence',
+  'acl.tokens.default',
+  'acl.tokens.agent',
+  'acl.tokens.agent_recovery',
+  'acl.tokens.agent_master',
+  'acl.tokens.replication',
+  'acl.tokens.dns',
+  'acl.tokens.config_file_service_registration',
+  'acl_token',
+  'acl_agent_token',
+  'acl_agent_master_token',
+  'acl_replication_token',
+  'tls',
+  'ca_file',
+  'ca_path',
+  'cert_file',
+  'key_file',
+  'tls_min_version',
+  'verify_incoming',
+  'verify_incoming_https',
+  'verify_outgoing',
+  'verify_server_hostname',
+  'enable_agent_tls_for_checks',
+  'grapevine.gateway_tls_server_name',
 ];
 
 /** The changed keys that need a restart, with dots and sorted. Keys without effect are left out. */
@@ -50,10 +73,7 @@ function flat(value: object, prefix = ''): ReadonlyMap<string, string> {
   return entries;
 }
 
-/**
- * The running configuration with what a reload may change (`reloadableKeys`), and the certificates: those are read
- * again from the files that they were read from.
- */
+/** The running configuration with what a reload may change (`reloadableKeys`). `AgentTokens.reload` takes the tokens. */
 export function reloaded(running: AgentConfig, read: AgentConfig): AgentConfig {
   return {
     ...running,
@@ -61,7 +81,10 @@ export function reloaded(running: AgentConfig, read: AgentConfig): AgentConfig {
     services: read.services,
     watches: read.watches,
     checkDefinitions: read.checkDefinitions,
-    checks: { ...running.checks, discardOutput: read.checks.discardOutput },
+    checks: { ...running.checks, discardOutput: read.checks.discardOutput, agentTls: read.checks.agentTls },
+    dns: { ...read.dns, domain: running.dns.domain, altDomain: running.dns.altDomain },
+    httpsTls: read.httpsTls,
+    gatewayTls: running.gatewayTls && (read.gatewayTls ?? running.gatewayTls),
     log: { ...running.log, level: read.log.level },
     limits: {
       ...running.limits,

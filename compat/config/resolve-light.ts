@@ -3,7 +3,7 @@ import { showValue } from './problems.ts';
 import { resolveAgentTls } from './resolve-serving.ts';
 import type { Settings } from './settings.ts';
 
-type Light = Pick<AgentConfig, 'gateways' | 'gatewayTls' | 'massFailurePercent'>;
+type Light = Pick<AgentConfig, 'gateways' | 'gatewayTls' | 'plaintextProblem' | 'massFailurePercent'>;
 
 /** An agent asks all of them whenever it chooses one. */
 const gatewaysMax = 64;
@@ -40,8 +40,21 @@ export function resolveLight(settings: Settings, isServer: boolean): Light {
   return {
     gateways,
     gatewayTls: isTls ? { ...resolveAgentTls(settings), serverName: serverName || undefined } : undefined,
+    plaintextProblem: plaintextProblem(settings, gateways),
     massFailurePercent: percent,
   };
+}
+
+/** As in Consul, `verify_server_hostname` implies `verify_outgoing`. */
+function plaintextProblem({ set }: Settings, gateways: readonly string[]): string | undefined {
+  const given = { ...set, ...set.tls?.defaults, ...set.tls?.internal_rpc };
+  const key = (['verify_outgoing', 'verify_server_hostname'] as const).find((name) => given[name] === true);
+  const plain = gateways.filter((address) => address.startsWith('http:'));
+  if (key === undefined || plain.length === 0) return undefined;
+  return (
+    `${key} requires TLS, but tokens would travel over plain HTTP to ${plain.join(', ')}. Name the HTTPS ports of the ` +
+    'gateways in grapevine.gateways or -gateway, such as "https://10.0.0.1:8501"'
+  );
 }
 
 function originOf(settings: Settings, address: string): string | undefined {

@@ -75,7 +75,10 @@ interface Pipeline {
 export class HttpServer {
   readonly #options: HttpServerOptions;
   readonly #servers: Server[] = [];
-  readonly #tlsServers: TlsServer[] = [];
+  readonly #tlsServers = new Map<
+    TlsServer,
+    { readonly address: ListenAddress; readonly requestCert: boolean }
+  >();
   #connectionsPerClientMax: number;
   readonly #sockets = new Set<Socket>();
   /** The sockets on which requests are read: for HTTPS these wrap those of `#sockets`. */
@@ -168,12 +171,27 @@ export class HttpServer {
     });
     if (address.kind === 'unix') grantAccess(address.path, address);
     const bound = server.address();
-    return typeof bound === 'object' && bound !== null ? bound.port : 0;
+    const port = typeof bound === 'object' && bound !== null ? bound.port : 0;
+    if (tls !== undefined) {
+      const { requestCert } = tls;
+      this.#tlsServers.set(server as TlsServer, {
+        address: address.kind === 'unix' ? address : { ...address, port },
+        requestCert,
+      });
+    }
+    return port;
   }
 
-  /** Replaces the certificates of the HTTPS listeners. Open connections keep theirs. */
-  renewTls(tls: TlsOptions): void {
-    for (const server of this.#tlsServers) server.setSecureContext(tls);
+  /** Applies new TLS settings to the HTTPS listeners. Open connections keep theirs. */
+  async renewTls(tls: TlsOptions): Promise<void> {
+    for (const [server, { address, requestCert }] of Array.from(this.#tlsServers)) {
+      server.setSecureContext(tls);
+      if (requestCert === tls.requestCert) continue;
+      // Node cannot change whether a server asks for client certificates, so a new server takes the port.
+      this.#tlsServers.delete(server);
+      server.close();
+      await this.listen(address, tls);
+    }
   }
 
   #createServer(tls: TlsOptions | undefined): Server {
@@ -195,7 +213,6 @@ export class HttpServer {
     const server = secure ?? createServer(settings, onRequest);
     if (this.#options.answersPlain !== false)
       this.#plain.attach(server, secure ? 'secureConnection' : 'connection');
-    if (secure) this.#tlsServers.push(secure);
     this.#servers.push(server);
     return server;
   }

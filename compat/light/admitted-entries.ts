@@ -70,3 +70,18 @@ export async function admittedEntries(view: RowView, state: HostState, resolve: 
   const entries = { node: state.node, services: services.flat(), checks: checks.flat().filter(hasService) };
   return { entries, blocked, isPending };
 }
+
+/**
+ * What a host may publish without `node:write`: the entries that it had, with the present status and output of their checks. So a
+ * service that dies still turns critical, and a critical check cannot be dropped.
+ */
+export function withCheckStates(published: HostEntries, { checks }: HostState): HostEntries {
+  const reported = new Map(checks.map(({ value }) => [value.checkId, value]));
+  return {
+    ...published,
+    checks: published.checks.map((check) => {
+      const { status, output } = reported.get(check.checkId) ?? check;
+      return { ...check, status, output };
+    }),
+  };
+}

@@ -16,7 +16,13 @@ import type { Row, RowView } from '../../src/state/store.ts';
 import { aliveHealth, deadHealth } from '../agent/own-catalog-entries.ts';
 import type { RunnerPorts } from '../checks/runner-ports.ts';
 import type { UserEvent } from '../events/user-event.ts';
-import { admittedEntries, writeProblem, type Admitted, type Resolve } from './admitted-entries.ts';
+import {
+  admittedEntries,
+  withCheckStates,
+  writeProblem,
+  type Admitted,
+  type Resolve,
+} from './admitted-entries.ts';
 import {
   answerMsMax,
   type Answer,
@@ -44,6 +50,7 @@ export interface AttachmentsOptions {
   /** An id that nobody can guess. */
   readonly newId: () => string;
   readonly ports: Pick<RunnerPorts, 'nowMs' | 'setTimer'>;
+  readonly wallMs: () => number;
   readonly log: Logger;
 }
 
@@ -52,6 +59,10 @@ interface Attachment {
   /** The catalog key of the node. */
   readonly key: string;
   readonly generation: number;
+  /** The last token of the host that had `node:write`. It is checked again at each change. */
+  token: string;
+  readonly readsDigests: boolean;
+  readonly violatesTls: boolean;
   /** What the catalog has to show. */
   entries: HostEntries;
   /** Counts the states that the agent has sent. Only the newest may be published. */
@@ -102,6 +113,18 @@ export class Attachments {
     return this.#silent.inMassFailure;
   }
 
+  /** The nodes of the agents that have `verify_outgoing` and use plain HTTP. */
+  get violatingTls(): readonly string[] {
+    return [...this.#byId.values()].flatMap(({ violatesTls, entries }) =>
+      violatesTls ? entries.node.node : [],
+    );
+  }
+
+  /** See `AskingHost`. */
+  needsNames(node: string): boolean {
+    return this.#byNode.get(catalogKey(node))?.readsDigests === false;
+  }
+
   /**
    * When a gateway fails, all of its hosts come at once. They take turns, and one whose agent would give up before the answer is
    * refused without any work. Otherwise the gateway could spend all of its time on requests that nobody waits for.
@@ -112,10 +135,19 @@ export class Attachments {
     return must(await this.#turns.run(async () => (ports.nowMs() > lateMs ? busy : this.#attach(request))));
   }
 
-  async #attach({ datacenter, generation, token, state, missedMs }: AttachRequest): Promise<Answer> {
+  async #attach(request: AttachRequest): Promise<Answer> {
+    const {
+      datacenter,
+      generation,
+      token,
+      state,
+      missedMs,
+      readsDigests = false,
+      violatesTls = false,
+    } = request;
     const { view, resolve, ports, newId, coordinate } = this.#options;
     const { node } = state.node;
-    const eventsSent = this.#events.positionAt(ports.nowMs() - missedMs);
+    const eventsSent = this.#events.positionAt(ports.nowMs() - Math.min(missedMs, this.#memberForMs(node)));
     const problem =
       this.#options.problem() ??
       (datacenter === this.#options.datacenter
@@ -139,7 +171,18 @@ export class Attachments {
         : { kind: 'refused', problem: outcome.message };
     }
     const key = catalogKey(node);
-    const attachment = { id: newId(), key, generation, entries, received: 0, isComparing: false, eventsSent };
+    const attachment = {
+      id: newId(),
+      key,
+      generation,
+      token,
+      readsDigests,
+      violatesTls,
+      entries,
+      received: 0,
+      isComparing: false,
+      eventsSent,
+    };
     this.#drop(this.#byNode.get(key));
     this.#byId.set(attachment.id, attachment);
     this.#byNode.set(key, attachment);
@@ -149,8 +192,14 @@ export class Attachments {
     return this.#answer(attachment, admitted);
   }
 
+  /** How long ago a host first attached; 0 for a new host. Events from before that are not replayed to it. */
+  #memberForMs(node: string): number {
+    const health = attachedHealth(this.#options.view, node);
+    return health === undefined ? 0 : Math.max(0, this.#options.wallMs() - health.born / 1000);
+  }
+
   /** Needs only the id, so that trouble with ACLs fails no host. A state is confirmed in time, or reported as pending. */
-  heartbeat({ id, state }: HeartbeatRequest): Answer | Promise<Answer> {
+  heartbeat({ id, token, state }: HeartbeatRequest): Answer | Promise<Answer> {
     const attachment = this.#byId.get(id);
     if (attachment === undefined) return detached;
     if (state !== undefined && !isSameHost(state, attachment.entries)) return detached;
@@ -160,13 +209,14 @@ export class Attachments {
       const cancel = this.#options.ports.setTimer(answerMsMax - roundTripMs, () =>
         resolve({ blocked: [], isPending: true }),
       );
-      void this.#update(attachment, state).then(resolve, reject).finally(cancel);
+      void this.#update(attachment, state, token).then(resolve, reject).finally(cancel);
     }).then((result) => (this.#byId.has(id) ? this.#answer(attachment, result) : detached));
   }
 
   async leave(id: string): Promise<boolean> {
     const attachment = this.#byId.get(id);
     if (attachment === undefined) return false;
+    if ((await this.#nodeRefusal(attachment)) !== undefined || !this.#byId.has(id)) return false;
     this.#drop(attachment);
     const { key: node, generation } = attachment;
     await this.#propose({ kind: 'attached-node', op: 'remove', node, generation });
@@ -214,10 +264,35 @@ export class Attachments {
     );
   }
 
-  async #update(attachment: Attachment, state: HostState): Promise<Admitted> {
+  /** Undefined: the host may change its node, by the offered token or by the token that it had. */
+  async #nodeRefusal(
+    attachment: Attachment,
+    offered = attachment.token,
+  ): Promise<Omit<Admitted, 'entries'> | undefined> {
+    const { node } = attachment.entries.node;
+    let refusal: Omit<Admitted, 'entries'> | undefined;
+    for (const token of new Set([offered, attachment.token])) {
+      const resolution = await this.#options.resolve(token);
+      const why = tokenProblem(writeProblem(resolution, [['node', node]]));
+      if (why === undefined) {
+        attachment.token = token;
+        return undefined;
+      }
+      refusal ??= {
+        blocked: [{ what: 'node', id: node, why }],
+        isPending: resolution.kind === 'unavailable',
+      };
+    }
+    return refusal;
+  }
+
+  async #update(attachment: Attachment, state: HostState, token: string | undefined): Promise<Admitted> {
     const { view, resolve } = this.#options;
     const turn = (attachment.received += 1);
-    const admitted = await admittedEntries(view, state, resolve);
+    const refusal = await this.#nodeRefusal(attachment, token);
+    const admitted = refusal
+      ? { ...refusal, entries: withCheckStates(attachment.entries, state) }
+      : await admittedEntries(view, state, resolve);
     if (turn !== attachment.received || !this.#byId.has(attachment.id)) return admitted;
     const retagged = retaggedServices(attachment.entries, admitted.entries);
     attachment.entries = admitted.entries;

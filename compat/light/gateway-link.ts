@@ -34,6 +34,8 @@ export interface GatewayLinkOptions {
   readonly calls: GatewayCalls;
   readonly state: () => HostState;
   readonly token: () => string;
+  /** See `AttachRequest`. */
+  readonly violatesTls?: boolean;
   /** The generation that was used last. A gateway that is cut off may not know it, so it is kept on disk before its use. */
   readonly generation: { get(): number; set(generation: number): void };
   /** An event may come again after a move. */
@@ -60,6 +62,12 @@ const penaltyMs = 500;
 /** How often an agent looks for a nearer gateway, and how much nearer that has to be. A move wakes the watchers of its services. */
 const rechooseMs = 300_000;
 const nearerMs = 50;
+
+const blockedChanges = {
+  node: 'Node info update',
+  service: 'Service registration',
+  check: 'Check registration',
+};
 
 const stopped: Publication = { kind: 'failed', problem: 'the agent is stopping' };
 
@@ -234,6 +242,8 @@ export class GatewayLink {
         token: token(),
         state: state(),
         missedMs,
+        readsDigests: true,
+        violatesTls: this.#options.violatesTls,
       });
       if (answer.kind === 'attached') this.#accept(gateway, answer, true, ports.nowMs() - heartbeatMs);
     }
@@ -243,7 +253,7 @@ export class GatewayLink {
 
   /** Sends heartbeats and changes until the attachment ends. Returns false if that is the gateway's fault. */
   async #stay(gateway: string): Promise<boolean> {
-    const { calls, state, ports, log } = this.#options;
+    const { calls, state, token, ports, log } = this.#options;
     let rechooseAtMs = ports.nowMs() + rechooseMs * (1 + ports.random());
     let isFar = false;
     for (let sentMs = ports.nowMs(); this.#attached !== undefined;) {
@@ -260,7 +270,10 @@ export class GatewayLink {
       }
       const hasState = this.#isChanged || isPending;
       sentMs = this.#beginRequest();
-      const answer = await calls.heartbeat(gateway, hasState ? { id, state: state() } : { id });
+      const answer = await calls.heartbeat(
+        gateway,
+        hasState ? { id, token: token(), state: state() } : { id },
+      );
       if (answer.kind === 'attached') {
         this.#accept(gateway, answer, hasState, sentMs - heartbeatMs);
         continue;
@@ -291,10 +304,7 @@ export class GatewayLink {
     if (hadState) {
       for (const { what, id, why } of answer.blocked) {
         if (this.#blocked.some((known) => known.what === what && known.id === id)) continue;
-        log.warn(
-          { [what]: id, error: why },
-          `${what === 'service' ? 'Service' : 'Check'} registration blocked by ACLs`,
-        );
+        log.warn({ [what]: id, error: why }, `${blockedChanges[what]} blocked by ACLs`);
       }
       this.#blocked = answer.blocked;
     }

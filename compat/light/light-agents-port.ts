@@ -20,9 +20,12 @@ export interface LightAgentsPort {
   readonly attachments: {
     /** During a mass failure, the number of silent hosts that keep their last state; else 0. */
     readonly inMassFailure: number;
+    /** The nodes of the agents that have `verify_outgoing` and use plain HTTP. */
+    readonly violatingTls: readonly string[];
+    needsNames(node: string): boolean;
     attach(request: AttachRequest): Promise<Answer>;
     heartbeat(request: HeartbeatRequest): Answer | Promise<Answer>;
-    /** Resolves with false if the attachment is unknown, and the node stays. */
+    /** Resolves with false if the attachment is unknown or its token lacks `node:write`. The node then stays. */
     leave(id: string): Promise<boolean>;
   };
   readonly searchNames: NameSearch;

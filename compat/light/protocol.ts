@@ -7,8 +7,10 @@ import type { UserEvent } from '../events/user-event.ts';
 //   GET ready, to all gateways                   200, or 503 with the reason
 //   PUT attach: generation, token, whole node    checks permissions, writes what differs, returns a random id
 //   PUT heartbeat: id, every 2 s                 returns new events
-//   PUT heartbeat: id, whole node, at a change   writes what differs
-//   PUT leave: id                                removes the node
+//   PUT heartbeat: id, token, whole node         at a change: checks permissions, writes what differs
+//   PUT leave: id                                checks the permission, removes the node
+//
+// A host whose token has lost `node:write` stays attached, and its checks keep reporting. It can change nothing else.
 //
 // An agent has one request under way. After any failure it attaches again, under a higher generation. So a late request can only
 // concern an attachment that has been replaced, and needs no sequence number.
@@ -45,16 +47,23 @@ export interface AttachRequest {
   readonly state: HostState;
   /** The agent may have missed the events of so many milliseconds. */
   readonly missedMs: number;
+  /** The agent understands `HostRights.hidden`. Agents of release 0.3 leave this out. */
+  readonly readsDigests?: boolean | undefined;
+  /** The agent has `verify_outgoing`, and reaches gateways over plain HTTP all the same. */
+  readonly violatesTls?: boolean | undefined;
 }
 
 export interface HeartbeatRequest {
   readonly id: string;
   readonly state?: HostState | undefined;
+  /** Replaces the token of the attachment, if it has `node:write`. */
+  readonly token?: string | undefined;
 }
 
 /** An entry whose change was not published. The catalog keeps what it had. */
 export interface Blocked {
-  readonly what: 'service' | 'check';
+  /** With `node` the gateway has published nothing but the states of checks. */
+  readonly what: 'node' | 'service' | 'check';
   readonly id: string;
   readonly why: string;
 }

@@ -33,6 +33,7 @@ export interface StatusView {
   /** Gateways of earlier releases do not send these. */
   readonly Copies?: readonly CopyRow[];
   readonly MassFailureHosts?: number;
+  readonly PlaintextHosts?: readonly string[];
   readonly PolicyWarnings?: readonly { readonly Text: string; readonly Invalid: boolean }[];
 }
 
@@ -57,6 +58,7 @@ export function renderStatus(
     ...groups.flatMap(groupProblems),
     ...problemsOf(status, nowMs),
     ...massFailure(status),
+    ...plaintextHosts(status),
     ...policies(true),
     ...copyProblems(status.Copies ?? []),
     ...migrationTroubles,
@@ -171,6 +173,16 @@ function massFailure({ MassFailureHosts: hosts = 0 }: StatusView): readonly stri
   if (hosts === 0) return [];
   return [
     `${hosts} light agents fell silent at once, and keep their last state for 5 minutes: check firewalls and routes to this gateway`,
+  ];
+}
+
+function plaintextHosts({ PlaintextHosts: hosts = [] }: StatusView): readonly string[] {
+  if (hosts.length === 0) return [];
+  const names =
+    hosts.slice(0, rowsMax).join(', ') +
+    (hosts.length > rowsMax ? ` and ${hosts.length - rowsMax} more` : '');
+  return [
+    `light agents with verify_outgoing send tokens to this gateway over plain HTTP: ${names}. Give them https:// addresses in grapevine.gateways`,
   ];
 }
 

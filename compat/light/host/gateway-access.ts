@@ -6,10 +6,11 @@ import {
   type AccessControl,
   type Resolution,
 } from '../../acl/access-control.ts';
-import { authorizerOf, describedAuthorizer, type RightsDescription } from '../../acl/authorizer.ts';
+import { authorizerOf } from '../../acl/authorizer.ts';
 import { recoveryRules } from '../../acl/identities.ts';
 import { TokenCache } from '../../acl/token-cache.ts';
 import type { AgentConfig } from '../../config/agent-config.ts';
+import { hostAuthorizer, type HostRights } from '../host-rights.ts';
 import { agentsPath } from '../protocol.ts';
 import { noServers, type GatewayProxy } from './gateway-proxy.ts';
 
@@ -21,17 +22,14 @@ export function gatewayAccess(config: AgentConfig, proxy: GatewayProxy): AccessC
   const { acl, fleetAcl, nodeName, datacenter } = config;
   const { defaultPolicy } = fleetAcl;
   const ask = async (secret: string): Promise<Resolution | null> => {
+    const askedMs = Date.now();
     const answer = await proxy.get(`${agentsPath}rights`, secret);
     if (answer?.status === 403) return null;
     if (answer?.status !== 200) throw new Error(answer?.body ?? noServers);
-    const { accessorId, rights } = JSON.parse(answer.body) as {
-      accessorId: string;
-      rights: RightsDescription | null;
-    };
-    return {
-      kind: 'caller',
-      caller: rights === null ? unrestricted : callerWith(describedAuthorizer(rights), accessorId),
-    };
+    const told = JSON.parse(answer.body) as HostRights;
+    const rights = hostAuthorizer(told);
+    const expiresMs = told.expiresInMs === undefined ? undefined : askedMs + told.expiresInMs;
+    return { kind: 'caller', caller: rights ? callerWith(rights, told.accessorId, expiresMs) : unrestricted };
   };
   const unused = (): Promise<null> => Promise.resolve(null);
   const cache = new TokenCache({

@@ -30,6 +30,7 @@ export function lightSelf(
         attached: String(link.isAttached),
         blocked_by_acls: String(link.blocked.length),
         problem: link.problem ?? '',
+        warning: config().plaintextProblem ?? '',
       },
     }),
   };

@@ -59,6 +59,9 @@ function statusRoute({ query, caller }: ApiRequest, context: RouteContext): Rout
     Totals: totals,
     Copies: copyRows(view, context.sharing),
     MassFailureHosts: context.lightAgents?.attachments.inMassFailure ?? 0,
+    PlaintextHosts: (context.lightAgents?.attachments.violatingTls ?? []).map((node) =>
+      caller.rights.allows('node', node, 'read') ? node : '<hidden>',
+    ),
     PolicyWarnings: (context.acl?.policyWarnings() ?? []).map(({ text, isInvalid }) => ({
       Text: caller.rights.allowsPlain('acl', 'read')
         ? text

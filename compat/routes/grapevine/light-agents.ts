@@ -1,8 +1,9 @@
-import { describeRights } from '../../acl/authorizer.ts';
 import { decodeAttach, decodeHeartbeat } from '../../light/decode-requests.ts';
+import { hostRights } from '../../light/host-rights.ts';
 import type { LightAgentsPort } from '../../light/light-agents-port.ts';
 import { agentsPath, type Answer } from '../../light/protocol.ts';
 import { failure, jsonType, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
+import { askingNode } from '../asking-node.ts';
 import type { Handler, Route } from '../route.ts';
 
 // The protocol of light agents: see compat/light/protocol.ts.
@@ -54,9 +55,12 @@ const names = withAgents(({ query, caller }, { searchNames }) => {
   return { kind: 'deferred', reply };
 });
 
-/** A token may read its own rules. So an agent checks its clients' tokens without `acl:read`. */
-const rights: Handler = ({ caller }) =>
-  plainJson({ accessorId: caller.accessorId, rights: describeRights(caller.rights) });
+/** Lets an agent check its clients' tokens without `acl:read`. */
+const rights: Handler = (request, context) => {
+  const node = askingNode(request, context);
+  const needsNames = context.lightAgents?.attachments.needsNames(node) === true;
+  return plainJson(hostRights(request.caller, { node, needsNames }, context.nowMs()));
+};
 
 /** Tokens are in the bodies. A host has some hundred services at most. */
 const protocol = {
@@ -101,6 +105,6 @@ export const lightAgentRoutes: readonly Route[] = [
     methods: { GET: rights },
     common: 'none',
     state: 'differs',
-    note: `${own}the rules of the request's own token.`,
+    note: `${own}the permissions of the request's own token at an agent, with names as digests.`,
   },
 ];

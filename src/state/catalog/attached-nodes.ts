@@ -208,7 +208,10 @@ function write(scope: WriteScope, timeline: number, { kind, key, value, ix }: Wa
   // A side effect has written it in this scope already.
   if (held?.term === ownNodeTerm && held.timeline === timeline && held.stamp === scope.stamp) return;
   const version = { term: ownNodeTerm, timeline, stamp: scope.stamp };
-  const born = held?.value ? held.born : scope.stamp;
+  // The serfHealth of a host is born at its first attachment, also if Consul's agent had one.
+  const isFirstHealth =
+    kind === Kind.check && key.endsWith(healthKey('')) && !(held && isGatewayVersion(held));
+  const born = held?.value && !isFirstHealth ? held.born : scope.stamp;
   applyCatalogSideEffects(scope, held, scope.putVersion(kind, key, version, value, ix, born));
 }
 

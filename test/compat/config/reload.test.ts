@@ -9,7 +9,7 @@ describe('keys that need a restart', () => {
         { datacenter: 'dc1', ports: { http: 3, dns: 2 }, recursors: ['a', 'b'], pid_file: '/p' },
         [],
       ),
-    ).toEqual(['domain', 'pid_file', 'ports.http', 'recursors']);
+    ).toEqual(['domain', 'pid_file', 'ports.http']);
   });
 
   test('reloadable and ignored keys are not named', () => {

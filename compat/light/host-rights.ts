@@ -1,0 +1,102 @@
+import { createHash } from 'node:crypto';
+import type { Caller } from '../acl/access-control.ts';
+import {
+  covers,
+  describedAuthorizer,
+  describeRights,
+  type Authorizer,
+  type RightsDescription,
+} from '../acl/authorizer.ts';
+import { nameBytes } from '../acl/name-bytes.ts';
+import type { Level } from '../acl/rules.ts';
+
+// How a gateway tells a light agent what a client's token may do at the agent's own endpoints.
+//
+// The agent asks with the client's token, so every client can read the response. But a token may not read its own rules: they
+// name keys and services that it is denied. Names are therefore sent as digests. With those the agent can check a name that it
+// knows, as any client can at /v1/internal/acl/authorize, but nobody can list the names.
+
+/** The endpoints of an agent check no other named resource. */
+const resources = ['agent', 'event', 'node', 'service'] as const;
+
+/** `bytes`: the length of a prefix; -1 for an exact name. */
+type HiddenRule = readonly [resource: string, bytes: number, digest: string, level: Level];
+
+export interface HostRights {
+  readonly accessorId: string;
+  /** Left out: the token does not expire. A duration, because the host's clock may be wrong. */
+  readonly expiresInMs?: number;
+  /** Null: the token may do everything. Agents of release 0.3 use this field alone. */
+  readonly rights: RightsDescription | null;
+  /** Replaces `rights.named`. Gateways of release 0.3 leave it out. */
+  readonly hidden?: readonly HiddenRule[];
+}
+
+export interface AskingHost {
+  readonly node: string;
+  /** An agent of release 0.3 is attached under this name. It cannot use digests, so it gets the names of services and events. */
+  readonly needsNames: boolean;
+}
+
+export function hostRights(caller: Caller, { node, needsNames }: AskingHost, nowMs: number): HostRights {
+  const { accessorId, expiresMs } = caller;
+  const token = { accessorId, ...(expiresMs !== undefined && { expiresInMs: expiresMs - nowMs }) };
+  const all = describeRights(caller.rights);
+  if (all === null) return { ...token, rights: null };
+  const rulesOf = (resource: string) => all.named.find(([each]) => each === resource)?.[1] ?? [[], []];
+  const hidden = resources.flatMap((resource): HiddenRule[] => {
+    const [exact, prefixes] = rulesOf(resource).map((rules) =>
+      rules.map(([name, level]) => ({ bytes: nameBytes(name), level })),
+    );
+    return [
+      ...(exact ?? []).map(({ bytes, level }) => [resource, -1, digestOf(accessorId, bytes), level] as const),
+      ...(prefixes ?? []).map(
+        ({ bytes, level }) => [resource, bytes.length, digestOf(accessorId, bytes), level] as const,
+      ),
+    ];
+  });
+  const named = resources.map((resource): RightsDescription['named'][number] => {
+    const isOwnName = resource === 'agent' || resource === 'node';
+    if (needsNames && !isOwnName) return [resource, rulesOf(resource)];
+    // One rule for all names: the level of the host's own name, or else the lowest level that any name has.
+    const level = (['write', 'read'] as const).find((access) =>
+      isOwnName ? caller.rights.allows(resource, node, access) : caller.rights.allowsEvery(resource, access),
+    );
+    return [resource, [[], [['', level ?? 'deny']]]];
+  });
+  return { ...token, rights: { ...all, named }, hidden };
+}
+
+/** Undefined: the token may do everything. */
+export function hostAuthorizer({ accessorId, rights, hidden }: HostRights): Authorizer | undefined {
+  if (rights === null) return undefined;
+  const described = describedAuthorizer(rights);
+  if (hidden === undefined) return described;
+  const rules = new Map(
+    hidden.map(([resource, bytes, digest, level]) => [`${resource} ${bytes} ${digest}`, level]),
+  );
+  const lengths = [...new Set([-1, ...hidden.map(([, bytes]) => bytes).toSorted((a, b) => b - a)])];
+  const levelOf = (resource: string, name: string): Level => {
+    if (!resources.some((each) => each === resource)) return 'deny';
+    const bytes = nameBytes(name);
+    for (const length of lengths.filter((each) => each <= bytes.length)) {
+      const digest = digestOf(accessorId, length < 0 ? bytes : bytes.slice(0, length));
+      const level = rules.get(`${resource} ${length} ${digest}`);
+      if (level !== undefined) return level;
+    }
+    return rights.defaultPolicy === 'allow' ? 'write' : 'deny';
+  };
+  return {
+    fingerprint: digestOf(described.fingerprint, JSON.stringify(hidden)),
+    allows: (resource, name, access) => covers(levelOf(resource, name), access),
+    allowsEvery: () => false,
+    allowsPlain: (resource, access) => described.allowsPlain(resource, access),
+    allowsIntentions: () => false,
+    allowsKeyTree: () => false,
+    allowsKeyList: () => false,
+  };
+}
+
+function digestOf(salt: string, bytes: string): string {
+  return createHash('sha256').update(`${salt} ${bytes}`, 'latin1').digest('base64url').slice(0, 22);
+}
