@@ -7,32 +7,37 @@ import { DualWriter } from './dual-write/dual-writer.ts';
 import { serveRuleTerms } from './dual-write/fleet-term.ts';
 import { IntentLog } from './dual-write/intent-log.ts';
 import { PhaseInterceptor } from './routing/phase-interceptor.ts';
-import type { WriteHolds } from './routing/write-holds.ts';
+import type { WritePauses } from './routing/write-pauses.ts';
 
 export interface ClientRequestsParts {
-  readonly holds: Pick<WriteHolds, 'held'>;
+  readonly pauses: Pick<WritePauses, 'pauseOf'>;
   readonly zones: () => Zones;
-  /** Undefined: this gateway has no source. */
+  /** Undefined: this gateway has no Consul configured. */
   readonly sessions: SessionStrategy | undefined;
 }
 
-/** The part of a migration that answers clients. Without a source it refuses what the source would answer. */
+/** The part of a migration that answers clients. Without `migration.source` it refuses what Consul would answer. */
 export class ClientRequests implements MigrationPart {
   readonly interceptor: PhaseInterceptor;
   readonly intents: IntentLog;
   /** Who uses which keys through this gateway. */
   readonly usage = new UsageCounts();
-  /** Undefined: this gateway has no source, or is a trial. */
+  /** Undefined: this gateway has no Consul configured, or is a trial. */
   readonly dual: DualWriter | undefined;
   readonly #context: PartContext;
 
-  constructor(context: PartContext, { holds, zones, sessions }: ClientRequestsParts) {
+  constructor(context: PartContext, { pauses, zones, sessions }: ClientRequestsParts) {
     const { proxy, gateway } = context;
     this.#context = context;
     this.intents = new IntentLog(gateway);
-    serveRuleTerms(gateway, context.phases, holds);
+    serveRuleTerms(gateway, context.phases, pauses);
     this.dual = isTrial(context) ? undefined : proxy && new DualWriter(context, proxy, this.intents, zones);
-    this.interceptor = new PhaseInterceptor(context, { holds, sessions, dual: this.dual, usage: this.usage });
+    this.interceptor = new PhaseInterceptor(context, {
+      pauses,
+      sessions,
+      dual: this.dual,
+      usage: this.usage,
+    });
   }
 
   start(): void {

@@ -47,7 +47,7 @@ import { openFleetVerdicts } from './acl/fleet-verdicts.ts';
 import { checkTakeOver } from './acl/take-over-check.ts';
 import { VerdictCheck } from './acl/verdict-check.ts';
 import { askSourceForDns } from './routing/dns-at-source.ts';
-import { WriteHolds } from './routing/write-holds.ts';
+import { WritePauses } from './routing/write-pauses.ts';
 import type { AccessFact } from './gates/gates.ts';
 import { readSourceFit } from './gates/source-gates.ts';
 import { StepCoordinator, type StepCoordinatorParts } from './steps/step-coordinator.ts';
@@ -60,13 +60,13 @@ export interface Migrator {
   /** Says of each HTTP request which side answers it. */
   readonly interceptor: Interceptor;
   readonly port: MigrationPort;
-  /** What the source's ACLs allow the callers of this gateway. */
+  /** What Consul's ACLs allow the callers of this gateway. */
   readonly access: AccessControl;
-  /** Reads a datacenter's catalog at the source, for DNS; undefined where the source is not asked for it. */
+  /** Reads a datacenter's catalog at Consul, for DNS; undefined where Consul is not asked for it. */
   catalogElsewhere(datacenter: string): ((path: string, clientIp?: string) => Promise<Reply>) | undefined;
-  /** The other datacenters as the source reaches them; undefined: nothing is migrated from a source. */
+  /** The other datacenters as Consul reaches them; undefined: nothing is migrated from a source. */
   datacentersElsewhere(): Pick<SourceDatacenters, 'names' | 'ask'> | undefined;
-  /** The index from which the source needs tombstones; undefined: it needs none. They are not to be removed before. */
+  /** The index from which Consul needs tombstones; undefined: it needs none. They are not to be removed before. */
   tombstonesNeededFrom(): number | undefined;
   /** To be called once the gateway takes commands, and before it listens. */
   start(): void;
@@ -100,7 +100,7 @@ export function openMigrator(
       provisional.over({ rules: phaseRules(gateway.view), source: migrationSource(gateway.view) }),
     ),
   );
-  const holds = new WriteHolds();
+  const pauses = new WritePauses();
   const zones = currentZones(gateway);
   const peers = new Peers({
     gateway,
@@ -132,8 +132,8 @@ export function openMigrator(
   };
 
   const writer = isTrial(context) ? undefined : proxy;
-  const sessions = writer && openSessionPairs(context, writer, () => holds.held('kv', ''));
-  const requests = new ClientRequests(context, { holds, zones, sessions });
+  const sessions = writer && openSessionPairs(context, writer, () => pauses.pauseOf('kv', ''));
+  const requests = new ClientRequests(context, { pauses, zones, sessions });
   const isOpen = (key: string): boolean => requests.intents.isOpen(key);
   const bypass = openBypass(context, { own: requests.dual?.ownWrites, isOpen });
   const tail = proxy && openTail(context, { isOpen, applying: (records) => bypass.applying(records) });
@@ -154,7 +154,7 @@ export function openMigrator(
     reverse,
     shadow,
     ...(exported && { catalog: exported }),
-    fences: openTermKeyRestore(context, holds, zones),
+    fences: openTermKeyRestore(context, pauses, zones),
     founding: openFounding(context, reader && proxy && { reader, acl: () => readSourceAcl(proxy, token) }),
   };
 
@@ -249,7 +249,7 @@ export function openMigrator(
       };
       stops.push(
         serveStepCalls(context, {
-          holds,
+          pauses,
           interceptor: requests.interceptor,
           tail,
           reverse,
@@ -267,7 +267,7 @@ export function openMigrator(
       refreshPhases();
       copier.choose();
       peers.start();
-      // The owner of the root zone writes the first rules of a fleet with a source: they are on their way here.
+      // The owner of the root zone writes the first rules of a fleet with `migration.source`: they are on their way here.
       const awaitsRules = (): boolean => hasSource && phases.rules.length === 0 && !provisional.hasOwnData;
       stops.push(
         learnPhases(gateway, phases, peers, { hasSource, awaitsRules, isLate: host.isLate === true }),
@@ -280,13 +280,12 @@ export function openMigrator(
       cleanup.start();
     },
     stop: async () => {
-      holds.releaseAll();
+      pauses.releaseAll();
       await cleanup.stop();
       rehearsals.stop();
       pause.stop();
       await report.stop();
       for (const part of Object.values(named).toReversed()) {
-        // oxlint-disable-next-line no-await-in-loop -- a part ends before those that it is built on
         await part.stop();
       }
       peers.stop();
@@ -296,7 +295,7 @@ export function openMigrator(
   };
 }
 
-/** Why the source cannot be asked; undefined: it can. */
+/** Why Consul cannot be asked; undefined: it can. */
 async function sourceProblem(proxy: SourceProxy | undefined, token: string): Promise<string | undefined> {
   if (proxy === undefined) return 'this gateway has no migration.source';
   const path = `/v1/kv/${gatewayKeys}absent?consistent`;

@@ -2,6 +2,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { databaseFile, ensureDataDir } from '../../src/io/host/data-dir.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { migrationSettings } from './open-migration.ts';
 
 /** In the data directory. The name is needed before the database is opened, and also when Consul is gone. */
@@ -30,7 +31,7 @@ export async function adoptedDatacenter(
     }
     return name === config.datacenter ? undefined : name;
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = errorText(error);
     warn(
       `the name of Consul's datacenter could not be learned (${why}), so this gateway is in ${config.datacenter}. If Consul's ` +
         'has another name, start again with -datacenter and an empty data directory',

@@ -2,6 +2,7 @@ import type { AgentConfig, Listener } from '../../compat/config/agent-config.ts'
 import type { HttpServer } from '../../compat/http/server.ts';
 import type { TlsOptions } from '../../compat/http/tls.ts';
 import type { Log } from '../../src/io/host/logging.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 
 export async function listen(http: HttpServer, config: AgentConfig, log: Log): Promise<void> {
@@ -33,7 +34,7 @@ export async function tlsOnReload(config: AgentConfig): Promise<Result<TlsOption
   try {
     return ok(await tlsOf(config));
   } catch (error) {
-    return err(error instanceof Error ? error.message : String(error));
+    return err(errorText(error));
   }
 }
 

@@ -7,6 +7,7 @@ import type { MigrationPort } from '../../compat/routes/grapevine/migration-port
 import type { MigrationSettings } from '../../migration/ports/parts.ts';
 import { parseAddress, type TlsSettings } from '../../migration/consul/http/address.ts';
 import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { MigrationParts, RunningMigration } from './run-migration.ts';
@@ -156,6 +157,6 @@ function fileText(key: string, path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch (error) {
-    throw new StartupError(`migration.${key}: ${error instanceof Error ? error.message : String(error)}`);
+    throw new StartupError(`migration.${key}: ${errorText(error)}`);
   }
 }

@@ -6,6 +6,7 @@ import { decideGossip } from '../../compat/config/decide-gossip.ts';
 import { readCheckTls, readTlsFiles } from '../../compat/config/tls-files.ts';
 import { agentDatabaseFile, databaseFile } from '../../src/io/host/data-dir.ts';
 import { keyringFile } from '../../src/io/gossip/keyring-file.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { tlsOnReload } from './listeners.ts';
 import { migrationSettings } from './open-migration.ts';
 
@@ -43,6 +44,6 @@ export async function missingFile(config: AgentConfig): Promise<string | undefin
     migrationSettings(config);
     return undefined;
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    return errorText(error);
   }
 }

@@ -1,5 +1,6 @@
 import { readFile, statfs } from 'node:fs/promises';
 import { arch, cpus, freemem, hostname, platform, release, totalmem, uptime } from 'node:os';
+import { errorText } from '../../src/kernel/error-text.ts';
 import type { JsonValue } from '../wire/go-json.ts';
 import type { HostPort } from './agent-port.ts';
 
@@ -9,7 +10,7 @@ export function hostFacts(diskPath: string): HostPort {
     describe: async () => {
       const errors: string[] = [];
       const failed = (error: unknown): undefined => {
-        errors.push(error instanceof Error ? error.message : String(error));
+        errors.push(errorText(error));
         return undefined;
       };
       const [disk, osRelease] = await Promise.all([describeDisk(diskPath).catch(failed), readOsRelease()]);

@@ -1,4 +1,5 @@
 import { assert, must } from '../../src/kernel/assert.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { Slots } from '../../src/kernel/slots.ts';
 import { type Nanoseconds, nsPerMs } from '../wire/go-duration.ts';
@@ -453,7 +454,7 @@ async function runSafely(
   try {
     return await probe(signal, agentTls);
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorText(error);
     return { status: 'critical', output: `check failed to run: ${reason}` };
   }
 }

@@ -1,4 +1,5 @@
 import { request } from 'node:http';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { TailBuffer } from './bounded-output.ts';
 import { startDeadline } from './deadline.ts';
 import type { CheckDefinition } from './definition.ts';
@@ -43,7 +44,7 @@ export function dockerProbe(definition: CheckDefinition, outputBytesMax: number)
         output: started.body.textWithNote(),
       };
     } catch (error) {
-      const why = error instanceof Error ? error.message : String(error);
+      const why = errorText(error);
       return critical(
         `create exec failed for container ${container}: ${deadline.timedOut() ? 'timed out' : why}`,
       );

@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { formatGoDuration, nsPerSecond } from '../wire/go-duration.ts';
 import { startDeadline } from './deadline.ts';
 import type { CheckDefinition } from './definition.ts';
@@ -95,7 +96,7 @@ function startProblem(command: string, error: unknown): string {
     return `exec: ${JSON.stringify(command)}: executable file not found in $PATH`;
   if (code === 'ENOENT' || command === '') return `fork/exec ${command}: no such file or directory`;
   if (code === 'EACCES') return `fork/exec ${command}: permission denied`;
-  return `fork/exec ${command}: ${error instanceof Error ? error.message : String(error)}`;
+  return `fork/exec ${command}: ${errorText(error)}`;
 }
 
 function killGroup(child: ChildProcess): void {

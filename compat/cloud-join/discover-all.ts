@@ -1,3 +1,4 @@
+import { errorText } from '../../src/kernel/error-text.ts';
 import { isDiscovery, shownDiscovery } from './arguments.ts';
 import { discover } from './discover.ts';
 
@@ -13,7 +14,7 @@ export async function discoverAll(entries: readonly string[]): Promise<{
       try {
         return await discover(entry);
       } catch (error) {
-        const why = error instanceof Error ? error.message : String(error);
+        const why = errorText(error);
         problems.push({ problem: `${shownDiscovery(entry)}: ${why}` });
         return [];
       }

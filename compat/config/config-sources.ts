@@ -1,6 +1,7 @@
 import { readFile, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { decodeText } from '../../src/kernel/decode-text.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { parseHcl } from './hcl.ts';
 import type { ConfigProblem } from './problems.ts';
@@ -95,7 +96,7 @@ function reason(error: unknown, path: string): string {
   const code = (error as NodeJS.ErrnoException).code;
   if (code === 'ENOENT') return `open ${path}: no such file or directory`;
   if (code === 'EACCES' || code === 'EPERM') return `open ${path}: permission denied`;
-  return error instanceof Error ? error.message : String(error);
+  return errorText(error);
 }
 
 /** The parsed text; undefined if it is empty. The error does not contain the file's name. */
@@ -108,6 +109,6 @@ export function parseSource(source: ConfigSource): Result<unknown, string> {
     if (typeof value === 'object' && value !== null && !Array.isArray(value)) return ok(value);
     return err('the file must hold one JSON object, in braces');
   } catch (error) {
-    return err(error instanceof Error ? error.message : String(error));
+    return err(errorText(error));
   }
 }

@@ -262,7 +262,7 @@ const kindNames: Readonly<Partial<Record<number, string>>> = {
   [Kind.copyProgress]: 'mirror',
   [Kind.openDualWrite]: 'dualKey',
   [Kind.copiedBack]: 'reverse',
-  [Kind.rehearsal]: 'rehearsal',
+  [Kind.sharedValue]: 'rehearsal',
   [Kind.registrationToken]: 'registration token',
   [Kind.sealingKey]: 'sealing key',
   [Kind.lockIntent]: 'lock intent',

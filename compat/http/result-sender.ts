@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { errorText } from '../../src/kernel/error-text.ts';
 import type { Propose } from '../../src/state/command.ts';
 import type { AccessControl } from '../acl/access-control.ts';
 import type { DefaultPolicy } from '../acl/authorizer.ts';
@@ -151,7 +152,7 @@ export class ResultSender {
   /** Reports an error in deferred work. The client gets its message. */
   fail(exchange: Exchange, error: unknown): void {
     this.#options.onDefect(error, exchange.req.url ?? '');
-    this.reply(exchange, failure(500, error instanceof Error ? error.message : String(error)));
+    this.reply(exchange, failure(500, errorText(error)));
   }
 
   /** Runs `work` once this replica has all that the owners of the scopes had. If one cannot be asked, answers 500. */

@@ -38,7 +38,6 @@ export async function beginning(
   let bytes = 0;
   const rest = scheduler.paced<Buffer>(stream);
   while (bytes <= bytesMax) {
-    // oxlint-disable-next-line no-await-in-loop -- one chunk comes after the other
     const next = await rest.next();
     if (next.done === true) return chunks.length === 1 ? (chunks[0] as Buffer) : concatChunks(chunks);
     chunks.push(next.value);

@@ -1,4 +1,5 @@
 import { parse as parseLossless } from 'lossless-json';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { parseGoDuration, type Nanoseconds } from './go-duration.ts';
 
@@ -33,7 +34,7 @@ export function parseJson(text: string): Result<JsonValue, string> {
     return ok(parseLossless(wellFormed, null, losslessOptions) as JsonValue);
   } catch (error) {
     if (text.trim() === '') return err('EOF');
-    return err(error instanceof Error ? error.message : String(error));
+    return err(errorText(error));
   }
 }
 

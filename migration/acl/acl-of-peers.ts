@@ -1,11 +1,12 @@
 import { z } from 'zod';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { sourceAcls } from '../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { Peers } from '../fleet/peers.ts';
 import type { AclOrigin } from './acl-origin.ts';
 import { tokenVerdictsForm } from './consul-verdicts.ts';
 
-// A gateway without a source asks one that has it, with the secret that the client sent: nothing else tells who that is.
+// A gateway without `migration.source` asks one that has it, with the secret that the client sent: nothing else tells who that is.
 
 const topic = 'source-acl';
 const answerMsMax = 5000;
@@ -40,7 +41,7 @@ const tokenForm = z
   .nullable();
 const policyForm = z.object({ id: z.string(), rules: z.string(), datacenters }).nullable();
 
-/** Answers gateways that have no source. */
+/** Answers gateways that have no Consul configured. */
 export function serveAcl(gateway: Pick<GatewayPort, 'serve'>, origin: AclOrigin): void {
   const { tokens } = origin;
   gateway.serve(topic, async (body) => {
@@ -62,17 +63,16 @@ export function serveAcl(gateway: Pick<GatewayPort, 'serve'>, origin: AclOrigin)
   });
 }
 
-/** The source's ACLs, as told by the other gateways. */
+/** Consul's ACLs, as told by the other gateways. */
 export function aclOfPeers(gateway: Pick<GatewayPort, 'call'>, peers: Pick<Peers, 'list'>): AclOrigin {
   const ask = async (question: Question): Promise<unknown> => {
     const able = peers.list().filter(({ member, facts }) => member.alive && facts?.hasSource === true);
     let why = 'no live gateway has migration.source';
     for (const { member } of able) {
       try {
-        // oxlint-disable-next-line no-await-in-loop -- the next one only where this one does not answer
         return await gateway.call(member.nodeName, topic, question, answerMsMax);
       } catch (error) {
-        why = error instanceof Error ? error.message : String(error);
+        why = errorText(error);
       }
     }
     throw new Error(why);
@@ -89,7 +89,7 @@ export function aclOfPeers(gateway: Pick<GatewayPort, 'call'>, peers: Pick<Peers
   };
 }
 
-/** Whether another gateway has the source. Undefined: not every gateway that lives has told yet. */
+/** Whether another gateway has Consul. Undefined: not every gateway that lives has told yet. */
 export function someoneHasSource(peers: Pick<Peers, 'list'>): boolean | undefined {
   const living = peers.list().filter(({ member }) => member.alive);
   if (living.some(({ facts }) => facts?.hasSource === true)) return true;

@@ -6,7 +6,7 @@ import { askVerdicts, type TokenVerdicts } from './consul-verdicts.ts';
 import { readSourceAcl } from './read-acl.ts';
 import { SourceTokens } from './source-tokens.ts';
 
-/** Where a gateway learns the source's ACLs from: the source itself, or another gateway that has it configured. */
+/** Where a gateway learns Consul's ACLs from: Consul itself, or another gateway that has it configured. */
 export interface AclOrigin {
   readonly tokens: TokenStore;
   /** Rejects without an answer. */
@@ -15,7 +15,7 @@ export interface AclOrigin {
   verdicts(secret: string, acl: SourceAcl): Promise<TokenVerdicts>;
 }
 
-/** `ownToken`: the gateways' own at the source. `addresses`: of the source, for messages. */
+/** `ownToken`: the gateways' own at Consul. `addresses`: of Consul, for messages. */
 export function aclOfSource(
   source: SourceAsker,
   ownToken: string,

@@ -36,7 +36,6 @@ export async function keyVerdicts(
       KV: { Verb: access === 'read' ? 'check-index' : 'check-not-exists', Key: name },
     }));
     const body = JSON.stringify(operations);
-    // oxlint-disable-next-line no-await-in-loop -- one request at a time is gentle to Consul
     const answer = await answerOf(source, { method: 'PUT', path: '/v1/txn', token, body }, [200, 409]);
     const errors = answer.status === 409 ? txnErrors.parse(JSON.parse(answer.body.toString())).Errors : [];
     const denied = new Set(

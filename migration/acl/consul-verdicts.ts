@@ -16,8 +16,8 @@ const verdictForm = z.object({
   access: z.enum(['read', 'write', 'write-prefix', 'list']),
   allowed: z.boolean(),
 });
-export type Verdict = z.infer<typeof verdictForm>;
-type Question = Omit<Verdict, 'allowed'>;
+export type AclVerdict = z.infer<typeof verdictForm>;
+type Question = Omit<AclVerdict, 'allowed'>;
 
 /** What Consul allows one token; null: it does not know the token. */
 export const tokenVerdictsForm = z
@@ -67,17 +67,16 @@ async function realReads(
   source: SourceAsker,
   secret: string,
   keys: readonly string[],
-): Promise<readonly Verdict[]> {
+): Promise<readonly AclVerdict[]> {
   const questions = keys.flatMap((name) => readAndWrite.map((access) => ({ name, access })));
   const allowed = await keyVerdicts(source, secret, questions);
-  const verdicts = questions.map((each, i): Verdict => ({
+  const verdicts = questions.map((each, i): AclVerdict => ({
     resource: 'key',
     ...each,
     allowed: allowed[i] === true,
   }));
   const unwritable = verdicts.filter((each) => each.access === 'write' && !each.allowed);
   for (const { name } of unwritable.slice(0, listsMax)) {
-    // oxlint-disable-next-line no-await-in-loop -- one request at a time is gentle to Consul
     verdicts.push({ resource: 'key', name, access: 'list', allowed: await mayList(source, secret, name) });
   }
   if (secret !== '') return verdicts;
@@ -111,14 +110,13 @@ async function authorize(
   source: SourceAsker,
   token: string,
   questions: readonly Question[],
-): Promise<readonly Verdict[]> {
-  const verdicts: Verdict[] = [];
+): Promise<readonly AclVerdict[]> {
+  const verdicts: AclVerdict[] = [];
   for (const batch of batchesOf(questions)) {
     const body = JSON.stringify(
       batch.map(({ resource, name, access }) => ({ Resource: resource, Segment: name, Access: access })),
     );
     const question = { method: 'POST', path: '/v1/internal/acl/authorize', token, body } as const;
-    // oxlint-disable-next-line no-await-in-loop -- one request at a time is gentle to Consul
     const answer = await answerOf(source, question, [200, 404, 405]);
     // Before Consul 1.7 there are only the real reads.
     if (answer.status !== 200) return [];

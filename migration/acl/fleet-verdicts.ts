@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { sourceAcls, type SourceAcl } from '../../src/state/migration/phases.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { callLong, serveLong } from '../fleet/long-call.ts';
@@ -61,8 +62,8 @@ export function openFleetVerdicts(context: PartContext, check: VerdictCheck): As
           const answer = await callLong(gateway, nodeName, topic, { acl, ageMsMax }, 1.5 * checkMsMax);
           return [{ gateway: nodeName, ...findingsForm.parse(answer) }];
         } catch (error) {
-          if (textOf(error).includes(`does not know "${topic}"`)) olderGateways.push(nodeName);
-          else failures.push(textOf(error));
+          if (errorText(error).includes(`does not know "${topic}"`)) olderGateways.push(nodeName);
+          else failures.push(errorText(error));
           return [];
         }
       }),
@@ -100,7 +101,7 @@ export function openFleetVerdicts(context: PartContext, check: VerdictCheck): As
       const all = tokensForm.parse(JSON.parse(listed.body.toString())).map(({ AccessorID }) => AccessorID);
       return await compare(acl, all, ageMsMax, without);
     } catch (error) {
-      return phases.source?.acl === 'off' ? { kind: 'no-acls' } : { kind: 'unknown', why: textOf(error) };
+      return phases.source?.acl === 'off' ? { kind: 'no-acls' } : { kind: 'unknown', why: errorText(error) };
     }
   };
 
@@ -112,8 +113,4 @@ export function openFleetVerdicts(context: PartContext, check: VerdictCheck): As
       last = { fact: ask(ageMsMax, without), atMs };
     return last.fact;
   };
-}
-
-function textOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

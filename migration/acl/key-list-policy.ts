@@ -61,7 +61,6 @@ export class KeyListPolicy {
     // `write` includes `list`. Below it a rule may say `read` or `list`, and only a refusal tells which.
     const writable = await may('write');
     for (const prefix of prefixes.filter((_, i) => writable[i] === false)) {
-      // oxlint-disable-next-line no-await-in-loop -- the first refusal is enough
       if (!(await mayList(this.#source, secret, prefix))) return true;
     }
     return undefined;

@@ -52,7 +52,7 @@ async function defaultShownBy(
   return keysTell || operatorTells ? 'allow' : undefined;
 }
 
-/** Whether a token may read the source's policies, without which nobody can tell what clients' tokens allow. */
+/** Whether a token may read Consul's policies, without which nobody can tell what clients' tokens allow. */
 export async function mayReadPolicies(source: SourceAsker, token: string): Promise<boolean> {
   const answer = await source.ask({ method: 'GET', path: '/v1/acl/policies', token });
   if (answer.kind !== 'answer') throw new Error(answer.why);

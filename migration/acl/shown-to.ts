@@ -14,7 +14,7 @@ import type { Verification } from '../report/fleet/verification.ts';
 import type { Gate } from '../gates/gates.ts';
 import type { StepReport } from '../steps/step-coordinator.ts';
 
-// Operators see the names of keys, nodes and services that their token may read at the source. Counts are of all: they are what
+// Operators see the names of keys, nodes and services that their token may read at Consul. Counts are of all: they are what
 // a step is decided by. Answers may come from a gateway of another release, so each field may be missing.
 
 /** What an operator is shown of an answer that the migration made with the gateways' own token. */
@@ -28,7 +28,7 @@ export function shownTo(
   return show === undefined ? answer : { ...answer, body: show(answer.body as never, caller) };
 }
 
-/** Why a caller may not give an order that writes these keys at the source; undefined: it may. */
+/** Why a caller may not give an order that writes these keys at Consul; undefined: it may. */
 export function lacksForKeys(caller: Caller, keys: readonly string[]): string | undefined {
   const lacking = keys.find((key) => !caller.rights.allows('key', key, 'write'));
   return lacking === undefined ? undefined : deniedText(caller, 'key', 'write', lacking);

@@ -20,12 +20,12 @@ export interface SourceAccessOptions {
   readonly gateway: Pick<GatewayPort, 'datacenter' | 'monoMs' | 'clock'>;
   readonly phases: Phases;
   readonly origin: AclOrigin;
-  /** Whether a gateway that lives, this one among them, has the source. Undefined: that is not known yet. */
+  /** Whether a gateway that lives, this one among them, has Consul. Undefined: that is not known yet. */
   readonly hasSource: () => boolean | undefined;
   readonly acl: AclSettings;
 }
 
-/** Of the agent's recovery token: the source does not know it, and it may order only what its routes say. */
+/** Of the agent's recovery token: Consul does not know it, and it may order only what its routes say. */
 const recovery: Resolution = {
   kind: 'caller',
   caller: {
@@ -43,16 +43,16 @@ const askEveryMs = 15_000;
 const seenMax = 50_000;
 
 /**
- * What the source's ACLs allow a token. While a migration has rules, a gateway enforces them for everything that it answers
- * itself, so no step gives a client rights that the source denies.
+ * What Consul's ACLs allow a token. While a migration has rules, a gateway enforces them for everything that it answers
+ * itself, so no step gives a client rights that Consul denies.
  *
- * Whether the source has ACLs, and their default policy, is in the register of the source, for the whole fleet. Earlier releases
+ * Whether Consul has ACLs, and their default policy, is in the register of Consul, for the whole fleet. Earlier releases
  * wrote there what the asked agent said of itself. So a gateway has Consul confirm a stored `off` or `allow`, and goes by the
  * stricter of the two. While Consul does not respond the stored value stands: it may be gone for good.
  */
 export class SourceAccess implements AccessControl {
   readonly #options: SourceAccessOptions;
-  /** What this gateway learned from the source itself. */
+  /** What this gateway learned from Consul itself. */
   #found: SourceAcl | undefined;
   #agentHasNoAcls = false;
   #asked: Promise<void> | undefined;
@@ -102,7 +102,7 @@ export class SourceAccess implements AccessControl {
 
   #resolve(secret: string, tokensOf: (acl: DefaultPolicy) => TokenCache): Resolution | Promise<Resolution> {
     const { phases, acl: settings } = this.#options;
-    // A fleet without rules has nothing that the source could protect. One that just joined may not have heard of them.
+    // A fleet without rules has nothing that Consul could protect. One that just joined may not have heard of them.
     if (phases.known && phases.rules.length === 0) return noAccessControl.resolve(secret);
     const confirming = this.#confirmStored();
     if (confirming !== undefined) return confirming.then(() => this.#resolve(secret, tokensOf));
@@ -166,7 +166,7 @@ export class SourceAccess implements AccessControl {
     return stored === 'deny' || found === 'off' ? stored : found;
   }
 
-  /** Whether an older version, which enforced no ACLs, ended the migration: the source may be gone, so nothing is enforced. */
+  /** Whether an older version, which enforced no ACLs, ended the migration: Consul may be gone, so nothing is enforced. */
   get #endedUnenforced(): boolean {
     const { phases, hasSource } = this.#options;
     const { rules } = phases;

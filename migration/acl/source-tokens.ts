@@ -43,13 +43,13 @@ const policyForm = z.object({
   Datacenters: z.array(z.string()).nullish(),
 });
 
-/** A right that the gateways' own token lacks at the source; `message` names it. */
+/** A right that the gateways' own token lacks at Consul; `message` names it. */
 export class MissingRight extends Error {
   override readonly name = 'MissingRight';
 }
 
 /**
- * The source's tokens, policies and roles. A token is read with its own secret, which needs no right; what it links to is
+ * Consul's tokens, policies and roles. A token is read with its own secret, which needs no right; what it links to is
  * read with the gateways' token, which needs `acl:read`.
  */
 export class SourceTokens implements TokenStore {
@@ -137,7 +137,7 @@ export class SourceTokens implements TokenStore {
     throw new MissingRight('Consul does not know the migration token');
   }
 
-  /** Null: the source says that there is no such thing. Its versions say so in two ways. */
+  /** Null: Consul says that there is no such thing. Its versions say so in two ways. */
   async #read(path: string, token: string): Promise<unknown> {
     const answer = await this.#source.ask({ method: 'GET', path, token });
     if (answer.kind !== 'answer') throw new Error(answer.why);

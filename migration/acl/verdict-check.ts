@@ -1,10 +1,11 @@
 import { z } from 'zod';
 import type { Resolution } from '../../compat/acl/access-control.ts';
 import type { Authorizer } from '../../compat/acl/authorizer.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { anonymousTokenId } from '../../src/state/acl/values.ts';
 import type { SourceAcl } from '../../src/state/migration/phases.ts';
 import type { AclOrigin } from './acl-origin.ts';
-import type { Verdict } from './consul-verdicts.ts';
+import type { AclVerdict } from './consul-verdicts.ts';
 import type { SourceAccess } from './source-access.ts';
 
 const disagreementForm = z.object({
@@ -89,13 +90,12 @@ export class VerdictCheck {
       for (const secret of due) {
         if (this.#monoMs() - startMs > (ageMsMax === 0 ? checkMsMax : refreshMsMax)) return;
         try {
-          // oxlint-disable-next-line no-await-in-loop -- a few workers share the tokens
           const result = await this.#compare(secret, acl, resolve);
           if (result === undefined) tokens.delete(secret);
           else this.#results.set(secret, result);
         } catch (error) {
           this.#results.delete(secret);
-          problems.set(secret, error instanceof Error ? error.message : String(error));
+          problems.set(secret, errorText(error));
         }
       }
     };
@@ -163,7 +163,7 @@ export function openingFirst<T extends Disagreement>(all: readonly T[]): T[] {
   return all.toSorted((a, b) => rank(a) - rank(b)).slice(0, disagreementsMax);
 }
 
-function allows(rights: Authorizer, { resource, name, access }: Verdict): boolean {
+function allows(rights: Authorizer, { resource, name, access }: AclVerdict): boolean {
   if (access === 'list') return rights.allowsKeyList(name);
   if (access === 'write-prefix') return rights.allowsKeyTree(name);
   return resource === 'acl' || resource === 'keyring' || resource === 'operator'

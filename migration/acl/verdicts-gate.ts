@@ -1,5 +1,5 @@
 import { plural } from '../../compat/cli/terminal/format.ts';
-import type { Verdict } from '../gates/gate.ts';
+import type { GateFinding } from '../gates/gate.ts';
 import type { VerdictsFact } from './fleet-verdicts.ts';
 
 type Compared = Extract<VerdictsFact, { kind: 'compared' }>;
@@ -7,7 +7,7 @@ type Compared = Extract<VerdictsFact, { kind: 'compared' }>;
 const shownMax = 5;
 
 /** The gate `acl-verdicts`: the gateways allow exactly what Consul allows. */
-export function judgeVerdicts(fact: VerdictsFact | undefined): Verdict {
+export function judgeVerdicts(fact: VerdictsFact | undefined): GateFinding {
   if (fact === undefined) return { state: 'unknown', detail: 'Consul was not asked' };
   if (fact.kind === 'no-acls') return { state: 'green', detail: 'Consul has no ACLs' };
   if (fact.kind === 'unknown') return { state: 'unknown', detail: `Consul could not be asked: ${fact.why}` };

@@ -167,7 +167,6 @@ async function watchPrefixes(
   });
   for (let ms = 0; watched.size > 0 && ms < watchMs && !signal.aborted; ms += 1000) {
     onProgress('seconds', ms / 1000, Math.ceil(watchMs / 1000));
-    // oxlint-disable-next-line no-await-in-loop -- a clock
     await clock.sleep(Math.min(1000, watchMs - ms), signal);
   }
   over.abort();

@@ -15,7 +15,6 @@ export async function countChanges(
   let [index, changes] = [0, 0];
   try {
     while (!signal.aborted) {
-      // oxlint-disable-next-line no-await-in-loop -- a blocking query
       const answer = await reader.keys(prefix, '/', { waiting: { index, waitMs: 20_000 }, signal });
       if (answer.kind === 'too-large') throw new Error('its list of keys is too large');
       // The index of a prefix without keys is that of all keys.
@@ -23,7 +22,6 @@ export async function countChanges(
       const seen = answer.meta.index ?? 0;
       if (index > 0 && seen > index) changes += 1;
       index = seen;
-      // oxlint-disable-next-line no-await-in-loop -- a pause
       await clock.sleep(Math.max(pauseMsMin, keys * pauseMsPerKey), signal);
     }
   } catch (error) {

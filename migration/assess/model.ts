@@ -2,7 +2,7 @@
 export interface Assessment {
   readonly schema: 'assessment/1';
   readonly at: string;
-  readonly verdict: Verdict;
+  readonly verdict: Suitability;
   readonly consul: {
     readonly address: string;
     readonly datacenter: string;
@@ -35,7 +35,7 @@ export interface Assessment {
   readonly notSeen: readonly string[];
 }
 
-export interface Verdict {
+export interface Suitability {
   /** `little-gain`: it would work, and writes would get no faster. */
   readonly answer: 'yes' | 'little-gain' | 'no' | 'unknown';
   readonly reasons: readonly string[];

@@ -1,7 +1,7 @@
 import { msText } from '../report/number-text.ts';
 import { bytes, count, duration, plural, shellWord } from '../../compat/cli/terminal/format.ts';
 import { commitMs, siteMs } from './distances.ts';
-import type { Assessment, PrefixUse, Verdict } from './model.ts';
+import type { Assessment, PrefixUse, Suitability } from './model.ts';
 
 // An assessment in words. The text and the page are two layouts of this one outline.
 
@@ -21,7 +21,7 @@ export interface Table {
   readonly omitted?: number;
 }
 
-export const headlines: Readonly<Record<Verdict['answer'], string>> = {
+export const headlines: Readonly<Record<Suitability['answer'], string>> = {
   yes: 'Grapevine suits this cluster.',
   'little-gain': 'Grapevine would work, but this cluster would gain little.',
   no: 'Grapevine does not suit this cluster as it is.',

@@ -1,7 +1,7 @@
 import { msText } from '../report/number-text.ts';
 import { count, plural } from '../../compat/cli/terminal/format.ts';
 import { siteMs } from './distances.ts';
-import type { Distances, Verdict } from './model.ts';
+import type { Distances, Suitability } from './model.ts';
 
 export interface VerdictFacts {
   /** What Consul has and gateways cannot replace, a sentence each. */
@@ -12,7 +12,7 @@ export interface VerdictFacts {
 }
 
 /** Whether Grapevine suits a cluster: nothing in it needs Consul, and its writes cross a WAN. */
-export function verdictOf({ blockers, unseen, distances }: VerdictFacts): Verdict {
+export function verdictOf({ blockers, unseen, distances }: VerdictFacts): Suitability {
   if (blockers.length > 0) return { answer: 'no', reasons: blockers };
   if (unseen.length > 0) return { answer: 'unknown', reasons: unseen.map((what) => `Not seen: ${what}.`) };
   const { sites, datacenters } = distances;

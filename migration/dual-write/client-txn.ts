@@ -71,7 +71,7 @@ export function effectsOf(ops: readonly TxnOp[], results: readonly JsonObject[])
   return { entries, deleted, unclear };
 }
 
-/** The operations of a body, with the indexes that the source knows in place of those that the client knows. */
+/** The operations of a body, with the indexes that Consul knows in place of those that the client knows. */
 export function withSourceIndexes(
   items: readonly JsonValue[],
   sourceIndex: (key: string, index: bigint) => bigint,
@@ -92,7 +92,7 @@ export function withSourceIndexes(
   });
 }
 
-/** The answer to a client's transaction, as the source would give it to the client's operations alone. */
+/** The answer to a client's transaction, as Consul would give it to the client's operations alone. */
 export function txnReply(results: readonly JsonObject[], pretty: boolean): Reply {
   return reply(200, `{"Results":${renderJson(results)},"Errors":null}`, pretty);
 }

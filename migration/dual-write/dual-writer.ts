@@ -21,7 +21,7 @@ import { TxnBatches } from './txn-batches.ts';
 import { planWrite, type PlanContext, type WritePlan, type Written } from './write-plans.ts';
 import { isTree, keyTarget, mayChangeBelow, pathOf, treesOf, type WriteTarget } from './write-target.ts';
 
-/** How long a client that reads here waits for the source's answer to be stored, milliseconds. */
+/** How long a client that reads here waits for Consul's answer to be stored, milliseconds. */
 const storeMsMax = 250;
 
 /** How long a write waits for others to be stored together, where clients do not read here, milliseconds. Guess. */
@@ -30,15 +30,15 @@ const shareMsMax = 50;
 /** Keys of one write whose visibility is measured, at most. */
 const acknowledgedMax = 128;
 
-/** A write as it stands after the source was asked. */
+/** A write as it stands after Consul was asked. */
 interface Answered {
   readonly reply: Reply;
-  /** Resolves once what the source took is stored here, or is a repair. Never rejects. */
+  /** Resolves once what Consul took is stored here, or is a repair. Never rejects. */
   readonly stored: Promise<void>;
 }
 
 /**
- * Makes writes of clients while the source decides: at the source first, then here, under the index that the source gave.
+ * Makes writes of clients while Consul decides: at Consul first, then here, under the index that Consul gave.
  * The client is never answered with trouble on this side: the key becomes a repair.
  */
 export class DualWriter {
@@ -58,7 +58,7 @@ export class DualWriter {
   /** Targets of writes that clients were told of, and that are not stored here yet. Each resolves once it is. */
   readonly #unstored = new Map<WriteTarget, Promise<void>>();
   readonly termKeys: TermKeys;
-  /** What this gateway wrote at the source. */
+  /** What this gateway wrote at Consul. */
   readonly ownWrites: OwnWrites;
   readonly repairer: Repairer;
 
@@ -111,7 +111,7 @@ export class DualWriter {
   }
 
   /**
-   * Makes a write at the source alone, unless this gateway missed a step of its keys. Undefined: the command is no write of
+   * Makes a write at Consul alone, unless this gateway missed a step of its keys. Undefined: the command is no write of
    * keys.
    */
   writeThere(request: ApiRequest, command: Command, rules: readonly PhaseRule[]): Promise<Reply> | undefined {
@@ -124,7 +124,7 @@ export class DualWriter {
     return this.#leased.missedStep(rules);
   }
 
-  /** Resolves when no write is under way, and what the source took is stored here. */
+  /** Resolves when no write is under way, and what Consul took is stored here. */
   async settled(): Promise<void> {
     while (this.#underWay.size > 0) await Promise.allSettled(this.#underWay);
   }
@@ -168,14 +168,14 @@ export class DualWriter {
     }
     let answered: Answered;
     try {
-      // The intent goes to disk while the source is asked. After a crash before that the write is a change at the source
+      // The intent goes to disk while Consul is asked. After a crash before that the write is a change at Consul
       // like those of others, which the live tail finds.
       const noted = readsHere(plan) ? this.#intents.begin(targets) : this.#intents.beginInMemory(targets);
       const [asked] = await Promise.allSettled([this.#atSource(plan), noted]);
       if (asked.status === 'rejected') throw asked.reason;
       answered = asked.value;
     } catch (error) {
-      // A defect, or a disk that fails: the source may have taken the write.
+      // A defect, or a disk that fails: Consul may have taken the write.
       this.#intents.addRepairs(targets, 'unknown');
       release();
       throw error;
@@ -191,7 +191,7 @@ export class DualWriter {
     return answered.reply;
   }
 
-  /** Waits for `storeMsMax` at most: the source has the write, which is what counts. */
+  /** Waits for `storeMsMax` at most: Consul has the write, which is what counts. */
   async #storedInTime(stored: Promise<void>): Promise<void> {
     const done = new AbortController();
     void stored.then(() => done.abort());
@@ -235,7 +235,7 @@ export class DualWriter {
     return { reply, stored: Promise.resolve() };
   }
 
-  /** Stores here what the source has. */
+  /** Stores here what Consul has. */
   async #store(plan: WritePlan, written: Written): Promise<void> {
     const { gateway, phases, evidence } = this.#context;
     const sourceMs = gateway.monoMs();
@@ -254,7 +254,7 @@ export class DualWriter {
       records = deleted.last.concat(records);
     }
     if (unclear.length > 0) this.#intents.addRepairs(unclear, 'unknown');
-    // Later phases compare what is here with the source.
+    // Later phases compare what is here with Consul.
     const isUnread = plan.rules.every(({ phase }) => phase === 'dual');
     if (isUnread && !this.#mutexes.isAwaited(plan.targets)) await this.#commits.next();
     const relayed = relay(gateway, phases, records, plan.rules);
@@ -292,7 +292,7 @@ export class DualWriter {
     }
   }
 
-  /** Reads at the source what a write left behind whose answer does not tell. */
+  /** Reads at Consul what a write left behind whose answer does not tell. */
   async #lookUp({ targets, request }: WritePlan): Promise<void> {
     const { gateway, evidence } = this.#context;
     const sourceMs = gateway.monoMs();

@@ -1,11 +1,12 @@
 import { z } from 'zod';
+import { errorText } from '../../src/kernel/error-text.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { Phases } from '../ports/parts.ts';
 import type { RuleTerm } from '../consul/write/term-keys.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
-import type { WriteHolds } from '../routing/write-holds.ts';
+import type { WritePauses } from '../routing/write-pauses.ts';
 
-// Where the gateways' token may not use the term keys at the source, the other gateways tell whether this one missed a step. No
+// Where the gateways' token may not use the term keys at Consul, the other gateways tell whether this one missed a step. No
 // authority moves then, since that needs the term keys. So all that matters is what was decided before.
 
 const topic = 'rule-term';
@@ -17,12 +18,15 @@ const answerMsMax = 2000;
 export function serveRuleTerms(
   gateway: Pick<GatewayPort, 'serve'>,
   phases: Phases,
-  holds: Pick<WriteHolds, 'held'>,
+  pauses: Pick<WritePauses, 'pauseOf'>,
 ): void {
   gateway.serve(topic, async (body) => {
     const { prefix } = askedSchema.parse(body);
     if (!phases.known) throw new Error('it has just started');
-    return { term: ruleAt(phases, 'kv', prefix)?.term ?? 0, isHeld: holds.held('kv', prefix) !== undefined };
+    return {
+      term: ruleAt(phases, 'kv', prefix)?.term ?? 0,
+      isHeld: pauses.pauseOf('kv', prefix) !== undefined,
+    };
   });
 }
 
@@ -46,7 +50,7 @@ export async function fleetTermOf(gateway: GatewayPort, { prefix, term }: RuleTe
         if (answer.term > term) return { kind: 'stale', term: answer.term };
         return answer.isHeld ? { kind: 'trouble', why: 'a step is being made' } : { kind: 'present' };
       } catch (error) {
-        const why = error instanceof Error ? error.message : String(error);
+        const why = errorText(error);
         return { kind: 'trouble', why: `${nodeName}: ${why}` };
       }
     }),

@@ -1,3 +1,4 @@
+import { errorText } from '../../src/kernel/error-text.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { LocalCommand } from '../../src/state/local-registers.ts';
 import { decodeValue, encodeValue } from '../../src/state/values.ts';
@@ -5,11 +6,11 @@ import type { GatewayPort } from '../ports/gateway-port.ts';
 import { isTree, keyTarget, mayChangeBelow, pathOf, type WriteTarget } from './write-target.ts';
 
 /**
- * Why a key is to be read at the source again, and stored here:
+ * Why a key is to be read at Consul again, and stored here:
  * - `crash`: a write of it was under way when this gateway ended;
- * - `unknown`: the source may have taken a write, and did not say so;
+ * - `unknown`: Consul may have taken a write, and did not say so;
  * - `plain`: it was written without a transaction, and could not be read afterwards;
- * - `relay`: the source has it, and this gateway could not store it;
+ * - `relay`: Consul has it, and this gateway could not store it;
  * - `asked`: an operator wants it.
  */
 export type RepairCause = (typeof repairCauses)[number];
@@ -30,18 +31,18 @@ interface StoredEntry {
 /** Repairs that may wait. Guess. */
 const repairsMax = 100_000;
 
-/** With more repairs than this the source is in trouble anyway, and `isOpen` does not look for trees among them. Guess. */
+/** With more repairs than this Consul is in trouble anyway, and `isOpen` does not look for trees among them. Guess. */
 const treesLookedAt = 256;
 
 /**
- * How long an intent may stay in memory where clients read at the source, milliseconds: most writes are stored by then. After a
- * crash before that a write is a change at the source like those of others, which the live tail finds. Guess.
+ * How long an intent may stay in memory where clients read at Consul, milliseconds: most writes are stored by then. After a
+ * crash before that a write is a change at Consul like those of others, which the live tail finds. Guess.
  */
 const unwrittenMsMax = 50;
 
 /**
  * The write-ahead log of dual writes, in local registers: intents of writes that are under way, and repairs, which are keys
- * to be read at the source again. Where clients read here, an intent is durable before its client is answered. Intents that
+ * to be read at Consul again. Where clients read here, an intent is durable before its client is answered. Intents that
  * are found at a start become repairs.
  */
 export class IntentLog {
@@ -122,7 +123,7 @@ export class IntentLog {
     if (problem !== undefined) throw new Error(`the intent of a write could not be stored: ${problem}`);
   }
 
-  /** As `begin`, for a write whose client reads at the source: its intents go to disk only if it takes long. */
+  /** As `begin`, for a write whose client reads at Consul: its intents go to disk only if it takes long. */
   beginInMemory(targets: readonly WriteTarget[]): void {
     for (const target of targets) if (!this.#intents.has(target)) this.#intents.set(target, false);
     if (this.#isTimed) return;
@@ -202,7 +203,7 @@ export class IntentLog {
       });
       return outcome.kind === 'refused' ? outcome.message : undefined;
     } catch (error) {
-      return error instanceof Error ? error.message : String(error);
+      return errorText(error);
     }
   }
 }

@@ -69,7 +69,6 @@ export class LeasedWrites {
     for (const rule of rules) {
       if (this.#heldUntilMs(rule) !== undefined) continue;
       const untilMs = gateway.monoMs() + leaseMs;
-      // oxlint-disable-next-line no-await-in-loop -- as a rule there is one
       const term = termOf(await readKey(source, this.#token, termKey(rule.prefix)));
       if (term > rule.term) return refuseMissedStep(rule, term);
       if (term === rule.term) this.#leases.set(rule.prefix, { term, untilMs });
@@ -92,7 +91,6 @@ export class LeasedWrites {
         untilMs = Math.min(untilMs, heldUntilMs);
         continue;
       }
-      // oxlint-disable-next-line no-await-in-loop -- as a rule there is one
       const lease = await this.#read(rule);
       if (lease.kind === 'refused') return lease;
       this.#leases.set(rule.prefix, { term: rule.term, untilMs: lease.untilMs });
@@ -108,7 +106,6 @@ export class LeasedWrites {
     for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
       // What is read is no older than this, however long the answer takes.
       const untilMs = gateway.monoMs() + leaseMs;
-      // oxlint-disable-next-line no-await-in-loop -- a retry
       const reading = await readKey(source, this.#token, termKey(rule.prefix));
       if (reading.kind === 'trouble') {
         return reading.denied ? this.#askFleet(rule, reading.why) : refused(unreachable(reading.why));
@@ -116,7 +113,6 @@ export class LeasedWrites {
       const term = termOf(reading);
       if (term > rule.term) return refused(refuseMissedStep(rule, term));
       if (term === rule.term) return { kind: 'held', untilMs };
-      // oxlint-disable-next-line no-await-in-loop -- a retry
       const set = await termKeys.set(rule);
       if (set.kind === 'stale') return refused(refuseMissedStep(rule, set.term));
       if (set.kind === 'trouble') {
@@ -126,7 +122,7 @@ export class LeasedWrites {
     return refused(unreachable('the term key of its keys keeps changing'));
   }
 
-  /** Takes a lease by the word of all gateways, where the source refuses the gateway's own token. */
+  /** Takes a lease by the word of all gateways, where Consul refuses the gateway's own token. */
   async #askFleet(rule: PhaseRule, denied: string): Promise<Lease> {
     const { gateway, refuseMissedStep } = this.#context;
     const untilMs = gateway.monoMs() + leaseMs;

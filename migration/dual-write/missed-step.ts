@@ -2,7 +2,7 @@ import { failure, type Reply } from '../../compat/wire/http.ts';
 import { authorityOf, isDual, type PhaseRule } from '../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 
-/** Answers a write whose rule has a later term at the source: this gateway has not heard of a step. */
+/** Answers a write whose rule has a later term at Consul: this gateway has not heard of a step. */
 export type RefuseMissedStep = (rule: PhaseRule, sourceTerm: number) => Reply;
 
 export function refuseMissedSteps({ log, metrics }: GatewayPort): RefuseMissedStep {
@@ -21,7 +21,7 @@ export function refuseMissedSteps({ log, metrics }: GatewayPort): RefuseMissedSt
   };
 }
 
-/** Whether writes at the source under this rule check its term key: gateways have written to both sides, now or before. */
+/** Whether writes at Consul under this rule check its term key: gateways have written to both sides, now or before. */
 export function isGuarded({ phase, history }: PhaseRule): boolean {
   if (authorityOf(phase) === 'here') return false;
   return isDual(phase) || history.some((past) => isDual(past.phase) || authorityOf(past.phase) === 'here');

@@ -1,3 +1,4 @@
+import { errorText } from '../../src/kernel/error-text.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { PhaseRule } from '../../src/state/migration/phases.ts';
 import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
@@ -12,9 +13,9 @@ const togetherMax = 256;
 const partMax = 64;
 
 /**
- * Stores in one command what the source decided. Answers why it could not; undefined: all of it is durable.
+ * Stores in one command what Consul decided. Answers why it could not; undefined: all of it is durable.
  *
- * `asked`: the rules when the source was asked. If authority went away and came back since, the answer is out of date, and
+ * `asked`: the rules when Consul was asked. If authority went away and came back since, the answer is out of date, and
  * would count as the newest under the later term: it is not stored.
  */
 export async function relay(
@@ -42,7 +43,7 @@ export async function relay(
     const [conflict] = outcome.conflicts;
     return conflict && `${conflict.key} was written at the gateways under a higher term`;
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    return errorText(error);
   }
 }
 
@@ -51,7 +52,7 @@ function hasMoved(now: PhaseRule | undefined, asked: readonly PhaseRule[]): bool
   return now !== undefined && then?.term !== now.term;
 }
 
-/** At `index` the source had no keys below these prefixes but those to `keep`. */
+/** At `index` Consul had no keys below these prefixes but those to `keep`. */
 export interface DeletedTrees {
   readonly prefixes: readonly string[];
   readonly index: number;

@@ -1,4 +1,5 @@
 import { backoffMs } from '../../src/kernel/backoff.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { TokenBucket } from '../../src/kernel/token-bucket.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { authorityOf } from '../../src/state/migration/phases.ts';
@@ -33,7 +34,7 @@ const backoff = { firstMs: 500, ceilingMs: 60_000 };
 const sleepMsMax = 60_000;
 
 /**
- * Makes the repairs of the intent log: reads each key at the source, consistently, and stores here what is there. A repair
+ * Makes the repairs of the intent log: reads each key at Consul, consistently, and stores here what is there. A repair
  * names a key and no operation, so it does not matter what happened in between.
  */
 export class Repairer {
@@ -72,7 +73,7 @@ export class Repairer {
   }
 
   /**
-   * Reads a target at the source now, and stores here what is there. `isOwn`: a write of this gateway may have caused what
+   * Reads a target at Consul now, and stores here what is there. `isOwn`: a write of this gateway may have caused what
    * is found. Answers why it could not be done; undefined: it is done.
    */
   async lookUp(target: WriteTarget, isOwn = true): Promise<string | undefined> {
@@ -151,7 +152,7 @@ export class Repairer {
     try {
       return await this.lookUp(target, intents.repairs.get(target)?.cause !== 'asked');
     } catch (error) {
-      return error instanceof Error ? error.message : String(error);
+      return errorText(error);
     } finally {
       release();
     }
@@ -168,7 +169,7 @@ export class Repairer {
     return relay(gateway, phases, [record], rules);
   }
 
-  /** Deletes here what is below a prefix and is not at the source. What is only there is left to the live tail. */
+  /** Deletes here what is below a prefix and is not at Consul. What is only there is left to the live tail. */
   async #lookUpTree(target: WriteTarget, isOwn: boolean): Promise<string | undefined> {
     const { gateway, phases, source, token, intents } = this.#options;
     const prefix = pathOf(target);
@@ -193,21 +194,21 @@ export class Repairer {
     return deleted.problem ?? store(deleted.last);
   }
 
-  /** Whether the source decides the key, and it is a key of clients. */
+  /** Whether Consul decides the key, and it is a key of clients. */
   #isSources(key: string): boolean {
     const rule = this.#options.phases.ofKey(key);
     return rule !== undefined && authorityOf(rule.phase) === 'source' && !isGatewayKey(key);
   }
 
   /**
-   * Notes what became of a write of this gateway. The source does not tell when a key was deleted: that was some time after
+   * Notes what became of a write of this gateway. Consul does not tell when a key was deleted: that was some time after
    * the entry that is here.
    */
   #noteOwn({ key, stamp, value }: MirrorRecord): void {
     const { gateway, ownWrites } = this.#options;
     const deleted = value === null;
-    const held = gateway.view.get(Kind.kv, key)?.stamp ?? 0;
-    if (deleted && held < stamp) ownWrites.note(key, { index: held + 1, deleted });
+    const stored = gateway.view.get(Kind.kv, key)?.stamp ?? 0;
+    if (deleted && stored < stamp) ownWrites.note(key, { index: stored + 1, deleted });
     ownWrites.note(key, { index: stamp, deleted });
   }
 }

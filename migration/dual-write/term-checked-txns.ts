@@ -21,7 +21,7 @@ import type { RefuseMissedStep } from './missed-step.ts';
 import { treesOf } from './write-target.ts';
 import type { TxnPlan } from './write-plans.ts';
 
-/** What came of a transaction at the source. */
+/** What came of a transaction at Consul. */
 export type TxnOutcome =
   /** `deletedIndex`: the index of the transaction; 0 where nothing was deleted. */
   | { readonly kind: 'done'; readonly results: readonly JsonObject[]; readonly deletedIndex: number }
@@ -31,13 +31,13 @@ export type TxnOutcome =
   | { readonly kind: 'no-txn' }
   | NotAcknowledged;
 
-/** `refused`: nothing was written; `unknown`: the source may have written. */
+/** `refused`: nothing was written; `unknown`: Consul may have written. */
 export interface NotAcknowledged {
   readonly kind: 'refused' | 'unknown';
   readonly reply: Reply;
 }
 
-/** What writes at the source are made with. */
+/** What writes at Consul are made with. */
 export interface SourceWriteContext {
   readonly gateway: GatewayPort;
   readonly phases: Phases;
@@ -46,13 +46,13 @@ export interface SourceWriteContext {
   readonly refuseMissedStep: RefuseMissedStep;
 }
 
-/** How long a token counts as one that may not use the gateways' keys at the source, milliseconds. */
+/** How long a token counts as one that may not use the gateways' keys at Consul, milliseconds. */
 const withoutRightsMs = 60_000;
 const tokensMax = 10_000;
 const attemptsMax = 3;
 
 /**
- * Writes at the source as transactions that check the term keys of their rules: the source itself refuses a gateway that
+ * Writes at Consul as transactions that check the term keys of their rules: Consul itself refuses a gateway that
  * missed a step.
  */
 export class TermCheckedTxns {

@@ -29,7 +29,7 @@ interface Group {
 }
 
 /**
- * Puts writes that cannot fail into shared transactions while many come at once: one entry of the source's log, one check
+ * Puts writes that cannot fail into shared transactions while many come at once: one entry of Consul's log, one check
  * of the term key and one round trip for all. A batch that fails is sent again write by write, so that no client is
  * answered for the fault of another.
  */

@@ -25,7 +25,7 @@ import { changesOf, effectsOf, txnFailure, txnReply, withSourceIndexes } from '.
 import type { DeletedTrees } from './relay.ts';
 import { keyTarget, treesOf, treeTarget, type WriteTarget } from './write-target.ts';
 
-// What the source is asked for a write, and what its answer means for the client and for what is stored here.
+// What Consul is asked for a write, and what its answer means for the client and for what is stored here.
 
 export interface PlanContext {
   readonly gateway: GatewayPort;
@@ -35,7 +35,7 @@ export interface PlanContext {
 
 /** The operations of one write, or of several that share a transaction. */
 export interface TxnPlan {
-  /** The token that the source checks. */
+  /** The token that Consul checks. */
   readonly token: string;
   readonly rules: readonly PhaseRule[];
   /** The clients' operations as JSON; undefined: the write cannot be sent as a transaction. */
@@ -55,13 +55,13 @@ export interface WritePlan extends TxnPlan {
   readonly done: (results: readonly JsonObject[], deletedIndex: number) => Written;
   /** Undefined: the request is sent as it came, so that Consul words the refusal. */
   readonly failed: (errors: readonly TxnError[]) => Reply | undefined;
-  /** The request as it came, with the source's own indexes. */
+  /** The request as it came, with Consul's own indexes. */
   readonly plain: () => UpstreamRequest;
-  /** Whether the source's answer to `plain` says that something was written. */
+  /** Whether Consul's answer to `plain` says that something was written. */
   readonly wrote: (status: number, body: string) => boolean;
 }
 
-/** What a transaction left behind at the source. */
+/** What a transaction left behind at Consul. */
 export interface Written {
   readonly reply: Reply;
   readonly records: readonly MirrorRecord[];
@@ -211,17 +211,17 @@ function ofTrees(
   return { trees: { prefixes, index, keep } };
 }
 
-/** The source's ModifyIndex of a key where this gateway showed `index` for it; any other index as it is. */
+/** Consul's ModifyIndex of a key where this gateway showed `index` for it; any other index as it is. */
 function sourceIndex({ gateway, phases, zones }: PlanContext, key: string, index: bigint): bigint {
   const row = gateway.view.get(Kind.kv, key);
   if (row === undefined || row.value === null || BigInt(row.modifyIndex) !== index) return index;
-  // The source's history was replaced since: its old index means nothing there any more.
+  // Consul's history was replaced since: its old index means nothing there any more.
   if (row.timeline < (phases.source?.timeline ?? 0)) return index;
   const known = sourceIndexOf(zones(), row);
   return known === undefined ? index : BigInt(known);
 }
 
-/** The request with the source's index in place of the one that its client knows. */
+/** The request with Consul's index in place of the one that its client knows. */
 function withCas(request: ApiRequest, index: bigint | undefined): UpstreamRequest {
   const upstream = upstreamRequest(request, Infinity);
   if (index === undefined || request.query.get('cas') === String(index)) return upstream;

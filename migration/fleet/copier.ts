@@ -5,7 +5,7 @@ import type { Copier } from '../ports/parts.ts';
 type HasSource = (nodeId: string) => boolean | undefined;
 
 /**
- * Chooses the gateway that copies from the source: the owner of the root zone (or its leader) if it lives and has a source, else the first
+ * Chooses the gateway that copies from Consul: the owner of the root zone (or its leader) if it lives and has `migration.source`, else the first
  * by name that does. Gateways choose without agreement: two that copy at once do no harm.
  */
 export class CopierChoice implements Copier {
@@ -33,7 +33,7 @@ export class CopierChoice implements Copier {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Chooses anew: to be called when membership changed, or a gateway told whether it has a source. */
+  /** Chooses anew: to be called when membership changed, or a gateway told whether it has `migration.source`. */
   choose(): void {
     const before = this.#chosen?.nodeId;
     this.#chosen = this.#first((nodeId) => this.#hasSource(nodeId) === true);

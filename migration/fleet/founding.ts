@@ -1,3 +1,4 @@
+import { errorText } from '../../src/kernel/error-text.ts';
 import type { MigrationSource, SourceAcl } from '../../src/state/migration/phases.ts';
 import { getAcl } from '../../src/state/acl/values.ts';
 import type { Command } from '../../src/state/command.ts';
@@ -20,7 +21,7 @@ const checkEveryMs = 15_000;
 
 /**
  * Writes which source a fleet migrates from, and its first rules: everything is passthrough. The copier does it once, and
- * goes on to check that the source which it has configured is the one that the fleet agreed on.
+ * goes on to check that Consul which it has configured is the one that the fleet agreed on.
  * `source`: undefined: this gateway has none.
  */
 export function openFounding(context: PartContext, source: FoundingSource | undefined): MigrationPart {
@@ -59,7 +60,6 @@ export function openFounding(context: PartContext, source: FoundingSource | unde
     }
     for (const kind of ['kv', 'catalog'] as const) {
       if ((ruleAt(phases, kind, '')?.step ?? 0) > 0) continue;
-      // oxlint-disable-next-line no-await-in-loop -- two
       await propose(context, {
         kind: 'migration-step',
         of: kind,
@@ -76,17 +76,15 @@ export function openFounding(context: PartContext, source: FoundingSource | unde
   const run = async (from: FoundingSource): Promise<void> => {
     while (!abort.signal.aborted) {
       try {
-        // oxlint-disable-next-line no-await-in-loop -- one round after the other
         if (copier.isHere && !isFinished(context)) await found(from);
         problem = undefined;
       } catch (error) {
-        const text = error instanceof Error ? error.message : String(error);
+        const text = errorText(error);
         if (text !== problem && !abort.signal.aborted)
           gateway.log.warn({ problem: text }, 'the source of the migration');
         problem = text;
       }
       const isFounded = phases.source !== undefined && problem === undefined;
-      // oxlint-disable-next-line no-await-in-loop -- as above
       await gateway.clock.sleep(isFounded ? checkEveryMs : foundEveryMs, abort.signal);
     }
   };

@@ -8,8 +8,8 @@ const lookMs = 200;
 
 /**
  * Lets `phases` become known after a start, once this replica has every step that the other gateways act on: until then the
- * gateway answers for no rule. One that reaches no other gateway goes on with what it has, since the source refuses the
- * writes of a gateway that missed a step. Answers how to stop.
+ * gateway answers for no rule. One that reaches no other gateway goes on with what it has, since Consul refuses the
+ * writes of a gateway that missed a step. Returns a function that stops it.
  */
 export function learnPhases(
   gateway: GatewayPort,
@@ -22,7 +22,7 @@ export function learnPhases(
   }: { readonly hasSource: boolean; readonly awaitsRules: () => boolean; readonly isLate: boolean },
 ): () => void {
   // A gateway that already answers clients has nothing to catch up on: it heard of the first rule just now. One that starts
-  // without a source and without rules has no migration, as far as it knows.
+  // without `migration.source` and without rules has no migration, as far as it knows.
   if (isLate || (!hasSource && phases.rules.length === 0)) {
     phases.becameKnown();
     return () => {};

@@ -88,7 +88,6 @@ async function untilEnded(
   let gone = 0;
   let unheard = 0;
   while (!signal.aborted) {
-    // oxlint-disable-next-line no-await-in-loop -- one question after the other
     const answer = stateSchema.safeParse(await askState().catch(() => undefined));
     if (answer.success) {
       const { state } = answer.data;
@@ -101,7 +100,6 @@ async function untilEnded(
     const isAlive = gateway.gateways().some((member) => member.nodeName === nodeName && member.alive);
     gone = answer.success || isAlive ? 0 : gone + 1;
     if (gone >= goneMax) throw new CalleeEnded(`${nodeName} stopped during the command${seeStatus}`);
-    // oxlint-disable-next-line no-await-in-loop -- as above
     await gateway.clock.sleep(askEveryMs, signal);
   }
   throw new CalleeEnded('nobody waits any more');

@@ -37,7 +37,7 @@ export class NewestValue<T extends Dated> {
   }
 
   last(): T | undefined {
-    const value = this.#gateway.view.get(Kind.rehearsal, this.#options.key)?.value;
+    const value = this.#gateway.view.get(Kind.sharedValue, this.#options.key)?.value;
     return value === null || value === undefined ? undefined : (decode(value) as T);
   }
 
@@ -89,7 +89,7 @@ export class NewestValue<T extends Dated> {
   async #take(value: T): Promise<void> {
     const { key, onNew } = this.#options;
     if (value.atMs <= (this.last()?.atMs ?? -Infinity)) return;
-    const puts = [{ kind: Kind.rehearsal, key, value: encode(value) }];
+    const puts = [{ kind: Kind.sharedValue, key, value: encode(value) }];
     await this.#gateway.propose({ kind: 'local', puts, deletes: [], catalog: [] });
     onNew?.(value);
   }

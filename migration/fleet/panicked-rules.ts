@@ -19,14 +19,14 @@ export class PanickedRules {
 
   constructor(gateway: Pick<GatewayPort, 'view' | 'propose'>) {
     this.#gateway = gateway;
-    const value = gateway.view.get(Kind.rehearsal, key)?.value;
+    const value = gateway.view.get(Kind.sharedValue, key)?.value;
     this.#steps = value === null || value === undefined ? {} : schema.parse(decode(value));
   }
 
   /** Counts at once; resolves when it is stored. */
   async add(rules: readonly PhaseRule[]): Promise<void> {
     this.#steps = { ...this.#steps, ...Object.fromEntries(rules.map((rule) => [nameOf(rule), rule.step])) };
-    const puts = [{ kind: Kind.rehearsal, key, value: encode(this.#steps) }];
+    const puts = [{ kind: Kind.sharedValue, key, value: encode(this.#steps) }];
     await this.#gateway.propose({ kind: 'local', puts, deletes: [], catalog: [] });
   }
 
@@ -45,7 +45,7 @@ export class PanickedRules {
   }
 }
 
-/** The phase that the rule was in is part of its history: it says whether there is a term key at the source. */
+/** The phase that the rule was in is part of its history: it says whether there is a term key at Consul. */
 function panicked(rule: PhaseRule): PhaseRule {
   const { phase, step, sinceMs, byNode, reason, overridden } = rule;
   const past = { phase, step, sinceMs, byNode, reason, overridden };

@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { errorText } from '../../src/kernel/error-text.ts';
 import type { MigrationKind } from '../../src/state/migration/phases.ts';
 import type { GatewayMember, GatewayPort } from '../ports/gateway-port.ts';
 import type { Phases } from '../ports/parts.ts';
@@ -7,13 +8,13 @@ import type { Phases } from '../ports/parts.ts';
 const peerFactsSchema = z.object({
   nodeId: z.string().max(64),
   hasSource: z.boolean(),
-  /** Whether it enforces the source's ACLs. Gateways of earlier releases do not, and do not say so. */
+  /** Whether it enforces Consul's ACLs. Gateways of earlier releases do not, and do not say so. */
   enforcesAcl: z.boolean().default(false),
   /** Whether it copies prepared queries with the catalog. Gateways of earlier releases do not, and do not say so. */
   copiesQueries: z.boolean().default(false),
   /** Whether held locks cross a cutover at it. Gateways of earlier releases do not say so. */
   keepsLocks: z.boolean().default(false),
-  /** Of the copier: the source was told of all deregistrations below this index. Gateways of earlier releases do not say so. */
+  /** Of the copier: Consul was told of all deregistrations below this index. Gateways of earlier releases do not say so. */
   catalogTold: z.number().optional(),
   /** The rules that the gateway acts on. */
   rules: z
@@ -104,7 +105,7 @@ export class Peers {
     return known === undefined ? undefined : known.facts?.hasSource === true;
   }
 
-  /** Calls after each round of answers. Answers how to stop. */
+  /** Calls after each round of answers. Returns a function that stops it. */
   onHeard(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -156,7 +157,7 @@ export class Peers {
       const answer = await this.#options.gateway.call(nodeName, topic, null, answerMsMax);
       this.#known.set(nodeId, { facts: peerFactsSchema.parse(answer), problem: undefined });
     } catch (error) {
-      const problem = error instanceof Error ? error.message : String(error);
+      const problem = errorText(error);
       this.#known.set(nodeId, { facts: this.#known.get(nodeId)?.facts, problem });
     }
   }

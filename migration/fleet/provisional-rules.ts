@@ -7,7 +7,7 @@ import { ruleAt, type PhaseFacts } from './replica-phases.ts';
 const rowsMax = 10_000;
 
 /**
- * The rules of a fleet with a source until its first rules are written: everything is passthrough, so that no client finds
+ * The rules of a fleet with `migration.source` until its first rules are written: everything is passthrough, so that no client finds
  * keys missing. A fleet that has data of its own has no such rules while it has no other.
  */
 export class ProvisionalRules {

@@ -3,7 +3,7 @@ import { clientRules, type MigrationSource, type PhaseRule } from '../../src/sta
 import { isOver } from '../ports/is-over.ts';
 import type { Phases } from '../ports/parts.ts';
 
-/** The rules and the source, as the registers have them. */
+/** The rules and Consul, as the registers have them. */
 export interface PhaseFacts {
   readonly rules: readonly PhaseRule[];
   readonly source: MigrationSource | undefined;

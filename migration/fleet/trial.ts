@@ -27,7 +27,6 @@ export function openTrialSteps({ gateway, phases }: PartContext, tail: TailContr
   };
   const run = async (): Promise<void> => {
     while (!abort.signal.aborted) {
-      // oxlint-disable-next-line no-await-in-loop -- one round after the other
       await Promise.all([...phases.rules.map(step), gateway.clock.sleep(lookEveryMs, abort.signal)]);
     }
   };

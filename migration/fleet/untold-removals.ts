@@ -6,8 +6,8 @@ import type { Peers } from './peers.ts';
 const skewUs = 60_000_000;
 
 /**
- * After the cutover of the catalog its tombstones tell the source what was deregistered. Each gateway may be the next copier, so
- * all of them keep the tombstones that the source was not told of, however long it is away.
+ * After the cutover of the catalog its tombstones tell Consul what was deregistered. Each gateway may be the next copier, so
+ * all of them keep the tombstones that Consul was not told of, however long it is away.
  *
  * Answers the index from which tombstones are needed; undefined: none is.
  */

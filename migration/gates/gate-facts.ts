@@ -18,11 +18,11 @@ import { lostLocks } from '../locks/lost-locks.ts';
 export interface GateFactParts {
   readonly peers: Peers;
   readonly requests: ClientRequests;
-  /** Copies from the source; undefined: this gateway has none. */
+  /** Copies from Consul; undefined: this gateway has none. */
   readonly tail: TailControl | undefined;
   readonly reverse: KeyCopyBack;
   readonly rehearsals: LastRehearsal;
-  /** Copies the catalog back; undefined: this gateway has no source. */
+  /** Copies the catalog back; undefined: this gateway has no Consul configured. */
   readonly exported: CatalogExportPart | undefined;
   /** The gates of the report for a step. */
   readonly evidence: (
@@ -31,13 +31,13 @@ export interface GateFactParts {
     to: Phase,
     evidenceMs?: number,
   ) => Promise<readonly Gate[]>;
-  /** Answers why the source cannot be asked; undefined: it can. */
+  /** Answers why Consul cannot be asked; undefined: it can. */
   readonly askSource: () => Promise<string | undefined>;
-  /** Asks the source about its ACLs; undefined: it does not answer. */
+  /** Asks Consul about its ACLs; undefined: it does not answer. */
   readonly askAccess: () => Promise<AccessFact | undefined>;
   readonly askFit: () => Promise<SourceFit>;
   readonly askVerdicts: AskVerdicts;
-  /** Asks the source which rights copying back lacks; undefined: it does not tell. */
+  /** Asks Consul which rights copying back lacks; undefined: it does not tell. */
   readonly askRights: (of: MigrationKind, prefix: string) => Promise<readonly string[] | undefined>;
 }
 

@@ -80,7 +80,6 @@ export class GateOverview {
     const of = stepsOf(rules.rules);
     const evidence = await this.#evidence();
     const looked: RuleOverview[] = [];
-    // oxlint-disable-next-line no-await-in-loop -- one after the other is gentle to the source
     for (const rule of rules.rules) looked.push(await this.#ofRule(rule, evidence));
     const looks = { atMs: gateway.clock.now(), rules: looked };
     this.#last = { of, dueMs: gateway.monoMs() + keptMs, looks };
@@ -92,7 +91,6 @@ export class GateOverview {
     const ways: { to: Phase; gates: readonly Gate[] }[] = [];
     for (const to of waysOf(phase)) {
       const before = { phase, rule: step === 0 ? undefined : rule };
-      // oxlint-disable-next-line no-await-in-loop -- two at most
       const facts = await gatherGateFacts(
         this.#context,
         this.#parts,

@@ -10,7 +10,7 @@ export interface Gate {
   /** The gate is green and blocks nothing, but the operator should read `detail`. */
   readonly warns?: true;
   /**
-   * What the step would open to everybody though the source denies it: `app/*`, or `catalog`. No override passes over that; the
+   * What the step would open to everybody though Consul denies it: `app/*`, or `catalog`. No override passes over that; the
    * order has to name it. Left out: nothing.
    */
   readonly opens?: string;
@@ -21,4 +21,4 @@ export interface Gate {
 }
 
 /** What a gate finds. */
-export type Verdict = Omit<Gate, 'name' | 'passedBy'>;
+export type GateFinding = Omit<Gate, 'name' | 'passedBy'>;

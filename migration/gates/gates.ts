@@ -15,9 +15,9 @@ import {
 } from '../steps/left-behind.ts';
 import { federationVerdict, type Federation } from '../steps/federation.ts';
 import { lostLocksVerdict, type LostLocks } from '../locks/lost-locks.ts';
-import type { Gate, Verdict } from './gate.ts';
+import type { Gate, GateFinding } from './gate.ts';
 
-export type { Gate, Verdict };
+export type { Gate, GateFinding };
 
 /** What the gates of a step are judged by, gathered from all gateways. */
 export interface GateFacts {
@@ -28,9 +28,9 @@ export interface GateFacts {
   /** The step that the rule is at now. */
   readonly step: number;
   readonly gateways: readonly GatewayFact[];
-  /** Why the source cannot be asked; undefined: it can. */
+  /** Why Consul cannot be asked; undefined: it can. */
   readonly sourceProblem: string | undefined;
-  /** The source's ACLs; undefined: nobody could find out about them. */
+  /** Consul's ACLs; undefined: nobody could find out about them. */
   readonly access: AccessFact | undefined;
   /** Whether the gateways can stand in for this Consul. Read only for a forward step. */
   readonly fit?: SourceFit | undefined;
@@ -38,7 +38,7 @@ export interface GateFacts {
   readonly verdicts?: VerdictsFact | undefined;
   /** Rules that the migration token lacks to see the whole catalog. Read for the same steps, of the catalog. */
   readonly unreadable?: readonly string[] | undefined;
-  /** Rights that copying back after a cutover needs and the gateways' token lacks; undefined: the source does not tell. */
+  /** Rights that copying back after a cutover needs and the gateways' token lacks; undefined: Consul does not tell. */
   readonly missingRights: readonly string[] | undefined;
   /** How far the copier is; undefined: it copies nothing of this, or there is no copier. */
   readonly tail: TailProgress | undefined;
@@ -52,7 +52,7 @@ export interface GateFacts {
   readonly rehearsal: { readonly atMs: number; readonly ok: boolean; readonly current: boolean } | undefined;
   /** Copying back; undefined: no gateway does it. */
   readonly reverse: ReverseFact | undefined;
-  /** The highest index that the source has shown, and the lowest that a gateway would show. */
+  /** The highest index that Consul has shown, and the lowest that a gateway would show. */
   readonly indexes: { readonly source: number; readonly lowestHere: number };
   /** Read only for a step into `cutover` or `final`. */
   readonly federation?: Federation | undefined;
@@ -106,7 +106,7 @@ type GateRule = {
   readonly name: string;
   /** Which forward steps have the gate. */
   readonly forward: (step: Step) => boolean;
-  readonly judge: (facts: GateFacts) => Verdict;
+  readonly judge: (facts: GateFacts) => GateFinding;
 } & (
   | { readonly passedBy?: undefined; readonly rollback?: (step: Step) => boolean }
   // `-override` must always get an operator back, so a gate that it does not pass has no say in a rollback.
@@ -227,11 +227,11 @@ export function notGreen(gates: readonly Gate[]): readonly string[] {
   return gates.filter(({ state }) => state !== 'green').map(({ name }) => name);
 }
 
-const green = (detail: string): Verdict => ({ state: 'green', detail });
-const red = (detail: string): Verdict => ({ state: 'red', detail });
-const unknown = (detail: string): Verdict => ({ state: 'unknown', detail });
+const green = (detail: string): GateFinding => ({ state: 'green', detail });
+const red = (detail: string): GateFinding => ({ state: 'red', detail });
+const unknown = (detail: string): GateFinding => ({ state: 'unknown', detail });
 
-function gatewaysGate({ gateways, step }: GateFacts): Verdict {
+function gatewaysGate({ gateways, step }: GateFacts): GateFinding {
   const missing = gateways
     .filter(({ without }) => !without)
     .map((one) => {
@@ -252,12 +252,12 @@ function gatewaysGate({ gateways, step }: GateFacts): Verdict {
   return green(left.length === 0 ? `all ${all}` : `${all}, without ${left.join(', ')}`);
 }
 
-function sourceGate({ sourceProblem }: GateFacts): Verdict {
+function sourceGate({ sourceProblem }: GateFacts): GateFinding {
   return sourceProblem === undefined ? green('it answers') : red(sourceProblem);
 }
 
-/** A step must not open what the source denies. */
-function accessGate({ access, gateways, of, prefix }: GateFacts): Verdict {
+/** A step must not open what Consul denies. */
+function accessGate({ access, gateways, of, prefix }: GateFacts): GateFinding {
   if (access?.acl === 'off') return green('Consul has no ACLs');
   const open = gateways.filter(({ enforcesAcl }) => !enforcesAcl).map((one) => one.name);
   if (open.length > 0) {
@@ -276,7 +276,7 @@ function accessGate({ access, gateways, of, prefix }: GateFacts): Verdict {
   return green("the gateways enforce Consul's ACLs");
 }
 
-function mirrorGate({ tail, prefix }: GateFacts): Verdict {
+function mirrorGate({ tail, prefix }: GateFacts): GateFinding {
   if (tail === undefined) return unknown('no gateway replicates it yet');
   if (tail.problem !== undefined) return red(tail.problem);
   if (tail.backfilled && tail.items === 0 && prefix !== '') {
@@ -288,26 +288,26 @@ function mirrorGate({ tail, prefix }: GateFacts): Verdict {
   return tail.backfilled ? green(`${tail.items} entries`) : red(`${tail.items} entries copied so far`);
 }
 
-function lagGate({ tail, lagMsMax }: GateFacts): Verdict {
+function lagGate({ tail, lagMsMax }: GateFacts): GateFinding {
   if (tail === undefined || tail.lagMs === Infinity) return unknown('not known');
   const text = `${Math.round(tail.lagMs)} ms, ${lagMsMax} ms are allowed`;
   return tail.lagMs <= lagMsMax ? green(text) : red(text);
 }
 
-function breakerGate({ tail }: GateFacts): Verdict {
+function breakerGate({ tail }: GateFacts): GateFinding {
   return tail?.breaker === undefined ? green('asks nothing') : red(tail.breaker);
 }
 
-function pausedGate({ paused }: GateFacts): Verdict {
+function pausedGate({ paused }: GateFacts): GateFinding {
   return paused === undefined ? green('it runs') : red(`paused: ${paused}`);
 }
 
-function repairGate({ repairs }: GateFacts): Verdict {
+function repairGate({ repairs }: GateFacts): GateFinding {
   if (repairs.keys === 0) return green('empty');
   return red(`${repairs.keys} keys, the oldest for ${Math.round(repairs.oldestMs)} ms`);
 }
 
-function indexGate({ indexes }: GateFacts): Verdict {
+function indexGate({ indexes }: GateFacts): GateFinding {
   const { source, lowestHere } = indexes;
   if (source === 0) return unknown("Consul's index is not known");
   const text = `Consul is at ${source}, the lowest gateway at ${lowestHere}`;
@@ -316,14 +316,14 @@ function indexGate({ indexes }: GateFacts): Verdict {
     : red(`${text}: clients that wait would see indexes fall, and start over`);
 }
 
-function rightsGate({ missingRights }: GateFacts): Verdict {
+function rightsGate({ missingRights }: GateFacts): GateFinding {
   if (missingRights === undefined) return unknown('Consul does not say what the migration token may do');
   if (missingRights.length === 0)
     return green('the migration token may write all that reverse replication writes');
   return red(`reverse replication would fail: give the migration token ${missingRights.join(' and ')}`);
 }
 
-function rehearsalGate({ rehearsal }: GateFacts): Verdict {
+function rehearsalGate({ rehearsal }: GateFacts): GateFinding {
   if (rehearsal === undefined) return red('never: run "grapevine migrate rehearse"');
   const at = new Date(rehearsal.atMs).toISOString();
   if (!rehearsal.ok) return red(`failed at ${at}`);
@@ -336,14 +336,14 @@ function evidenceGates({ evidence }: GateFacts): readonly Gate[] {
   return evidence.length > 0 ? evidence : [{ name: 'report', ...unknown('there is no report') }];
 }
 
-function wayBackGate({ reverse }: GateFacts): Verdict {
+function wayBackGate({ reverse }: GateFacts): GateFinding {
   if (reverse === undefined) return unknown('reverse replication is not running');
   if (reverse.lost) return red('too many keys wait for reverse replication');
   if (reverse.problem !== undefined) return red(reverse.problem);
   return green(`${reverse.pending} keys wait for reverse replication`);
 }
 
-function bypassGate({ reverse }: GateFacts): Verdict {
+function bypassGate({ reverse }: GateFacts): GateFinding {
   if (reverse === undefined || reverse.quarantined === 0) return green('none');
   return red(
     `${reverse.quarantined} keys were written directly at Consul: see "grapevine migrate quarantine"`,

@@ -4,7 +4,7 @@ import { sharedReader, sharedRequester } from '../consul/read/shared-reader.ts';
 import { hidesSilently } from '../replication/rules/catalog-decision.ts';
 import { aclOfSource } from '../acl/acl-origin.ts';
 import { unnamed } from '../acl/ask-servers.ts';
-import type { Verdict } from './gate.ts';
+import type { GateFinding } from './gate.ts';
 
 // Gates about Consul itself. They are red only for what is known: whether Consul responds is another gate's business, and a
 // migration whose Consul has died must still reach `final`.
@@ -29,7 +29,7 @@ export async function readSourceFit({ gateway, phases, proxy, settings }: Source
   };
 }
 
-export function judgeDatacenter(fit: SourceFit | undefined): Verdict {
+export function judgeDatacenter(fit: SourceFit | undefined): GateFinding {
   if (fit?.datacenter === undefined)
     return { state: 'green', detail: 'not compared, since Consul does not tell' };
   const { datacenter, ownDatacenter } = fit;
@@ -42,7 +42,7 @@ export function judgeDatacenter(fit: SourceFit | undefined): Verdict {
   };
 }
 
-export function judgeEdition(fit: SourceFit | undefined): Verdict {
+export function judgeEdition(fit: SourceFit | undefined): GateFinding {
   return fit?.enterprise === undefined
     ? { state: 'green', detail: 'no namespaces or partitions were found' }
     : { state: 'red', detail: fit.enterprise };
@@ -79,7 +79,7 @@ export async function readUnreadable({
   }
 }
 
-export function judgeCatalogPermissions(unreadable: readonly string[] | undefined): Verdict {
+export function judgeCatalogPermissions(unreadable: readonly string[] | undefined): GateFinding {
   if (unreadable === undefined)
     return { state: 'unknown', detail: 'Consul does not tell what the migration token may read' };
   if (unreadable.length === 0) return { state: 'green', detail: 'Consul hides nothing without saying so' };

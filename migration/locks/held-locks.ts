@@ -19,7 +19,7 @@ export function locksBelow(view: ReadView, prefix: string): readonly HeldLock[] 
   return locks;
 }
 
-/** Whether the source has a session, too: its end there is its end here. */
+/** Whether Consul has a session, too: its end there is its end here. */
 export function isAtSource(view: ReadView, session: string): boolean {
   const row = getSession(view, session);
   return row !== undefined && sessionValue(row).paired === true;

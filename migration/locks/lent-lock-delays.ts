@@ -9,7 +9,7 @@ import { delayRefusal, wantedLocks } from './lock-refusal.ts';
 export const grantAgeMsMax = 10 * lockDelayMsMax;
 
 /**
- * The lock-delays that ran when their keys went back to the source. The source does not know them, so every gateway refuses
+ * The lock-delays that ran when their keys went back to Consul. Consul does not know them, so every gateway refuses
  * these locks itself. The time counts from when the grant arrives here, or from the start of this process.
  */
 export class LentLockDelays {

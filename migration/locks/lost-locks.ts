@@ -8,7 +8,7 @@ import { movingFacts } from './moving-facts.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { ownNodeName } from '../consul/rules/gateway-nodes.ts';
 import type { Peer } from '../fleet/peers.ts';
-import type { Verdict } from '../gates/gate.ts';
+import type { GateFinding } from '../gates/gate.ts';
 
 // The gate `no-held-locks`. Held locks cross every step, so it names only those that a step would harm.
 
@@ -44,7 +44,7 @@ export function lostLocks(
   return { ...named(older.length === 0 ? [] : held), older };
 }
 
-export function lostLocksVerdict({ count, some, older = [] }: LostLocks, to: Phase): Verdict {
+export function lostLocksVerdict({ count, some, older = [] }: LostLocks, to: Phase): GateFinding {
   if (count === 0) return { state: 'green', detail: 'held locks keep their holders' };
   const held = `${count} keys, ${some.map((key) => JSON.stringify(key)).join(', ')} among them, are held`;
   const why =

@@ -28,12 +28,12 @@ const sessionsPerCommit = 128;
 export interface SessionStrategy {
   /** For `/v1/session/*`. Undefined: this gateway's own routes answer. */
   intercept(request: ApiRequest): ProxiedRequest | undefined;
-  /** To be called before a lock is taken here with a session. Resolves once the session is here, if the source has it. */
+  /** To be called before a lock is taken here with a session. Resolves once the session is here, if Consul has it. */
   adopt(id: string): Promise<void>;
 }
 
 export interface SessionPairs extends SessionStrategy, MigrationPart {
-  /** Resolves once every session of the source has its twin here. Rejects after `waitMs` with a text for people. */
+  /** Resolves once every session of Consul has its twin here. Rejects after `waitMs` with a text for people. */
   ready(waitMs: number): Promise<void>;
   /**
    * For the write pause of a cutover: gives the session of each lock below the prefix a twin. Resolves to false if Consul no
@@ -49,9 +49,9 @@ const pauseMs = 1000;
 const canaryName = 'grapevine canary';
 
 /**
- * Sessions while some locks are at the source and some are here. Each session of the source has a *twin* here under the same id,
- * with which locks can be taken here, so that a client sees one session. The source's TTL and checks decide when a session ends;
- * its twin ends with it. When the last prefix is `final`, the twins get that TTL and those checks, and the source is not asked any
+ * Sessions while some locks are at Consul and some are here. Each session of Consul has a *twin* here under the same id,
+ * with which locks can be taken here, so that a client sees one session. Consul's TTL and checks decide when a session ends;
+ * its twin ends with it. When the last prefix is `final`, the twins get that TTL and those checks, and Consul is not asked any
  * more.
  *
  * `paused` resolves when the write pause of a step is over; undefined: there is none. No twin ends during one. Its end would not
@@ -179,9 +179,9 @@ class Pairs implements SessionPairs {
     const isId = id !== undefined && sessionIdProblem(id) === undefined;
     const row = isId ? getSession(this.#context.gateway.view, id) : undefined;
     if (row === undefined) return this.#mode === 'here';
-    // The source does not know a session that was made here.
+    // Consul does not know a session that was made here.
     if (sessionValue(row).paired !== true) return true;
-    // The time of a twin runs at the source until it has a TTL of its own. Only the source can promise that it lives on.
+    // The time of a twin runs at Consul until it has a TTL of its own. Only Consul can promise that it lives on.
     return this.#mode === 'here' && action !== 'renew';
   }
 
@@ -215,9 +215,7 @@ class Pairs implements SessionPairs {
   async #loop(): Promise<void> {
     let index = 0;
     while (this.#isAtWork()) {
-      // oxlint-disable-next-line no-await-in-loop -- one list after the other, each from where the last one ended
       index = await this.#round(index).catch((error: unknown) => this.#troubled(String(error)));
-      // oxlint-disable-next-line no-await-in-loop
       if (index === 0) await this.#pause();
     }
     if (this.#canary !== undefined) await this.#source.destroy(this.#canary);
@@ -235,7 +233,7 @@ class Pairs implements SessionPairs {
     const list = await this.#source.list(index, woken.signal);
     if (woken.signal.aborted) return 0;
     if (list.kind === 'untrusted') return this.#troubled(list.why);
-    // Where the source seems to decide all keys, twins stay all the same: this gateway may have missed a cutover.
+    // Where Consul seems to decide all keys, twins stay all the same: this gateway may have missed a cutover.
     if (this.#mode === 'paired') await this.#makeTwins(list.sessions, askedAt);
     await this.#endMissing(list.sessions);
     this.#problem = undefined;
@@ -258,9 +256,7 @@ class Pairs implements SessionPairs {
         known === undefined ? sessionValue(row) : twinOf(known, gateway.nodeName),
         facts,
       );
-      // oxlint-disable-next-line no-await-in-loop -- few, once
       if (moved === 'ended') await this.#end(copier.isHere ? [id] : []);
-      // oxlint-disable-next-line no-await-in-loop -- few, once
       else if (moved?.writer === gateway.nodeName) await this.#replace(moved.session);
     }
     const waiting = await startTtls(gateway, this.#source);
@@ -289,7 +285,7 @@ class Pairs implements SessionPairs {
     return new Map(list.sessions.map((session) => [session.id, session]));
   }
 
-  /** `askedAt`: the highest index here when the source was asked. Its answer may still have a session that has ended since. */
+  /** `askedAt`: the highest index here when Consul was asked. Its answer may still have a session that has ended since. */
   async #makeTwins(
     sessions: readonly SourceSession[],
     askedAt: number,
@@ -320,9 +316,7 @@ class Pairs implements SessionPairs {
       return;
     }
     for (const id of missing) {
-      // oxlint-disable-next-line no-await-in-loop -- few, and each is asked about by itself
       const look = await this.#source.info(id);
-      // oxlint-disable-next-line no-await-in-loop
       if (look.kind === 'sessions' && look.sessions.length === 0) await this.#end([id]);
     }
   }
@@ -334,10 +328,8 @@ class Pairs implements SessionPairs {
 
   async #end(ids: readonly string[]): Promise<void> {
     for (const id of ids) {
-      // oxlint-disable-next-line no-await-in-loop -- one pause may follow another
       for (let pause = this.#paused(); pause !== undefined; pause = this.#paused()) await pause;
       this.ending += 1;
-      // oxlint-disable-next-line no-await-in-loop -- few
       await this.#destroy(id).finally(() => (this.ending -= 1));
     }
   }

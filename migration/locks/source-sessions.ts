@@ -45,7 +45,7 @@ export type SessionList =
 
 const waitMs = 20_000;
 
-/** Reads and writes sessions of the source with this gateway's token. */
+/** Reads and writes sessions of Consul with this gateway's token. */
 export class SourceSessions {
   readonly #proxy: SourceAsker;
   readonly #token: string;
@@ -66,7 +66,7 @@ export class SourceSessions {
     return this.#read(`/v1/session/info/${id}?consistent`);
   }
 
-  /** Resolves to the new session's id. Undefined: the source refuses. `node`: left out, that of the agent that is asked. */
+  /** Resolves to the new session's id. Undefined: Consul refuses. `node`: left out, that of the agent that is asked. */
   async create(name: string, node?: string): Promise<string | undefined> {
     const body = JSON.stringify({ Name: name, Node: node, LockDelay: '0s', Checks: [], NodeChecks: [] });
     const answer = await this.#proxy.ask({

@@ -33,7 +33,6 @@ export async function startTtls(
   if (ids.length === 0) return undefined;
   const unaware = await unawareGateways(gateway);
   for (const id of ids) {
-    // oxlint-disable-next-line no-await-in-loop -- once, and only while a gateway is unreachable
     if (unaware.length > 0 && !(await source.destroy(id))) {
       return (
         `sessions that have left Consul do not expire, because ${unaware.join(', ')} may still renew them there and Consul ` +
@@ -43,7 +42,6 @@ export async function startTtls(
     const row = getSession(gateway.view, id);
     if (row === undefined) continue;
     const { ttlStoppedBy: _, ...session } = sessionValue(row);
-    // oxlint-disable-next-line no-await-in-loop -- once
     await gateway.propose({ kind: 'session-create', session });
   }
   return undefined;

@@ -5,7 +5,7 @@ import { topic } from '../../src/state/topics.ts';
 
 const ofSession = topic.session('');
 
-/** The ids of the sessions here that are twins of the source's. It follows every commit. */
+/** The ids of the sessions here that are twins of Consul's. It follows every commit. */
 export class Twins {
   readonly #view: ReadView;
   #ids: Set<string> | undefined;

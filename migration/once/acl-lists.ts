@@ -47,7 +47,7 @@ export async function readLists(source: Requester, { datacenter, keyListPolicy }
   }
   const self = await ask(source, '/v1/agent/self', [403]);
   const datacenters = await ask(source, '/v1/catalog/datacenters');
-  // The list is sorted by distance, so it begins with the source's own.
+  // The list is sorted by distance, so it begins with Consul's own.
   const [own = datacenter, ...others] = Array.isArray(datacenters) ? (datacenters as readonly string[]) : [];
   if (primary !== undefined && own !== datacenter) {
     throw new Error(

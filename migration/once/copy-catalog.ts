@@ -1,3 +1,4 @@
+import { errorText } from '../../src/kernel/error-text.ts';
 import { atOnce } from '../../src/kernel/steps.ts';
 import type { JsonObject, JsonValue } from '../../compat/wire/go-json.ts';
 import { compareUtf8 } from '../../src/kernel/utf8-order.ts';
@@ -13,23 +14,23 @@ import {
 } from '../replication/rules/catalog-decision.ts';
 import type { ForkEvidence } from '../replication/rules/leaf-decision.ts';
 import { isNodeNameMirrored } from '../consul/rules/key-rules.ts';
-import type { Held, Listed } from '../replication/rules/held.ts';
+import type { Stored, Listed } from '../replication/rules/stored.ts';
 import type { CatalogEntry, NodeReading, ReadMeta } from '../consul/read/consul-reader.ts';
-import { heldUnder } from './target.ts';
-import { asHeld } from './copy-kv.ts';
+import { storedUnder } from './target.ts';
+import { asStored } from './copy-kv.ts';
 import { done, type CopyRun, type LeafEnd } from './copy-run.ts';
 import { inOrder } from '../consul/read/in-order.ts';
 
 const kinds = ['node', 'service', 'check'] as const;
 
-type HeldByKind = Record<CatalogKind, readonly Held[]>;
+type StoredByKind = Record<CatalogKind, readonly Stored[]>;
 
 type Item = Listed & { readonly created: number; readonly value: JsonObject };
 
 /** What is to be copied of one node. */
 type NodeItems = {
   readonly items: Record<CatalogKind, readonly Item[]>;
-  /** Keys of entries that the source has and that are not copied. They do not count as absent. */
+  /** Keys of entries that Consul has and that are not copied. They do not count as absent. */
   readonly left: Record<CatalogKind, ReadonlySet<string>>;
   readonly index: Record<CatalogKind, number | null>;
 };
@@ -37,10 +38,10 @@ type NodeItems = {
 /** Copies nodes, services and checks, node by node, in the order of their keys at the target. */
 export async function copyCatalog(run: CopyRun): Promise<LeafEnd> {
   const { source } = run.options;
-  const heldByNode = await heldCatalog(run);
+  const storedByNode = await storedCatalog(run);
   const first = await source.nodes();
   const names = new Set(first.names.filter((name) => isCopied(run, name)));
-  const gone = [...heldByNode.keys()].filter((name) => !names.has(name) && !first.names.includes(name));
+  const gone = [...storedByNode.keys()].filter((name) => !names.has(name) && !first.names.includes(name));
 
   const order = [...names].toSorted((a, b) => compareUtf8(`${a}/`, `${b}/`));
   const startedAt = run.position?.prefix ?? null;
@@ -53,7 +54,7 @@ export async function copyCatalog(run: CopyRun): Promise<LeafEnd> {
     if (run.interrupted) return done;
     if (reading.node === null) gone.push(name);
     else {
-      const end = await copyNode(run, name, reading, heldByNode.get(name) ?? noneHeld());
+      const end = await copyNode(run, name, reading, storedByNode.get(name) ?? noneStored());
       if (end.kind === 'fork') return end;
     }
     finished += 1;
@@ -67,17 +68,17 @@ export async function copyCatalog(run: CopyRun): Promise<LeafEnd> {
       where: name,
     });
   }
-  return deleteGoneNodes(run, gone, first.meta, heldByNode);
+  return deleteGoneNodes(run, gone, first.meta, storedByNode);
 }
 
 async function copyNode(
   run: CopyRun,
   name: string,
   reading: NodeReading,
-  held: HeldByKind,
+  stored: StoredByKind,
 ): Promise<LeafEnd> {
   const first = itemsOf(run, name, reading);
-  const differences = compareAll(run, held, first);
+  const differences = compareAll(run, stored, first);
   let items = first;
   let plan = kinds.map((kind) => ({
     kind,
@@ -93,7 +94,7 @@ async function copyNode(
     plan = kinds.map((kind) => {
       const seen = { items: items.items[kind], index: items.index[kind] };
       const verdict = atOnce(
-        agreeOnCatalog(run.timeline, 0, without(held[kind], items.left[kind]), differences[kind], seen),
+        agreeOnCatalog(run.timeline, 0, without(stored[kind], items.left[kind]), differences[kind], seen),
       );
       if (verdict.kind === 'fork') {
         evidence.push(...verdict.evidence);
@@ -107,21 +108,21 @@ async function copyNode(
     tombstones.map((tombstone) => ({ kind, ...tombstone })),
   );
   const absent = plan.flatMap(({ kind, difference }) => difference.absent.map((key) => ({ kind, key })));
-  await sendDeletes(run, name, deletes, absent, liveIn(held));
-  for (const { kind, difference } of plan) await sendUpserts(run, kind, difference, items, held[kind]);
+  await sendDeletes(run, name, deletes, absent, liveIn(stored));
+  for (const { kind, difference } of plan) await sendUpserts(run, kind, difference, items, stored[kind]);
   for (const kind of kinds) run.counts[kind].skipped += items.left[kind].size;
   noteNode(run, name, items, reading);
   return done;
 }
 
-/** Deletes nodes that the target has and the source's list of nodes lacks, if a second list lacks them, too. */
+/** Deletes nodes that the target has and Consul's list of nodes lacks, if a second list lacks them, too. */
 async function deleteGoneNodes(
   run: CopyRun,
   gone: readonly string[],
   firstMeta: ReadMeta,
-  heldByNode: ReadonlyMap<string, HeldByKind>,
+  storedByNode: ReadonlyMap<string, StoredByKind>,
 ): Promise<LeafEnd> {
-  const live = gone.filter((name) => liveIn(heldByNode.get(name) ?? noneHeld()) > 0);
+  const live = gone.filter((name) => liveIn(storedByNode.get(name) ?? noneStored()) > 0);
   if (live.length === 0) return done;
   const second = await run.options.source.nodes();
   const back = new Set(second.names);
@@ -131,17 +132,17 @@ async function deleteGoneNodes(
   const evidence: ForkEvidence[] = [];
   for (const name of live) {
     if (back.has(name)) continue;
-    const held = heldByNode.get(name) ?? noneHeld();
+    const stored = storedByNode.get(name) ?? noneStored();
     for (const kind of kinds) {
-      const difference = atOnce(compareCatalog(run.timeline, 0, held[kind], []));
-      const verdict = atOnce(agreeOnCatalog(run.timeline, 0, held[kind], difference, { items: [], index }));
+      const difference = atOnce(compareCatalog(run.timeline, 0, stored[kind], []));
+      const verdict = atOnce(agreeOnCatalog(run.timeline, 0, stored[kind], difference, { items: [], index }));
       absent.push(...difference.absent.map((key) => ({ kind, key })));
       if (verdict.kind === 'fork') evidence.push(...verdict.evidence);
       else deletes.push(...verdict.tombstones.map((tombstone) => ({ kind, ...tombstone })));
     }
   }
   if (evidence.length > 0) return { kind: 'fork', evidence };
-  const total = [...heldByNode.values()].reduce((sum, held) => sum + liveIn(held), 0);
+  const total = [...storedByNode.values()].reduce((sum, stored) => sum + liveIn(stored), 0);
   await sendDeletes(run, 'the catalog', deletes, absent, total);
   return done;
 }
@@ -176,10 +177,10 @@ async function sendUpserts(
   kind: CatalogKind,
   difference: CatalogDifference,
   items: NodeItems,
-  held: readonly Held[],
+  stored: readonly Stored[],
 ): Promise<void> {
   const byKey = new Map(items.items[kind].map((item) => [item.key, item]));
-  const heldByKey = new Map(held.map((entry) => [entry.key, entry]));
+  const storedByKey = new Map(stored.map((entry) => [entry.key, entry]));
   // What only one reading contradicts is left for the next run.
   run.counts[kind].unchanged += difference.unchanged.length + difference.suspects.length;
   for (const key of difference.kept) {
@@ -189,7 +190,7 @@ async function sendUpserts(
   for (const key of difference.upserts) {
     const item = byKey.get(key);
     if (item === undefined) continue;
-    const known = heldByKey.get(key);
+    const known = storedByKey.get(key);
     const same = known !== undefined && !known.deleted && known.digest === item.digest;
     const record = { kind, key, stamp: item.stamp, created: item.created, value: item.value };
     await run.send(record, same ? 'unchanged' : 'copied');
@@ -220,11 +221,11 @@ function itemsOf(run: CopyRun, name: string, reading: NodeReading): NodeItems {
 
 function compareAll(
   run: CopyRun,
-  held: HeldByKind,
+  stored: StoredByKind,
   items: NodeItems,
 ): Record<CatalogKind, CatalogDifference> {
   const difference = (kind: CatalogKind): CatalogDifference =>
-    atOnce(compareCatalog(run.timeline, 0, without(held[kind], items.left[kind]), items.items[kind]));
+    atOnce(compareCatalog(run.timeline, 0, without(stored[kind], items.left[kind]), items.items[kind]));
   return { node: difference('node'), service: difference('service'), check: difference('check') };
 }
 
@@ -267,16 +268,16 @@ function isCopied(run: CopyRun, name: string): boolean {
   return false;
 }
 
-async function heldCatalog(run: CopyRun): Promise<Map<string, HeldByKind>> {
+async function storedCatalog(run: CopyRun): Promise<Map<string, StoredByKind>> {
   const { target, sourceId } = run.options;
-  const byNode = new Map<string, Record<CatalogKind, Held[]>>();
+  const byNode = new Map<string, Record<CatalogKind, Stored[]>>();
   for (const kind of kinds) {
-    for await (const entry of heldUnder(target, { source: sourceId, kind, prefix: '' })) {
+    for await (const entry of storedUnder(target, { source: sourceId, kind, prefix: '' })) {
       const slash = entry.key.indexOf('/');
       const name = slash === -1 ? entry.key : entry.key.slice(0, slash);
-      let held = byNode.get(name);
-      if (held === undefined) byNode.set(name, (held = { node: [], service: [], check: [] }));
-      held[kind].push(asHeld(entry));
+      let stored = byNode.get(name);
+      if (stored === undefined) byNode.set(name, (stored = { node: [], service: [], check: [] }));
+      stored[kind].push(asStored(entry));
     }
   }
   // A gateway's agent alone decides what is on the gateway's node.
@@ -284,22 +285,22 @@ async function heldCatalog(run: CopyRun): Promise<Map<string, HeldByKind>> {
   return byNode;
 }
 
-function noneHeld(): HeldByKind {
+function noneStored(): StoredByKind {
   return { node: [], service: [], check: [] };
 }
 
-function liveIn(held: HeldByKind): number {
+function liveIn(stored: StoredByKind): number {
   return kinds.reduce(
-    (sum, kind) => sum + held[kind].filter((entry) => !entry.deleted && entry.term === 0).length,
+    (sum, kind) => sum + stored[kind].filter((entry) => !entry.deleted && entry.term === 0).length,
     0,
   );
 }
 
-function without(held: readonly Held[], left: ReadonlySet<string>): readonly Held[] {
-  return left.size === 0 ? held : held.filter((entry) => !left.has(entry.key));
+function without(stored: readonly Stored[], left: ReadonlySet<string>): readonly Stored[] {
+  return left.size === 0 ? stored : stored.filter((entry) => !left.has(entry.key));
 }
 
-/** Names the source's sessions in the summary. They are not copied. */
+/** Names Consul's sessions in the summary. They are not copied. */
 export async function listSessions(run: CopyRun): Promise<void> {
   try {
     for (const session of await run.options.source.sessions()) {
@@ -308,13 +309,7 @@ export async function listSessions(run: CopyRun): Promise<void> {
     }
   } catch (error) {
     if (run.interrupted) return;
-    run.notice(
-      'sessions-unseen',
-      'skipped',
-      'session',
-      '',
-      error instanceof Error ? error.message : String(error),
-    );
+    run.notice('sessions-unseen', 'skipped', 'session', '', errorText(error));
   }
 }
 

@@ -10,11 +10,11 @@ import {
 import { isUnnameable } from '../consul/http/connection.ts';
 import { hasTrueName } from '../consul/rules/key-rules.ts';
 import { isDone, splitLeaves, type Leaf, type PlannedLeaf } from '../consul/rules/leaves.ts';
-import type { Held } from '../replication/rules/held.ts';
+import type { Stored } from '../replication/rules/stored.ts';
 import { screenKv } from '../replication/rules/screening.ts';
 import { valueBytesMax } from './batch.ts';
 import type { ConsulReader, KvEntry, ReadMeta } from '../consul/read/consul-reader.ts';
-import { heldUnder, type HeldEntry, type MirrorTarget } from './target.ts';
+import { storedUnder, type HeldEntry, type MirrorTarget } from './target.ts';
 import { done, type CopyRun, type LeafEnd } from './copy-run.ts';
 import { inOrder } from '../consul/read/in-order.ts';
 import { LeafSizer, namesOfReader, planLeaves, type NameSource } from '../consul/read/plan-leaves.ts';
@@ -27,12 +27,12 @@ const namesPerPlanMax = 400_000;
 
 type Fetched =
   | { readonly kind: 'too-large'; readonly leaf: PlannedLeaf }
-  /** No request can name the leaf's keys (`hasTrueName`), or the source takes none that does. */
+  /** No request can name the leaf's keys (`hasTrueName`), or Consul takes none that does. */
   | { readonly kind: 'nameless'; readonly leaf: PlannedLeaf }
   | {
       readonly kind: 'leaf';
       readonly leaf: PlannedLeaf;
-      readonly held: readonly Held[];
+      readonly stored: readonly Stored[];
       readonly answer: LeafAnswer;
       readonly entries: ReadonlyMap<string, KvEntry>;
       /** The token may not read the one key of this leaf. */
@@ -99,7 +99,7 @@ async function copyLeaves(
   return done;
 }
 
-/** Reads what the target holds first: then all of it was there before the source answered, and may be held against the answer. */
+/** Reads what the target holds first: then all of it was there before Consul answered, and may be held against the answer. */
 async function fetchLeaf(work: KvWork, leaf: PlannedLeaf): Promise<Fetched> {
   try {
     return await readBoth(work, leaf);
@@ -114,12 +114,12 @@ async function readBoth(work: KvWork, leaf: PlannedLeaf): Promise<Fetched> {
   const { source, target, sourceId } = run.options;
   if (!hasTrueName(leaf.prefix)) return { kind: 'nameless', leaf };
   const timeline = run.timeline;
-  const held: Held[] = [];
-  for await (const entry of heldUnder(target, { source: sourceId, kind: 'kv', prefix: leaf.prefix })) {
+  const stored: Stored[] = [];
+  for await (const entry of storedUnder(target, { source: sourceId, kind: 'kv', prefix: leaf.prefix })) {
     if (!leaf.tree && entry.key !== leaf.prefix) break;
-    if (!isDone(startedAt, entry.key)) held.push(asHeld(entry));
+    if (!isDone(startedAt, entry.key)) stored.push(asStored(entry));
   }
-  if (!leaf.tree) return fetchKey(source, leaf, held, timeline);
+  if (!leaf.tree) return fetchKey(source, leaf, stored, timeline);
   const list = await source.list(leaf.prefix);
   if (list.kind === 'too-large') {
     sizer.learn(leaf.names.length, 16 * 1024 * 1024);
@@ -129,7 +129,7 @@ async function readBoth(work: KvWork, leaf: PlannedLeaf): Promise<Fetched> {
   const found = list.entries.filter((entry) => !isDone(startedAt, entry.key));
   const answer = leafAnswer(timeline, list.meta, list.indexIsTable, found);
   const entries = new Map(found.map((entry) => [entry.key, entry]));
-  return { kind: 'leaf', leaf, held, answer, entries, denied: false };
+  return { kind: 'leaf', leaf, stored, answer, entries, denied: false };
 }
 
 /** Keys that no request can name are not copied. The summary has the names that Consul listed for them. */
@@ -143,7 +143,7 @@ function leaveBehind(run: CopyRun, leaf: PlannedLeaf): void {
 async function fetchKey(
   source: ConsulReader,
   leaf: PlannedLeaf,
-  held: readonly Held[],
+  stored: readonly Stored[],
   timeline: number,
 ): Promise<Fetched> {
   const read = await source.get(leaf.prefix);
@@ -151,7 +151,7 @@ async function fetchKey(
   const found = read.kind === 'read' && read.entry !== null ? [read.entry] : [];
   const answer = leafAnswer(timeline, meta, true, found);
   const entries = new Map(found.map((entry) => [entry.key, entry]));
-  return { kind: 'leaf', leaf, held, answer, entries, denied: read.kind === 'denied' };
+  return { kind: 'leaf', leaf, stored, answer, entries, denied: read.kind === 'denied' };
 }
 
 function leafAnswer(
@@ -181,26 +181,26 @@ type Outcome =
     };
 
 async function copyLeaf(run: CopyRun, fetched: Extract<Fetched, { kind: 'leaf' }>): Promise<LeafEnd> {
-  const { leaf, held, answer } = fetched;
+  const { leaf, stored, answer } = fetched;
   const decision = decideLeaf({
     timeline: run.timeline,
     termOf: () => 0,
-    held,
+    stored,
     answer,
     proveEveryAbsence: run.options.sourceSelf.aclsEnabled || run.options.tokenGiven,
   });
   if (decision.kind === 'fork') return decision;
   if (decision.kind === 'outdated') return done;
 
-  const heldByKey = new Map(held.map((entry) => [entry.key, entry]));
+  const storedByKey = new Map(stored.map((entry) => [entry.key, entry]));
   const outcomes: Outcome[] = [];
   for (const [key, entry] of fetched.entries) outcomes.push({ key, kind: 'present', entry, changed: false });
   const changed = new Set(decision.upserts);
   const kept = new Set(decision.kept);
-  const absences = await proveAbsences(run, decision, heldByKey);
+  const absences = await proveAbsences(run, decision, storedByKey);
   if (absences.kind === 'fork') return absences;
 
-  const live = held.filter((entry) => !entry.deleted).length;
+  const live = stored.filter((entry) => !entry.deleted).length;
   const deletes = absences.outcomes.filter((outcome) => outcome.kind === 'tombstone');
   const examples = deletes.slice(0, 5).map((outcome) => outcome.key);
   const goAhead = await run.mayDelete({ where: leaf.prefix, deletes: deletes.length, live, examples });
@@ -216,7 +216,7 @@ async function copyLeaf(run: CopyRun, fetched: Extract<Fetched, { kind: 'leaf' }
     await settle(run, outcome, {
       changed: changed.has(outcome.key) || (outcome.kind === 'present' && outcome.changed),
       kept: kept.has(outcome.key),
-      held: heldByKey.get(outcome.key),
+      stored: storedByKey.get(outcome.key),
     });
     run.settled({ prefix: outcome.key, tree: false });
   }
@@ -227,7 +227,7 @@ async function copyLeaf(run: CopyRun, fetched: Extract<Fetched, { kind: 'leaf' }
 async function proveAbsences(
   run: CopyRun,
   plan: LeafPlan,
-  held: ReadonlyMap<string, Held>,
+  stored: ReadonlyMap<string, Stored>,
 ): Promise<{ kind: 'outcomes'; outcomes: Outcome[] } | { kind: 'fork'; evidence: readonly ForkEvidence[] }> {
   const outcomes: Outcome[] = plan.tombstones.map(({ key, stamp }) => ({ key, kind: 'tombstone', stamp }));
   const proofs = inOrder(plan.proofs, 16, async (key) => {
@@ -239,7 +239,7 @@ async function proveAbsences(
     }
   });
   for await (const { key, read } of proofs) {
-    const known = held.get(key);
+    const known = stored.get(key);
     if (known === undefined) continue;
     const unproved = (detail: string): void => {
       outcomes.push({ key, kind: 'withheld', code: 'delete-unproved', detail });
@@ -270,7 +270,7 @@ async function proveAbsences(
 async function settle(
   run: CopyRun,
   outcome: Outcome,
-  facts: { readonly changed: boolean; readonly kept: boolean; readonly held: Held | undefined },
+  facts: { readonly changed: boolean; readonly kept: boolean; readonly stored: Stored | undefined },
 ): Promise<void> {
   const counts = run.counts.kv;
   if (outcome.kind === 'tombstone') {
@@ -290,9 +290,9 @@ async function settle(
   else if (!facts.changed) counts.unchanged += 1;
   else {
     const same =
-      facts.held !== undefined &&
-      !facts.held.deleted &&
-      facts.held.digest === digestKv(entry.value, entry.flags);
+      facts.stored !== undefined &&
+      !facts.stored.deleted &&
+      facts.stored.digest === digestKv(entry.value, entry.flags);
     const { createIndex, modifyIndex, value, flags } = entry;
     await run.send(
       { kind: 'kv', key, stamp: modifyIndex, created: createIndex, value, flags },
@@ -310,7 +310,7 @@ function itemOf(entry: KvEntry): { key: string; stamp: number; digest: string } 
   return { key: entry.key, stamp: entry.modifyIndex, digest: digestKv(entry.value, entry.flags) };
 }
 
-export function asHeld(entry: HeldEntry): Held {
+export function asStored(entry: HeldEntry): Stored {
   return { ...entry, storedAt: 0 };
 }
 
@@ -323,12 +323,12 @@ function undone(side: NameSource, last: Leaf | null): NameSource {
   return { names: async (prefix) => filter(await side.names(prefix)), children: side.children };
 }
 
-/** The live keys of the target. With them in the plan, keys that the source has deleted are compared, too. */
+/** The live keys of the target. With them in the plan, keys that Consul has deleted are compared, too. */
 function namesOfTarget(target: MirrorTarget, source: string): NameSource {
   return {
     names: async (prefix) => {
       const names: string[] = [];
-      for await (const entry of heldUnder(target, { source, kind: 'kv', prefix })) {
+      for await (const entry of storedUnder(target, { source, kind: 'kv', prefix })) {
         if (entry.deleted) continue;
         names.push(entry.key);
         if (names.length > namesPerPlanMax) return null;
@@ -337,7 +337,7 @@ function namesOfTarget(target: MirrorTarget, source: string): NameSource {
     },
     children: async (prefix) => {
       const children = new Set<string>();
-      for await (const entry of heldUnder(target, { source, kind: 'kv', prefix })) {
+      for await (const entry of storedUnder(target, { source, kind: 'kv', prefix })) {
         if (entry.deleted) continue;
         const slash = entry.key.indexOf('/', prefix.length);
         children.add(slash === -1 ? entry.key : entry.key.slice(0, slash + 1));

@@ -175,7 +175,7 @@ export class CopyRun {
     }
   }
 
-  /** Starts anew in the next timeline, because the source's history was replaced. */
+  /** Starts anew in the next timeline, because Consul's history was replaced. */
   async rebase(): Promise<void> {
     this.timeline += 1;
     this.phase = 'kv';

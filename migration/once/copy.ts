@@ -17,14 +17,14 @@ export type CopySummary = {
   readonly dryRun: boolean;
   readonly counts: CountsByKind;
   readonly notices: readonly NoticeSummary[];
-  /** Bytes of values read at the source. */
+  /** Bytes of values read at Consul. */
   readonly bytes: number;
   readonly startedAtMs: number;
   readonly tookMs: number;
 };
 
 /**
- * Copies a source Consul into a target. A copy can be repeated: what is there already is not written again. After an
+ * Copies Consul into a target. A copy can be repeated: what is there already is not written again. After an
  * interruption it goes on from the cursor that the target committed last. Rejects with a ConnectionError when either side fails
  * for good.
  */

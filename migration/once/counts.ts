@@ -4,12 +4,12 @@ import type { MirrorKind } from '../consul/rules/canonical.ts';
 export type Counts = {
   /** New or changed at the target. */
   copied: number;
-  /** Deleted at the target, since the source proves that it has no such entry. */
+  /** Deleted at the target, since Consul proves that it has no such entry. */
   deleted: number;
   unchanged: number;
   /** Not copied, for a reason that the summary has. */
   skipped: number;
-  /** Missing at the source, but not deleted: the proof or the permission is missing. */
+  /** Missing at Consul, but not deleted: the proof or the permission is missing. */
   withheld: number;
   /** Written at the target by its clients. */
   kept: number;

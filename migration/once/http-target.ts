@@ -5,7 +5,7 @@ import {
   type ApplyOutcome,
   type HeldEntry,
   type HeldPage,
-  type HeldQuery,
+  type StoredQuery,
   type MirrorBatch,
   type MirrorRecord,
   type MirrorState,
@@ -41,7 +41,7 @@ export class HttpTarget implements MirrorTarget {
     return state;
   };
 
-  readonly held = async (query: HeldQuery): Promise<HeldPage> => {
+  readonly stored = async (query: StoredQuery): Promise<HeldPage> => {
     const parameters = new URLSearchParams({
       source: query.source,
       kind: query.kind,
@@ -51,7 +51,7 @@ export class HttpTarget implements MirrorTarget {
     });
     const path = `/v1/grapevine/mirror/held?${parameters.toString()}`;
     const fields = await this.#ask('GET', path);
-    const entries = fields.array('Entries').map((entry) => this.#heldEntry(entry, path));
+    const entries = fields.array('Entries').map((entry) => this.#storedEntry(entry, path));
     const page = { entries, more: fields.bool('More') };
     this.#check(fields, path);
     return page;
@@ -85,9 +85,9 @@ export class HttpTarget implements MirrorTarget {
     return outcome;
   };
 
-  #heldEntry(entry: JsonValue, path: string): HeldEntry {
+  #storedEntry(entry: JsonValue, path: string): HeldEntry {
     const fields = new GoFields(entry, 'HeldEntry');
-    const held = {
+    const stored = {
       key: fields.string('Key'),
       term: fields.int('Term'),
       timeline: fields.int('Timeline'),
@@ -96,7 +96,7 @@ export class HttpTarget implements MirrorTarget {
       digest: fields.string('Digest'),
     };
     this.#check(fields, path);
-    return held;
+    return stored;
   }
 
   async #ask(method: 'GET' | 'POST', path: string, body?: string): Promise<GoFields> {

@@ -10,7 +10,7 @@ import type { CatalogKind, MirrorKind } from '../consul/rules/canonical.ts';
 export interface MirrorTarget {
   readonly address: string;
   readonly state: (source: string) => Promise<MirrorState>;
-  readonly held: (query: HeldQuery) => Promise<HeldPage>;
+  readonly stored: (query: StoredQuery) => Promise<HeldPage>;
   readonly apply: (batch: MirrorBatch) => Promise<ApplyOutcome>;
 }
 
@@ -28,7 +28,7 @@ export type MirrorState = {
   readonly otherSources: readonly string[];
 };
 
-export type HeldQuery = {
+export type StoredQuery = {
   readonly source: string;
   readonly kind: MirrorKind;
   readonly prefix: string;
@@ -92,13 +92,13 @@ export type ApplyOutcome = {
 export const heldPageLimit = 1000;
 
 /** All entries of a kind that the target has below a prefix, tombstones included. */
-export async function* heldUnder(
+export async function* storedUnder(
   target: MirrorTarget,
   query: { readonly source: string; readonly kind: MirrorKind; readonly prefix: string },
 ): AsyncGenerator<HeldEntry, void, undefined> {
   let after = '';
   for (;;) {
-    const page = await target.held({ ...query, after, limit: heldPageLimit });
+    const page = await target.stored({ ...query, after, limit: heldPageLimit });
     yield* page.entries;
     const last = page.entries.at(-1);
     if (!page.more || last === undefined) return;

@@ -1,3 +1,4 @@
+import { errorText } from '../../src/kernel/error-text.ts';
 import { isRehearsalRule } from '../../src/state/migration/phases.ts';
 import { getAcl } from '../../src/state/acl/values.ts';
 import { isOver } from '../ports/is-over.ts';
@@ -54,16 +55,16 @@ export function openFleetStatus(context: PartContext, parts: FleetStatusParts): 
           const status = await gateway.call(name, topic, {}, answerMsMax);
           return { name, alive, status, problem: null };
         } catch (error) {
-          const problem = error instanceof Error ? error.message : String(error);
+          const problem = errorText(error);
           return { name, alive, status: null, problem };
         }
       }),
     );
     return {
       source: phases.source ?? null,
-      /** The fleet has taken the source's ACLs over: its own count. */
+      /** The fleet has taken Consul's ACLs over: its own count. */
       ownAcls: getAcl(gateway.view, 'bootstrap', '') !== undefined,
-      /** Gateways that answer everybody though the source has ACLs. */
+      /** Gateways that answer everybody though Consul has ACLs. */
       openGateways: context.openGateways?.names() ?? [],
       runner: copier.nodeName ?? null,
       rules: phases.rules.map((rule) => ({

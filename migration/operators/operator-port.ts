@@ -6,6 +6,7 @@ import type {
   MigrationPort,
   MigrationQuestion,
 } from '../../compat/routes/grapevine/migration-port.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { authorityOf, rehearsalPrefix } from '../../src/state/migration/phases.ts';
 import { groupHeads } from '../ports/leadership.ts';
 import type { PartContext } from '../ports/parts.ts';
@@ -47,10 +48,10 @@ import { verify, type SweepRule } from '../report/fleet/verify.ts';
 export interface OperatorPortParts extends FleetStatusParts {
   readonly phases: ReplicaPhases;
   readonly panicked: PanickedRules;
-  /** Undefined: this gateway has no source. */
+  /** Undefined: this gateway has no Consul configured. */
   readonly reader: ConsulReader | undefined;
   readonly pause: CopyingPause;
-  /** Takes another cluster that answers at the source's address as the source. False: none does. */
+  /** Takes another cluster that answers at Consul's address as the Consul to migrate. False: none does. */
   readonly acceptSource: () => boolean;
   readonly checkTakeOver: () => Promise<TakeOverCheck>;
   readonly report: FleetReport;
@@ -73,7 +74,7 @@ const noOwner: MigrationAnswer = {
 const takenOver = 'has taken over this task: try again';
 /** How long an order waits for a group to elect its leader, milliseconds. */
 const electionMsMax = 7000;
-/** For orders that read all of the source, milliseconds. */
+/** For orders that read all of Consul, milliseconds. */
 const orderMsMax = 600_000;
 const answerMsMax = 5000;
 const contestedShown = 1000;
@@ -98,7 +99,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     if (nodeName === undefined) return noSource;
     if (nodeName === gateway.nodeName) return here();
     if (handedOn) {
-      // Two gateways that each take the other for the right one must not hand an order to and fro. Any gateway with a source
+      // Two gateways that each take the other for the right one must not hand an order to and fro. Any gateway with `migration.source`
       // may do what only reads.
       if (reader !== undefined && (what === 'plan' || what === 'verify')) return here();
       return { status: 409, body: `${nodeName} ${takenOver}` };
@@ -106,7 +107,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     try {
       return (await callLong(gateway, nodeName, 'order', { what, body }, orderMsMax)) as MigrationAnswer;
     } catch (error) {
-      return { status: 500, body: error instanceof Error ? error.message : String(error) };
+      return { status: 500, body: errorText(error) };
     }
   };
   /** As `doAt`, at the owner of a prefix. An election only delays the order: until a leader takes it, nothing of it is done. */

@@ -1,4 +1,5 @@
 import type { MigrationAnswer } from '../../compat/routes/grapevine/migration-port.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { authorityOf, type PhaseRule } from '../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { PanickedRules } from '../fleet/panicked-rules.ts';
@@ -7,7 +8,7 @@ import { ruleAt, type ReplicaPhases } from '../fleet/replica-phases.ts';
 const answerMsMax = 5000;
 
 /**
- * Puts every rule below a prefix that the source decides into passthrough: here at once, then at all other gateways, then
+ * Puts every rule below a prefix that Consul decides into passthrough: here at once, then at all other gateways, then
  * in the registers.
  */
 export async function panic(
@@ -22,7 +23,7 @@ export async function panic(
     others.map(({ nodeName }) =>
       gateway.call(nodeName, 'panic', { prefix, reason }, answerMsMax).then(
         () => undefined,
-        (error: unknown) => `${nodeName}: ${error instanceof Error ? error.message : String(error)}`,
+        (error: unknown) => `${nodeName}: ${errorText(error)}`,
       ),
     ),
   );
@@ -44,7 +45,7 @@ export async function panic(
   };
 }
 
-/** Puts the rules below a prefix that the source decides into passthrough at this gateway, at once. Answers those rules. */
+/** Puts the rules below a prefix that Consul decides into passthrough at this gateway, at once. Answers those rules. */
 export function panicHere(
   phases: ReplicaPhases,
   panicked: PanickedRules,
@@ -65,7 +66,7 @@ export function panicHere(
 
 /**
  * Makes the steps that a panic could not make, as soon as the owners of their zones can be reached. Until then gateways that were
- * not told answer from a copy that a copier in passthrough does not keep up. Answers how to stop.
+ * not told answer from a copy that a copier in passthrough does not keep up. Returns a function that stops it.
  */
 export function finishPanics(
   gateway: GatewayPort,

@@ -1,4 +1,5 @@
 import { isJsonObject, type JsonObject } from '../../compat/wire/go-json.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { forEach } from '../../src/kernel/steps.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import { keyOddities } from '../consul/rules/key-rules.ts';
@@ -25,10 +26,10 @@ import { leftBehindLines } from '../steps/left-behind.ts';
 import type { ConsulReader, KvEntry } from '../consul/read/consul-reader.ts';
 import { isTrial, type SourceContext } from '../ports/parts.ts';
 
-/** What there is to move at the source, as far as the gateway's token may see it. */
+/** What there is to move at Consul, as far as the gateway's token may see it. */
 export interface Plan {
   readonly source: { readonly address: string; readonly datacenter: string; readonly version: string };
-  /** The source's access control and what the gateways make of it, in sentences. */
+  /** Consul's access control and what the gateways make of it, in sentences. */
   readonly access: readonly string[];
   readonly keys: number;
   /** Bytes of all values. */
@@ -88,7 +89,7 @@ export async function planMigration(
     try {
       return await work();
     } catch (error) {
-      blind.push(`${what}: ${error instanceof Error ? error.message : String(error)}`);
+      blind.push(`${what}: ${errorText(error)}`);
       return otherwise;
     }
   };
@@ -100,10 +101,10 @@ export async function planMigration(
   });
   const remarks = new Map<string, { count: number; some: string[] }>();
   const note = (what: string, key: string): void => {
-    const held = remarks.get(what) ?? { count: 0, some: [] };
-    held.count += 1;
-    if (held.some.length < someShown) held.some.push(key);
-    remarks.set(what, held);
+    const known = remarks.get(what) ?? { count: 0, some: [] };
+    known.count += 1;
+    if (known.some.length < someShown) known.some.push(key);
+    remarks.set(what, known);
   };
   let keys = 0;
   const byPrefix = new Map<string, number>();
@@ -136,7 +137,6 @@ export async function planMigration(
       return;
     }
     for (const name of names) {
-      // oxlint-disable-next-line no-await-in-loop -- large values, one by one
       const read = await reader.get(name);
       if (read.kind === 'read' && read.entry !== null) look(read.entry);
     }
@@ -223,7 +223,6 @@ async function needsOf(
     ...new Set([...prefixes, ...phases.rules.filter(({ of }) => of === 'kv').map(({ prefix }) => prefix)]),
   ];
   for (const prefix of moved) {
-    // oxlint-disable-next-line no-await-in-loop -- a few short questions
     for (const rule of (await missingRights(proxy, token, 'kv', prefix)) ?? []) lacking.add(rule);
   }
   for (const rule of (await missingRights(proxy, token, 'catalog', '')) ?? []) lacking.add(rule);

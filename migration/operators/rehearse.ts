@@ -1,3 +1,4 @@
+import { errorText } from '../../src/kernel/error-text.ts';
 import { getKv } from '../../src/state/kv/kv.ts';
 import { rehearsalPrefix, type Phase } from '../../src/state/migration/phases.ts';
 import type { ReadView } from '../../src/state/store.ts';
@@ -41,7 +42,7 @@ export async function rehearse(context: PartContext, parts: RehearsalParts): Pro
   const timed = async (what: string, work: () => Promise<void>): Promise<void> => {
     const startMs = gateway.monoMs();
     await work().catch((error: unknown) => {
-      throw new Error(`${what}: ${error instanceof Error ? error.message : String(error)}`);
+      throw new Error(`${what}: ${errorText(error)}`);
     });
     steps.push({ what, tookMs: Math.round(gateway.monoMs() - startMs) });
   };
@@ -70,7 +71,6 @@ export async function rehearse(context: PartContext, parts: RehearsalParts): Pro
     await timed('keys at Consul', async () => {
       await writeAtSource(context, 'DELETE', rehearsalPrefix);
       for (let i = 0; i < keysCount; i += 1) {
-        // oxlint-disable-next-line no-await-in-loop -- a few
         await writeAtSource(context, 'PUT', `${rehearsalPrefix}${i % 4}/${i}`, `before ${i}`);
       }
     });
@@ -99,7 +99,7 @@ export async function rehearse(context: PartContext, parts: RehearsalParts): Pro
     await forgetRule(context);
     return await finish(true, 'a cutover and a rollback were made, and both sides were equal after each');
   } catch (error) {
-    return await finish(false, error instanceof Error ? error.message : String(error));
+    return await finish(false, errorText(error));
   }
 }
 
@@ -120,7 +120,6 @@ async function makeStep(
     without: [],
   };
   for (let attempt = 1; ; attempt += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- one attempt after the other
     const result = await coordinator.step(
       order,
       ({ name }) => !name.startsWith('gateways-') && !name.startsWith('source-'),
@@ -128,7 +127,6 @@ async function makeStep(
     // A gate may be red for a moment: the copying of a new prefix has to begin first.
     const isOpen = !('refused' in result) && ['blocked', 'called-off'].includes(result.result);
     if (!isOpen || attempt >= stepAttemptsMax) return result;
-    // oxlint-disable-next-line no-await-in-loop -- as above
     await gateway.clock.sleep(500);
   }
 }
@@ -137,13 +135,11 @@ async function makeStep(
 async function untilEqual({ gateway }: PartContext, reader: ConsulReader, expected: number): Promise<void> {
   const dueMs = gateway.monoMs() + equalMsMax;
   for (;;) {
-    // oxlint-disable-next-line no-await-in-loop -- until it is so
     const { equal, compared } = await compareKeys(reader, gateway.view);
     if (equal === compared && compared === expected) return;
     if (gateway.monoMs() > dueMs) {
       throw new Error(`${compared - equal} of ${compared} keys differ, and ${expected} were expected`);
     }
-    // oxlint-disable-next-line no-await-in-loop -- as above
     await gateway.clock.sleep(100);
   }
 }
@@ -204,9 +200,7 @@ export function openRehearsalCleanup(
   };
   const run = async (): Promise<void> => {
     while (!stopped.signal.aborted) {
-      // oxlint-disable-next-line no-await-in-loop -- the zone may come to this gateway at any time
       if (isLeftOver()) await forgetRule(context);
-      // oxlint-disable-next-line no-await-in-loop -- as above
       await gateway.clock.sleep(cleanupMs, stopped.signal);
     }
   };

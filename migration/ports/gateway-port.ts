@@ -6,7 +6,7 @@ import type { ReadView } from '../../src/state/store.ts';
 import type { Clock } from './clock.ts';
 import type { TlsSettings } from '../consul/http/address.ts';
 
-// The gateway around a migration, and the source that it has configured.
+// The gateway around a migration, and the Consul cluster that it has configured.
 
 export type ReadScope = NonNullable<Read['scope']>;
 
@@ -19,11 +19,11 @@ export interface GatewayPort {
   readonly view: ReadView;
   /** Resolves when the outcome is durable here, and at the owner if that is another gateway. */
   propose(command: Command): Promise<CommandOutcome>;
-  /** Calls after every commit, with the topics that it touched (src/state/topics.ts). Answers how to stop. */
+  /** Calls after every commit, with the topics that it touched (src/state/topics.ts). Returns a function that stops it. */
   onCommit(listener: (touched: ReadonlySet<string>) => void): () => void;
   /** All gateways of the fleet that have not left, this one too. */
   gateways(): readonly GatewayMember[];
-  /** Answers how to stop. */
+  /** Returns a function that stops it. */
   onGatewaysChanged(listener: () => void): () => void;
   /** The gateways of other datacenters. Left out: there are none. */
   readonly wan?: WanPort;
@@ -82,7 +82,7 @@ export interface PartMetrics {
   histogram(name: string, labels?: Readonly<Record<string, string>>): (value: number) => void;
 }
 
-/** The source as it is configured here. */
+/** Consul as it is configured here. */
 export interface SourceSettings {
   /** At least one; the first that answers is used. */
   readonly addresses: readonly string[];

@@ -21,49 +21,49 @@ export interface Phases {
   readonly catalog: PhaseRule | undefined;
   /** The rule that a prefix is in, and all rules below it. */
   under(prefix: string): readonly PhaseRule[];
-  /** Answers how to stop. */
+  /** Returns a function that stops it. */
   onChange(listener: () => void): () => void;
 }
 
 export interface MigrationSettings {
-  /** Undefined: this gateway has no source, and refuses requests that the source would answer. */
+  /** Undefined: this gateway has no Consul configured, and refuses requests that Consul would answer. */
   readonly source: SourceSettings | undefined;
-  /** The identity of the source, in place of one that is made of its servers. */
+  /** The identity of Consul, in place of one that is made of its servers. */
   readonly sourceId: string | undefined;
   /** How long a move of authority may hold writes. */
   readonly holdMsMax: number;
-  /** How far copying may be behind the source at a step. */
+  /** How far copying may be behind Consul at a step. */
   readonly lagMsMax: number;
   /** Keys that may wait to be copied back; with more the way back needs a new copy. */
   readonly reverseKeysMax: number;
   /** The share of keys whose reads are compared, 0 to 100. */
   readonly shadowPercent: number;
   readonly shadowRequestsPerSecondMax: number;
-  /** How long what the source's tokens may do is believed, and the tokens of those who name none. */
+  /** How long what Consul's tokens may do is believed, and the tokens of those who name none. */
   readonly acl: AclSettings;
   /** How much time the evidence for a cutover must cover. */
   readonly reportWindowMs: number;
 }
 
-/** The gateway that copies from the source, and copies the catalog back. */
+/** The gateway that copies from Consul, and copies the catalog back. */
 export interface Copier {
   /** Whether it is this one. */
   readonly isHere: boolean;
-  /** A gateway that would come first has not been asked yet whether it has a source. So it is right after a join. */
+  /** A gateway that would come first has not been asked yet whether it has `migration.source`. So it is right after a join. */
   readonly isProvisional?: boolean;
-  /** Undefined: no gateway that lives has a source. */
+  /** Undefined: no gateway that lives has `migration.source`. */
   readonly nodeName: string | undefined;
-  /** Answers how to stop. */
+  /** Returns a function that stops it. */
   onChange(listener: () => void): () => void;
 }
 
 /**
- * Gateways whose own answers are open to everybody though the source has ACLs. While there are any, nothing that was written to
- * the fleet is copied to the source: anybody may have written it.
+ * Gateways whose own answers are open to everybody though Consul has ACLs. While there are any, nothing that was written to
+ * the fleet is copied to Consul: anybody may have written it.
  */
 export interface OpenGateways {
   names(): readonly string[];
-  /** Answers how to stop. */
+  /** Returns a function that stops it. */
   onChange(listener: () => void): () => void;
 }
 
@@ -73,9 +73,9 @@ export interface PartContext {
   readonly phases: Phases;
   readonly settings: MigrationSettings;
   readonly copier: Copier;
-  /** The connections to the source, shared by all parts; undefined: this gateway has no source. */
+  /** The connections to Consul, shared by all parts; undefined: this gateway has no Consul configured. */
   readonly proxy: SourceProxy | undefined;
-  /** The other datacenters that the source knows. Left out: this gateway has no source. */
+  /** The other datacenters that Consul knows. Left out: this gateway has no Consul configured. */
   readonly datacenters?: { names(): Promise<readonly string[]> } | undefined;
   readonly evidence: EvidenceSink;
   /** What a token of a client allows by now. Left out: everything. */
@@ -100,7 +100,7 @@ export function isTrial({ settings }: Pick<SourceContext, 'settings'>): boolean 
   return settings.source?.isReadOnly === true;
 }
 
-/** What steps and operators ask of the copying from the source. Only the copier has anything to tell. */
+/** What steps and operators ask of the copying from Consul. Only the copier has anything to tell. */
 export interface TailControl {
   /** How far the copying of a rule is; undefined: it has not begun. */
   progress(of: MigrationKind, prefix: string): TailProgress | undefined;
@@ -127,17 +127,17 @@ export interface TailProgress {
   readonly backfilled: boolean;
   readonly items: number;
   readonly bytes: number;
-  /** Items at the source; undefined: they are not counted yet. */
+  /** Items at Consul; undefined: they are not counted yet. */
   readonly itemsTotal: number | undefined;
   readonly itemsPerSecond: number;
-  /** How far this replica may be behind the source. Infinity: that is not known. */
+  /** How far this replica may be behind Consul. Infinity: that is not known. */
   readonly lagMs: number;
   readonly etaMs: number | undefined;
   /** Why copying is slowed down, in words. Empty: it is not. */
   readonly throttledBy: readonly string[];
   /** What the mass-delete breaker asks; undefined: nothing. */
   readonly breaker: string | undefined;
-  /** The index of the source up to which everything was compared. */
+  /** The index of Consul up to which everything was compared. */
   readonly verifiedThroughIndex: number;
   /** Left out for the catalog, and by a copier of an earlier release. */
   readonly uncopied?: UncopiedKeys | undefined;
@@ -174,10 +174,10 @@ export interface ObservedRead {
 /** A write of a client that both sides have. */
 export interface AcknowledgedWrite {
   readonly key: string;
-  /** The source's ModifyIndex. */
+  /** Consul's ModifyIndex. */
   readonly index: number;
   readonly deleted: boolean;
-  /** When the source had acknowledged, and when this gateway had it (monotonic milliseconds). */
+  /** When Consul had acknowledged, and when this gateway had it (monotonic milliseconds). */
   readonly sourceMs: number;
   readonly hereMs: number;
   /** The client's request, and when it came (monotonic): a client expects to read its own writes. */
@@ -194,6 +194,6 @@ export interface EvidenceSink {
   wants?(request: ApiRequest, rules: readonly PhaseRule[]): boolean;
   observed(observed: ObservedRead): void;
   acknowledged(write: AcknowledgedWrite): void;
-  /** Marks a moment in the chart of a report: a step, a fault, a new history of the source. */
+  /** Marks a moment in the chart of a report: a step, a fault, a new history of Consul. */
   mark(what: string, detail: string): void;
 }

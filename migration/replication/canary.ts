@@ -7,14 +7,14 @@ import type { GatewayPort } from '../ports/gateway-port.ts';
 interface Sent {
   readonly value: string;
   readonly atMs: number;
-  /** When the source acknowledged it. */
+  /** When Consul acknowledged it. */
   writtenAtMs: number | undefined;
 }
 
-/** After so many periods a value that the source took should be shown. Guess: that is longer than an election. */
+/** After so many periods a value that Consul took should be shown. Guess: that is longer than an election. */
 const unseenMax = 6;
 
-/** Writes a key at the source now and then, and measures how long this gateway takes to hear of it. */
+/** Writes a key at Consul now and then, and measures how long this gateway takes to hear of it. */
 export class Canary {
   readonly #gateway: GatewayPort;
   readonly #reader: TailReader;
@@ -39,7 +39,7 @@ export class Canary {
     return this.#sent === undefined ? 0 : this.#gateway.monoMs() - this.#sent.atMs;
   }
 
-  /** Why the source does not show a value that it took. Undefined: it does. */
+  /** Why Consul does not show a value that it took. Undefined: it does. */
   get uncertainty(): string | undefined {
     const since = this.#sent?.writtenAtMs;
     const ms = since === undefined ? 0 : this.#gateway.monoMs() - since;

@@ -1,7 +1,7 @@
 import type { MirrorApplied, MirrorRecord } from '../../src/state/migration/mirror.ts';
 import type { CommandOutcome, Command } from '../../src/state/command.ts';
 
-/** A batch was decided in a timeline that is over. The source must be asked again. */
+/** A batch was decided in a timeline that is over. Consul must be asked again. */
 export class Outdated extends Error {
   override readonly name = 'Outdated';
 }

@@ -3,14 +3,14 @@ import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { EvidenceSink, Phases } from '../ports/parts.ts';
 import type { CatalogSource } from './rules/catalog-decision.ts';
-import type { SourceTermOf } from './rules/held.ts';
+import type { SourceTermOf } from './rules/stored.ts';
 import type { ForkEvidence } from './rules/leaf-decision.ts';
-import type { RequestCounter } from './keys/held-cache.ts';
+import type { RequestCounter } from './keys/stored-cache.ts';
 import type { TailLimits } from './limits.ts';
 import type { TailReader } from './reader/tail-reader.ts';
 import type { Throttles } from './throttles.ts';
 
-/** The source as the fleet agreed on it. */
+/** Consul as the fleet agreed on it. */
 export interface SourceFacts extends CatalogSource {
   readonly id: string;
 }
@@ -33,11 +33,11 @@ export interface TailDeps {
   readonly catalogTerm: () => number;
   /** Changes whenever the answers of `termOf` may have changed. */
   readonly termsVersion: () => number;
-  /** To be called when the source contradicts what it said in `timeline`. Resolves when the next timeline is agreed on. */
+  /** To be called when Consul contradicts what it said in `timeline`. Resolves when the next timeline is agreed on. */
   readonly fork: (timeline: number, evidence: readonly ForkEvidence[]) => Promise<void>;
   /** Resolves when copying may go on. Undefined: it may now. */
   readonly paused: () => Promise<void> | undefined;
-  /** To be called when the source does not answer. Copying pauses until the source is known to be the same cluster. */
+  /** To be called when Consul does not answer. Copying pauses until Consul is known to be the same cluster. */
   readonly recheckSource: () => void;
   /** How many blocking queries each rule may have. */
   readonly hotMax: () => number;

@@ -1,4 +1,5 @@
 import { backoffMs } from '../../src/kernel/backoff.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import { ConnectionError } from '../consul/http/connection.ts';
 import { backoffs } from '../consul/http/retry-policy.ts';
@@ -12,9 +13,9 @@ export function pauseAfterFailure(
   return clock.sleep(backoffMs(tries, backoffs.background, random()), signal);
 }
 
-/** An error in words for status. The source's address is left out, since status has it beside. */
+/** An error in words for status. Consul's address is left out, since status has it beside. */
 export function describe(error: unknown): string {
-  const text = error instanceof Error ? error.message : String(error);
+  const text = errorText(error);
   if (/No cluster leader/i.test(text)) return 'Consul has no leader';
   if (error instanceof ConnectionError && error.kind === 'denied') {
     return `Consul refuses the token of this gateway: ${text.slice(text.indexOf('/v1/')).slice(0, 300)}`;
@@ -28,7 +29,7 @@ export function wasInterrupted(error: unknown): boolean {
   return error instanceof ConnectionError && error.kind === 'aborted';
 }
 
-/** Whether the source did not answer. Another cluster may be at its address when it answers again. */
+/** Whether Consul did not answer. Another cluster may be at its address when it answers again. */
 export function isUnreachable(error: unknown): boolean {
   return error instanceof ConnectionError && error.kind === 'unreachable';
 }

@@ -2,7 +2,7 @@
 const memoryMs = 10_000;
 const samplesMax = 2000;
 
-/** How long recent changes took from the source to this gateway, at most. */
+/** How long recent changes took from Consul to this gateway, at most. */
 export class LagMeter {
   readonly #monoMs: () => number;
   readonly #tell: (ms: number) => void;

@@ -32,7 +32,7 @@ export interface TailLimits {
   readonly batchBytesMax: number;
   /** Time between two writes of the canary. */
   readonly canaryMs: number;
-  /** Time between two looks whether the source is the same cluster. */
+  /** Time between two looks whether Consul is the same cluster. */
   readonly identityMs: number;
   /** A source that takes longer to answer is asked less often. */
   readonly sourceLatencyMsMax: number;

@@ -24,7 +24,6 @@ export function untilOthersCaughtUp(
   return (async () => {
     const dueMs = monoMs() + waitMsMax;
     while (isBehind() && monoMs() < dueMs && !signal.aborted) {
-      // oxlint-disable-next-line no-await-in-loop -- a look after the other
       await clock.sleep(lookMs, signal);
     }
     throttles.note(reason, 3000);

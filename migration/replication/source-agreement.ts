@@ -20,7 +20,7 @@ export interface SourceAgreementOptions {
   readonly evidence: EvidenceSink;
   readonly throttles: Throttles;
   readonly tokenGiven: boolean;
-  /** An operator's name for the source, instead of the id that is made of its servers. */
+  /** An operator's name for Consul, instead of the id that is made of its servers. */
   readonly sourceId: string | undefined;
   readonly signal: AbortSignal;
   readonly identityMs: number;
@@ -28,7 +28,7 @@ export interface SourceAgreementOptions {
   readonly onTimeline: () => void;
 }
 
-/** Another cluster answers at the source's address. Nothing is copied from it until an operator accepts it. */
+/** Another cluster answers at Consul's address. Nothing is copied from it until an operator accepts it. */
 export interface OtherCluster {
   readonly expected: string;
   readonly found: string;
@@ -40,7 +40,7 @@ const serversCursor = 'tail-servers';
 /** Servers that gateways tell each other, at most. */
 const serversMax = 64;
 
-/** Which cluster the fleet has agreed on as the source, and which timeline it is in. Copying pauses while that is in doubt. */
+/** Which cluster the fleet has agreed on as the Consul to migrate, and which timeline it is in. Copying pauses while that is in doubt. */
 export class SourceAgreement {
   readonly #options: SourceAgreementOptions;
   #facts: SourceFacts | undefined;
@@ -70,7 +70,7 @@ export class SourceAgreement {
     return this.#timeline;
   }
 
-  /** Resolves when the source answers, and is the cluster that was agreed on. Undefined: it is so now. */
+  /** Resolves when Consul answers, and is the cluster that was agreed on. Undefined: it is so now. */
   untilReached(): Promise<void> | undefined {
     if (this.isReached) return undefined;
     return new Promise((resolve) => this.#waiting.push(resolve));
@@ -92,7 +92,7 @@ export class SourceAgreement {
     return true;
   }
 
-  /** To be called when the source does not answer. Another cluster may be there when it answers again. */
+  /** To be called when Consul does not answer. Another cluster may be there when it answers again. */
   recheck(): void {
     if (this.#facts === undefined || this.#isInDoubt) return;
     this.#isInDoubt = true;
@@ -122,7 +122,7 @@ export class SourceAgreement {
     for (const resolve of this.#waiting.splice(0)) resolve();
   }
 
-  /** To be called when the source contradicts what it said in a timeline. Resolves when the next one is agreed on. */
+  /** To be called when Consul contradicts what it said in a timeline. Resolves when the next one is agreed on. */
   async fork(timeline: number, evidence: readonly ForkEvidence[]): Promise<void> {
     if (timeline < this.#timeline) return;
     // Another cluster contradicts everything, too. That is no fork.
@@ -232,12 +232,12 @@ export class SourceAgreement {
     });
   }
 
-  /** Has the fleet agree on the source. Resolves to why it did not, or to undefined. */
+  /** Has the fleet agree on Consul. Resolves to why it did not, or to undefined. */
   async #set(source: MigrationSource): Promise<string | undefined> {
     const outcome = await this.#options.gateway.propose({ kind: 'migration-source', source });
     if (outcome.kind === 'migration') return undefined;
-    const held = this.#options.phases.source;
-    if (held?.id === source.id && held.timeline >= source.timeline) return undefined;
+    const stored = this.#options.phases.source;
+    if (stored?.id === source.id && stored.timeline >= source.timeline) return undefined;
     return 'message' in outcome ? outcome.message : outcome.kind;
   }
 }

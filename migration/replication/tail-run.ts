@@ -10,7 +10,7 @@ import type { PartContext } from '../ports/parts.ts';
 import { Canary } from './canary.ts';
 import { CatalogTail } from './catalog/catalog-tail.ts';
 import type { TailDeps } from './deps.ts';
-import { RequestCounter } from './keys/held-cache.ts';
+import { RequestCounter } from './keys/stored-cache.ts';
 import { KeyTail } from './keys/key-tail.ts';
 import type { LagMeter } from './lag-meter.ts';
 import type { TailLimits } from './limits.ts';
@@ -34,7 +34,7 @@ export interface TailRunOptions {
 
 type RuleTail = KeyTail | CatalogTail;
 
-/** All copying from the source, for as long as this gateway is the copier. */
+/** All copying from Consul, for as long as this gateway is the copier. */
 export class TailRun {
   readonly agreement: SourceAgreement;
   readonly canary: Canary;

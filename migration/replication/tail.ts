@@ -15,11 +15,11 @@ import { openReader } from './reader/open-reader.ts';
 import { TailRun } from './tail-run.ts';
 import { Throttles } from './throttles.ts';
 
-/** Copies what the source decides to the fleet, for as long as this gateway is the copier. */
+/** Copies what Consul decides to the fleet, for as long as this gateway is the copier. */
 export interface Tail extends MigrationPart, TailControl {
-  /** Keys whose lock a session of the source holds. Only the copier knows them. */
+  /** Keys whose lock a session of Consul holds. Only the copier knows them. */
   heldLocks(): ReadonlySet<string>;
-  /** Takes the other cluster that answers at the source's address as the source. False: there is none. */
+  /** Takes the other cluster that answers at Consul's address as the Consul to migrate. False: there is none. */
   acceptOtherCluster(): boolean;
 }
 
@@ -122,7 +122,7 @@ class LiveTail implements Tail {
     of: MigrationKind,
     prefix: string,
     waitMs: number,
-    isHeld = false,
+    isPaused = false,
   ): Promise<{ readonly entries: number; readonly changed: number }> {
     const run = this.#run;
     if (run === undefined) throw new Error('this gateway does not replicate from Consul');
@@ -136,8 +136,8 @@ class LiveTail implements Tail {
     const ends = await Promise.all(
       tails.map((tail) =>
         tail instanceof CatalogTail
-          ? tail.compareNow(waitMs, isHeld)
-          : tail.compareNow(prefix, waitMs, isHeld),
+          ? tail.compareNow(waitMs, isPaused)
+          : tail.compareNow(prefix, waitMs, isPaused),
       ),
     );
     return {

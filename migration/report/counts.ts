@@ -68,8 +68,8 @@ function clusters(sum: CellSum, of: 'persistent' | 'all', settled: number): read
   let named = 0;
   for (const { hits, keys } of clustersOf(sum, of)) {
     const each = hits / keys;
-    const held = byHits.get(each) ?? { hits: 0, keys: 0 };
-    byHits.set(each, { hits: held.hits + hits, keys: held.keys + keys });
+    const known = byHits.get(each) ?? { hits: 0, keys: 0 };
+    byHits.set(each, { hits: known.hits + hits, keys: known.keys + keys });
     named += hits;
   }
   const keyless = Math.max(0, settled - named) + sum.counts.open;

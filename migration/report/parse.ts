@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { reportModel, reportSchemaName, type Report } from './model.ts';
 import { thresholdsModel, thresholdsSchemaName, type Thresholds } from './thresholds.ts';
@@ -43,7 +44,7 @@ function parseJson(text: string): Result<unknown, string> {
     return ok(JSON.parse(text));
   } catch (error) {
     const cut = !/[}\]]\s*$/.test(text) ? ' (cut short?)' : '';
-    return err(`it is not JSON${cut}: ${error instanceof Error ? error.message : String(error)}`);
+    return err(`it is not JSON${cut}: ${errorText(error)}`);
   }
 }
 
@@ -85,8 +86,8 @@ function contradictionOf(report: Report): string | undefined {
     'staleness.high': histograms?.staleness.high,
   })) {
     if (each === undefined) continue;
-    const held = each.buckets.reduce((sum, [, many]) => sum + many, each.zero);
-    if (held !== each.count) return `histograms.${name} counts ${each.count}, its buckets hold ${held}`;
+    const known = each.buckets.reduce((sum, [, many]) => sum + many, each.zero);
+    if (known !== each.count) return `histograms.${name} counts ${each.count}, its buckets hold ${known}`;
   }
   return undefined;
 }

@@ -7,7 +7,7 @@ import { sharedRequester } from '../consul/read/shared-reader.ts';
 import { ConnectionError } from '../consul/http/connection.ts';
 import { gatewayKeys } from '../consul/rules/gateway-keys.ts';
 
-/** A right as Consul's policies have it, and how the source is asked for it. */
+/** A right as Consul's policies have it, and how Consul is asked for it. */
 interface Right {
   readonly rule: string;
   readonly Resource: string;
@@ -32,8 +32,8 @@ function needed(of: MigrationKind, prefix: string): readonly Right[] {
 }
 
 /**
- * The rights that copying back needs at the source after a cutover, and that the gateways' token lacks, as rules of a policy.
- * Undefined: the source did not tell.
+ * The rights that copying back needs at Consul after a cutover, and that the gateways' token lacks, as rules of a policy.
+ * Undefined: Consul did not tell.
  */
 export function missingRights(
   source: SourceAsker,

@@ -8,7 +8,7 @@ export function isBlocking({ query }: ApiRequest): boolean {
   return query.has('index') && query.get('index') !== '0';
 }
 
-/** While a caller's rights cannot be told here, the source answers what it decides. */
+/** While a caller's rights cannot be told here, Consul answers what it decides. */
 export function hasKnownRights({ caller }: ApiRequest): boolean {
   return caller.refusal?.status !== 500;
 }

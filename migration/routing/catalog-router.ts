@@ -20,7 +20,7 @@ import { hasKnownRights, type Routed } from './asked.ts';
 import { recordsOf, removalsOf } from './node-records.ts';
 import type { SourcePass } from './source-pass.ts';
 import type { WriteAdmission } from './write-admission.ts';
-import type { WriteHolds } from './write-holds.ts';
+import type { WritePauses } from './write-pauses.ts';
 
 /** The endpoints that change the catalog; others that are no GET change nothing that is migrated. */
 const registration = /^\/v1\/catalog\/(register|deregister)$/;
@@ -31,18 +31,18 @@ const relayMsMax = 250;
 /** Routes requests about nodes, services and checks: one rule is about all of them. */
 export class CatalogRouter {
   readonly #context: PartContext;
-  readonly #holds: Pick<WriteHolds, 'held'>;
+  readonly #pauses: Pick<WritePauses, 'pauseOf'>;
   readonly #source: SourcePass;
   readonly #writes: WriteAdmission;
 
   constructor(
     context: PartContext,
-    holds: Pick<WriteHolds, 'held'>,
+    pauses: Pick<WritePauses, 'pauseOf'>,
     source: SourcePass,
     writes: WriteAdmission,
   ) {
     this.#context = context;
-    this.#holds = holds;
+    this.#pauses = pauses;
     this.#source = source;
     this.#writes = writes;
   }
@@ -62,14 +62,14 @@ export class CatalogRouter {
       : undefined;
     if (own !== undefined) return this.#gatewayEntry(asked, own);
     return this.#writes.admit(asked, {
-      held: this.#holds.held('catalog', ''),
+      pause: this.#pauses.pauseOf('catalog', ''),
       rules: catalog === undefined ? [] : [catalog],
       targets: [catalogTarget],
       route: () => this.#write(asked) ?? answerHere(asked),
     });
   }
 
-  /** Changes an entry of a gateway's agent here, and at the source, where clients may read it next. */
+  /** Changes an entry of a gateway's agent here, and at Consul, where clients may read it next. */
   #gatewayEntry(asked: Asked, { here, atSource }: GatewayEntryRequest): RouteResult {
     const result = answerHere({ ...asked, request: here });
     const { gateway, proxy } = this.#context;
@@ -77,7 +77,7 @@ export class CatalogRouter {
     const written = async (): Promise<Reply> => {
       const reply = result.reply(await gateway.propose(result.command));
       if (reply.status !== 200) return reply;
-      // If it fails, the copying back to the source repeats it.
+      // If it fails, the copying back to Consul repeats it.
       const passed = proxy.pass(upstreamRequest(atSource, proxy.highWater), new AbortController().signal);
       await inTime(
         gateway,
@@ -114,7 +114,7 @@ export class CatalogRouter {
     return { ...passed, reply: relayed };
   }
 
-  /** Stores here what a client registered at the source. Trouble with that is not the client's: never rejects. */
+  /** Stores here what a client registered at Consul. Trouble with that is not the client's: never rejects. */
   async #relayInTime(request: ApiRequest): Promise<void> {
     const { gateway } = this.#context;
     const relayed = this.#relay(request).catch((error: unknown) =>
@@ -126,7 +126,7 @@ export class CatalogRouter {
     await inTime(gateway, relayMsMax, relayed);
   }
 
-  /** Stores here what the source holds of the node that a request changed there. */
+  /** Stores here what Consul holds of the node that a request changed there. */
   async #relay(request: ApiRequest): Promise<void> {
     const { gateway, phases, proxy, settings } = this.#context;
     const parsed = decodeJsonBody(request.body);

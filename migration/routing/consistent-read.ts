@@ -6,13 +6,13 @@ import { ownReply } from '../../compat/proxy/replies.ts';
 
 export interface StepCheck {
   /** Resolves when the hold on its keys is over; undefined: there is none. */
-  readonly held: () => Promise<void> | undefined;
+  readonly pause: () => Promise<void> | undefined;
   /** The refusal of a gateway that missed a step; undefined: nothing says that this one did. */
   readonly missedStep: () => Promise<Reply | undefined>;
 }
 
 export interface ConsistentRead extends StepCheck {
-  /** This gateway's own answer; undefined: the source still decides, as far as this gateway knows. */
+  /** This gateway's own answer; undefined: Consul still decides, as far as this gateway knows. */
   readonly here: () => Promise<ProxiedReply> | undefined;
 }
 
@@ -32,23 +32,23 @@ export async function askOwners(
 }
 
 /** Under a hold the term key says nothing: the cutover for which it was raised may be called off. */
-export async function missedStepAfterHold({ held, missedStep }: StepCheck): Promise<Reply | undefined> {
+export async function missedStepAfterPause({ pause, missedStep }: StepCheck): Promise<Reply | undefined> {
   let refusal: Reply | undefined;
   do {
-    await held();
+    await pause();
     refusal = await missedStep();
-  } while (held() !== undefined);
+  } while (pause() !== undefined);
   return refusal;
 }
 
 /**
- * Gives the source's answer to a consistent read only if the source still decided when it answered. After a cutover it has
+ * Gives Consul's answer to a consistent read only if Consul still decided when it answered. After a cutover it has
  * old values and no locks.
  */
 export function whileSourceDecides(passed: ProxiedRequest, read: ConsistentRead): ProxiedRequest {
   const checked = async (reply: ProxiedReply): Promise<ProxiedReply> => {
     if (!showsState(reply)) return reply;
-    const refusal = await missedStepAfterHold(read);
+    const refusal = await missedStepAfterPause(read);
     const instead = read.here() ?? (refusal && ownReply(refusal));
     if (instead === undefined) return reply;
     passed.cancel();

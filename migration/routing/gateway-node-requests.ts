@@ -14,8 +14,8 @@ import type { TxnOp } from '../../src/state/kv/txn.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import { gatewayNodePrefix, ownNodeName, ownNodes } from '../consul/rules/gateway-nodes.ts';
 
-// The services of a gateway's own agent are decided by that gateway, also while the source decides the catalog. The
-// source shows them under a node of another name (see gateway-nodes.ts). Clients may name either node.
+// The services of a gateway's own agent are decided by that gateway, also while Consul decides the catalog.
+// Consul shows them under a node of another name (see gateway-nodes.ts). Clients may name either node.
 
 type Gateway = Pick<GatewayPort, 'view' | 'nodeName' | 'gateways'>;
 
@@ -47,7 +47,7 @@ export function aboutGatewayEntry(request: ApiRequest, gateway: Gateway): Gatewa
   const isKnown =
     serviceIds.some((id) => id && getService(gateway.view, found, id) !== undefined) ||
     checkIds.some((id) => id !== '' && getCheck(gateway.view, found, id) !== undefined);
-  // An agent of the source may have the same name as this gateway's: what is not known here is its own.
+  // An agent of Consul may have the same name as this gateway's: what is not known here is its own.
   if (!isKnown) return undefined;
   return {
     here: withBody(request, renamed(parsed.value, found)),
@@ -64,7 +64,7 @@ const nodeReads: ReadonlySet<string> = new Set([
   '/v1/internal/ui/node/',
 ]);
 
-/** Whether a request reads the node of a gateway or light agent by the name that `/v1/agent/self` gives, which the source does not know. */
+/** Whether a request reads the node of a gateway or light agent by the name that `/v1/agent/self` gives, which Consul does not know. */
 export function readsGatewayNode({ request, route }: Asked, gateway: Gateway): boolean {
   return nodeReads.has(route.path) && ownNodes(gateway).has(request.rest.toLowerCase());
 }

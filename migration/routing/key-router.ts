@@ -23,7 +23,7 @@ import { answerHere, type Asked } from '../../compat/routes/answer-here.ts';
 import { hasKnownRights, isBlocking, type Routed } from './asked.ts';
 import {
   askOwners,
-  missedStepAfterHold,
+  missedStepAfterPause,
   showsState,
   whileSourceDecides,
   type StepCheck,
@@ -40,11 +40,11 @@ import { noSource, ownReplyOf } from './replies.ts';
 import type { SourcePass } from './source-pass.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 import type { WriteAdmission } from './write-admission.ts';
-import type { WriteHolds } from './write-holds.ts';
+import type { WritePauses } from './write-pauses.ts';
 
 export interface KeyRouterParts {
-  readonly holds: Pick<WriteHolds, 'held'>;
-  /** Undefined: this gateway has no source. */
+  readonly pauses: Pick<WritePauses, 'pauseOf'>;
+  /** Undefined: this gateway has no Consul configured. */
   readonly dual: DualWriter | undefined;
   readonly sessions: Pick<SessionStrategy, 'adopt'> | undefined;
   readonly source: SourcePass;
@@ -114,7 +114,7 @@ export class KeyRouter {
     if (rules.length === 0) return undefined;
     if (isMigrating(rules)) countKeyRequest(this.#parts.usage, asked.request);
     return this.#parts.writes.admit(asked, {
-      held: this.#parts.holds.held('kv', key),
+      pause: this.#parts.pauses.pauseOf('kv', key),
       rules,
       targets: [isTree ? treeTarget(key) : keyTarget(key)],
       route: () => {
@@ -126,7 +126,7 @@ export class KeyRouter {
   }
 
   txn(asked: Asked): Routed {
-    const { holds, source, writes } = this.#parts;
+    const { pauses, source, writes } = this.#parts;
     const { request } = asked;
     const own = answerHere(asked);
     if (own.kind !== 'write' || own.command.kind !== 'txn') {
@@ -161,12 +161,12 @@ export class KeyRouter {
       });
     }
     const changesCatalog = ops.some(({ kind }) => kind !== 'kv');
-    const held = [
-      ...keys.map((key) => holds.held('kv', key)),
-      ...(changesCatalog ? [holds.held('catalog', '')] : []),
+    const pause = [
+      ...keys.map((key) => pauses.pauseOf('kv', key)),
+      ...(changesCatalog ? [pauses.pauseOf('catalog', '')] : []),
     ];
     return writes.admit(asked, {
-      held: held.find((each) => each !== undefined),
+      pause: pause.find((each) => each !== undefined),
       rules,
       targets: [...changesOf(ops).targets, ...(changesCatalog ? [catalogTarget] : [])],
       route: () => {
@@ -178,14 +178,14 @@ export class KeyRouter {
   }
 
   #stepCheck(keys: readonly string[], rules: () => readonly PhaseRule[]): StepCheck {
-    const { holds, dual } = this.#parts;
+    const { pauses, dual } = this.#parts;
     return {
-      held: () => keys.map((key) => holds.held('kv', key)).find((each) => each !== undefined),
+      pause: () => keys.map((key) => pauses.pauseOf('kv', key)).find((each) => each !== undefined),
       missedStep: async () => dual?.missedStep(rules().filter(isGuarded)),
     };
   }
 
-  /** The answer to a write that takes a lock whose delay began here, before the source decided its key. */
+  /** The answer to a write that takes a lock whose delay began here, before Consul decided its key. */
   #inLockDelay(asked: Asked): Reply | undefined {
     const own = this.#lockDelays.isAnyRunning ? answerHere(asked) : undefined;
     if (own?.kind !== 'write') return undefined;
@@ -193,7 +193,7 @@ export class KeyRouter {
     return refusal && own.reply(refusal);
   }
 
-  /** Whether a transaction that this gateway refuses is one that it decides. Others the source refuses in its own words. */
+  /** Whether a transaction that this gateway refuses is one that it decides. Others Consul refuses in its own words. */
   #isRefusedHere({ request, context }: Asked): boolean {
     const decoded = decodeTxn(request.body, context.limits);
     if (!decoded.ok || decoded.value.length === 0) return false;
@@ -230,7 +230,7 @@ export class KeyRouter {
   }
 
   /**
-   * Whether the source may have something newer of a key, or of one below it: a lock, or a write of which a client was told
+   * Whether Consul may have something newer of a key, or of one below it: a lock, or a write of which a client was told
    * and that is not stored here yet.
    */
   #isNewerAtSource(key: string, below: boolean): boolean {
@@ -247,7 +247,7 @@ export class KeyRouter {
   }
 
   /**
-   * A consistent list asks the owners first, and counts only if the source still decided its part when it answered. After a
+   * A consistent list asks the owners first, and counts only if Consul still decided its part when it answered. After a
    * step it is read again.
    */
   async #checkedList(merged: MergedLists, request: ApiRequest, signal: AbortSignal): Promise<Reply> {
@@ -265,14 +265,14 @@ export class KeyRouter {
     const end = this.#parts.underWay.begin(isBlocking(request) ? [] : rules());
     const reply = await merged.list(request, signal).finally(end);
     if (!isConsistent || !showsState(reply)) return reply;
-    const refusal = await missedStepAfterHold(this.#stepCheck([request.rest], rules));
+    const refusal = await missedStepAfterPause(this.#stepCheck([request.rest], rules));
     const instead = terms() === before ? refusal : this.#checkedList(merged, request, signal);
     if (instead !== undefined) reply.stored?.release();
     return instead ?? reply;
   }
 
   /**
-   * A write at the source that checks the term keys of its rules; in the phases that are dual it is made here, too.
+   * A write at Consul that checks the term keys of its rules; in the phases that are dual it is made here, too.
    * Undefined: it is only passed on. `own`: what this gateway's route makes of it.
    */
   #writeGuarded(asked: Asked, rules: readonly PhaseRule[], own?: RouteResult): DeferredReply | undefined {
@@ -281,7 +281,7 @@ export class KeyRouter {
     const guarded = rules.filter(isGuarded);
     if (dual === undefined || guarded.length === 0 || isGatewayKey(request.rest)) return undefined;
     const parsed = own ?? answerHere(asked);
-    // What this gateway would refuse the source refuses in its own words, or takes: then the live tail finds it.
+    // What this gateway would refuse Consul refuses in its own words, or takes: then the live tail finds it.
     if (parsed.kind !== 'write') return undefined;
     const reply = rules.some(({ phase }) => isDual(phase))
       ? dual.write(request, parsed.command, rules)
@@ -289,7 +289,7 @@ export class KeyRouter {
     return reply && { kind: 'deferred', reply };
   }
 
-  /** A write that this fleet decides. It may take a lock with a session that only the source has yet. */
+  /** A write that this fleet decides. It may take a lock with a session that only Consul has yet. */
   #decideHere(own: RouteResult): RouteResult {
     const { sessions } = this.#parts;
     const { gateway } = this.#context;

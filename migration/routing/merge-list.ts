@@ -16,13 +16,13 @@ import type { KeyRow, ReadView, ScannedRow } from '../../src/state/store.ts';
 import { decodedSlices } from '../consul/read/decode-in-slices.ts';
 import { isGatewayKey } from '../consul/rules/gateway-keys.ts';
 
-/** Merges the source's list with the keys here. Both are in the order of their keys, so only a slice of each is in memory. */
+/** Merges Consul's list with the keys here. Both are in the order of their keys, so only a slice of each is in memory. */
 export class ListMerge {
   /** The highest index of the keys that this gateway answers for. */
   indexHere = 0;
   /** Whether some of those are left out, since the client may not see them. */
   hidesHere = false;
-  /** False: the body ended early, since the source's is no list or the client is gone. */
+  /** False: the body ended early, since Consul's is no list or the client is gone. */
   isWhole = false;
   readonly #request: ApiRequest;
   readonly #isHere: (key: string) => boolean;
@@ -47,7 +47,7 @@ export class ListMerge {
     );
     try {
       let next = rows.next();
-      /** Adds the keys here that come before a key of the source, or all. True: a slice is full first. */
+      /** Adds the keys here that come before a key of Consul, or all. True: a slice is full first. */
       const fillsSlice = (before?: string): boolean => {
         for (; next.done !== true && !list.isSliceFull; next = rows.next()) {
           if (before !== undefined && compareUtf8(next.value.key, before) >= 0) break;
@@ -75,7 +75,7 @@ export class ListMerge {
     this.isWhole = !signal.aborted;
   }
 
-  /** The key of an item of the source. Undefined: the list does not show the item. */
+  /** The key of an item of Consul. Undefined: the list does not show the item. */
   #keyThere(item: JsonValue): string | undefined {
     const key = isJsonObject(item) ? item['Key'] : item;
     return typeof key !== 'string' || isGatewayKey(key) || this.#isHere(key) ? undefined : key;

@@ -30,7 +30,7 @@ export function isListing({ query }: ApiRequest): boolean {
 }
 
 /**
- * Lists over keys of which the source answers for some, and this gateway for others. The two sides have no index in common,
+ * Lists over keys of which Consul answers for some, and this gateway for others. The two sides have no index in common,
  * so each list gets indexes of its own.
  */
 export class MergedLists {
@@ -56,7 +56,7 @@ export class MergedLists {
     const request = known === undefined ? asked : await renewed(asked);
     const lost = refusalOf(request.caller);
     if (lost !== undefined) return lost;
-    // The source's list is kept before it is merged: Consul cuts off an answer that is read slowly.
+    // Consul's list is kept before it is merged: Consul cuts off an answer that is read slowly.
     const source = await this.#proxy.passAndRead<KeptBody & { readonly refusal?: Reply }>(
       sourceRequest(request),
       signal,
@@ -134,7 +134,7 @@ export class MergedLists {
       };
       look().catch(reject);
     });
-    // The read that follows meets trouble with the source again.
+    // The read that follows meets trouble with Consul again.
     const source = this.#proxy.pass(sourceRequest(request, known.source), done.signal);
     try {
       await Promise.race([here, source]);
@@ -146,8 +146,8 @@ export class MergedLists {
   }
 
   /**
-   * Tells of each key of a list whether this gateway answers for it. Keys in local-reads are the source's in a consistent list,
-   * and in one that is merged only because the source may have something newer of them.
+   * Tells of each key of a list whether this gateway answers for it. Keys in local-reads are Consul's in a consistent list,
+   * and in one that is merged only because Consul may have something newer of them.
    */
   #keysHere({ query, rest: prefix }: ApiRequest): (key: string) => boolean {
     const { phases } = this.#context;

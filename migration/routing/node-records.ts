@@ -43,7 +43,7 @@ export function recordsOf(
   return records;
 }
 
-/** Deletions of what a client deregistered at the source, as far as `found`, which was read afterwards, does not have it. */
+/** Deletions of what a client deregistered at Consul, as far as `found`, which was read afterwards, does not have it. */
 export function removalsOf(
   view: ReadView,
   removed: { readonly node: string; readonly serviceId: string; readonly checkId: string },
@@ -62,11 +62,11 @@ export function removalsOf(
     const ofService = serviceId !== '' && checkValue(row).serviceId.toLowerCase() === serviceId.toLowerCase();
     return !checks.has(id) && (whole || ofService || id === checkId.toLowerCase());
   };
-  const held = getNode(view, node);
+  const stored = getNode(view, node);
   return [
     ...[...checksOfNode(view, node)].filter(isNamed),
     ...[...servicesOfNode(view, node)].filter(isNamed),
-    ...(whole && found.node === null && held !== undefined ? [held] : []),
+    ...(whole && found.node === null && stored !== undefined ? [stored] : []),
   ].map((row) => ({
     kind: row.kind as MirrorRecord['kind'],
     key: row.key,

@@ -26,14 +26,14 @@ import { replyOf } from './replies.ts';
 import { SourcePass } from './source-pass.ts';
 import { RequestsUnderWay } from './under-way.ts';
 import { WriteAdmission } from './write-admission.ts';
-import type { WriteHolds } from './write-holds.ts';
+import type { WritePauses } from './write-pauses.ts';
 
 export interface PhaseInterceptorParts {
-  readonly holds: Pick<WriteHolds, 'held'>;
+  readonly pauses: Pick<WritePauses, 'pauseOf'>;
   readonly usage: UsageCounts;
-  /** Undefined: this gateway has no source. */
+  /** Undefined: this gateway has no Consul configured. */
   readonly dual: DualWriter | undefined;
-  /** Routes `/v1/session/*`. Undefined: this gateway has no source. */
+  /** Routes `/v1/session/*`. Undefined: this gateway has no Consul configured. */
   readonly sessions: SessionStrategy | undefined;
 }
 
@@ -63,7 +63,7 @@ export class PhaseInterceptor implements Interceptor {
     const writes = new WriteAdmission(underWay, (asked) => this.#answer(asked));
     this.#source = source;
     this.#keys = new KeyRouter(context, { ...parts, source, writes, underWay });
-    this.#catalog = new CatalogRouter(context, parts.holds, source, writes);
+    this.#catalog = new CatalogRouter(context, parts.pauses, source, writes);
     this.#datacenters = new DatacenterRouter(context, source);
     this.#queries = new QueryRouter(context, { ...parts, source, writes, underWay });
   }
@@ -78,12 +78,12 @@ export class PhaseInterceptor implements Interceptor {
     this.#stopSource();
   }
 
-  /** Queries of clients that wait at the source. */
+  /** Queries of clients that wait at Consul. */
   get waitingAtSource(): number {
     return this.#source.waiting;
   }
 
-  /** How often clients used endpoints that the source has and that are refused here. */
+  /** How often clients used endpoints that Consul has and that are refused here. */
   get unsupportedEndpoints(): Readonly<Record<string, number>> {
     return this.#source.unsupported.counts;
   }
@@ -160,7 +160,7 @@ export class PhaseInterceptor implements Interceptor {
     return { ...passed, reply };
   }
 
-  /** They are the source's until the fleet has taken them over, also when the source decides no key any more. */
+  /** They are Consul's until the fleet has taken them over, also when Consul decides no key any more. */
   #acl(asked: Asked): Routed {
     if (asked.context.acl?.isOn === true) return undefined;
     const acl = this.#context.phases.source?.acl;

@@ -15,13 +15,13 @@ import { hasKnownRights, isBlocking, type Routed } from './asked.ts';
 import type { SourcePass } from './source-pass.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 import type { WriteAdmission } from './write-admission.ts';
-import type { WriteHolds } from './write-holds.ts';
+import type { WritePauses } from './write-pauses.ts';
 
 /** How long a client waits for the other side, which may be across a WAN, to have its change. Replication brings it anyway. */
 const otherSideMsMax = 3000;
 
 export interface QueryRouterParts {
-  readonly holds: Pick<WriteHolds, 'held'>;
+  readonly pauses: Pick<WritePauses, 'pauseOf'>;
   readonly source: SourcePass;
   readonly writes: WriteAdmission;
   readonly underWay: RequestsUnderWay;
@@ -43,11 +43,11 @@ export class QueryRouter {
   route(asked: Asked): Routed {
     const { request } = asked;
     const { catalog } = this.#context.phases;
-    const { holds, source, writes, underWay } = this.#parts;
+    const { pauses, source, writes, underWay } = this.#parts;
     if (catalog === undefined) return source.passUnruled(asked);
     if (request.method !== 'GET') {
       return writes.admit(asked, {
-        held: holds.held('catalog', ''),
+        pause: pauses.pauseOf('catalog', ''),
         rules: [catalog],
         targets: [catalogTarget],
         route: () => this.#write(asked),
@@ -64,7 +64,7 @@ export class QueryRouter {
   #isReadHere(request: ApiRequest): boolean {
     const { gateway, phases, proxy } = this.#context;
     const phase = phases.catalog?.phase ?? 'passthrough';
-    // The source still has the queries if the catalog was moved by an earlier release, which left them there.
+    // Consul still has the queries if the catalog was moved by an earlier release, which left them there.
     if (phase !== 'final' && proxy !== undefined && gateway.view.tableIndex(Kind.preparedQuery) === 0)
       return false;
     if (authorityOf(phase) === 'here') return true;
@@ -86,7 +86,7 @@ export class QueryRouter {
     return { ...passed, reply: relayed };
   }
 
-  /** Creates a query at the source first, which chooses ids itself. So the query keeps its id on the way back. */
+  /** Creates a query at Consul first, which chooses ids itself. So the query keeps its id on the way back. */
   #create(asked: Asked, result: RouteResult): RouteResult {
     const { gateway, proxy, settings } = this.#context;
     if (result.kind !== 'write' || result.command.kind !== 'prepared-query-put' || proxy === undefined) {
@@ -117,7 +117,7 @@ export class QueryRouter {
     return { kind: 'deferred', reply: create() };
   }
 
-  /** Stores here what a client changed at the source. Trouble with that is not the client's: never rejects. */
+  /** Stores here what a client changed at Consul. Trouble with that is not the client's: never rejects. */
   async #relayInTime(request: ApiRequest, reply: ProxiedReply): Promise<void> {
     const { gateway } = this.#context;
     const isNew = request.method === 'POST' && reply.body instanceof Uint8Array;

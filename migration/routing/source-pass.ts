@@ -14,13 +14,13 @@ import { SourceReplyObserver } from './source-reply-observer.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 import { UnsupportedEndpoints } from './unsupported-endpoints.ts';
 
-/** Passes requests of clients on to the source. */
+/** Passes requests of clients on to Consul. */
 export class SourcePass {
   readonly unsupported = new UnsupportedEndpoints();
   readonly #context: PartContext;
   readonly #underWay: RequestsUnderWay;
   readonly #observer: SourceReplyObserver;
-  /** Each looks whether a query that waits at the source is to be answered here now. */
+  /** Each looks whether a query that waits at Consul is to be answered here now. */
   readonly #waits = new Set<() => void>();
   #decidesAny = false;
 
@@ -30,7 +30,7 @@ export class SourcePass {
     this.#observer = new SourceReplyObserver(context);
   }
 
-  /** Answers how to stop. */
+  /** Returns a function that stops it. */
   start(): () => void {
     const { phases } = this.#context;
     const look = (): void => {
@@ -41,24 +41,24 @@ export class SourcePass {
     return phases.onChange(look);
   }
 
-  /** Whether the source decides anything that is migrated. */
+  /** Whether Consul decides anything that is migrated. */
   get decidesAny(): boolean {
     return this.#decidesAny;
   }
 
-  /** Queries of clients that wait at the source. */
+  /** Queries of clients that wait at Consul. */
   get waiting(): number {
     return this.#waits.size;
   }
 
-  /** Routes a request that no rule is about: the source answers it for as long as it decides anything. */
+  /** Routes a request that no rule is about: Consul answers it for as long as it decides anything. */
   passUnruled(asked: Asked): Routed {
     return this.#decidesAny ? this.pass(asked) : undefined;
   }
 
   /**
    * `rules`: of what the request reads. `isHere`: whether this gateway answers such a request by now; a query that waits at
-   * the source is then answered here.
+   * Consul is then answered here.
    */
   pass(asked: Asked, rules: readonly PhaseRule[] = [], isHere?: () => boolean): ProxiedRequest | Reply {
     const { proxy, gateway } = this.#context;

@@ -4,7 +4,7 @@ import type { ApiRequest } from '../../compat/wire/http.ts';
 /** Paths that are no endpoints here and are counted, at most: clients choose them. */
 const unknownMax = 64;
 
-/** Counts, by endpoint, requests that the source answers and that this fleet would refuse. */
+/** Counts, by endpoint, requests that Consul answers and that this fleet would refuse. */
 export class UnsupportedEndpoints {
   readonly #counts = new Map<string, number>();
   #unknown = 0;
@@ -12,12 +12,12 @@ export class UnsupportedEndpoints {
   note(request: ApiRequest, route: Route): void {
     if (route.state !== 'refused' && route.state !== 'later') return;
     const name = `${request.method} ${route.path === '' ? shortened(request.path) : route.path}`;
-    const held = this.#counts.get(name);
-    if (held === undefined && route.path === '') {
+    const stored = this.#counts.get(name);
+    if (stored === undefined && route.path === '') {
       if (this.#unknown >= unknownMax) return;
       this.#unknown += 1;
     }
-    this.#counts.set(name, (held ?? 0) + 1);
+    this.#counts.set(name, (stored ?? 0) + 1);
   }
 
   get counts(): Readonly<Record<string, number>> {

@@ -7,7 +7,7 @@ import type { RequestsUnderWay } from './under-way.ts';
 
 export interface AdmittedWrite {
   /** Resolves when a hold on what is written is over; undefined: there is none. */
-  readonly held: Promise<void> | undefined;
+  readonly pause: Promise<void> | undefined;
   readonly rules: readonly PhaseRule[];
   readonly targets: readonly WriteTarget[];
   /** Routes the write. */
@@ -25,9 +25,9 @@ export class WriteAdmission {
     this.#answer = answer;
   }
 
-  admit(asked: Asked, { held, rules, targets, route }: AdmittedWrite): RouteResult | ProxiedRequest {
+  admit(asked: Asked, { pause, rules, targets, route }: AdmittedWrite): RouteResult | ProxiedRequest {
     // The other side may decide when the hold is over.
-    if (held !== undefined) return { kind: 'deferred', reply: held.then(() => this.#answer(asked)) };
+    if (pause !== undefined) return { kind: 'deferred', reply: pause.then(() => this.#answer(asked)) };
     const end = this.#underWay.begin(rules, targets);
     let result: RouteResult | ProxiedRequest;
     try {

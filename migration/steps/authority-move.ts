@@ -1,7 +1,8 @@
+import { errorText } from '../../src/kernel/error-text.ts';
 import type { MigrationKind, Phase, PhaseRule } from '../../src/state/migration/phases.ts';
 import { learnMs, type HoldAnswer, type LogPosition } from './step-messages.ts';
 
-// How authority moves: no gateway writes for a moment, every gateway gets everything, the term key at the source rises, and
+// How authority moves: no gateway writes for a moment, every gateway gets everything, the term key at Consul rises, and
 // the step is made. Every hold ends by itself, so the coordinator may die at any point: then writes go on as before.
 
 export interface Move {
@@ -11,7 +12,7 @@ export interface Move {
   readonly to: Phase;
   /** How long writes may be held, milliseconds. */
   readonly holdMsMax: number;
-  /** On the way back: the operator accepts that the source's word stands for keys that were written there past the gateways. */
+  /** On the way back: the operator accepts that Consul's word stands for keys that were written there past the gateways. */
   readonly acceptsContested?: boolean;
 }
 
@@ -27,7 +28,7 @@ export interface MoveActions {
   /** Resolves once a gateway has these logs up to these places. */
   untilSeen(name: string, heads: readonly LogPosition[], waitMs: number): Promise<void>;
   /**
-   * Lets the copier store what differs from the source below the prefix. Before the hold it reads everything, and under it what
+   * Lets the copier store what differs from Consul below the prefix. Before the hold it reads everything, and under it what
    * changed since.
    */
   compare(
@@ -35,27 +36,27 @@ export interface MoveActions {
     isHeld: boolean,
   ): Promise<{ readonly entries: number; readonly changed: number; readonly head: LogPosition }>;
   /**
-   * Copies to the source what was written here. Before the hold both sides are compared, too; under it the source takes over
-   * the locks that are held here. `contested`: keys that somebody wrote at the source past the gateways.
+   * Copies to Consul what was written here. Before the hold both sides are compared, too; under it Consul takes over
+   * the locks that are held here. `contested`: keys that somebody wrote at Consul past the gateways.
    */
   copyBack(
     waitMs: number,
     isHeld: boolean,
   ): Promise<{ readonly drained: boolean; readonly contested: number }>;
-  /** Gives the session of each held lock a twin. False: one of them has ended at the source since the comparison. */
+  /** Gives the session of each held lock a twin. False: one of them has ended at Consul since the comparison. */
   pairHolders(): Promise<boolean>;
-  /** Returns the locks that the source took over to the keeper, where the move is called off. */
+  /** Returns the locks that Consul took over to the keeper, where the move is called off. */
   keepLocks(): Promise<void>;
-  /** From then on the source refuses writes of gateways that have not heard of the step. */
+  /** From then on Consul refuses writes of gateways that have not heard of the step. */
   raiseTermKey(waitMs: number): Promise<void>;
   /** Takes that back where the move is called off. */
   restoreTermKey(): Promise<void>;
   /**
-   * Resolves once gateways that do not take part cannot write at the source any more, after the term key has risen.
+   * Resolves once gateways that do not take part cannot write at Consul any more, after the term key has risen.
    * Undefined: all gateways take part.
    */
   readonly untilLeasesExpire: ((waitMs: number) => Promise<void>) | undefined;
-  /** The highest index that the source has shown. */
+  /** The highest index that Consul has shown. */
   sourceIndex(): number;
   /** Makes the step. `fences`: how far the log of each gateway counts under the old term. `head`: where the step is logged. */
   step(
@@ -174,7 +175,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     }
 
     if (!isBack && copier !== undefined) {
-      // An entry that came after the comparison could bring back a key that the source has deleted.
+      // An entry that came after the comparison could bring back a key that Consul has deleted.
       enter('heads');
       await actions.untilSeen(copier, [...heads.values()], leftMs());
     }
@@ -219,7 +220,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     enter('done');
     return result;
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = errorText(error);
     const outcome = { kind: 'called-off', at, why, heldMs: heldMs() } as const;
     actions.stage('called-off');
     // Only the next leader knows whether anything is to be undone. The holds end by themselves.

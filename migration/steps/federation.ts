@@ -1,9 +1,10 @@
 import { z } from 'zod';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { ok, type Result } from '../../src/kernel/result.ts';
 import { authorityOf, phases, type Phase } from '../../src/state/migration/phases.ts';
 import type { SourceContext } from '../ports/parts.ts';
 import { readAclPrimary, readDatacenters } from '../consul/read/inventory.ts';
-import type { Verdict } from '../gates/gate.ts';
+import type { GateFinding } from '../gates/gate.ts';
 
 // The other datacenters of Consul's federation, and the steps that have to wait for them.
 //
@@ -30,7 +31,7 @@ const statusForm = z.object({
   rules: z.array(z.object({ phase: z.enum(phases), rehearsal: z.boolean().optional() })),
 });
 
-/** Undefined: this gateway has no source. */
+/** Undefined: this gateway has no Consul configured. */
 export async function readFederation(context: SourceContext): Promise<Federation | undefined> {
   const { gateway, proxy, settings } = context;
   if (proxy === undefined) return undefined;
@@ -58,7 +59,7 @@ async function readDatacenter({ gateway, settings }: SourceContext, name: string
     const phase = phases.find((each) => rules.some((rule) => rule.phase === each)) ?? 'final';
     return { name, gateways: 'alive', phase, problem: '' };
   } catch (error) {
-    return untold(error instanceof Error ? error.message : String(error));
+    return untold(errorText(error));
   }
 }
 
@@ -75,7 +76,7 @@ const isCutOver = ({ phase }: Datacenter): boolean => phase !== null && authorit
 const listed = (some: readonly Datacenter[]): string => some.map(datacenterText).join('; ');
 
 /** The gate of a step into `cutover` or `final`. What cannot be read only warns: `final` must be possible after Consul has died. */
-export function federationVerdict(federation: Federation | undefined, to: Phase): Verdict {
+export function federationVerdict(federation: Federation | undefined, to: Phase): GateFinding {
   if (federation?.ok !== true) return notChecked(federation);
   const all = federation.value;
   if (all.length === 0) return { state: 'green', detail: 'Consul is not federated' };
@@ -107,7 +108,7 @@ export function federationVerdict(federation: Federation | undefined, to: Phase)
 }
 
 /** The gate of `migrate acl`: Consul's secondaries cannot replicate from gateways. */
-export async function readAclReplicationVerdict(context: SourceContext): Promise<Verdict> {
+export async function readAclReplicationVerdict(context: SourceContext): Promise<GateFinding> {
   const { gateway, proxy, settings } = context;
   const federation = await readFederation(context);
   if (federation?.ok !== true || proxy === undefined) return notChecked(federation);
@@ -128,7 +129,7 @@ export async function readAclReplicationVerdict(context: SourceContext): Promise
   };
 }
 
-function notChecked(federation: Federation | undefined): Verdict {
+function notChecked(federation: Federation | undefined): GateFinding {
   const why = federation?.ok === false ? federation.error : 'this gateway has no migration.source';
   return { state: 'green', warns: true, detail: `other datacenters could not be checked: ${why}` };
 }

@@ -3,7 +3,7 @@ import type { SourceContext } from '../ports/parts.ts';
 import { readAgents, readMesh, type Agents } from '../consul/read/inventory.ts';
 import { uncopiedText, type UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
 import { federationVerdict, type Federation } from './federation.ts';
-import type { Verdict } from '../gates/gate.ts';
+import type { GateFinding } from '../gates/gate.ts';
 
 // What a migration leaves at Consul, and what to do about it. The plan and the gates show the same texts.
 // What cannot be read is a warning and blocks no step: `final` must be possible after Consul has died.
@@ -16,7 +16,7 @@ export interface LeftBehind {
 
 const namesShown = 5;
 
-/** Undefined: this gateway has no source. */
+/** Undefined: this gateway has no Consul configured. */
 export async function readLeftBehind({ proxy, settings }: SourceContext): Promise<LeftBehind | undefined> {
   if (proxy === undefined) return undefined;
   const asker = { source: proxy, token: settings.source?.token ?? '' };
@@ -46,10 +46,16 @@ export async function leftBehindLines(
     .map(({ detail }) => detail);
 }
 
-const clean = (detail: string): Verdict => ({ state: 'green', detail });
-const warning = (detail: string): Verdict => ({ state: 'green', detail, warns: true, namesCatalog: true });
-const red = (detail: string): Verdict => ({ state: 'red', detail, namesCatalog: true });
-const notChecked = (what: string, why: string): Verdict => warning(`${what} could not be checked: ${why}`);
+const clean = (detail: string): GateFinding => ({ state: 'green', detail });
+const warning = (detail: string): GateFinding => ({
+  state: 'green',
+  detail,
+  warns: true,
+  namesCatalog: true,
+});
+const red = (detail: string): GateFinding => ({ state: 'red', detail, namesCatalog: true });
+const notChecked = (what: string, why: string): GateFinding =>
+  warning(`${what} could not be checked: ${why}`);
 const noSource = notChecked('Consul', 'this gateway has no migration.source');
 
 function listed(names: readonly string[]): string {
@@ -63,7 +69,7 @@ function listed(names: readonly string[]): string {
 }
 
 /** Undefined: the gateway that would know does not tell. */
-export function uncopiedKeysVerdict(uncopied: UncopiedKeys | undefined): Verdict {
+export function uncopiedKeysVerdict(uncopied: UncopiedKeys | undefined): GateFinding {
   if (uncopied === undefined) return notChecked('keys', 'no gateway of this release is replicating them');
   if (uncopied.count === 0) return clean('every key can be copied');
   const detail =
@@ -72,7 +78,7 @@ export function uncopiedKeysVerdict(uncopied: UncopiedKeys | undefined): Verdict
   return { state: 'red', detail, keys: uncopied.some.map(({ key }) => key) };
 }
 
-export function clientAgentsVerdict(left: LeftBehind | undefined): Verdict {
+export function clientAgentsVerdict(left: LeftBehind | undefined): GateFinding {
   if (left === undefined) return noSource;
   if (!left.agents.ok) return notChecked('client agents', left.agents.error);
   const { clients } = left.agents.value;
@@ -83,7 +89,7 @@ export function clientAgentsVerdict(left: LeftBehind | undefined): Verdict {
   );
 }
 
-export function serversVerdict(left: LeftBehind | undefined): Verdict {
+export function serversVerdict(left: LeftBehind | undefined): GateFinding {
   const known = left?.agents.ok === true ? ` ${listed(left.agents.value.servers)}` : '';
   return warning(
     `Consul's servers${known} stay in the catalog as passing nodes until they are deregistered. ` +
@@ -91,7 +97,7 @@ export function serversVerdict(left: LeftBehind | undefined): Verdict {
   );
 }
 
-export function meshVerdict(left: LeftBehind | undefined): Verdict {
+export function meshVerdict(left: LeftBehind | undefined): GateFinding {
   if (left === undefined) return noSource;
   const { found, unread } = left.mesh;
   if (found.length === 0)
@@ -103,7 +109,7 @@ export function meshVerdict(left: LeftBehind | undefined): Verdict {
 }
 
 /** `tokenless`: gateways that have no token for DNS, while Consul denies by default. */
-export function dnsTokenVerdict(tokenless: readonly string[]): Verdict {
+export function dnsTokenVerdict(tokenless: readonly string[]): GateFinding {
   if (tokenless.length === 0) return clean('DNS has a token, or needs none');
   return warning(
     `Consul denies by default, and DNS has no token at ${listed(tokenless)}. Every name that the anonymous token may not ` +

@@ -79,7 +79,7 @@ const clockDrift = 0.1;
 
 export interface StepCoordinatorParts extends GateFactParts {
   readonly zones: () => Zones;
-  /** Resolves once the sessions of the source are here. */
+  /** Resolves once the sessions of Consul are here. */
   readonly sessionsReady: (waitMs: number) => Promise<void>;
   /** See `SessionPairs.pairHolders`. */
   readonly pairHolders: (prefix: string) => Promise<boolean>;
@@ -348,7 +348,7 @@ export class StepCoordinator {
     const holdMsMax = holdMsOf(order.hold ?? '') ?? settings.holdMsMax;
     const acceptsContested = overridden.includes(writesPastGateways);
     const outcome = await moveAuthority({ of, prefix, from, to, holdMsMax, acceptsContested }, actions);
-    // Of keys that were written at the source past the gateways the source's word stands from now on.
+    // Of keys that were written at Consul past the gateways Consul's word stands from now on.
     if (outcome.kind === 'moved' && acceptsContested) await actions.compare(actMs, false).catch(() => {});
     return outcome;
   }

@@ -85,14 +85,14 @@ export const drainCall = z.object({
   waitMs,
   /** Logs that must have arrived before it is known what is to be copied back. */
   heads: heads.default([]),
-  /** Writes are held: the source is to take over what it needs to decide from now on. */
+  /** Writes are held: Consul is to take over what it needs to decide from now on. */
   isHeld: z.boolean().default(false),
   /** The operator accepts that locks are lost. */
   mayLoseLocks: z.boolean().default(false),
 });
 export const drainAnswer = z.object({
   drained: z.boolean(),
-  /** Keys that were written at the source past the gateways. */
+  /** Keys that were written at Consul past the gateways. */
   contested: z.int().nonnegative().default(0),
 });
 export const keptCall = z.object({ key: prefixSchema, waitMs });

@@ -8,7 +8,7 @@ import type { PartContext, TailControl } from '../ports/parts.ts';
 import { serveLong } from '../fleet/long-call.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import type { PhaseInterceptor } from '../routing/phase-interceptor.ts';
-import type { WriteHolds } from '../routing/write-holds.ts';
+import type { WritePauses } from '../routing/write-pauses.ts';
 import {
   actingCall,
   compareCall,
@@ -27,23 +27,23 @@ const pollMs = 10;
 const drainShare = 0.6;
 
 export interface ParticipantParts {
-  readonly holds: WriteHolds;
+  readonly pauses: WritePauses;
   readonly interceptor: PhaseInterceptor;
-  /** Copies from the source; undefined: this gateway has none. */
+  /** Copies from Consul; undefined: this gateway has none. */
   readonly tail: TailControl | undefined;
   readonly reverse: KeyCopyBack;
-  /** Undefined: this gateway has no source. */
+  /** Undefined: this gateway has no Consul configured. */
   readonly sessions: Pick<SessionPairs, 'ending'> | undefined;
-  /** Copies the catalog back; undefined: this gateway has no source. */
+  /** Copies the catalog back; undefined: this gateway has no Consul configured. */
   readonly exported: Pick<CatalogExportPart, 'drained'> | undefined;
 }
 
-/** Answers the coordinator of a step for this gateway. Answers how to stop. */
+/** Answers the coordinator of a step for this gateway. Returns a function that stops it. */
 export function serveStepCalls(context: PartContext, parts: ParticipantParts): () => void {
   const { gateway, phases } = context;
-  const { holds, interceptor, tail, reverse, exported, sessions } = parts;
+  const { pauses, interceptor, tail, reverse, exported, sessions } = parts;
   /** The rules, at the steps at which they were held. */
-  const heldRules = new Map<
+  const pausedRules = new Map<
     string,
     { readonly of: MigrationKind; readonly prefix: string; readonly step: number }
   >();
@@ -53,7 +53,6 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
     const dueMs = gateway.monoMs() + waitMs;
     while (!isSo()) {
       if (gateway.monoMs() >= dueMs) return false;
-      // oxlint-disable-next-line no-await-in-loop -- a poll
       await gateway.clock.sleep(pollMs);
     }
     return true;
@@ -75,9 +74,9 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
     const now = stepOf(of, prefix);
     if (now !== step)
       throw new Error(`${ruleText(of, prefix)} is at step ${now} at this gateway, not at ${step}`);
-    heldRules.set(id, { of, prefix, step });
-    const isNew = holds.hold(id, of, prefix, forMs, () => {
-      heldRules.delete(id);
+    pausedRules.set(id, { of, prefix, step });
+    const isNew = pauses.begin(id, of, prefix, forMs, () => {
+      pausedRules.delete(id);
       gateway.log.warn(
         { prefix, forMs },
         'writes were paused, and are resumed: the step was not made in time',
@@ -100,8 +99,8 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
 
   gateway.serve('release', (body) => {
     const { id } = releaseCall.parse(body);
-    heldRules.delete(id);
-    holds.release(id);
+    pausedRules.delete(id);
+    pauses.release(id);
     return Promise.resolve({});
   });
 
@@ -148,12 +147,12 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
   });
 
   return phases.onChange(() => {
-    for (const [id, { of, prefix, step }] of heldRules) {
+    for (const [id, { of, prefix, step }] of pausedRules) {
       if (stepOf(of, prefix) <= step) continue;
-      heldRules.delete(id);
+      pausedRules.delete(id);
       // A gateway that has not heard of the step yet reads at the side that decided before. So nothing is written at the other
       // one until all have heard, when the coordinator ends the hold. It may be gone, too.
-      holds.hold(id, of, prefix, learnMs, () => {});
+      pauses.begin(id, of, prefix, learnMs, () => {});
     }
   });
 }

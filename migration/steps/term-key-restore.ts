@@ -1,3 +1,4 @@
+import { errorText } from '../../src/kernel/error-text.ts';
 import type { PhaseRule } from '../../src/state/migration/phases.ts';
 import type { Zones } from '../../src/state/zones/zones.ts';
 import { actsFor, leadershipOf } from '../ports/leadership.ts';
@@ -9,7 +10,7 @@ import { isDenied, putOp, readTxnAnswer, txnBody } from '../consul/write/consul-
 import { termKey } from '../consul/write/term-keys.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import { isGuarded } from '../dual-write/missed-step.ts';
-import type { WriteHolds } from '../routing/write-holds.ts';
+import type { WritePauses } from '../routing/write-pauses.ts';
 
 /** How a gateway owns the zone of a prefix that is cut over. */
 export interface Ownership {
@@ -29,7 +30,7 @@ function isLater(text: string, than: Ownership): boolean {
   return (zoneTerm - than.zoneTerm || ballot - than.ballot) > 0;
 }
 
-/** The key at the source with the `Ownership` of the gateway that began the last cutover of a prefix. */
+/** The key at Consul with the `Ownership` of the gateway that began the last cutover of a prefix. */
 function ownerKey(prefix: string): string {
   return `${gatewayKeys}owner/${prefix}`;
 }
@@ -46,17 +47,15 @@ export async function claimCutover(
   const key = ownerKey(prefix);
   const value = ownershipText(ownership);
   for (;;) {
-    // oxlint-disable-next-line no-await-in-loop -- again where another write came between
     const held = await textAt(proxy, token, key);
     if (isLater(held.value, ownership)) throw new Error('another gateway has taken the zone over');
     if (held.value === value) return;
-    // oxlint-disable-next-line no-await-in-loop -- as above
     if (await setText(proxy, token, { ...held, value })) return;
   }
 }
 
 /**
- * Sets a term key back to the term of its rule, where it was raised for a cutover that was called off: until then the source
+ * Sets a term key back to the term of its rule, where it was raised for a cutover that was called off: until then Consul
  * refuses the writes of every gateway. Only the owner of the zone may do it: it makes the steps, and knows that none comes. An
  * earlier owner that has not heard of a takeover leaves the key as it is.
  * `isCalledOff` is asked last, and only if the key is raised.
@@ -69,14 +68,10 @@ export async function restoreTermKey(
   isCalledOff?: () => Promise<boolean>,
 ): Promise<'restored' | 'as-it-was'> {
   for (;;) {
-    // oxlint-disable-next-line no-await-in-loop -- again where another write came between
     const held = await textAt(proxy, token, termKey(prefix));
     if (!(Number(held.value) > term)) return 'as-it-was';
-    // oxlint-disable-next-line no-await-in-loop -- as above
     const owner = await textAt(proxy, token, ownerKey(prefix));
-    // oxlint-disable-next-line no-await-in-loop -- as above
     if (isLater(owner.value, ownership) || (await isCalledOff?.()) === false) return 'as-it-was';
-    // oxlint-disable-next-line no-await-in-loop -- as above
     if (await setText(proxy, token, { ...held, value: `${term}` }, owner)) return 'restored';
   }
 }
@@ -124,7 +119,7 @@ const leaderLooksMs = 10_000;
 /** Restores the term keys of cutovers that were cut short by a crash of this gateway, or by a failover of its group. */
 export function openTermKeyRestore(
   { gateway, phases, proxy, settings }: PartContext,
-  holds: Pick<WriteHolds, 'size'>,
+  pauses: Pick<WritePauses, 'size'>,
   zones: () => Zones,
 ): MigrationPart {
   const abort = new AbortController();
@@ -147,14 +142,13 @@ export function openTermKeyRestore(
         const ownership = { zoneTerm: zone.term, ballot: leadership?.ballot ?? 0 };
         const period = leadership && Math.floor(gateway.monoMs() / leaderLooksMs);
         const name = `${rule.term} ${ownershipText(ownership)} ${period}`;
-        if (looked.get(rule.prefix) === name || holds.size > 0) continue;
+        if (looked.get(rule.prefix) === name || pauses.size > 0) continue;
         // A step in the open batch may still be chosen, and another cutover may have begun meanwhile.
         const isCalledOff = async (): Promise<boolean> =>
           (await leadership?.settle()) !== false &&
-          holds.size === 0 &&
+          pauses.size === 0 &&
           ruleAt(phases, 'kv', rule.prefix)?.step === rule.step;
         try {
-          // oxlint-disable-next-line no-await-in-loop -- one after the other
           if (
             (await restoreTermKey(source, token, rule, ownership, leadership && isCalledOff)) === 'restored'
           ) {
@@ -167,10 +161,9 @@ export function openTermKeyRestore(
           looked.set(rule.prefix, name);
           problem = undefined;
         } catch (error) {
-          problem = error instanceof Error ? error.message : String(error);
+          problem = errorText(error);
         }
       }
-      // oxlint-disable-next-line no-await-in-loop -- a poll
       await gateway.clock.sleep(againMs, abort.signal);
     }
   };

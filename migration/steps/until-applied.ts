@@ -1,3 +1,4 @@
+import { errorText } from '../../src/kernel/error-text.ts';
 import type { PhaseRule } from '../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 
@@ -25,7 +26,7 @@ export async function untilApplied(
         await gateway.call(nodeName, 'acting', { of, prefix, step, waitMs: actMs }, actMs + marginMs);
         return [];
       } catch (error) {
-        return [{ gateway: nodeName, why: error instanceof Error ? error.message : String(error) }];
+        return [{ gateway: nodeName, why: errorText(error) }];
       }
     }),
   );

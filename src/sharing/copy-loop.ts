@@ -1,4 +1,5 @@
 import { backoffMs } from '../kernel/backoff.ts';
+import { errorText } from '../kernel/error-text.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
 import type { CopyWrite } from '../state/sharing/commands.ts';
 import { allServices, copyAgeMs, covers, followsOf, progressOf } from '../state/sharing/settings.ts';
@@ -124,7 +125,7 @@ export class CopyLoop {
         }
         failures = 0;
       } catch (error) {
-        problem = (error instanceof Error ? error.message : String(error)).slice(0, 500);
+        problem = errorText(error).slice(0, 500);
         gapMs = monoMs() - startedMs + backoffMs(failures++, retries);
         this.#link.moveOn();
       }

@@ -52,7 +52,7 @@ export const Kind = {
   /** What was copied back to the source, and what must not be: see migration/reverse/keys. */
   copiedBack: 71,
   /** Rehearsals of a cutover that operators ran on this gateway. */
-  rehearsal: 72,
+  sharedValue: 72,
   /** Tokens with which the services and checks of this gateway's own agent were registered. */
   registrationToken: 73,
   /** Keys that open the secrets in access control lists. Servers alone have them: see `acl/secrets.ts`. */

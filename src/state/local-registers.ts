@@ -22,7 +22,7 @@ export type LocalKind =
   | typeof Kind.lockIntent
   | typeof Kind.openDualWrite
   | typeof Kind.copiedBack
-  | typeof Kind.rehearsal;
+  | typeof Kind.sharedValue;
 
 export type LocalOutcome = { readonly kind: 'local' } | Refusal;
 

@@ -141,7 +141,7 @@ export function touchedTopics(before: Row | undefined, after: Row, into: Set<str
     case Kind.copyProgress:
     case Kind.openDualWrite:
     case Kind.copiedBack:
-    case Kind.rehearsal:
+    case Kind.sharedValue:
     case Kind.lockIntent:
     case Kind.registrationToken:
       return;

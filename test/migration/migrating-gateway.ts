@@ -85,7 +85,7 @@ export class MigratingGateway {
   readonly observed: ObservedRead[] = [];
   readonly acknowledged: { readonly key: string; readonly index: number; readonly deleted: boolean }[] = [];
   /** A test may hold writes. */
-  holds: ClientRequestsParts['holds'] = { held: () => undefined };
+  pauses: ClientRequestsParts['pauses'] = { pauseOf: () => undefined };
 
   /** `address`: of the source; undefined: the gateway has none. */
   constructor(address: string | undefined, phases: FakePhases, options: MigratingGatewayOptions = {}) {
@@ -115,7 +115,7 @@ export class MigratingGateway {
       },
     };
     this.requests = new ClientRequests(context, {
-      holds: { held: (of, key) => this.holds.held(of, key) },
+      pauses: { pauseOf: (of, key) => this.pauses.pauseOf(of, key) },
       zones: currentZones(this.gateway),
       sessions,
     });

@@ -221,7 +221,7 @@ function mirror(at: Gateway, source: Source, zones: Zones): void {
   const decision = decideLeaf({
     timeline: 1,
     termOf: (of) => zones.lentTerm(Kind.kv, of) ?? 0,
-    held: held.map((row) => ({
+    stored: held.map((row) => ({
       ...row,
       deleted: row.value === null,
       digest: textIn(row.value) ?? '',

@@ -140,7 +140,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   {
     name: 'held locks: a twin ends in the write pause',
     file: 'migration/migrator.ts',
-    change: ["() => holds.held('kv', '')", '() => undefined'],
+    change: ["() => pauses.pauseOf('kv', '')", '() => undefined'],
     caughtBy: [heldLocks, 'deleted, not released'],
   },
   {

@@ -8,7 +8,7 @@ import { ClientRequests } from '../../migration/client-requests.ts';
 import { ReplicaPhases } from '../../migration/fleet/replica-phases.ts';
 import { StepCoordinator, type StepCoordinatorParts } from '../../migration/steps/step-coordinator.ts';
 import { serveStepCalls } from '../../migration/steps/step-participant.ts';
-import { WriteHolds } from '../../migration/routing/write-holds.ts';
+import { WritePauses } from '../../migration/routing/write-pauses.ts';
 import type { KeyCopyBack } from '../../migration/reverse/keys/key-copy-back.ts';
 import type { GatewayPort } from '../../migration/ports/gateway-port.ts';
 import type { PartContext, TailControl } from '../../migration/ports/parts.ts';
@@ -110,7 +110,7 @@ export class Migration {
     }));
     rules.becameKnown();
     gateway.onCommit(() => rules.refresh());
-    const holds = new WriteHolds();
+    const pauses = new WritePauses();
     const [first] = this.#fleet.all;
     const copierName = first?.name;
     const context: PartContext = {
@@ -128,7 +128,7 @@ export class Migration {
       evidence: { observed: () => {}, acknowledged: () => {}, mark: () => {} },
     };
     const requests = new ClientRequests(context, {
-      holds,
+      pauses,
       zones: currentZones(gateway),
       sessions: undefined,
     });
@@ -142,7 +142,7 @@ export class Migration {
       state: () => undefined,
       untilKept: () => Promise.resolve(true),
     } as unknown as KeyCopyBack;
-    serveStepCalls(context, { holds, interceptor, tail, reverse, exported: undefined, sessions: undefined });
+    serveStepCalls(context, { pauses, interceptor, tail, reverse, exported: undefined, sessions: undefined });
     const coordinator = new StepCoordinator(context, {
       requests,
       tail: undefined,

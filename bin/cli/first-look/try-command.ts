@@ -66,10 +66,8 @@ async function compare(trial: Trial, flags: TryFlags, host: Host): Promise<ExitC
     ...(flags.for === undefined ? [] : [AbortSignal.timeout(Math.max(0, Math.ceil(flags.for)))]),
   ]);
   for (let shown = 0; ;) {
-    // oxlint-disable-next-line no-await-in-loop -- a clock
     await clock.sleep(countEveryMs, ended);
     if (ended.aborted) break;
-    // oxlint-disable-next-line no-await-in-loop -- as above
     const { compared, persistent } = (await ask<Report>(trial, 'report')).totals;
     if (compared > shown)
       progress.line(`${plural(compared, 'read')} compared, ${plural(persistent, 'lasting difference')}`);
@@ -97,7 +95,6 @@ interface TrialStatus {
 async function untilCopied(trial: Trial, { signal, clock, progress }: Host): Promise<void> {
   const said = new Set<string>();
   while (!signal.aborted) {
-    // oxlint-disable-next-line no-await-in-loop -- one look after the other
     const { rules = [], parts } = (await ask<TrialStatus>(trial, 'status')).gateways[0]?.status ?? {};
     if (rules.length === 2 && rules.every(({ phase }) => phase === 'shadow')) return;
     const keys = rules.find(({ kind }) => kind === 'kv')?.tail;
@@ -108,7 +105,6 @@ async function untilCopied(trial: Trial, { signal, clock, progress }: Host): Pro
       said.add(problem);
       progress.line(`The initial copy waits: ${problem}`);
     }
-    // oxlint-disable-next-line no-await-in-loop -- as above
     await clock.sleep(lookEveryMs, signal);
   }
 }

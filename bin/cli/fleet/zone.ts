@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import { parseGoDuration } from '../../../compat/wire/go-duration.ts';
 import type { ConflictRow, ZoneRow } from '../../../compat/fleet/fleet-json.ts';
+import { errorText } from '../../../src/kernel/error-text.ts';
 import { jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
 import { boolFlag, listFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
 import { addClientFlags, type ClientFlags } from '../../../compat/cli/shared/client-flags.ts';
@@ -313,9 +314,7 @@ async function exportAll(api: Api): Promise<string> {
   try {
     for await (const chunk of exported) process.stdout.write(chunk as Buffer);
   } catch (error) {
-    throw new CommandFailure(
-      `the export was interrupted: ${error instanceof Error ? error.message : String(error)}`,
-    );
+    throw new CommandFailure(`the export was interrupted: ${errorText(error)}`);
   }
   return '';
 }

@@ -83,7 +83,6 @@ async function finish(runner: StepRunner, flags: FinishFlags): Promise<void> {
   }
   const hasAcls = before.ownAcls !== true && before.source?.acl !== 'off';
   for (const rule of rules.filter(({ phase }) => phase === 'cutover')) {
-    // oxlint-disable-next-line no-await-in-loop -- one after the other is gentle to Consul
     await runner.untilGreen({ ...rule, phase: 'final' });
   }
   if (hasAcls) await importAcls(runner, flags, true);
@@ -141,7 +140,6 @@ async function importAcls(runner: StepRunner, flags: FinishFlags, dryRun: boolea
 }
 
 async function untilSessionsMoved(readStatus: () => Promise<Status>): Promise<Status> {
-  // oxlint-disable no-await-in-loop -- a poll
   for (const dueMs = performance.now() + sessionsMsMax; ; await systemClock.sleep(pollMs)) {
     const status = await readStatus();
     const left = status.gateways.flatMap(({ name, status: own }) => {

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import type { RehearsalReport } from '../../../migration/operators/rehearse.ts';
 import { isEqual, type Verification } from '../../../migration/report/fleet/verification.ts';
+import { errorText } from '../../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import { jsonFlag } from '../fleet/fleet-client.ts';
 import { listFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
@@ -84,7 +85,7 @@ function readKeyNames(file: string): Result<readonly string[], string> {
   try {
     text = readFileSync(file, 'utf8');
   } catch (error) {
-    return err(error instanceof Error ? error.message : String(error));
+    return err(errorText(error));
   }
   const names = new Set<string>();
   const collect = (value: unknown): void => {

@@ -110,7 +110,6 @@ async function fetchReport(prefix: string | undefined, flags: ReportFlags): Prom
     evidence !== undefined && to === undefined && (['probe', { prefix, kind, evidence }] as const),
   ].filter((each) => each !== false);
   for (const [name, body] of commands) {
-    // oxlint-disable-next-line no-await-in-loop -- probes belong to the new window
     const done = await api.own<{ readonly problems: readonly string[] }>('PUT', `${path}/${name}`, body);
     for (const problem of done.problems) reportHost.complain(problem);
   }

@@ -62,7 +62,6 @@ async function apply(api: Api, { zones, isComplete, notes }: UsageSummary): Prom
   if (zones.length === 0) return 'No other zones are suggested.';
   const done: string[] = [];
   for (const { prefix, owner } of zones) {
-    // oxlint-disable-next-line no-await-in-loop -- a zone is delegated by the owner of the one around it
     const delegated = await delegate(api, prefix, owner, {}).catch((error: Error) => {
       throw new CommandFailure(
         [`${JSON.stringify(prefix)}: ${error.message}. Run the command again to continue.`, ...done].join(

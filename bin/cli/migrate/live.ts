@@ -72,10 +72,8 @@ async function showPlanProgress(flags: MigrateFlags, over: AbortSignal): Promise
   const { isTTY } = process.stderr;
   const display = progressDisplay({ isTTY, stream: process.stderr }, systemClock);
   while (!over.aborted) {
-    // oxlint-disable-next-line no-await-in-loop -- now and then
     await systemClock.sleep(progressMs, over);
     if (over.aborted) break;
-    // oxlint-disable-next-line no-await-in-loop -- as above
     const asked = await readProgress(flags).catch(() => undefined);
     // A gateway of an earlier release answers with another plan.
     if (asked === undefined || (asked !== null && asked.total === undefined)) break;
@@ -184,12 +182,10 @@ function registerStatus(migrate: Command): void {
       .addOption(jsonFlag()),
   ).action(async (flags: StatusFlags) => {
     for (;;) {
-      // oxlint-disable-next-line no-await-in-loop -- again and again
       process.exitCode = await showAnswer<StatusBody>(flags, 'Error reading the status', 'status', (body) =>
         renderStatus(body, Date.now()),
       );
       if (flags.watch !== true) return;
-      // oxlint-disable-next-line no-await-in-loop -- as above
       await new Promise((resolve) => setTimeout(resolve, watchMs));
     }
   });

@@ -59,7 +59,6 @@ export class StepRunner {
   }
 
   async all(subjects: readonly Subject[], to: Phase): Promise<void> {
-    // oxlint-disable no-await-in-loop -- one step after the other
     for (;;) {
       const next = nextStep(await this.rules(), subjects, to);
       if (!next.ok) throw new CommandFailure(next.error);

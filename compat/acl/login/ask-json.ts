@@ -11,7 +11,6 @@ const redirectsMax = 10;
 export const askJson: AskJson = async (url, options) => {
   let target = new URL(url);
   for (let left = options.token === undefined ? redirectsMax : 0; ; left--) {
-    // oxlint-disable-next-line no-await-in-loop -- each request follows the one before
     const answer = await send(target, options);
     const { location } = answer.headers;
     const isRedirect = [301, 302, 303, 307, 308].includes(answer.statusCode ?? 0);

@@ -1,4 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { errorText } from '../../../src/kernel/error-text.ts';
 import type { Logger } from '../../../src/kernel/logger.ts';
 import type { WatchConfig } from '../../config/resolve-watches.ts';
 import { parseJson, renderJson } from '../../wire/go-json.ts';
@@ -52,7 +53,7 @@ export class Watches {
         if (signal.aborted) return;
         failures += 1;
         const retry = Math.min(retryMs * failures ** 2, retryMsMax);
-        const why = error instanceof Error ? error.message : String(error);
+        const why = errorText(error);
         this.#log.error({ type: watch.type, error: why, retry: `${retry / 1000}s` }, 'Watch errored');
         await delay(retry, undefined, { signal, ref: false }).catch(() => undefined);
       }
@@ -82,7 +83,7 @@ export class Watches {
       const output = await runHandler(handler, json, index);
       this.#log.debug({ type, output }, 'watch handler output');
     } catch (error) {
-      const why = error instanceof Error ? error.message : String(error);
+      const why = errorText(error);
       this.#log.error({ type, error: why }, 'Failed to run watch handler');
     }
   }

@@ -1,3 +1,4 @@
+import { errorText } from '../../../src/kernel/error-text.ts';
 import { findAcl, getAcl } from '../../../src/state/acl/values.ts';
 import { uuidProblem } from '../../../src/state/sessions/id.ts';
 import { followOfAcls } from '../../../src/state/sharing/settings.ts';
@@ -29,7 +30,7 @@ export async function writtenAtHome(
   try {
     reply = await acl.askHome(request);
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = errorText(error);
     return failure(
       500,
       `No cluster leader: datacenter ${home} writes policies, roles and global tokens (${why})`,

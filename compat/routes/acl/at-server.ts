@@ -1,3 +1,4 @@
+import { errorText } from '../../../src/kernel/error-text.ts';
 import { failure, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { wholeAnswer } from '../../wire/take-answer.ts';
 import { freshReply } from './common.ts';
@@ -28,7 +29,7 @@ async function handedOn(request: ApiRequest, acl: AclPort): Promise<Reply> {
   try {
     reply = await acl.askServer(request);
   } catch (error) {
-    return failure(500, `No cluster leader: ${error instanceof Error ? error.message : String(error)}`);
+    return failure(500, `No cluster leader: ${errorText(error)}`);
   }
   // A change counts at once at the gateway that took it. A login does not wait for other regions: a new token is looked for anyway.
   if (request.method !== 'GET' && reply.status === 200 && request.path !== '/v1/acl/login')

@@ -94,11 +94,9 @@ export async function removing(
   { table, id }: Pick<AclDelete, 'table' | 'id'>,
 ): Promise<Reply> {
   for (let attempt = 1; ; attempt++) {
-    // oxlint-disable-next-line no-await-in-loop -- each attempt follows the one before
     const refusal = await refusedWrite(acl, { kind: 'acl-delete', table, id });
     if (refusal === undefined) return json(true, query.has('pretty'));
     if (refusal.status !== 404 || acl.isAlone || attempt === deletionsMax) return refusal;
-    // oxlint-disable-next-line no-await-in-loop -- the same; a round takes a tenth of a second or more
     const problem = await acl.catchUp();
     if (problem !== undefined) return failure(500, `No cluster leader: ${problem}`);
     if (getAcl(view, table, id) === undefined) return refusal;

@@ -1,3 +1,4 @@
+import { errorText } from '../../../src/kernel/error-text.ts';
 import type { AclLink, AclGrantsOrder } from '../../../src/state/acl/links.ts';
 import {
   anonymousSecret,
@@ -47,7 +48,7 @@ async function loginRoute(request: ApiRequest, context: RouteContext, acl: AclPo
   try {
     identity = await opened.value.identify(bearer);
   } catch (error) {
-    return failure(500, error instanceof Error ? error.message : String(error));
+    return failure(500, errorText(error));
   }
   const bind = (): ReturnType<typeof methods.bind> => {
     const rules = listAcl(view, 'binding-rule')

@@ -1,3 +1,4 @@
+import { errorText } from '../../../src/kernel/error-text.ts';
 import { sharingProtocol } from '../../../src/node/protocol.ts';
 import type { Preview } from '../../../src/sharing/preview.ts';
 import { getAcl, tableOfKey } from '../../../src/state/acl/values.ts';
@@ -145,7 +146,7 @@ const followRoute: Work = async (fields, request, context, sharing) => {
       feeds.map(async (feed) => ({ feed, ...(await sharing.preview({ home, feed })) })),
     );
   } catch (error) {
-    return failure(409, `cannot follow ${home}: ${error instanceof Error ? error.message : String(error)}`);
+    return failure(409, `cannot follow ${home}: ${errorText(error)}`);
   }
   const plans = previews.map((each) => planOf(context, home, each, options.makesLocal));
   const changes = plans.map(({ change }) => change);
@@ -254,10 +255,7 @@ async function followerRefusal(
       ? undefined
       : failure(403, `Permission denied: the token needs operator:write and acl:write in ${home}`);
   } catch (error) {
-    return failure(
-      500,
-      `cannot check the token in ${home}: ${error instanceof Error ? error.message : String(error)}`,
-    );
+    return failure(500, `cannot check the token in ${home}: ${errorText(error)}`);
   }
 }
 

@@ -19,7 +19,7 @@ export async function sourceIdentity(
       'the token may not see the service consul (service:read, node:read), by which a cluster is told';
     throw new ConnectionError('denied', `${reader.address}: ${missing}: name it with --source-id`);
   }
-  // A gateway as the source may list no servers.
+  // If `migration.source` is itself a gateway, it may list no servers.
   const parts = ids.length > 0 ? ids.toSorted(compareUtf8) : [self.nodeName];
   const hash = createHash('sha256')
     .update(JSON.stringify([self.datacenter, ...parts]))

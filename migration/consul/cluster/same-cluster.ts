@@ -29,7 +29,7 @@ export function otherClusterText(known: readonly string[], servers: readonly str
   );
 }
 
-/** Tells when another cluster answers at the source's address, by the servers that were there before. */
+/** Tells when another cluster answers at Consul's address, by the servers that were there before. */
 export class ClusterCheck {
   readonly #source: SourceAsker;
   readonly #token: () => string;
@@ -38,7 +38,7 @@ export class ClusterCheck {
   /** What the fleet had agreed on when `#known` was read. */
   #knownFor = '';
 
-  /** `agreed`: the source that the fleet has agreed on. After it changes, the servers found next are the known ones. */
+  /** `agreed`: the Consul cluster that the fleet has agreed on. After it changes, the servers found next are the known ones. */
   constructor(source: SourceAsker, token: () => string, agreed: () => MigrationSource | undefined) {
     this.#source = source;
     this.#token = token;

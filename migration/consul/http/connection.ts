@@ -29,7 +29,7 @@ export type ConnectionTrouble =
   | 'refused'
   | 'bad-answer'
   | 'bad-address'
-  /** The source takes no request that names a key, or what is below a prefix. */
+  /** Consul takes no request that names a key, or what is below a prefix. */
   | 'unnameable'
   | 'aborted';
 
@@ -86,7 +86,7 @@ export interface Requester {
   request(request: WireRequest): Promise<WireAnswer>;
 }
 
-/** Whether the source takes no request that names the key or prefix which was asked for. */
+/** Whether Consul takes no request that names the key or prefix which was asked for. */
 export function isUnnameable(error: unknown): boolean {
   return error instanceof ConnectionError && error.kind === 'unnameable';
 }
@@ -110,7 +110,7 @@ export class Connection implements Requester {
   readonly address: string;
   readonly #options: ConnectionOptions;
   readonly #settings: CreateAxiosDefaults;
-  /** Made with the first request, since loading axios takes memory that a gateway without a source does not need. */
+  /** Made with the first request, since loading axios takes memory that a gateway without `migration.source` does not need. */
   #http: AxiosInstance | undefined;
   readonly #agents: readonly http.Agent[];
   readonly #slots: Slots;

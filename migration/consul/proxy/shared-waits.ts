@@ -1,10 +1,11 @@
 import type { ProxiedReply } from '../../../compat/http/interceptor.ts';
+import { errorText } from '../../../src/kernel/error-text.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { ownReply, unreachable } from '../../../compat/proxy/replies.ts';
 import { jitterFraction, type UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
 import { isNewer, pollOf, watchOf, type WatchQuestion } from './watch-question.ts';
 
-/** How one blocking query at the source ended. */
+/** How one blocking query at Consul ended. */
 export type PollOutcome =
   | {
       readonly kind: 'answer';
@@ -19,7 +20,7 @@ export type PollOutcome =
 
 export interface SharedWaitsOptions {
   readonly gateway: GatewayPort;
-  /** Blocking queries that may wait at the source at once. */
+  /** Blocking queries that may wait at Consul at once. */
   readonly placesMax: number;
   readonly poll: (request: UpstreamRequest, signal: AbortSignal) => Promise<PollOutcome>;
   /** Passes a request on for one client. */
@@ -54,7 +55,7 @@ interface Watch {
   poll: Poll | undefined;
 }
 
-/** An answer that comes this soon after a client's request may have left the source before it. Guess. */
+/** An answer that comes this soon after a client's request may have left Consul before it. Guess. */
 const underWayMs = 500;
 
 /** With more watches than places: how long it may take until each watch has had a turn. Guess. */
@@ -63,14 +64,14 @@ const roundMs = 4000;
 const turnMsMax = 2000;
 const turnsPerSecondMax = 200;
 
-/** How late the end of a wait may arrive, beside what Consul adds: the time to the source and back. Guess. */
+/** How late the end of a wait may arrive, beside what Consul adds: the time to Consul and back. Guess. */
 const lateMs = 250;
 const waitMsMin = 10;
 /** The longest query. Some versions of Consul cut answers after 30 s, and wait up to a sixteenth longer than they are asked to. */
 const waitMsMax = 25_000;
 
 /**
- * Clients that ask the source the same blocking query with the same token share one query there. With more watches than
+ * Clients that ask Consul the same blocking query with the same token share one query there. With more watches than
  * places the watches take turns. No change is missed between two turns: Consul compares indexes, and answers the next query
  * at once.
  */
@@ -140,7 +141,7 @@ export class SharedWaits {
       const gone = (): void => end('gone');
       const waiter: Waiter = { index, joinedMs, dueMs, unblocked, end };
       const over = (): void => {
-        // The query at the source ends at about the same time. Its answer will do.
+        // The query at Consul ends at about the same time. Its answer will do.
         const endsMs = joined.poll === undefined ? Infinity : latestEndMs(joined.poll);
         const latestMs = dueMs + waitMs / jitterFraction + lateMs;
         // After a pause of this process that answer may be here already, and unread.
@@ -247,7 +248,7 @@ export class SharedWaits {
       .poll(request, control.signal)
       .catch((error: unknown): PollOutcome => ({
         kind: 'failed',
-        reply: ownReply(unreachable(error instanceof Error ? error.message : String(error))),
+        reply: ownReply(unreachable(errorText(error))),
       }))
       .then((outcome) => this.#ended(watch, poll, outcome));
   }
@@ -274,7 +275,7 @@ function latestEndMs({ startedMs, waitMs }: Poll): number {
   return startedMs + waitMs * (1 + 1 / jitterFraction);
 }
 
-/** Whether the source's answer to the query also answers this client. */
+/** Whether Consul's answer to the query also answers this client. */
 function isAnswer(
   question: WatchQuestion,
   poll: Poll,
@@ -283,13 +284,13 @@ function isAnswer(
   nowMs: number,
 ): boolean {
   if (index === undefined || (status !== 200 && status !== 404)) return true;
-  // The answer may have left the source before the client's request, and lack what this client wrote before it.
+  // The answer may have left Consul before the client's request, and lack what this client wrote before it.
   const isFresh =
     waiter.joinedMs <= poll.startedMs ||
     question.reads === 'stale' ||
     (question.reads === 'default' && nowMs - waiter.joinedMs >= underWayMs);
   if (!isFresh) return false;
   if (isNewer(question, index, waiter.index) || waiter.dueMs <= nowMs) return true;
-  // The source ended the wait early without a change: a snapshot was restored, or a server stops. All clients hear it.
+  // Consul ended the wait early without a change: a snapshot was restored, or a server stops. All clients hear it.
   return nowMs - poll.startedMs < poll.waitMs && !isNewer(question, index, poll.index);
 }

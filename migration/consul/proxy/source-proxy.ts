@@ -15,7 +15,7 @@ import { SharedWaits, type PollOutcome } from './shared-waits.ts';
 import { codeOf, Transport, type Response } from './transport.ts';
 import type { UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
 
-/** The source's answer to a question of this gateway, with its whole body. */
+/** Consul's answer to a question of this gateway, with its whole body. */
 export interface SourceAnswer {
   readonly kind: 'answer';
   readonly status: number;
@@ -24,7 +24,7 @@ export interface SourceAnswer {
 }
 
 /**
- * - `unsent`: the source cannot have seen the request;
+ * - `unsent`: Consul cannot have seen the request;
  * - `unknown`: it may have seen it, and done what it asks for.
  */
 export interface NoAnswer {
@@ -42,14 +42,14 @@ export interface SourceQuestion {
   readonly body?: Uint8Array | string;
   /** The address of the client that this gateway asks for: prepared queries may sort by it. */
   readonly clientIp?: string;
-  /** How long the source may wait before it answers. Missing: the question is no blocking query. */
+  /** How long Consul may wait before it answers. Missing: the question is no blocking query. */
   readonly blocksMs?: number;
   /** A longer answer is not read to its end. */
   readonly bytesMax?: number;
   readonly signal?: AbortSignal;
 }
 
-/** Asks the source on behalf of this gateway. */
+/** Asks Consul on behalf of this gateway. */
 export interface SourceAsker {
   ask(question: SourceQuestion): Promise<SourceAnswer | NoAnswer>;
 }
@@ -80,7 +80,7 @@ type Sending =
 const tooMany = 'Too many requests to Consul are waiting: try again later';
 
 /**
- * Passes the requests of this gateway's clients on to the source, with their tokens, and asks questions of the gateway's own.
+ * Passes the requests of this gateway's clients on to Consul, with their tokens, and asks questions of the gateway's own.
  * All of it goes over a bounded number of kept connections, the last of which are never taken by blocking queries.
  */
 export class SourceProxy {
@@ -129,12 +129,12 @@ export class SourceProxy {
     return this.#transport.health;
   }
 
-  /** The highest X-Consul-Index or ModifyIndex that the source has shown. */
+  /** The highest X-Consul-Index or ModifyIndex that Consul has shown. */
   get highWater(): number {
     return this.#highWater;
   }
 
-  /** To be told of each index of the source that was seen elsewhere. */
+  /** To be told of each index of Consul that was seen elsewhere. */
   sawIndex(index: number): void {
     if (index > this.#highWater && Number.isSafeInteger(index)) this.#highWater = index;
   }
@@ -211,7 +211,7 @@ export class SourceProxy {
   }
 
   /**
-   * Passes a client's request on, and answers what the source said to this gateway. One that the source refuses for its rate is sent
+   * Passes a client's request on, and answers what Consul said to this gateway. One that Consul refuses for its rate is sent
    * again after a pause. Never rejects.
    */
   passWhole(
@@ -230,7 +230,6 @@ export class SourceProxy {
   ): Promise<(SourceAnswer & T) | NoAnswer> {
     const isRepeatable = request.body === undefined || request.body instanceof Uint8Array;
     for (let attempt = 0; ; attempt += 1) {
-      // oxlint-disable-next-line no-await-in-loop -- one attempt after the other
       const answer = await this.#passOnce(request, signal, read);
       const isOver = attempt + 1 >= limitedAttempts || !isRepeatable || signal.aborted;
       if (
@@ -240,7 +239,6 @@ export class SourceProxy {
       ) {
         return answer;
       }
-      // oxlint-disable-next-line no-await-in-loop -- a pause
       await this.#gateway.clock.sleep(backoffMs(attempt, backoffs.forClient, this.#gateway.random()), signal);
     }
   }

@@ -21,7 +21,7 @@ const aborted = 'ABORT_ERR';
 const tooLate = 'no answer in time';
 const movedOn = 'trying another address';
 
-/** `unsent`: the source cannot have seen the request. `code`: of Node's error, or a few words. */
+/** `unsent`: Consul cannot have seen the request. `code`: of Node's error, or a few words. */
 export type Sent =
   | { readonly kind: 'response'; readonly response: Response }
   | { readonly kind: 'failed'; readonly unsent: boolean; readonly code: string };
@@ -42,7 +42,7 @@ export interface Response {
   readonly stream: http.IncomingMessage;
 }
 
-/** Sends requests to the address of the source that answers, over kept connections. Callers bound how many. */
+/** Sends requests to the address of Consul that answers, over kept connections. Callers bound how many. */
 export class Transport {
   /** Which addresses respond. The copying of this gateway goes by the same judgement. */
   readonly health: AddressHealth;
@@ -100,21 +100,20 @@ export class Transport {
   }
 
   /**
-   * Tries the addresses in turn. A request that the source may have seen is sent again only if it is a read.
+   * Tries the addresses in turn. A request that Consul may have seen is sent again only if it is a read.
    */
   async send(request: UpstreamRequest, signal: AbortSignal): Promise<Sent> {
     const isRead = request.method === 'GET';
     const streamed = request.body !== undefined && !(request.body instanceof Uint8Array);
     let last: Extract<Sent, { kind: 'failed' }> = { kind: 'failed', unsent: true, code: 'no address' };
     const { order } = this.health;
-    // The source may have closed a kept connection just now. So a read tries the first address twice.
+    // Consul may have closed a kept connection just now. So a read tries the first address twice.
     let open = isRead ? [...order.slice(0, 1), ...order] : order;
     while (open.length > 0) {
       const at = open.find((each) => !this.health.isInTrouble(each)) ?? open[0] ?? 0;
       const turn = open.indexOf(at);
       open = open.filter((_, i) => i !== turn);
       const startedMs = this.#gateway.monoMs();
-      // oxlint-disable-next-line no-await-in-loop -- one after the other
       const outcome = await this.#once(at, request, signal);
       if (outcome.kind === 'response') {
         if (request.blocksMs === undefined) this.#tookMs(this.#gateway.monoMs() - startedMs);
@@ -147,7 +146,7 @@ export class Transport {
     };
     const timer = setTimeout(() => endWith(tooLate), limitMs);
     const watched = this.health.watch(at, blocksMs !== undefined);
-    // A write is given up only while the source cannot have seen it.
+    // A write is given up only while Consul cannot have seen it.
     const giveUp = (): void => {
       if (request.method === 'GET' || !isSent) endWith(movedOn);
     };
@@ -240,7 +239,7 @@ function begin(
 function answered(
   sent: http.ClientRequest,
   body: UpstreamRequest['body'],
-  /** Called when the connection is made: from then on the source may see the request. */
+  /** Called when the connection is made: from then on Consul may see the request. */
   onConnected: () => void = () => {},
 ): Promise<http.IncomingMessage> {
   return new Promise((resolve, reject) => {

@@ -70,7 +70,7 @@ export type PointRead =
 export type CatalogEntry = {
   readonly createIndex: number;
   readonly modifyIndex: number;
-  /** The entry as the source gave it, indexes included. */
+  /** The entry as Consul gave it, indexes included. */
   readonly raw: JsonObject;
 };
 
@@ -92,6 +92,6 @@ export type SourceSelf = {
   readonly datacenter: string;
   readonly nodeName: string;
   readonly version: string;
-  /** Whether ACLs are on, as far as the source tells. */
+  /** Whether ACLs are on, as far as Consul tells. */
   readonly aclsEnabled: boolean;
 };

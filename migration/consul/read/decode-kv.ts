@@ -1,3 +1,4 @@
+import { errorText } from '../../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import type { KvEntry } from './consul-reader.ts';
 
@@ -21,7 +22,7 @@ export function decodeEncodedEntries(body: string, of: KvBody): Result<EncodedEn
   try {
     json = JSON.parse(body.replace(wideFlags, '"Flags":"$1"'));
   } catch (error) {
-    return err(error instanceof Error ? error.message : String(error));
+    return err(errorText(error));
   }
   const list = of === 'list' ? json : (json as { Results?: unknown } | null)?.Results;
   if (list === null || list === undefined) return ok([]);

@@ -6,7 +6,7 @@ import { branchesOf, splitLeaves, type PlannedLeaf } from '../rules/leaves.ts';
 import { ConnectionError } from '../http/connection.ts';
 import type { ConsulReader } from './consul-reader.ts';
 
-/** The key names of the source, or of a target. Null: they are too many for one answer. */
+/** The key names of Consul, or of a target. Null: they are too many for one answer. */
 export type NameSource = {
   /** All names below a prefix. */
   readonly names: (prefix: string) => Promise<readonly string[] | null>;

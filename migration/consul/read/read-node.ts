@@ -5,7 +5,7 @@ import { ConsulRequests, metaOf } from './consul-requests.ts';
 import { defaultBounds, HttpConsulReader } from './http-consul-reader.ts';
 import { sharedRequester } from './shared-reader.ts';
 
-/** A node of the source with all that is on it. */
+/** A node of Consul with all that is on it. */
 export interface SourceNode extends NodeReading {
   /** The reading shows nothing older than this index. */
   readonly index: number;

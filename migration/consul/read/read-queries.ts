@@ -7,7 +7,7 @@ import { decodeObjects, stringOf } from './decode.ts';
 import { defaultBounds } from './http-consul-reader.ts';
 import { sharedRequester } from './shared-reader.ts';
 
-/** The prepared queries that the source shows. */
+/** The prepared queries that Consul shows. */
 export interface SourceQueries {
   readonly queries: readonly SourceQuery[];
   /** Those that cannot be copied, by id: their names with the reason. */
@@ -29,7 +29,7 @@ export function sourceQueries(entries: readonly JsonObject[], meta: ReadMeta): S
   return { queries, left, meta };
 }
 
-/** @throws ConnectionError when the source does not show them */
+/** @throws ConnectionError when Consul does not show them */
 export async function readSourceQueries(source: SourceAsker, token: string): Promise<SourceQueries> {
   const requests = new ConsulRequests(sharedRequester(source, token));
   const answer = await requests.getWhole(queriesPath, defaultBounds.other);

@@ -17,14 +17,14 @@ const firstMsMax = 1000;
 type Gateway = Pick<GatewayPort, 'datacenter' | 'monoMs' | 'clock' | 'wan'>;
 
 /**
- * Whether requests for a datacenter go through the source. One that has gateways is reached only through these, also while
+ * Whether requests for a datacenter go through Consul. One that has gateways is reached only through these, also while
  * they are down: its Consul may be abandoned, and would acknowledge writes that nobody reads.
  */
 export function isBehindSource({ wan }: Pick<GatewayPort, 'wan'>, datacenter: string): boolean {
   return wan?.datacenters().includes(datacenter) !== true;
 }
 
-/** The other datacenters as the source reaches them: their servers may still be Consul's. */
+/** The other datacenters as Consul reaches them: their servers may still be Consul's. */
 export class SourceDatacenters {
   readonly #gateway: Gateway;
   readonly #source: SourceAsker;
@@ -40,7 +40,7 @@ export class SourceDatacenters {
     this.#token = token;
   }
 
-  /** The nearest first, as the source last told them. */
+  /** The nearest first, as Consul last told them. */
   async names(): Promise<readonly string[]> {
     const { monoMs } = this.#gateway;
     if (monoMs() - this.#readMs >= keptMs) {
@@ -50,7 +50,7 @@ export class SourceDatacenters {
     return this.#known ?? (await inTime(this.#gateway, firstMsMax, this.#reading)) ?? [];
   }
 
-  /** @throws Error when the source does not answer */
+  /** @throws Error when Consul does not answer */
   async ask(
     datacenter: string,
     path: string,
@@ -64,7 +64,7 @@ export class SourceDatacenters {
     return answer;
   }
 
-  /** Reads the catalog of a datacenter by path. One that the source does not know has an empty catalog. */
+  /** Reads the catalog of a datacenter by path. One that Consul does not know has an empty catalog. */
   catalogOf(datacenter: string, token: string): (path: string) => Promise<Reply> {
     return async (path) => {
       const isKnown = (await this.names()).includes(datacenter);

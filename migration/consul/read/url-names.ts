@@ -9,7 +9,7 @@ const othersMax = 10_000;
 
 /**
  * Which keys and prefixes the URLs of one source can name. That depends on its version, and operators may switch the check off. So
- * it is learned from what the source refuses.
+ * it is learned from what Consul refuses.
  */
 export class UrlNames {
   #refusesSpaces = false;

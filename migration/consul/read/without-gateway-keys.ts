@@ -1,7 +1,7 @@
 import { isGatewayKey } from '../rules/gateway-keys.ts';
 import type { ConsulReader } from './consul-reader.ts';
 
-/** A reader whose lists leave out what gateways that migrate keep at the source for themselves. */
+/** A reader whose lists leave out what gateways that migrate keep at Consul for themselves. */
 export function withoutGatewayKeys(reader: ConsulReader): ConsulReader {
   return {
     address: reader.address,

@@ -5,7 +5,7 @@ import { canonicalCatalogValue, canonicalText, comparedPart, type CatalogKind } 
 
 /**
  * Source and target are compared by digests, so that values need not be sent. Both sides must compute them exactly so: other
- * digests under an equal index mean that the source's history was replaced.
+ * digests under an equal index mean that Consul's history was replaced.
  *
  *   kv       SHA-256 of `kv\n<flags in decimal>\n` and the raw value bytes
  *   catalog  SHA-256 of `<kind>\n` and the canonical text of the record's Value (`canonical.ts`)

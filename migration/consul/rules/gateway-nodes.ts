@@ -2,7 +2,7 @@ import { isAttachedNode } from '../../../src/state/catalog/attached-nodes.ts';
 import { getNode, nodeValue } from '../../../src/state/catalog/catalog.ts';
 import type { RowView } from '../../../src/state/store.ts';
 
-// The nodes of gateways and of light agents are the fleet's own in every phase. Their services are registered at the source, each
+// The nodes of gateways and of light agents are the fleet's own in every phase. Their services are registered at Consul, each
 // under a node named `grapevine-<name>`.
 
 /** The metadata of such a node has the name under this key, so that nobody copies the node back into the fleet. */
@@ -10,13 +10,13 @@ export const gatewayNodeMeta = 'grapevine-origin';
 
 export const gatewayNodePrefix = 'grapevine-';
 
-/** The check that stands for `serfHealth` on such a node at the source. */
+/** The check that stands for `serfHealth` on such a node at Consul. */
 export const gatewayHealthCheck = `${gatewayNodePrefix}health`;
 
 /** Names of nodes, in lower case. */
 export type NodeNames = Pick<ReadonlySet<string>, 'has'>;
 
-/** What tells the fleet's own nodes from the source's. */
+/** What tells the fleet's own nodes from Consul's. */
 export interface OwnNodeFacts {
   readonly view: RowView;
   gateways(): readonly { readonly nodeName: string }[];
@@ -34,7 +34,7 @@ export function ownNodes(fleet: OwnNodeFacts): NodeNames {
   };
 }
 
-/** The name of the gateway or light agent whose node this is, under its own name or the one that it has at the source. */
+/** The name of the gateway or light agent whose node this is, under its own name or the one that it has at Consul. */
 export function ownNodeName(node: string, fleet: OwnNodeFacts): string | undefined {
   const named = (name: string): string | undefined => {
     const gateway = fleet.gateways().find(({ nodeName }) => nodeName.toLowerCase() === name);

@@ -4,7 +4,7 @@ import { encodeKv } from '../../../src/state/values.ts';
 import type { KvEntry } from '../read/consul-reader.ts';
 
 /**
- * A key of the source as a register. Dual writes, the tail and repairs all use this: other bytes under the same version would
+ * A key of Consul as a register. Dual writes, the tail and repairs all use this: other bytes under the same version would
  * make two gateways differ. `ix` is the session that holds the key's lock.
  */
 export function kvRecord(entry: KvEntry): MirrorRecord {
@@ -19,7 +19,7 @@ export function kvRecord(entry: KvEntry): MirrorRecord {
   };
 }
 
-/** The tombstone of a key that the source did not have at `index`. */
+/** The tombstone of a key that Consul did not have at `index`. */
 export function kvAbsence(key: string, index: number): MirrorRecord {
   return { kind: Kind.kv, key, stamp: index, born: 0, value: null, ix: null };
 }

@@ -11,7 +11,7 @@ import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import { canonicalSessionId, uuidProblem } from '../../../src/state/sessions/id.ts';
 import { encodeValue, type PreparedQueryValue } from '../../../src/state/values.ts';
 
-/** A prepared query as the source lists it. */
+/** A prepared query as Consul lists it. */
 export interface SourceQuery {
   /** Its id, as registers have it. */
   readonly key: string;
@@ -50,7 +50,7 @@ export function queryRecord({ key, stamp, created, value }: SourceQuery): Mirror
   return { kind: Kind.preparedQuery, key, stamp, born: created, value: encodeValue(value), ix };
 }
 
-/** `stamp`: the index at which the source no longer had the query. */
+/** `stamp`: the index at which Consul no longer had the query. */
 export function goneQueryRecord(key: string, stamp: number): MirrorRecord {
   return { kind: Kind.preparedQuery, key, stamp, born: 0, value: null, ix: null };
 }

@@ -3,13 +3,13 @@ import { base64 } from '../../../compat/wire/kv-json.ts';
 import type { KvDelete, KvPut } from '../../../src/state/kv/kv.ts';
 import type { KvEntry } from '../read/consul-reader.ts';
 
-// A write at the source is a transaction: checks of term keys first, then the operations, then keys that are set with them.
+// A write at Consul is a transaction: checks of term keys first, then the operations, then keys that are set with them.
 // Consul does not answer the index of a deletion, but that of a key set in the same transaction, which is the same.
 
 /** The longest transaction that Consul takes by default: `txn_max_req_len`, or `kv_max_value_size` where that is more. */
 export const txnBytesMax = 512 * 1024;
 
-/** A transaction with it fails unless the key at the source still has this index. */
+/** A transaction with it fails unless the key at Consul still has this index. */
 export interface IndexCheck {
   readonly key: string;
   readonly index: number;
@@ -37,7 +37,7 @@ export function txnBody(
   return `[${[...first, ...ops, ...last].join(',')}]`;
 }
 
-/** A client's PUT as an operation. `index`: what a `cas` compares with, in the source's numbers. */
+/** A client's PUT as an operation. `index`: what a `cas` compares with, in Consul's numbers. */
 export function putOp({ key, flags, value, mode }: KvPut, index: bigint): string {
   const rest = `"Key":${renderJsonString(key)},"Value":"${base64(value)}","Flags":${flags}`;
   switch (mode.kind) {

@@ -12,15 +12,15 @@ export interface RuleTerm {
 
 /**
  * - `check`: what a write of this term has to check;
- * - `stale`: the source has a later term, so this gateway missed a step;
- * - `trouble`: the source could not be asked, or, where `denied`, refuses the token.
+ * - `stale`: Consul has a later term, so this gateway missed a step;
+ * - `trouble`: Consul could not be asked, or, where `denied`, refuses the token.
  */
 export type TermKeyOutcome =
   | { readonly kind: 'check'; readonly check: IndexCheck }
   | { readonly kind: 'stale'; readonly term: number }
   | { readonly kind: 'trouble'; readonly why: string; readonly denied: boolean };
 
-/** The key at the source whose value is the term of a prefix. */
+/** The key at Consul whose value is the term of a prefix. */
 export function termKey(prefix: string): string {
   return `${gatewayKeys}term/${prefix}`;
 }
@@ -29,7 +29,7 @@ const attemptsMax = 5;
 const noValue = new Uint8Array();
 
 /**
- * The term keys at the source. Each write there checks, in its own transaction, that the term key still has the index that
+ * The term keys at Consul. Each write there checks, in its own transaction, that the term key still has the index that
  * goes with the writer's term. So Consul itself refuses a gateway that missed a step.
  */
 export class TermKeys {

@@ -4,8 +4,8 @@ import { clientRules, readerOf, type PhaseRule } from '../../../src/state/migrat
  * Where sessions live while keys move:
  *
  * - `none`: no rule moves keys;
- * - `source`: at the source alone, as all locks do;
- * - `paired`: at the source, and here under the same id, because some locks are here or soon will be;
+ * - `source`: at Consul alone, as all locks do;
+ * - `paired`: at Consul, and here under the same id, because some locks are here or soon will be;
  * - `here`: here alone.
  */
 export type SessionMode = 'none' | 'source' | 'paired' | 'here';

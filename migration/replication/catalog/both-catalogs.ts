@@ -13,7 +13,7 @@ import type { CatalogKind } from '../../consul/rules/canonical.ts';
 import { mirrorDigest } from '../../consul/rules/digest.ts';
 import { gatewayNodeMeta } from '../../consul/rules/gateway-nodes.ts';
 import { absenceIndex } from '../rules/catalog-decision.ts';
-import type { Held } from '../rules/held.ts';
+import type { Stored } from '../rules/stored.ts';
 import type { TailReader } from '../reader/tail-reader.ts';
 import { entriesOf, type CatalogEntry } from './catalog-entries.ts';
 import type { Instances } from './instances.ts';
@@ -43,12 +43,12 @@ export const kindNumbers = { node: Kind.node, service: Kind.service, check: Kind
 /** All entries of one kind. */
 export interface CatalogReading {
   readonly entries: readonly CatalogEntry[];
-  /** The index at which entries that are missing here are absent or hidden. Null: the source did not show all. */
+  /** The index at which entries that are missing here are absent or hidden. Null: Consul did not show all. */
   readonly index: number | null;
   readonly meta: ReadMeta;
 }
 
-/** Reads the source's catalog without the nodes that are not copied. */
+/** Reads Consul's catalog without the nodes that are not copied. */
 export async function readCatalog(
   reader: TailReader,
   instances: Instances,
@@ -81,32 +81,32 @@ export async function readCatalog(
 }
 
 /** What this replica has of the nodes that are copied. `term`: what `SourceTermOf` says of the catalog. */
-export function heldCatalog(
+export function storedCatalog(
   view: ReadView,
   term: number,
   isCopied: (node: string) => boolean,
   signal: AbortSignal,
-): Promise<ByKind<readonly Held[]>> {
+): Promise<ByKind<readonly Stored[]>> {
   return byKindInSteps(function* (kind) {
-    const held: Held[] = [];
+    const stored: Stored[] = [];
     yield* forEach(rowsInPages(view, kindNumbers[kind]), (row) => {
       const key = mirrorName(row);
       const node = kind === 'node' ? key : key.slice(0, key.indexOf('/'));
       if (!isCopied(node)) return;
-      const { timeline, stamp, term: heldTerm } = heldVersion(row, term);
+      const { timeline, stamp, term: heldTerm } = storedVersion(row, term);
       const deleted = row.value === null;
       const digest = deleted ? '' : rowDigest(kind, row, mirrorDigest);
-      held.push({ key, term: heldTerm, timeline, stamp, deleted, digest, storedAt: 0 });
+      stored.push({ key, term: heldTerm, timeline, stamp, deleted, digest, storedAt: 0 });
     });
-    return held;
+    return stored;
   }, signal);
 }
 
 /**
- * The version of a row in the source's terms. A gateway's own node has a term above all zones'. After the gateway has left its
- * name to an agent of the source, the source decides the node again.
+ * The version of a row in Consul's terms. A gateway's own node has a term above all zones'. After the gateway has left its
+ * name to an agent of Consul, Consul decides the node again.
  */
-function heldVersion(row: Row, term: number): Version {
+function storedVersion(row: Row, term: number): Version {
   if (row.term !== ownNodeTerm) return row;
   const timeline = sourceTimelineOf(row);
   return timeline === undefined
@@ -114,7 +114,7 @@ function heldVersion(row: Row, term: number): Version {
     : { term, timeline, stamp: row.stamp };
 }
 
-/** Whether a gateway registered the node at the source to show its own services there. */
+/** Whether a gateway registered the node at Consul to show its own services there. */
 function isOfGateway(node: JsonObject): boolean {
   const meta = node['Meta'];
   return isJsonObject(meta) && Object.hasOwn(meta, gatewayNodeMeta);

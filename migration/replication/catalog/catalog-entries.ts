@@ -2,10 +2,10 @@ import type { JsonObject } from '../../../compat/wire/go-json.ts';
 import { forEach, type Steps } from '../../../src/kernel/steps.ts';
 import { canonicalCatalogValue, type CatalogKind } from '../../consul/rules/canonical.ts';
 import { digestCatalog } from '../../consul/rules/digest.ts';
-import type { Listed } from '../rules/held.ts';
+import type { Listed } from '../rules/stored.ts';
 import type { CatalogItem } from '../reader/tail-reader.ts';
 
-/** An entry of the source's catalog, as it is compared and copied. */
+/** An entry of Consul's catalog, as it is compared and copied. */
 export type CatalogEntry = Listed & {
   readonly node: string;
   readonly created: number;

@@ -6,7 +6,7 @@ import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import type { CatalogKind } from '../../consul/rules/canonical.ts';
 import { mirrorDigest } from '../../consul/rules/digest.ts';
 import { byKey, type CatalogDifference } from '../rules/catalog-decision.ts';
-import type { Held } from '../rules/held.ts';
+import type { Stored } from '../rules/stored.ts';
 import type { Tombstone } from '../rules/leaf-decision.ts';
 import { catalogKinds, type ByKind, type CatalogReading } from './both-catalogs.ts';
 
@@ -26,7 +26,7 @@ export interface CatalogRecords {
 export function* catalogRecords(
   plan: ByKind<CatalogPlan>,
   readings: ByKind<CatalogReading>,
-  held: ByKind<readonly Held[]>,
+  stored: ByKind<readonly Stored[]>,
   gatewayNodes: NodeNames,
   onRefused: (kind: CatalogKind, key: string, why: string) => void,
 ): Steps<CatalogRecords> {
@@ -47,13 +47,13 @@ export function* catalogRecords(
     const { upserts } = plan[kind].difference;
     if (upserts.length === 0) continue;
     const entries = yield* byKey(readings[kind].entries);
-    const heldByKey = yield* byKey(held[kind]);
+    const storedByKey = yield* byKey(stored[kind]);
     yield* forEach(upserts, (key) => {
       const entry = entries.get(key);
       if (entry === undefined) return;
       const { stamp, created, value, digest } = entry;
       const record = add(kind, key, { Stamp: stamp, Created: created, Value: value });
-      const known = heldByKey.get(key);
+      const known = storedByKey.get(key);
       const isSame = known !== undefined && !known.deleted && known.digest === digest;
       if (record !== undefined && !isSame) copied.add(record);
     });

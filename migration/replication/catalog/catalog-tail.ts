@@ -7,7 +7,7 @@ import { isNodeNameMirrored } from '../../consul/rules/key-rules.ts';
 import { plural } from '../../../compat/cli/terminal/format.ts';
 import { tripsBreaker } from '../rules/breaker.ts';
 import { agreeOnCatalog, compareCatalog, hidesSilently } from '../rules/catalog-decision.ts';
-import type { Held } from '../rules/held.ts';
+import type { Stored } from '../rules/stored.ts';
 import type { ForkEvidence } from '../rules/leaf-decision.ts';
 import { Committer, Outdated } from '../committer.ts';
 import type { TailDeps } from '../deps.ts';
@@ -19,7 +19,7 @@ import {
   byKind,
   byKindInSteps,
   catalogKinds,
-  heldCatalog,
+  storedCatalog,
   readCatalog,
   type ByKind,
 } from './both-catalogs.ts';
@@ -40,7 +40,7 @@ const filteredText =
 export class CatalogTail {
   readonly rule: PhaseRule;
   readonly counts: TailCounts = noCounts();
-  /** Entries that the source has. */
+  /** Entries that Consul has. */
   items = 0;
   problem: string | undefined;
   question: BreakerQuestion | undefined;
@@ -94,7 +94,7 @@ export class CatalogTail {
     await this.#commits.idle();
   }
 
-  /** Why the copy may differ from the source although the source answers. Undefined: it does not. */
+  /** Why the copy may differ from Consul although Consul answers. Undefined: it does not. */
   get uncertainty(): string | undefined {
     if (this.withheld === 0) return this.#isFiltered ? filteredText : this.#queries.uncertainty;
     return (
@@ -123,15 +123,17 @@ export class CatalogTail {
   }
 
   /** Resolves once a reading that began after this call was compared. Unless writes are held, it asks for every service. */
-  async compareNow(waitMs: number, isHeld: boolean): Promise<{ entries: number; changed: number }> {
+  async compareNow(waitMs: number, isPaused: boolean): Promise<{ entries: number; changed: number }> {
     const { gateway } = this.#deps;
     const startMs = gateway.monoMs();
     const before = this.counts.copied + this.counts.deleted;
-    if (!isHeld) this.#instances.forget();
+    if (!isPaused) this.#instances.forget();
     this.#interrupt();
     while (this.comparedAtMs < startMs) {
       if (gateway.monoMs() - startMs > waitMs || this.#stop.signal.aborted) {
-        const slow = isHeld ? 'it is large, or Consul is slow (-hold 10s gives it longer)' : 'Consul is slow';
+        const slow = isPaused
+          ? 'it is large, or Consul is slow (-hold 10s gives it longer)'
+          : 'Consul is slow';
         throw new Error(`the catalog was not compared in time: ${this.problem ?? slow}`);
       }
       await gateway.clock.sleep(20, this.#stop.signal);
@@ -205,14 +207,14 @@ export class CatalogTail {
     const gatewayNodes = ownNodes(gateway);
     const isCopied = (node: string): boolean =>
       !gatewayNodes.has(node.toLowerCase()) && isNodeNameMirrored(node);
-    // Before the source is asked, so that its answer can be held against all of it.
-    const held = await heldCatalog(gateway.view, term, isCopied, signal);
+    // Before Consul is asked, so that its answer can be held against all of it.
+    const stored = await storedCatalog(gateway.view, term, isCopied, signal);
     const startMs = gateway.monoMs();
     const first = await readCatalog(reader, this.#instances, isCopied, signal);
     this.#isFiltered = catalogKinds.some((kind) => first[kind].meta.filtered);
     for (const kind of catalogKinds) this.#indexes[kind] = first[kind].meta.index ?? 0;
     const differences = await byKindInSteps((kind) =>
-      compareCatalog(timeline, term, held[kind], first[kind].entries),
+      compareCatalog(timeline, term, stored[kind], first[kind].entries),
     );
     let readings = first;
     let plan = byKind((kind): CatalogPlan => ({ difference: differences[kind], deletes: [] }));
@@ -224,7 +226,7 @@ export class CatalogTail {
         hidesSilently(source())
           ? hiddenEntries(reader, gateway.view, missing, signal)
           : byKind(() => new Set<string>());
-      // A contradiction counts only if the source says it twice.
+      // A contradiction counts only if Consul says it twice.
       if (differences.service.suspects.length > 0) this.#instances.forget();
       // Before and after the second reading: the token had the rights while it was made.
       const before = await findHidden();
@@ -236,7 +238,7 @@ export class CatalogTail {
         const index = first[kind].index === null ? null : second[kind].index;
         const hidden = new Set([...before[kind], ...after[kind]]);
         const seen = { items: second[kind].entries, index, hidden };
-        const verdict = yield* agreeOnCatalog(timeline, term, held[kind], differences[kind], seen);
+        const verdict = yield* agreeOnCatalog(timeline, term, stored[kind], differences[kind], seen);
         if (verdict.kind === 'plan') return { difference: verdict.difference, deletes: verdict.tombstones };
         evidence.push(...verdict.evidence);
         return { difference: differences[kind], deletes: [] };
@@ -257,11 +259,11 @@ export class CatalogTail {
       const missingFirst = new Set(differences[kind].absent);
       return plan[kind].difference.absent.filter((key) => missingFirst.has(key) && !deleted.has(key)).length;
     });
-    const allowed = this.#weighed(plan, held);
+    const allowed = this.#weighed(plan, stored);
     if (allowed === undefined) return;
     const records = await scheduler.run(
       'replicating the catalog',
-      catalogRecords(allowed, readings, held, gatewayNodes, (kind, key, why) =>
+      catalogRecords(allowed, readings, stored, gatewayNodes, (kind, key, why) =>
         gateway.log.warn({ kind, key, why }, 'left at Consul'),
       ),
     );
@@ -297,13 +299,13 @@ export class CatalogTail {
   }
 
   /** The plan without deletes that an operator forbade. Undefined: the breaker waits for an operator. */
-  #weighed(plan: ByKind<CatalogPlan>, held: ByKind<readonly Held[]>): ByKind<CatalogPlan> | undefined {
+  #weighed(plan: ByKind<CatalogPlan>, stored: ByKind<readonly Stored[]>): ByKind<CatalogPlan> | undefined {
     const allowed = byKind((kind) => ({
       ...plan[kind],
       deletes: plan[kind].deletes.filter(({ key }) => !this.#denied.has(`${kind} ${key}`)),
     }));
     const names = catalogKinds.flatMap((kind) => allowed[kind].deletes.map(({ key }) => `${kind} ${key}`));
-    const live = sumOf((kind) => held[kind].filter(({ deleted }) => !deleted).length);
+    const live = sumOf((kind) => stored[kind].filter(({ deleted }) => !deleted).length);
     if (names.length <= this.#allowed || !tripsBreaker(names.length, live)) return allowed;
     const { gateway, evidence } = this.#deps;
     this.question = {

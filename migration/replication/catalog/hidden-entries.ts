@@ -9,7 +9,7 @@ import type { CatalogResource, TailReader } from '../reader/tail-reader.ts';
 import { byKind, byKindInSteps, catalogKinds, kindNumbers, type ByKind } from './both-catalogs.ts';
 
 /**
- * Of entries that an answer lacks, those that the gateways' token may not read at the source. They may be hidden, and not gone.
+ * Of entries that an answer lacks, those that the gateways' token may not read at Consul. They may be hidden, and not gone.
  * For sources that do not say what they hide.
  */
 export async function hiddenEntries(

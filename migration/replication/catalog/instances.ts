@@ -7,14 +7,14 @@ import { entriesOf, type CatalogEntry } from './catalog-entries.ts';
 
 const servicesAtOnce = 8;
 
-/** Up to so many services are all read each time. That costs the source less than a list of all its nodes. */
+/** Up to so many services are all read each time. That costs Consul less than a list of all its nodes. */
 const alwaysReadMax = 16;
 
 /** The instances of one service, by their keys. */
 type Service = ReadonlyMap<string, CatalogEntry>;
 
 /**
- * The instances at the source. Consul's API lists them only service by service, and a thousand requests take too long for each
+ * The instances at Consul. Consul's API lists them only service by service, and a thousand requests take too long for each
  * change. So the services are kept, and the list of nodes for Consul's UI tells which of them have changed.
  */
 export class Instances {
@@ -63,7 +63,7 @@ export class Instances {
     return { entries, meta: { index: meta.index, filtered, knownLeader } };
   }
 
-  /** Those of the kept services that the source still has as they are. None where it does not tell. */
+  /** Those of the kept services that Consul still has as they are. None where it does not tell. */
   async #unchanged(
     kept: ReadonlyMap<string, Service>,
     names: ReadMeta,

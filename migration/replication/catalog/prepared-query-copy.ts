@@ -12,7 +12,7 @@ import {
 } from '../../consul/rules/prepared-query.ts';
 import { plural } from '../../../compat/cli/terminal/format.ts';
 import { absenceIndex, agreeOnCatalog, compareCatalog } from '../rules/catalog-decision.ts';
-import type { Held } from '../rules/held.ts';
+import type { Stored } from '../rules/stored.ts';
 import type { TailDeps } from '../deps.ts';
 import type { CatalogResource } from '../reader/tail-reader.ts';
 import type { CatalogRecords } from './catalog-records.ts';
@@ -20,11 +20,11 @@ import type { CatalogRecords } from './catalog-records.ts';
 const someShown = 3;
 
 /**
- * Compares the source's prepared queries with those here. They come whole in one list. What they say of the source's history is
+ * Compares Consul's prepared queries with those here. They come whole in one list. What they say of Consul's history is
  * left to the nodes, services and checks.
  */
 export class PreparedQueryCopy {
-  /** Queries that the source has. */
+  /** Queries that Consul has. */
   items = 0;
   /** The index to wait from. */
   index = 1;
@@ -37,7 +37,7 @@ export class PreparedQueryCopy {
     this.#deps = deps;
   }
 
-  /** Why queries may differ from those of the source although it answers. Undefined: they do not. */
+  /** Why queries may differ from those of Consul although it answers. Undefined: they do not. */
   get uncertainty(): string | undefined {
     const count = this.#left.length;
     if (count > 0) {
@@ -57,22 +57,22 @@ export class PreparedQueryCopy {
 
   /** What is to be stored here. `term`: what `SourceTermOf` says of the catalog. */
   async compare(timeline: number, term: number, signal: AbortSignal): Promise<CatalogRecords> {
-    const held = heldQueries(this.#deps.gateway.view);
+    const stored = storedQueries(this.#deps.gateway.view);
     const first = await this.#read(signal);
-    const difference = atOnce(compareCatalog(timeline, term, held, first.queries));
+    const difference = atOnce(compareCatalog(timeline, term, stored, first.queries));
     const absent = difference.absent.filter((key) => !first.left.has(key));
-    const deletes = absent.length === 0 ? [] : await this.#gone(timeline, term, held, absent, signal);
+    const deletes = absent.length === 0 ? [] : await this.#gone(timeline, term, stored, absent, signal);
     const gone = new Set(deletes.map(({ key }) => key));
     this.#withheld = absent.filter((key) => !gone.has(key)).length;
     this.#left = [...first.left.values()];
     this.#isFiltered = first.meta.filtered;
     this.items = first.queries.length + first.left.size;
-    const heldByKey = new Map(held.map((entry) => [entry.key, entry]));
+    const storedByKey = new Map(stored.map((entry) => [entry.key, entry]));
     const upserts = new Set(difference.upserts);
     const written = first.queries.filter(({ key }) => upserts.has(key));
     const records = written.map(queryRecord);
     const isSame = (query: SourceQuery | undefined): boolean => {
-      const known = query && heldByKey.get(query.key);
+      const known = query && storedByKey.get(query.key);
       return known !== undefined && !known.deleted && known.digest === query?.digest;
     };
     // Deletions go first: another query may have taken the name.
@@ -86,7 +86,7 @@ export class PreparedQueryCopy {
   async #gone(
     timeline: number,
     term: number,
-    held: readonly Held[],
+    stored: readonly Stored[],
     absent: readonly string[],
     signal: AbortSignal,
   ): Promise<readonly MirrorRecord[]> {
@@ -98,7 +98,7 @@ export class PreparedQueryCopy {
       agreeOnCatalog(
         timeline,
         term,
-        held,
+        stored,
         { upserts: [], unchanged: [], kept: [], absent, suspects: [] },
         {
           items: second.queries,
@@ -133,7 +133,7 @@ export class PreparedQueryCopy {
   }
 }
 
-function heldQueries(view: ReadView): readonly Held[] {
+function storedQueries(view: ReadView): readonly Stored[] {
   return [...view.range(Kind.preparedQuery, '', undefined)].map((row) => ({
     key: row.key,
     term: row.term,

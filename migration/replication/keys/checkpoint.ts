@@ -3,7 +3,7 @@ import { gatewayKeys } from '../../consul/rules/gateway-keys.ts';
 import type { TailDeps } from '../deps.ts';
 
 /**
- * A write at the source before a comparison. Every later change there has a higher index, for as long as the write stands. A
+ * A write at Consul before a comparison. Every later change there has a higher index, for as long as the write stands. A
  * restored snapshot changes keys without raising their indexes, but it also undoes the write.
  */
 export interface Checkpoint {
@@ -38,7 +38,7 @@ export async function writeCheckpoint(
   return index === undefined ? undefined : { slot, key, value, index, atMs, circumstances };
 }
 
-/** Whether the indexes that the source has answered until now show every change since the checkpoint. */
+/** Whether the indexes that Consul has answered until now show every change since the checkpoint. */
 export async function stillStands(deps: TailDeps, checkpoint: Checkpoint): Promise<boolean> {
   return (
     (await indexOf(deps, checkpoint.key, checkpoint.value)) === checkpoint.index &&
@@ -48,7 +48,7 @@ export async function stillStands(deps: TailDeps, checkpoint: Checkpoint): Promi
   );
 }
 
-/** What decides, beside the source, which keys a rule copies and under which version. */
+/** What decides, beside Consul, which keys a rule copies and under which version. */
 function circumstancesOf({ timeline, termsVersion, phases }: TailDeps): string {
   return JSON.stringify([timeline(), termsVersion(), phases.rules.map(({ prefix }) => prefix)]);
 }

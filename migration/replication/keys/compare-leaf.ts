@@ -11,7 +11,7 @@ import {
   type ForkEvidence,
   type LeafAnswer,
 } from '../rules/leaf-decision.ts';
-import type { Held, Listed, SourceTermOf } from '../rules/held.ts';
+import type { Stored, Listed, SourceTermOf } from '../rules/stored.ts';
 import type { PointRead, ReadMeta } from '../../consul/read/consul-reader.ts';
 import { decodeEntry, encodeEntry, valueBytes, type EncodedEntry } from '../../consul/read/decode-kv.ts';
 import { kvAbsence, kvRecord } from '../../consul/rules/kv-record.ts';
@@ -26,11 +26,11 @@ export interface LeafDifference {
   readonly kind: 'difference';
   readonly upserts: readonly Upsert[];
   readonly deletes: readonly { readonly key: string; readonly stamp: number }[];
-  /** Keys that are missing at the source without a proof that they are deleted. */
+  /** Keys that are missing at Consul without a proof that they are deleted. */
   readonly unproved: number;
   /** Keys that this replica has. */
   readonly live: number;
-  /** Keys that the source has. */
+  /** Keys that Consul has. */
   readonly items: number;
   readonly bytes: number;
   /** Digest of the names. */
@@ -57,7 +57,7 @@ export interface LeafComparisonInput {
   /** Only of keys that the rule decides. */
   readonly entries: readonly EncodedEntry[];
   /** Only keys that the rule decides. */
-  readonly held: ReadonlyMap<string, Held>;
+  readonly stored: ReadonlyMap<string, Stored>;
   /** `HeldCache.settled`, which is brought up to date. */
   readonly settled: Map<string, EncodedEntry>;
   /** Digest of the names, where they are those of the last answer. */
@@ -69,12 +69,12 @@ export interface LeafComparisonInput {
     keys: readonly string[],
   ) => Promise<{ readonly askedAt: number; readonly reads: readonly PointRead[] }>;
   /** What is held after the proofs were read. */
-  readonly heldNow: () => ReadonlyMap<string, Held>;
+  readonly storedNow: () => ReadonlyMap<string, Stored>;
 }
 
 /** Compares an answer with what is held, and reads the proofs that it needs. */
 export async function compareLeaf(input: LeafComparisonInput): Promise<LeafComparison> {
-  const { timeline, held, meta, settled } = input;
+  const { timeline, stored, meta, settled } = input;
   const { items, open } = undecided(input);
   // Digests take most of the time of a decision.
   await scheduler.run(
@@ -89,10 +89,10 @@ export async function compareLeaf(input: LeafComparisonInput): Promise<LeafCompa
     items: [...items.values()],
   };
   const { termOf, proveEveryAbsence } = input;
-  const decision = decideLeaf({ timeline, termOf, held: open, answer, proveEveryAbsence });
+  const decision = decideLeaf({ timeline, termOf, stored: open, answer, proveEveryAbsence });
   if (decision.kind !== 'plan') return decision;
   for (const [key, item] of items) {
-    const known = held.get(key);
+    const known = stored.get(key);
     const isSame =
       known !== undefined &&
       !known.deleted &&
@@ -109,7 +109,7 @@ export async function compareLeaf(input: LeafComparisonInput): Promise<LeafCompa
   let unproved = 0;
   if (decision.proofs.length > 0) {
     const { askedAt, reads } = await input.prove(decision.proofs);
-    const now = input.heldNow();
+    const now = input.storedNow();
     for (const [at, key] of decision.proofs.entries()) {
       const read = reads[at];
       const known = now.get(key);
@@ -139,9 +139,9 @@ export async function compareLeaf(input: LeafComparisonInput): Promise<LeafCompa
  * The entries that are not settled, and what is held of their keys and of keys that the answer lacks. Each key is decided by
  * itself, so the settled ones can be left out.
  */
-function undecided({ entries, settled, held }: LeafComparisonInput): {
+function undecided({ entries, settled, stored }: LeafComparisonInput): {
   readonly items: ReadonlyMap<string, ListedEntry>;
-  readonly open: readonly Held[];
+  readonly open: readonly Stored[];
 } {
   const items = new Map<string, ListedEntry>();
   let unchanged = 0;
@@ -154,8 +154,8 @@ function undecided({ entries, settled, held }: LeafComparisonInput): {
     const names = new Set(entries.map(({ key }) => key));
     for (const key of settled.keys()) if (!names.has(key)) settled.delete(key);
   }
-  const open: Held[] = [];
-  for (const [key, known] of held) if (!settled.has(key)) open.push(known);
+  const open: Stored[] = [];
+  for (const [key, known] of stored) if (!settled.has(key)) open.push(known);
   return { items, open };
 }
 
@@ -177,12 +177,12 @@ function summaryOf(input: LeafComparisonInput, changed: readonly ListedEntry[]):
       skipped.push(uncopied);
       continue;
     }
-    const known = input.held.get(entry.key);
+    const known = input.stored.get(entry.key);
     const same = known !== undefined && !known.deleted && known.digest === digest();
     upserts.push({ entry, same, bytes: size });
   }
   let live = 0;
-  for (const entry of input.held.values()) if (!entry.deleted) live += 1;
+  for (const entry of input.stored.values()) if (!entry.deleted) live += 1;
   return {
     kind: 'difference',
     upserts,

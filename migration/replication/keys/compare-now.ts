@@ -14,7 +14,7 @@ export interface ComparedRule extends DiscoveryHost {
   readonly splits: number;
 }
 
-/** What a pass proved: these leaves had all that the source had below the prefix at the checkpoint. */
+/** What a pass proved: these leaves had all that Consul had below the prefix at the checkpoint. */
 interface Proved {
   readonly prefix: string;
   readonly checkpoint: Checkpoint;
@@ -37,7 +37,7 @@ const pollMs = 10;
 /** Leaves that are interrupted in one turn of the event loop. */
 const askedAtOnce = 8;
 
-/** Brings the keys of a rule up to what the source has now, for a step that moves authority. */
+/** Brings the keys of a rule up to what Consul has now, for a step that moves authority. */
 export class Comparer {
   readonly #rule: ComparedRule;
   readonly #discovery: Discovery;
@@ -58,7 +58,7 @@ export class Comparer {
   async compareNow(
     prefix: string,
     waitMs: number,
-    isHeld: boolean,
+    isPaused: boolean,
   ): Promise<{ entries: number; changed: number }> {
     const { counts, deps } = this.#rule;
     const before = counts.copied + counts.deleted;
@@ -69,7 +69,7 @@ export class Comparer {
       uncertaintyOf(this.#concerned(prefix).filter((leaf) => leaf.unproved > 0));
     this.#prefix = prefix;
     try {
-      if (isHeld) await this.#pass(prefix, signal);
+      if (isPaused) await this.#pass(prefix, signal);
       else await this.#prepare(prefix, signal);
       // A key that was deleted during the comparison is proved by the next one.
       if (doubt() !== undefined) await this.#pass(prefix, signal);
@@ -126,7 +126,7 @@ export class Comparer {
   async #readChanged(pass: Pass, { checkpoint, leaves }: Proved): Promise<boolean> {
     const { prefix, signal } = pass;
     const [host, discovery] = [this.#rule, this.#discovery];
-    // A late relay changes a key here without a change at the source.
+    // A late relay changes a key here without a change at Consul.
     const isAsProved = (leaf: LeafState): boolean =>
       leaves.has(leaf) && leaf.touchedAtMs < checkpoint.atMs && leaf.isCertain;
     const below = prefix.startsWith(host.rule.prefix) ? prefix : host.rule.prefix;

@@ -20,7 +20,7 @@ export interface DiscoveryHost {
   readonly planner: LeafPlanner;
   owns(key: string): boolean;
   insert(places: readonly Leaf[], insteadOf?: readonly LeafState[]): void;
-  /** To be called with the number of names at the source. */
+  /** To be called with the number of names at Consul. */
   counted(names: number): void;
 }
 
@@ -121,7 +121,7 @@ export class Discovery {
       this.nameless = names.filter((name) => !hasTrueName(name));
       await this.cover(names);
       const isStray = (name: string): boolean => table.find(name) === undefined && this.#host.owns(name);
-      // Leaves from a cursor may lack keys that came here since, and that the source has deleted again.
+      // Leaves from a cursor may lack keys that came here since, and that Consul has deleted again.
       if (this.askedAtMs < 0)
         await this.cover(await namesHere(gateway.view, rule.prefix, undefined, isStray));
       const index = answer.meta.index === null || answer.meta.index < after ? 0 : answer.meta.index;

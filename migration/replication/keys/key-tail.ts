@@ -45,7 +45,7 @@ const cursorEveryMs = 10_000;
 const leavesPerBatch = 128;
 
 /**
- * Copies the keys of one rule, and then each change. The keys are split into leaves that one answer of the source covers.
+ * Copies the keys of one rule, and then each change. The keys are split into leaves that one answer of Consul covers.
  * Those that change most wait for changes by blocking queries, the others are looked at now and then.
  */
 export class KeyTail implements LeafHost, DiscoveryHost {
@@ -65,12 +65,12 @@ export class KeyTail implements LeafHost, DiscoveryHost {
   #verifyProblem: string | undefined;
   /** The number of names when they were last listed. Undefined: they were not yet. */
   namesTotal: number | undefined;
-  /** All changes up to this index of the source are here. */
+  /** All changes up to this index of Consul are here. */
   verifiedThroughIndex = 0;
   problem: string | undefined;
   paceMs: number;
   coldMs: number;
-  /** An index of the source, and when it was asked for. It is verified once every leaf was compared after that. */
+  /** An index of Consul, and when it was asked for. It is verified once every leaf was compared after that. */
   #toVerify: { readonly index: number; readonly atMs: number } | undefined;
   #cursorAtMs = 0;
   /** Batches since the last one that had the cursor. */
@@ -156,8 +156,12 @@ export class KeyTail implements LeafHost, DiscoveryHost {
   }
 
   /** As `TailControl.compareNow`. */
-  compareNow(prefix: string, waitMs: number, isHeld: boolean): Promise<{ entries: number; changed: number }> {
-    return this.#comparer.compareNow(prefix, waitMs, isHeld);
+  compareNow(
+    prefix: string,
+    waitMs: number,
+    isPaused: boolean,
+  ): Promise<{ entries: number; changed: number }> {
+    return this.#comparer.compareNow(prefix, waitMs, isPaused);
   }
 
   async commit(leaf: LeafState, timeline: number, found: LeafDifference, index: number): Promise<void> {
@@ -230,7 +234,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
       items = 0;
       this.#follow(leaf, insteadOf);
     }
-    // A rule without keys of its own still asks for one, so that it can tell whether the source answers.
+    // A rule without keys of its own still asks for one, so that it can tell whether Consul answers.
     if (this.table.all.length === 0 && insteadOf.length > 0)
       this.insert([{ prefix: this.#absentKey, tree: false }]);
     this.assignHot();
@@ -296,7 +300,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
     return this.isBusy(leaf) || (isWritten && this.isComparing(leaf) && this.leaves.length <= keptListsMax);
   }
 
-  /** Why the copy may differ from the source although the source answers. Undefined: it does not. */
+  /** Why the copy may differ from Consul although Consul answers. Undefined: it does not. */
   get uncertainty(): string | undefined {
     return uncertaintyOf(this.table.all);
   }
@@ -325,7 +329,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
     }
   }
 
-  /** Why something is not read from the source at the moment. Undefined: everything is. */
+  /** Why something is not read from Consul at the moment. Undefined: everything is. */
   get trouble(): string | undefined {
     const troubled = this.table.all.find((leaf) => leaf.problem !== undefined);
     return this.problem ?? troubled?.problem ?? this.#discovery.problem ?? this.#verifyProblem;

@@ -6,7 +6,7 @@ import { isLiveHere } from '../../ports/names-here.ts';
 import type { ReadMeta, Waiting } from '../../consul/read/consul-reader.ts';
 import { encodeEntry, type EncodedEntry } from '../../consul/read/decode-kv.ts';
 import { gatewayKeys } from '../../consul/rules/gateway-keys.ts';
-import type { Held } from '../rules/held.ts';
+import type { Stored } from '../rules/stored.ts';
 import { isUnnameable } from '../../consul/http/connection.ts';
 import { Outdated } from '../committer.ts';
 import type { TailDeps } from '../deps.ts';
@@ -14,7 +14,7 @@ import { describe, isUnreachable, orAborted, pauseAfterFailure, wasInterrupted }
 import type { DecodedList } from '../reader/decode-list.ts';
 import { compareLeaf, digestNames, type LeafDifference } from './compare-leaf.ts';
 import type { DeleteBreaker } from './delete-breaker.ts';
-import { HeldCache } from './held-cache.ts';
+import { StoredCache } from './stored-cache.ts';
 import type { LeafPlanner } from './leaf-planner.ts';
 import type { LeafState } from './leaf-state.ts';
 
@@ -30,7 +30,7 @@ export interface LeafHost {
   split(leaf: LeafState, names: readonly string[] | undefined): Promise<void>;
   /** Whether the leaf changed recently. */
   isBusy(leaf: LeafState): boolean;
-  /** Whether a step compares the leaf at the moment. It needs all the requests that the source may be sent. */
+  /** Whether a step compares the leaf at the moment. It needs all the requests that Consul may be sent. */
   isComparing(leaf: LeafState): boolean;
   /** Whether the leaf will soon be compared again, so that its last list is worth its memory. */
   keepsList(leaf: LeafState): boolean;
@@ -38,9 +38,9 @@ export interface LeafHost {
   readonly paceMs: number;
   /** Time between two looks at a leaf that has no blocking query, and did not change recently. */
   readonly coldMs: number;
-  /** How long the source takes to answer, where that is too long; else 0. */
+  /** How long Consul takes to answer, where that is too long; else 0. */
   readonly slowMs: number;
-  /** To be called with how long the source took for an answer that waited for nothing. */
+  /** To be called with how long Consul took for an answer that waited for nothing. */
   answered(tookMs: number): void;
 }
 
@@ -119,7 +119,7 @@ function holdsDeletesBack({ deps }: LeafHost, leaf: LeafState): boolean {
   return true;
 }
 
-/** The source takes no request for the leaf's keys: its own clients cannot use them either. They are left there. */
+/** Consul takes no request for the leaf's keys: its own clients cannot use them either. They are left there. */
 async function leaveBehind({ deps, coldMs }: LeafHost, leaf: LeafState, signal: AbortSignal): Promise<void> {
   const { gateway } = deps;
   if (!leaf.isUnnameable) {
@@ -211,7 +211,7 @@ async function compare(
   const { deps } = host;
   const { gateway, requests } = deps;
   const timeline = deps.timeline();
-  const cache = (leaf.cache ??= new HeldCache(gateway.view, leaf));
+  const cache = (leaf.cache ??= new StoredCache(gateway.view, leaf));
   await cache.load();
   cache.settledFor(timeline, deps.termsVersion());
   cache.current();
@@ -231,9 +231,9 @@ async function compare(
   const { meta, decoded } = answer;
   const isShared = mayHoldOthers(host, leaf);
   const entries = isShared ? answer.entries.filter(({ key }) => host.owns(key)) : answer.entries;
-  const heldNow = (): ReadonlyMap<string, Held> => {
-    const held = cache.current();
-    return isShared ? new Map([...held].filter(([key]) => host.owns(key))) : held;
+  const storedNow = (): ReadonlyMap<string, Stored> => {
+    const stored = cache.current();
+    return isShared ? new Map([...stored].filter(([key]) => host.owns(key))) : stored;
   };
   const rows = cache.current().size;
   const isPrompt = arrivedMs - askedMs < 20;
@@ -243,10 +243,10 @@ async function compare(
     meta,
     indexIsTable: answer.indexIsTable,
     entries,
-    held: heldNow(),
+    stored: storedNow(),
     settled: cache.settled,
     termOf: deps.termOf,
-    heldNow,
+    storedNow,
     names: isShared ? undefined : decoded?.names,
     proveEveryAbsence: deps.source().aclsEnabled || deps.source().tokenGiven,
     prove: async (keys) => {
@@ -261,7 +261,7 @@ async function compare(
     await deps.fork(timeline, found.evidence);
     throw new Outdated('forked');
   }
-  // Copying was paused meanwhile. The source is asked again when it goes on.
+  // Copying was paused meanwhile. Consul is asked again when it goes on.
   if (deps.paused() !== undefined) return;
   const isChange = found.upserts.length > 0 || found.deletes.length > 0;
   const isEcho = (meta.index ?? 0) > (waiting?.index ?? Infinity) && areDualWrites(deps, found);

@@ -2,7 +2,7 @@ import type { Leaf } from '../../consul/rules/leaves.ts';
 import type { UncopiedKey } from '../../consul/rules/uncopied-keys.ts';
 import type { AbsenceIgnored } from '../rules/leaf-decision.ts';
 import type { DecodedList } from '../reader/decode-list.ts';
-import type { HeldCache } from './held-cache.ts';
+import type { StoredCache } from './stored-cache.ts';
 
 /** Deletes that the mass-delete breaker holds back until an operator answers. */
 export interface BreakerQuestion {
@@ -34,11 +34,11 @@ export class LeafState implements Leaf {
   kept = 0;
   /** Keys that cannot be copied. */
   skipped: readonly UncopiedKey[] = [];
-  /** The source takes no request that names its keys. */
+  /** Consul takes no request that names its keys. */
   isUnnameable = false;
   /** Keys that the last answer lacked without a proof that they are deleted. */
   unproved = 0;
-  /** Keys that are gone at the source, and that an operator ordered to keep here. */
+  /** Keys that are gone at Consul, and that an operator ordered to keep here. */
   forbidden = 0;
   /** Why nothing is said of keys that the last answer lacked. Null: they were judged. */
   absenceIgnored: AbsenceIgnored | null = null;
@@ -52,14 +52,14 @@ export class LeafState implements Leaf {
   isDue = false;
   /** When one of its keys was last written here. */
   touchedAtMs = Number.NEGATIVE_INFINITY;
-  /** When the source last said anything of this leaf. */
+  /** When Consul last said anything of this leaf. */
   heardAtMs = 0;
   /** When the last answer was asked for, and when it came. */
   askedAtMs = 0;
   arrivedAtMs = 0;
   /** Size of the last answer's body. */
   answerBytes = 0;
-  /** Since when the source may have a change that is not here yet. */
+  /** Since when Consul may have a change that is not here yet. */
   pendingSinceMs: number | undefined;
   /** The number of recent changes, which fades. */
   score = 0;
@@ -81,7 +81,7 @@ export class LeafState implements Leaf {
   isReplaced = false;
   /** Its part of the cursor, where that was made since the last change. */
   encoded: string | undefined;
-  cache: HeldCache | undefined;
+  cache: StoredCache | undefined;
   /** The last answer, kept for a leaf that is looked at often. */
   lastList: DecodedList | undefined;
   /** Aborts the request that is under way, so that the next one begins. */

@@ -1,10 +1,10 @@
 import { count, plural } from '../../../compat/cli/terminal/format.ts';
 import type { LeafState } from './leaf-state.ts';
 
-// The source may answer, and yet leave keys out. Such keys are not deleted here, and no gate of a step may take the copy for
+// Consul may answer, and yet leave keys out. Such keys are not deleted here, and no gate of a step may take the copy for
 // complete, before an operator has looked.
 
-/** Why the copy of some leaves may differ from the source. Undefined: it does not. */
+/** Why the copy of some leaves may differ from Consul. Undefined: it does not. */
 export function uncertaintyOf(leaves: readonly LeafState[]): string | undefined {
   const unjudged = leaves.find((leaf) => leaf.absenceIgnored !== null);
   if (unjudged?.absenceIgnored === 'filtered-by-acl')

@@ -10,7 +10,7 @@ import type { LeafState } from './leaf-state.ts';
 export interface Search {
   readonly host: DiscoveryHost;
   readonly discovery: Discovery;
-  /** The index of a checkpoint. Every key that the source had then is in a leaf. */
+  /** The index of a checkpoint. Every key that Consul had then is in a leaf. */
   readonly index: number;
   /** False: the leaf is read in any case, so nothing is asked about it. */
   readonly isOfInterest: (leaf: LeafState) => boolean;
@@ -18,7 +18,7 @@ export interface Search {
 }
 
 /**
- * The leaves below a prefix in which nothing changed at the source after an index. One level of names has the index of all keys
+ * The leaves below a prefix in which nothing changed at Consul after an index. One level of names has the index of all keys
  * below it, so the search follows only the branches that changed. New keys that no leaf covers get one.
  */
 export async function unchangedLeaves(search: Search, below: string): Promise<readonly LeafState[]> {

@@ -43,7 +43,7 @@ export class HttpTailReader implements TailReader {
   readonly keys: ConsulReader['keys'];
   readonly get: ConsulReader['get'];
   readonly servers: ConsulReader['servers'];
-  /** Whether the source knows the operation `get-or-empty`: Consul does since 1.10. */
+  /** Whether Consul knows the operation `get-or-empty`: Consul does since 1.10. */
   #knowsGetOrEmpty: boolean | undefined;
 
   constructor(connections: FailoverConnections) {

@@ -9,7 +9,7 @@ import type { EncodedEntry } from '../../consul/read/decode-kv.ts';
 import type { DecodedList } from './decode-list.ts';
 
 /**
- * What a copy that goes on asks of the source beyond a ConsulReader: lists that wait for a change and of which only what
+ * What a copy that goes on asks of Consul beyond a ConsulReader: lists that wait for a change and of which only what
  * changed is decoded, reads of many keys at once, and each kind of catalog entry in few answers.
  */
 export interface TailReader extends Pick<ConsulReader, 'address' | 'keys' | 'get' | 'self' | 'servers'> {
@@ -27,10 +27,10 @@ export interface TailReader extends Pick<ConsulReader, 'address' | 'keys' | 'get
   readonly serviceNames: (options: ReadOptions) => Promise<ServiceNames>;
   /** The instances of one service. */
   readonly service: (name: string, options: ReadOptions) => Promise<CatalogList>;
-  /** The versions of all instances, by one request. Undefined: the source does not tell them. */
+  /** The versions of all instances, by one request. Undefined: Consul does not tell them. */
   readonly instanceVersions: (options: ReadOptions) => Promise<InstanceVersions | undefined>;
   readonly preparedQueries: (options: ReadOptions) => Promise<CatalogList>;
-  /** Whether the token has these rights, in their order. All false: the source does not tell. */
+  /** Whether the token has these rights, in their order. All false: Consul does not tell. */
   readonly mayRead: (
     resources: readonly CatalogResource[],
     options: ReadOptions,
@@ -62,7 +62,7 @@ export type KeyList =
     }
   | { readonly kind: 'too-large' };
 
-/** An entry of the catalog. `node` and `id` are spelled as at the source; a node's `id` is empty, and the `node` of a query. */
+/** An entry of the catalog. `node` and `id` are spelled as at Consul; a node's `id` is empty, and the `node` of a query. */
 export type CatalogItem = CatalogEntry & { readonly node: string; readonly id: string };
 
 export type CatalogList = { readonly meta: ReadMeta; readonly items: readonly CatalogItem[] };

@@ -1,11 +1,11 @@
 import { forEach, type Steps } from '../../../src/kernel/steps.ts';
 import type { ForkEvidence, Tombstone } from './leaf-decision.ts';
 import type { ReadMeta } from '../../consul/read/consul-reader.ts';
-import type { Held, Listed } from './held.ts';
+import type { Stored, Listed } from './stored.ts';
 
 /**
  * What one reading of the catalog means. Consul keeps no tombstones of the catalog, and no single read proves an absence. So two
- * readings must agree before anything is deleted, or the source's history counts as replaced. A lower index with the same bytes
+ * readings must agree before anything is deleted, or Consul's history counts as replaced. A lower index with the same bytes
  * contradicts nothing: before Consul 1.9 each server gave entries new indexes when it started from a snapshot.
  */
 export type CatalogDifference = {
@@ -31,10 +31,10 @@ export function* byKey<T extends { readonly key: string }>(
 export function* compareCatalog(
   timeline: number,
   term: number,
-  held: readonly Held[],
+  stored: readonly Stored[],
   items: readonly Listed[],
 ): Steps<CatalogDifference> {
-  const heldByKey = yield* byKey(held);
+  const storedByKey = yield* byKey(stored);
   const listed = yield* byKey(items);
   const upserts: string[] = [];
   const unchanged: string[] = [];
@@ -42,7 +42,7 @@ export function* compareCatalog(
   const suspects: string[] = [];
   const absent: string[] = [];
   yield* forEach(items, (item) => {
-    const known = heldByKey.get(item.key);
+    const known = storedByKey.get(item.key);
     if (known === undefined || known.term < term) upserts.push(item.key);
     else if (known.term > term) kept.push(item.key);
     else if (known.timeline < timeline) upserts.push(item.key);
@@ -50,7 +50,7 @@ export function* compareCatalog(
     else if (!known.deleted && item.digest === known.digest) unchanged.push(item.key);
     else suspects.push(item.key);
   });
-  yield* forEach(held, (entry) => {
+  yield* forEach(stored, (entry) => {
     if (entry.term <= term && !entry.deleted && !listed.has(entry.key)) absent.push(entry.key);
   });
   return { upserts, unchanged, kept, absent, suspects };
@@ -69,7 +69,7 @@ export type SecondReading = {
   readonly items: readonly Listed[];
   /** The index at which missing entries are absent. Null: they are not judged. */
   readonly index: number | null;
-  /** Missing entries that the source may only hide from the token. They are not judged. Left out: none. */
+  /** Missing entries that Consul may only hide from the token. They are not judged. Left out: none. */
   readonly hidden?: ReadonlySet<string>;
 };
 
@@ -80,17 +80,17 @@ export type SecondReading = {
 export function* agreeOnCatalog(
   timeline: number,
   term: number,
-  held: readonly Held[],
+  stored: readonly Stored[],
   first: CatalogDifference,
   second: SecondReading,
 ): Steps<CatalogVerdict> {
-  const difference = yield* compareCatalog(timeline, term, held, second.items);
-  const heldByKey = yield* byKey(held);
+  const difference = yield* compareCatalog(timeline, term, stored, second.items);
+  const storedByKey = yield* byKey(stored);
   const listed = yield* byKey(second.items);
   const evidence: ForkEvidence[] = [];
   const firstSuspects = new Set(first.suspects);
   for (const key of difference.suspects) {
-    const known = heldByKey.get(key);
+    const known = storedByKey.get(key);
     if (known === undefined || !firstSuspects.has(key)) continue;
     const sourceIndex = listed.get(key)?.stamp ?? 0;
     const lower = sourceIndex < known.stamp;
@@ -100,7 +100,7 @@ export function* agreeOnCatalog(
   const tombstones: Tombstone[] = [];
   const firstAbsent = new Set(first.absent);
   for (const key of difference.absent) {
-    const known = heldByKey.get(key);
+    const known = storedByKey.get(key);
     if (known === undefined || !firstAbsent.has(key)) continue;
     if (second.index === null || second.hidden?.has(key) === true) continue;
     if (known.term === term && known.timeline === timeline && second.index < known.stamp) {
@@ -117,7 +117,7 @@ export function* agreeOnCatalog(
   return evidence.length > 0 ? { kind: 'fork', evidence } : { kind: 'plan', difference, tombstones };
 }
 
-/** What has to be known of the source to judge its catalog. */
+/** What has to be known of Consul to judge its catalog. */
 export type CatalogSource = {
   readonly aclsEnabled: boolean;
   readonly tokenGiven: boolean;
@@ -131,7 +131,7 @@ export function absenceIndex({ index, knownLeader, filtered }: ReadMeta): number
 }
 
 /**
- * Whether the source may leave out what the token may not read, and not say so. With ACLs on, Consul before 1.12 does, and every
+ * Whether Consul may leave out what the token may not read, and not say so. With ACLs on, Consul before 1.12 does, and every
  * version does for a request without a token.
  */
 export function hidesSilently({ aclsEnabled, tokenGiven, version }: CatalogSource): boolean {

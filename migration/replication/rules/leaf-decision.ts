@@ -1,13 +1,13 @@
 import { compareVersions } from '../../../src/crdt/version.ts';
-import type { AnswerTrust, Held, Listed, SourceTermOf } from './held.ts';
+import type { AnswerTrust, Stored, Listed, SourceTermOf } from './stored.ts';
 
 /**
- * What an answer of the source means for what the target holds. A key of the answer is written where its version is greater.
+ * What an answer of Consul means for what the target holds. A key of the answer is written where its version is greater.
  * A key that the answer lacks is
  *
  *   a tombstone  where the index of the answer proves that it is not older than what is held;
  *   to be proved where that index is lower: Consul forgot a tombstone, or the answer is older than the key;
- *   a fork       where the source contradicts what it said before: its history was replaced.
+ *   a fork       where Consul contradicts what it said before: its history was replaced.
  *
  * A randomised model of Consul's indexes runs these functions (test/migration/replication/rules).
  */
@@ -20,7 +20,7 @@ export type LeafAnswer = AnswerTrust & {
   readonly items: readonly Listed[];
 };
 
-/** How the source contradicts what it said before about a key. */
+/** How Consul contradicts what it said before about a key. */
 export type ForkEvidence = {
   readonly key: string;
   readonly heldStamp: number;
@@ -61,7 +61,7 @@ export type LeafInput = {
   readonly timeline: number;
   readonly termOf: SourceTermOf;
   /** All that is held of the leaf's keys, tombstones included. */
-  readonly held: readonly Held[];
+  readonly stored: readonly Stored[];
   readonly answer: LeafAnswer;
   /** For a source with ACLs: its older versions leave keys out of lists without saying so. */
   readonly proveEveryAbsence: boolean;
@@ -76,7 +76,7 @@ export function absenceIgnored(trust: AnswerTrust): AbsenceIgnored | null {
 }
 
 /**
- * Whether a list of so many names proves that nothing below its prefix changed after an index. The source must have kept its
+ * Whether a list of so many names proves that nothing below its prefix changed after an index. Consul must have kept its
  * history and its tombstones since. An empty list proves nothing: the delete of a tree leaves one tombstone, which lists of
  * longer prefixes do not count.
  */
@@ -92,7 +92,7 @@ export function decideLeaf(input: LeafInput): LeafDecision {
   const { timeline, answer } = input;
   if (answer.timeline !== timeline) return { kind: 'outdated' };
 
-  const heldByKey = new Map(input.held.map((held) => [held.key, held]));
+  const storedByKey = new Map(input.stored.map((stored) => [stored.key, stored]));
   const listed = new Set<string>();
   const evidence: ForkEvidence[] = [];
   const upserts: string[] = [];
@@ -101,12 +101,12 @@ export function decideLeaf(input: LeafInput): LeafDecision {
 
   for (const item of answer.items) {
     listed.add(item.key);
-    const held = heldByKey.get(item.key);
+    const stored = storedByKey.get(item.key);
     const term = input.termOf(item.key);
-    const contradiction = held === undefined ? null : contradictionOf(held, item, term, timeline, answer);
+    const contradiction = stored === undefined ? null : contradictionOf(stored, item, term, timeline, answer);
     if (contradiction !== null) evidence.push(contradiction);
-    else if (held === undefined || isNewer(item.stamp, held, term, timeline)) upserts.push(item.key);
-    else if (held.term > term) kept.push(item.key);
+    else if (stored === undefined || isNewer(item.stamp, stored, term, timeline)) upserts.push(item.key);
+    else if (stored.term > term) kept.push(item.key);
     else unchanged.push(item.key);
   }
 
@@ -114,25 +114,25 @@ export function decideLeaf(input: LeafInput): LeafDecision {
   const proofs: string[] = [];
   const ignored = absenceIgnored(answer);
   const index = answer.index;
-  for (const held of input.held) {
+  for (const stored of input.stored) {
     if (ignored !== null || index === null) break;
-    const term = input.termOf(held.key);
-    if (held.term > term || listed.has(held.key)) continue;
-    const isComparable = held.term === term && held.timeline === timeline;
-    const mayContradict = isComparable && held.storedAt < answer.askedAt;
-    if (answer.indexIsTable && mayContradict && index < held.stamp) {
+    const term = input.termOf(stored.key);
+    if (stored.term > term || listed.has(stored.key)) continue;
+    const isComparable = stored.term === term && stored.timeline === timeline;
+    const mayContradict = isComparable && stored.storedAt < answer.askedAt;
+    if (answer.indexIsTable && mayContradict && index < stored.stamp) {
       evidence.push({
-        key: held.key,
-        heldStamp: held.stamp,
+        key: stored.key,
+        heldStamp: stored.stamp,
         sourceIndex: index,
         why: 'absent-under-lower-index',
       });
-    } else if (held.deleted) {
+    } else if (stored.deleted) {
       continue;
-    } else if (input.proveEveryAbsence || (isComparable && held.stamp > index)) {
-      proofs.push(held.key);
+    } else if (input.proveEveryAbsence || (isComparable && stored.stamp > index)) {
+      proofs.push(stored.key);
     } else {
-      tombstones.push({ key: held.key, stamp: index });
+      tombstones.push({ key: stored.key, stamp: index });
     }
   }
 
@@ -157,48 +157,53 @@ export type ProofDecision =
   | { readonly kind: 'fork'; readonly evidence: ForkEvidence };
 
 /** Decides about one key by a read of its own. `term`: what `SourceTermOf` says of it. */
-export function decideProof(timeline: number, term: number, held: Held, answer: PointAnswer): ProofDecision {
+export function decideProof(
+  timeline: number,
+  term: number,
+  stored: Stored,
+  answer: PointAnswer,
+): ProofDecision {
   if (answer.timeline !== timeline) return { kind: 'outdated' };
-  if (held.term > term) return { kind: 'kept' };
+  if (stored.term > term) return { kind: 'kept' };
   if (answer.item !== null) {
-    const evidence = contradictionOf(held, answer.item, term, timeline, answer);
+    const evidence = contradictionOf(stored, answer.item, term, timeline, answer);
     if (evidence !== null) return { kind: 'fork', evidence };
-    return isNewer(answer.item.stamp, held, term, timeline) ? { kind: 'upsert' } : { kind: 'unchanged' };
+    return isNewer(answer.item.stamp, stored, term, timeline) ? { kind: 'upsert' } : { kind: 'unchanged' };
   }
   if (absenceIgnored(answer) !== null || answer.index === null) return { kind: 'unproved' };
-  if (held.term < term || held.timeline < timeline || answer.index >= held.stamp) {
-    return held.deleted ? { kind: 'unchanged' } : { kind: 'tombstone', stamp: answer.index };
+  if (stored.term < term || stored.timeline < timeline || answer.index >= stored.stamp) {
+    return stored.deleted ? { kind: 'unchanged' } : { kind: 'tombstone', stamp: answer.index };
   }
-  if (held.storedAt >= answer.askedAt) return { kind: 'unproved' };
+  if (stored.storedAt >= answer.askedAt) return { kind: 'unproved' };
   const evidence: ForkEvidence = {
-    key: held.key,
-    heldStamp: held.stamp,
+    key: stored.key,
+    heldStamp: stored.stamp,
     sourceIndex: answer.index,
     why: 'absent-under-lower-index',
   };
   return { kind: 'fork', evidence };
 }
 
-function isNewer(stamp: number, held: Held, term: number, timeline: number): boolean {
-  return compareVersions({ term, timeline, stamp }, held) > 0;
+function isNewer(stamp: number, stored: Stored, term: number, timeline: number): boolean {
+  return compareVersions({ term, timeline, stamp }, stored) > 0;
 }
 
 /**
- * The source must know at least what is held of a key, and have the same bytes under the same index. That is so only for what
+ * Consul must know at least what is held of a key, and have the same bytes under the same index. That is so only for what
  * was stored in this timeline, and before the answer was asked for.
  */
 function contradictionOf(
-  held: Held,
+  stored: Stored,
   item: Listed,
   term: number,
   timeline: number,
   trust: AnswerTrust,
 ): ForkEvidence | null {
-  if (held.term !== term || held.timeline !== timeline || held.storedAt >= trust.askedAt) return null;
+  if (stored.term !== term || stored.timeline !== timeline || stored.storedAt >= trust.askedAt) return null;
   if (trust.index === null || !trust.knownLeader) return null;
-  if (item.stamp > held.stamp) return null;
-  const found = { key: item.key, heldStamp: held.stamp, sourceIndex: item.stamp };
-  if (item.stamp < held.stamp) return { ...found, why: 'lower-index' };
-  if (held.deleted) return { ...found, why: 'same-index-was-deleted' };
-  return held.digest === item.digest ? null : { ...found, why: 'same-index-other-bytes' };
+  if (item.stamp > stored.stamp) return null;
+  const found = { key: item.key, heldStamp: stored.stamp, sourceIndex: item.stamp };
+  if (item.stamp < stored.stamp) return { ...found, why: 'lower-index' };
+  if (stored.deleted) return { ...found, why: 'same-index-was-deleted' };
+  return stored.digest === item.digest ? null : { ...found, why: 'same-index-other-bytes' };
 }

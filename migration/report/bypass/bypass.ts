@@ -13,12 +13,12 @@ export interface BypassControl {
 }
 
 export interface BypassPart extends MigrationPart, BypassControl {
-  /** Called with what is copied from the source, in this order, before it is stored. */
+  /** Called with what is copied from Consul, in this order, before it is stored. */
   applying(records: readonly MirrorRecord[]): void;
 }
 
 export interface BypassOptions {
-  /** What this gateway wrote at the source; undefined: it writes nothing there. */
+  /** What this gateway wrote at Consul; undefined: it writes nothing there. */
   readonly own: Pick<OwnWrites, 'latest'> | undefined;
   /** Whether a write of the key by this gateway is under way, or its outcome is not known yet. */
   readonly isOpen: (key: string) => boolean;
@@ -27,7 +27,7 @@ export interface BypassOptions {
   readonly patienceMs?: number;
 }
 
-/** A write at the source of which no gateway has said yet that it is its own. Times are monotonic milliseconds. */
+/** A write at Consul of which no gateway has said yet that it is its own. Times are monotonic milliseconds. */
 interface UnexplainedWrite {
   readonly key: string;
   readonly index: number;
@@ -38,7 +38,7 @@ interface UnexplainedWrite {
 }
 
 const topic = 'bypass-known';
-/** A gateway may take so long from the source's answer until it knows its own write. */
+/** A gateway may take so long from Consul's answer until it knows its own write. */
 const defaultGraceMs = 2000;
 /** How long a write is kept open for gateways that do not answer, or do not know the outcome of their own. */
 const defaultPatienceMs = 30_000;
@@ -55,9 +55,9 @@ const replySchema = z.array(z.object({ index: z.number(), deleted: z.boolean(), 
 type LatestWrite = z.infer<typeof replySchema>[number];
 
 /**
- * Finds clients that still write to the source past the gateways. Whatever the copier brings from the source must have been
- * written by a gateway; all gateways are asked whose write it was. Two kinds of writes need no explanation: those of the
- * source itself, which frees or deletes keys when a session ends, and those from before all gateways wrote to both sides.
+ * Finds clients that still write to Consul past the gateways. Whatever the copier brings from Consul must have been
+ * written by a gateway; all gateways are asked whose write it was. Two kinds of writes need no explanation: those of
+ * Consul itself, which frees or deletes keys when a session ends, and those from before all gateways wrote to both sides.
  */
 export function openBypass(context: PartContext, { own, isOpen, ...options }: BypassOptions): BypassPart {
   const { gateway, phases, evidence, copier } = context;
@@ -197,9 +197,9 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
     applying: (records) => {
       for (const { kind, key, stamp, value, ix } of records) {
         if (kind !== Kind.kv || key.startsWith(gatewayKeys) || !rules.isWatched(key, stamp)) continue;
-        const held = gateway.view.get(Kind.kv, key);
-        const wasLocked = held?.value !== null && held?.ix !== null && held?.ix !== undefined;
-        // When a session ends, the source itself frees or deletes the key that it held.
+        const earlier = gateway.view.get(Kind.kv, key);
+        const wasLocked = earlier?.value !== null && earlier?.ix !== null && earlier?.ix !== undefined;
+        // When a session ends, Consul itself frees or deletes the key that it held.
         if (wasLocked && ix === null) continue;
         lookAt({ key, index: stamp, deleted: value === null });
       }

@@ -19,7 +19,7 @@ type Findings = z.infer<typeof findings>;
 export type OpenWrite = Readonly<z.infer<typeof openWrite>>;
 
 /**
- * A write that a client made at the source itself, while writes were to go through the gateways. `index`: the source's
+ * A write that a client made at Consul itself, while writes were to go through the gateways. `index`: Consul's
  * ModifyIndex; of a deletion an index at which the key was gone. `atMs`: when it was found (wall clock).
  */
 export type BypassWrite = Readonly<z.infer<typeof bypassWrite>>;
@@ -114,7 +114,7 @@ export class FoundWrites {
   }
 
   #all(): readonly Findings[] {
-    const rows = this.#gateway.view.range(Kind.rehearsal, keyPrefix, prefixEnd(keyPrefix));
+    const rows = this.#gateway.view.range(Kind.sharedValue, keyPrefix, prefixEnd(keyPrefix));
     return [...rows].flatMap(({ value }) => (value === null ? [] : [decode(value) as Findings]));
   }
 
@@ -133,7 +133,7 @@ export class FoundWrites {
     const held = new Map(this.#all().map((each) => [each.nodeId, each.revision]));
     const puts = told
       .filter(({ nodeId, revision }) => revision > (held.get(nodeId) ?? -1))
-      .map((each) => ({ kind: Kind.rehearsal, key: keyPrefix + each.nodeId, value: encode(each) }));
+      .map((each) => ({ kind: Kind.sharedValue, key: keyPrefix + each.nodeId, value: encode(each) }));
     if (puts.length > 0) await this.#gateway.propose({ kind: 'local', puts, deletes: [], catalog: [] });
   }
 }

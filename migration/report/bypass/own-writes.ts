@@ -6,7 +6,7 @@ const rememberedMs = 120_000;
 const writesMax = 100_000;
 const treesMax = 1000;
 
-/** A write at the source, with the ModifyIndex that it got there. */
+/** A write at Consul, with the ModifyIndex that it got there. */
 export interface OwnWrite {
   readonly index: number;
   readonly deleted: boolean;
@@ -16,7 +16,7 @@ interface Remembered extends OwnWrite {
   readonly atMs: number;
 }
 
-/** What this gateway wrote at the source in the last minutes, and the outcome of writes that it had to look up there. */
+/** What this gateway wrote at Consul in the last minutes, and the outcome of writes that it had to look up there. */
 export class OwnWrites {
   readonly #monoMs: () => number;
   /** By key, ordered by index: one key may have all of them. When the newer writes are many or old, they take the place of the older ones. */

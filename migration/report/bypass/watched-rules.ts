@@ -8,8 +8,8 @@ const stepWaitMs = 10_000;
 const callWaitMs = 12_000;
 
 /**
- * The rules under which writes past the gateways are looked for, while this gateway copies. Each has the index that the
- * source had when all gateways were known to write to both sides: a later write is a gateway's, or past them.
+ * The rules under which writes past the gateways are looked for, while this gateway copies. Each has the index that
+ * Consul had when all gateways were known to write to both sides: a later write is a gateway's, or past them.
  */
 export class WatchedRules {
   readonly #context: PartContext;
@@ -76,7 +76,7 @@ export class WatchedRules {
     }
   }
 
-  /** Waits until all gateways act on the rule's step, and then takes the source's index. */
+  /** Waits until all gateways act on the rule's step, and then takes Consul's index. */
   async #findIndex(name: string, { of, prefix, step }: PhaseRule): Promise<void> {
     const { gateway } = this.#context;
     const { signal } = this.#stopping;

@@ -11,7 +11,7 @@ import { digestKv } from '../../consul/rules/digest.ts';
 import type { CatalogEntry, KvEntry } from '../../consul/read/consul-reader.ts';
 import { firstSegment } from '../rules/redactor.ts';
 
-/** One entry of the source or of the target, reduced to what a comparison reads. */
+/** One entry of Consul or of the target, reduced to what a comparison reads. */
 export type SideEntry = {
   readonly kind: MirrorKind;
   readonly key: string;
@@ -78,7 +78,7 @@ function shortText(value: Uint8Array): string {
 }
 
 /**
- * How the target differs from the source, or null when it does not. A key that a session holds at the source
+ * How the target differs from Consul, or null when it does not. A key that a session holds at Consul
  * and that is absent at the target is of kind `session`: held locks are never copied.
  */
 export function mismatchOf(

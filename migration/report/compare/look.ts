@@ -10,11 +10,11 @@ export type Look = {
 
 export type LookResult =
   | { readonly kind: 'equal' }
-  /** The source changed between its two readings, and the target agrees with neither. */
+  /** Consul changed between its two readings, and the target agrees with neither. */
   | { readonly kind: 'moving' }
   | { readonly kind: 'differs'; readonly mismatch: MismatchKind };
 
-/** The target may agree with either reading of the source. */
+/** The target may agree with either reading of Consul. */
 export function judgeLook(look: Look): LookResult {
   const mismatch = mismatchOf(look.after, look.target);
   if (mismatch === null || mismatchOf(look.before, look.target) === null) return { kind: 'equal' };

@@ -11,7 +11,7 @@ export type Entries = ReadonlyMap<string, SideEntry>;
 
 export type SideReaderOptions = {
   readonly reader: ConsulReader;
-  /** Leave out the service `consul` and its checks: the source's servers are not copied. */
+  /** Leave out the service `consul` and its checks: Consul's servers are not copied. */
   readonly skipServers: boolean;
   /** Keep values in clear, for a report that may show them. */
   readonly reveal: boolean;

@@ -77,7 +77,7 @@ const leafReadFrom = 16;
 
 /**
  * Compares all entries of two sides, leaf by leaf. Each leaf is planned from the names of both sides, so that what only
- * one side has is found too. An entry that differs is read once more at the source, then again after the delays.
+ * one side has is found too. An entry that differs is read once more at Consul, then again after the delays.
  */
 export class Sweep {
   readonly #options: SweepOptions;
@@ -173,7 +173,7 @@ export class Sweep {
     }
   }
 
-  /** Keys that were listed and cannot be asked for. One that no read finds is at the source, and not at the target. */
+  /** Keys that were listed and cannot be asked for. One that no read finds is at Consul, and not at the target. */
   async #judgeNameless(leaf: PlannedLeaf): Promise<void> {
     this.#leaves += 1;
     for (const key of leaf.names) {
@@ -224,7 +224,7 @@ export class Sweep {
     }
   }
 
-  /** Counts what is equal, and opens a difference for what is not. `again` reads the source once more. */
+  /** Counts what is equal, and opens a difference for what is not. `again` reads Consul once more. */
   async #judgeLeaf(
     place: Place,
     source: Entries,

@@ -18,8 +18,8 @@ export class CountsByTime {
     const widthMs = widthsMs[0];
     const key = { of: of.of, prefix: of.prefix, phase: of.phase, atMs: atMs - (atMs % widthMs), widthMs };
     const id = bucketId(key);
-    const held = this.#buckets.get(id);
-    if (held !== undefined) return held;
+    const known = this.#buckets.get(id);
+    if (known !== undefined) return known;
     if (this.#buckets.size >= bucketsMax) this.#coarsen();
     const made = { ...key, ...zeros };
     this.#buckets.set(id, made);

@@ -142,7 +142,7 @@ export class Evidence {
     for (const age of cell.ages) age.n += 1;
   }
 
-  /** The source changed while the answers were compared. */
+  /** Consul changed while the answers were compared. */
   indeterminate(at: CellKey, readMs: number): void {
     this.#compared(at, readMs).counts.indeterminate += 1;
     this.#timeline.at(at, readMs).indeterminate += 1;
@@ -202,7 +202,7 @@ export class Evidence {
     this.#timeline.at(at, atMs).errors += 1;
   }
 
-  /** The source was compared with itself. `kind` null: its answers were equal. */
+  /** Consul was compared with itself. `kind` null: its answers were equal. */
   noise(at: CellKey, found: MismatchKind | null): void {
     const kind = found === 'access' ? 'status' : found;
     const { noise } = this.#cell(at);
@@ -216,7 +216,7 @@ export class Evidence {
     addValue(this.#cell(at).latency[side], tookMs);
   }
 
-  /** How much later a blocking read would have woken here than at the source; negative: earlier. */
+  /** How much later a blocking read would have woken here than at Consul; negative: earlier. */
   woke(at: CellKey, laterMs: number): void {
     const { wake } = this.#cell(at);
     if (laterMs >= 0) addValue(wake.later, laterMs);
@@ -254,7 +254,7 @@ export class Evidence {
     addHash(coverage.keys, hashOfDigest(keyHmac));
   }
 
-  /** How long an answer was behind the source, between two bounds; equal where it is known exactly. */
+  /** How long an answer was behind Consul, between two bounds; equal where it is known exactly. */
   stale(at: ScopeKey, lowMs: number, highMs: number, atMs: number): void {
     const { staleness } = this.#scope(at);
     addValue(staleness.low, lowMs);

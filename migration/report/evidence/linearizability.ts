@@ -110,8 +110,8 @@ function withUnseenWrites(seen: readonly KeyOperation[]): readonly KeyOperation[
       continue;
     }
     if (written.has(each.version)) continue;
-    const held = unseen.get(each.version);
-    const endMs = Math.min(held?.endMs ?? Infinity, each.endMs);
+    const known = unseen.get(each.version);
+    const endMs = Math.min(known?.endMs ?? Infinity, each.endMs);
     unseen.set(each.version, {
       kind: 'write',
       version: each.version,

@@ -16,8 +16,8 @@ export function snapshotOf(parts: readonly EvidencePart[], absent: readonly stri
 export function mergeSnapshots(a: EvidenceSnapshot, b: EvidenceSnapshot): EvidenceSnapshot {
   const byId = new Map<string, EvidencePart>();
   for (const part of [...a.parts, ...b.parts]) {
-    const held = byId.get(part.gateway.id);
-    if (held === undefined || isNewer(part, held)) byId.set(part.gateway.id, part);
+    const known = byId.get(part.gateway.id);
+    if (known === undefined || isNewer(part, known)) byId.set(part.gateway.id, part);
   }
   const parts = [...byId.values()].toSorted((x, y) => (x.gateway.id < y.gateway.id ? -1 : 1));
   const names = new Set(parts.map((part) => part.gateway.name));

@@ -87,8 +87,8 @@ function heldOrNew<K extends ScopeKey, T>(
   idOf: (key: K) => string,
   make: (key: K) => T,
 ): T {
-  const held = all.get(idOf(key));
-  if (held !== undefined) return held;
+  const known = all.get(idOf(key));
+  if (known !== undefined) return known;
   const wanted = all.size < max ? key : { ...key, prefix: otherPrefixes };
   const row = all.get(idOf(wanted)) ?? make(wanted);
   all.set(idOf(wanted), row);

@@ -1,12 +1,12 @@
 import type { MigrationKind, Phase } from '../../../src/state/migration/phases.ts';
 import type { Histogram } from './histogram.ts';
 
-// Evidence of how well a fleet answers in the source's place, as plain JSON. Each gateway counts its own part, and nobody
+// Evidence of how well a fleet answers in Consul's place, as plain JSON. Each gateway counts its own part, and nobody
 // else writes it. Where two copies of a part meet, the newer one stays (`mergeSnapshots`). Parts are added up only when
 // they are read (`sums.ts`). So gathering is associative, commutative and idempotent, whoever gathers from whom.
 //
-// Two names belong to the schema and mean less than elsewhere: `here` is the side of the gateways, as opposed to the
-// source, and `zone` is the region of the gateway that counted.
+// Two names belong to the schema and mean less than elsewhere: `here` is the side of the gateways, as opposed to
+// Consul, and `zone` is the region of the gateway that counted.
 
 export const evidenceSchema = 'evidence/1';
 
@@ -18,9 +18,9 @@ export interface EvidenceSnapshot {
   readonly absent: readonly string[];
 }
 
-/** How the gateway's answer differs from the source's. */
+/** How the gateway's answer differs from Consul's. */
 export const differenceKinds = [
-  /** Only the source has the entry. */
+  /** Only Consul has the entry. */
   'missing',
   /** Only the gateway has the entry. */
   'extra',
@@ -35,7 +35,7 @@ export const differenceKinds = [
   'header',
   /** The content is the same, and an index of the entry is not. */
   'metadata-only',
-  /** The gateway shows a newer version than the source has, for instance after the source restored a snapshot. */
+  /** The gateway shows a newer version than Consul has, for instance after Consul restored a snapshot. */
   'target-newer',
 ] as const;
 
@@ -86,7 +86,7 @@ export interface EvidencePart {
 export interface Sampling {
   /** Share of keys whose reads are compared, in percent. */
   percent: number;
-  /** Share of compared reads for which the source is also compared with itself. */
+  /** Share of compared reads for which Consul is also compared with itself. */
   noisePercent: number;
   /** Share of keys whose operations are all recorded and checked for linearizability. */
   linearizablePercent: number;
@@ -119,14 +119,14 @@ export interface EvidenceCell extends CellKey {
   longestOpenMs: number;
   /** How long transient differences were open: from the first look to the one that found them gone. */
   openMs: Histogram;
-  /** The source compared with itself. */
+  /** Consul compared with itself. */
   noise: { compared: number; differed: number; kinds: Partial<Record<DifferenceKind, number>> };
   /** Differences per key (HMAC), since intervals must respect that differences cluster by key. The largest are kept. */
   clusters: Cluster[];
   /** Differences of keys that are not among `clusters`. `keys`: how many keys those are, roughly. */
   otherClusters: { keys: number; transient: number; persistent: number };
   latency: { source: Histogram; here: Histogram };
-  /** Blocking queries: by how many milliseconds the gateway would have woken later, or earlier, than the source. */
+  /** Blocking queries: by how many milliseconds the gateway would have woken later, or earlier, than Consul. */
   wake: { later: Histogram; earlier: Histogram; indexSteps: number; missedWakes: number };
   /** Of `n` comparisons that are at least `ageMs` old, `open` still differed at that age. */
   ages: { readonly ageMs: number; n: number; open: number }[];
@@ -138,7 +138,7 @@ export interface Counts {
   matched: number;
   /** Differed only in what the rules leave out. */
   ignored: number;
-  /** The source changed while the answers were compared, or kept changing until the last look. */
+  /** Consul changed while the answers were compared, or kept changing until the last look. */
   indeterminate: number;
   transient: number;
   persistent: number;
@@ -172,7 +172,7 @@ export interface ScopeEvidence {
     keys: number[];
   };
   /**
-   * How many milliseconds the gateway's answers were behind the source. Exact for writes that went through this fleet. Of
+   * How many milliseconds the gateway's answers were behind Consul. Exact for writes that went through this fleet. Of
    * writes past it only a lower and an upper bound are known, and both are counted.
    */
   staleness: { low: Histogram; high: Histogram; exact: number; bounded: number };
@@ -305,7 +305,7 @@ export interface SweepEvidence {
   readonly prefix: string;
   readonly startedMs: number;
   readonly finishedMs: number;
-  /** X-Consul-Index of the source before the first read. All writes up to it were compared. */
+  /** X-Consul-Index of Consul before the first read. All writes up to it were compared. */
   readonly throughIndex: number;
   readonly compared: number;
   readonly matched: number;

@@ -32,10 +32,10 @@ export function sumCells(cells: Iterable<EvidenceCell>): CellSum {
       if (more > 0) sum.noise.kinds[kind] = (sum.noise.kinds[kind] ?? 0) + more;
     }
     for (const { key, transient, persistent } of cell.clusters) {
-      const held = clusters.get(key) ?? { key, transient: 0, persistent: 0 };
-      clusters.set(key, held);
-      held.transient += transient;
-      held.persistent += persistent;
+      const known = clusters.get(key) ?? { key, transient: 0, persistent: 0 };
+      clusters.set(key, known);
+      known.transient += transient;
+      known.persistent += persistent;
     }
     addNumbers(sum.otherClusters, cell.otherClusters);
     addHistogram(sum.latency.source, cell.latency.source);

@@ -27,7 +27,7 @@ const kindsOf: Readonly<Record<MigrationKind, readonly Kind[]>> = {
   catalog: [Kind.node, Kind.service, Kind.check],
 };
 
-/** Evidence without the sweeps from before the source's history was replaced. */
+/** Evidence without the sweeps from before Consul's history was replaced. */
 export function ofThisHistory(
   view: ReadView,
   evidence: EvidenceSnapshot,
@@ -42,8 +42,8 @@ export function ofThisHistory(
 }
 
 /**
- * Counts the entries that changed since the newest sweep of their rule: rows, tombstones too, that have a greater index of the
- * source than the sweep went through, or that this fleet decided after the sweep began.
+ * Counts the entries that changed since the newest sweep of their rule: rows, tombstones too, that have a greater index of
+ * Consul than the sweep went through, or that this fleet decided after the sweep began.
  */
 export class ChangedSinceSweep {
   readonly #context: ChangedContext;
@@ -64,7 +64,6 @@ export class ChangedSinceSweep {
       const sweep = newestOf(sweeps, rule);
       if (sweep === undefined) continue;
       if (rule.phase === 'passthrough' || sweep.throughIndex === 0) return null;
-      // oxlint-disable-next-line no-await-in-loop -- one after the other is gentle
       sum = (sum ?? 0) + (await this.#of(rule, sweep));
     }
     return sum;

@@ -36,7 +36,7 @@ export interface FleetReportParts extends Omit<ReportFactParts, 'lags' | 'window
   readonly shadow: Shadow;
   readonly peers: Peers;
   readonly zones: () => Zones;
-  /** Undefined: this gateway has no source. */
+  /** Undefined: this gateway has no Consul configured. */
   readonly reader: Pick<ConsulReader, 'self'> | undefined;
 }
 
@@ -48,7 +48,7 @@ interface Scope {
 
 /** Makes the report on a migration as it stands, from what all gateways know. */
 export interface FleetReport extends MigrationPart {
-  /** The evidence of all gateways in the windows that gates judge, without sweeps of an earlier history of the source. */
+  /** The evidence of all gateways in the windows that gates judge, without sweeps of an earlier history of Consul. */
   gathered(): Promise<EvidenceSnapshot>;
   /** Answers an operator with the report, or with its samples as one JSON object a line. */
   answer(
@@ -74,7 +74,7 @@ const withoutKeyGates = {
   repairQueueMax: null,
   repairOldestMsMax: null,
 } as const;
-/** How often the source is asked which node and version it is, and how long a report waits for that. */
+/** How often Consul is asked which node and version it is, and how long a report waits for that. */
 const selfEveryMs = 60_000;
 const selfMsMax = 1000;
 const lagEveryMs = 1000;
@@ -112,7 +112,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
   });
   let timer: NodeJS.Timeout | undefined;
 
-  /** As the source last answered: a report needs no source that answers now. */
+  /** As Consul last answered: a report needs no source that answers now. */
   let self: { readonly nodeName: string; readonly version: string } | undefined;
   let selfDueMs = 0;
   const sourceSelf = async (): Promise<typeof self> => {
@@ -225,7 +225,6 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
 
   const probe = async (scope: Scope | undefined, evidenceMs: number): Promise<readonly string[]> => {
     const problems: string[] = [];
-    // oxlint-disable-next-line no-await-in-loop -- one rule after the other is gentle to Consul
     for (const rule of comparedOf(scope))
       problems.push(...(await probes.gather(rule, evidenceMs, restarts.startMs(rule))));
     return [...new Set(problems)];

@@ -2,7 +2,7 @@
 const windowMs = 600_000;
 const samplesMax = 6000;
 
-/** How far copying was behind the source in the last ten minutes. */
+/** How far copying was behind Consul in the last ten minutes. */
 export class LagSamples {
   readonly #samples: { readonly atMs: number; readonly lagMs: number }[] = [];
 

@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { plural } from '../../../compat/cli/terminal/format.ts';
+import { errorText } from '../../../src/kernel/error-text.ts';
 import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 import { addValue, emptyHistogram, type Histogram } from '../evidence/histogram.ts';
 import type { Shadow } from '../shadow/shadow.ts';
@@ -93,7 +94,7 @@ export class Probes {
             return probeAnswer.parse(await callLong(gateway, nodeName, topic, body, roundMsMax)).isClean;
           } catch (error) {
             problems.push(
-              `Gateway ${nodeName} made no probes; it may be of an earlier release (${textOf(error)}).`,
+              `Gateway ${nodeName} made no probes; it may be of an earlier release (${errorText(error)}).`,
             );
             return false;
           }
@@ -110,7 +111,7 @@ export class Probes {
       .then(() => this.#timeWrites(proxy, writes))
       .then(
         () => '',
-        (error: unknown) => `test writes failed: ${textOf(error)}`,
+        (error: unknown) => `test writes failed: ${errorText(error)}`,
       );
     this.#writing = written;
     // One after the other, so that the reads do not slow the writes that are timed.
@@ -131,7 +132,6 @@ export class Probes {
   async #timeWrites(proxy: SourceProxy, into: Histogram): Promise<void> {
     const gateways = this.#context.gateway.gateways().filter(({ alive }) => alive).length;
     while (into.count < Math.max(gatewayWritesMin, fleetWrites / gateways)) {
-      // oxlint-disable-next-line no-await-in-loop -- each is timed alone
       addValue(into, await this.#timeWrite(proxy));
     }
   }
@@ -146,7 +146,6 @@ export class Probes {
     const key = `${gatewayKeys}probe/${gateway.nodeId}`;
     const { rules } = phases;
     for (const method of ['PUT', 'DELETE'] as const) {
-      // oxlint-disable-next-line no-await-in-loop -- only a key that exists can be deleted
       const answer = await proxy.ask({ method, path: `/v1/kv/${key}`, token });
       if (answer.kind !== 'answer') throw new Error(answer.why);
       if (answer.status !== 200)
@@ -167,8 +166,4 @@ export class Probes {
 
 function idOf({ of, prefix }: Rule): string {
   return `${of} ${prefix}`;
-}
-
-function textOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

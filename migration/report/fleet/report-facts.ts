@@ -14,7 +14,7 @@ import type { LagSamples } from './lag-samples.ts';
 export interface ReportFactParts {
   readonly requests: ClientRequests;
   readonly bypass: BypassControl;
-  /** Copies from the source; undefined: this gateway has none. */
+  /** Copies from Consul; undefined: this gateway has none. */
   readonly tail: TailControl | undefined;
   readonly reverse: KeyCopyBack;
   readonly rehearsals: LastRehearsal;
@@ -46,7 +46,7 @@ const gatewayFactsSchema = z.object({
   usedEndpoints: z.record(z.string().max(1024), z.number()),
   /** Contested keys. */
   quarantined: z.number(),
-  /** Keys that were written at the source past the gateways, while writes went to both sides, as any gateway found. */
+  /** Keys that were written at Consul past the gateways, while writes went to both sides, as any gateway found. */
   bypass: z.number(),
   rehearsals: z.array(z.object({ atMs: z.number(), ok: z.boolean(), term: z.number() })).max(100),
 });

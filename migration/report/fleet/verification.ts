@@ -7,7 +7,7 @@ export interface DifferenceCounts {
   readonly equal: number;
   /** Not here. Counted, as the next two, if the difference was still there when it was looked at again. */
   readonly missing: number;
-  /** Not at the source. */
+  /** Not at Consul. */
   readonly extra: number;
   readonly different: number;
   /** Entries that had changed each time they were looked at. Left out: none. */

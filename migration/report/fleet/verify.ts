@@ -67,8 +67,8 @@ async function verifyKeys(sweep: SweepRule, prefix: string): Promise<KeyVerifica
 }
 
 /**
- * Compares all nodes, services and checks of both sides, as clients see them. Not compared are the source's servers (the
- * service `consul`), the gateways' own nodes, and the nodes that show gateways at the source.
+ * Compares all nodes, services and checks of both sides, as clients see them. Not compared are Consul's servers (the
+ * service `consul`), the gateways' own nodes, and the nodes that show gateways at Consul.
  */
 async function verifyCatalog(sweep: SweepRule): Promise<CatalogVerification> {
   let result: SweepResult | undefined;

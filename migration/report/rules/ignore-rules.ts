@@ -41,7 +41,7 @@ const ofAnswers = [
 
 export type IgnoreRuleName = (typeof ofAnswers)[number]['name'];
 
-/** `unnameable-keys`: keys that the source takes no request for. That is no rule: it depends on the source. */
+/** `unnameable-keys`: keys that Consul takes no request for. That is no rule: it depends on Consul. */
 export type LeftOut = IgnoreRuleName | 'unnameable-keys';
 
 /** For comparisons of all keys and catalog entries. */

@@ -1,3 +1,4 @@
+import { errorText } from '../../../src/kernel/error-text.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Evidence } from '../evidence/evidence.ts';
@@ -46,14 +47,14 @@ export interface ComparisonsOptions {
   readonly monoMs: () => number;
   readonly random: () => number;
   readonly recheckDelaysMs: readonly number[];
-  /** Share of comparisons for which the source is also compared with itself. */
+  /** Share of comparisons for which Consul is also compared with itself. */
   readonly noisePercent: number;
 }
 
 /** A comparison that differed, until it is known what became of the difference. Its answers have only the entry of its sample. */
 interface Open {
   readonly client: ClientAnswer;
-  /** The source's version of the key when the difference was seen. */
+  /** Consul's version of the key when the difference was seen. */
   readonly version: number | undefined;
   difference: OpenDifference;
   source: NormalizedAnswer;
@@ -66,7 +67,7 @@ type Sides = Pick<Look, 'source' | 'here'>;
 
 const failuresMax = 5;
 const retryMs = 5_000;
-/** The source is asked for its index only for so long after the latest comparison. */
+/** Consul is asked for its index only for so long after the latest comparison. */
 const activeMs = 10_000;
 
 /** Compares clients' answers in the background, looks again at those that differ, and counts what becomes of them. */
@@ -115,7 +116,7 @@ export class Comparisons {
       await work();
     } catch (error) {
       if (this.#options.queue.signal.aborted) return;
-      const why = error instanceof Error ? error.message : String(error);
+      const why = errorText(error);
       this.#options.evidence.note(`A comparison failed by a defect: ${why.slice(0, 200)}`);
     }
   }
@@ -133,7 +134,7 @@ export class Comparisons {
     }
   }
 
-  /** The client's answer is the first answer of the source. */
+  /** The client's answer is the first answer of Consul. */
   async #compareSourceAnswer({ question, at, answer }: ClientAnswer): Promise<Look | undefined> {
     const look = await this.#options.bothSides.look(question, at, answer);
     if (look !== undefined) this.#countStaleness(at, question, look.here, look.atMs);
@@ -151,7 +152,7 @@ export class Comparisons {
     if (!needsAnotherLook(verdict)) return { source, here: answer, verdict, atMs: startMs };
     const look = await bothSides.look(question, at, source);
     if (look === undefined || needsAnotherLook(look.verdict)) return look;
-    // The gateway agrees by now. Either the client's answer was old, or the source changed after it: versions tell.
+    // The gateway agrees by now. Either the client's answer was old, or Consul changed after it: versions tell.
     const staleMs = bothSides.staleness(question, answer, startMs)?.lowMs ?? 0;
     if (verdict.kind !== 'differs' || staleMs === 0) return { ...look, verdict: { kind: 'undecided' } };
     evidence.opened(at, readMs);
@@ -302,7 +303,7 @@ export class Comparisons {
     return Math.min(untilLookMs, Math.max(0, arrivedMs - open.difference.recheck.openSinceMs));
   }
 
-  /** When the source's version of a key arrived at this gateway. Undefined: it has not, or nobody remembers. */
+  /** When Consul's version of a key arrived at this gateway. Undefined: it has not, or nobody remembers. */
   #arrivedMs({ key }: Question, version: number | undefined): number | undefined {
     if (key === undefined || version === undefined) return undefined;
     const { gatewayVersions, monoMs } = this.#options;

@@ -5,7 +5,7 @@ import type { Evidence } from '../evidence/evidence.ts';
 import type { DifferenceRef } from '../evidence/lasting-differences.ts';
 import type { ClientRef, LastingDifference } from '../evidence/snapshot.ts';
 import { firstSegment, type Redactor } from '../rules/redactor.ts';
-import { isEntryId, type Differences, type Verdict } from './answers/compare-answers.ts';
+import { isEntryId, type Differences, type AnswerComparison } from './answers/compare-answers.ts';
 import { keyQuestion, type Question } from './answers/question.ts';
 import type { BackgroundQueue } from './load/background-queue.ts';
 
@@ -16,7 +16,7 @@ export interface DifferenceWatchOptions {
   readonly clock: Clock;
   readonly ownToken: string;
   /** Compares both sides without counting it. Undefined: a side did not answer. */
-  readonly look: (question: Question) => Promise<Verdict | undefined>;
+  readonly look: (question: Question) => Promise<AnswerComparison | undefined>;
   readonly isCompared: (question: Question) => boolean;
 }
 
@@ -140,7 +140,10 @@ function nameOf({ of, subject }: Question, entryId: string | undefined): string 
 }
 
 /** Undefined: the look tells nothing. */
-function stateOf(verdict: Verdict | undefined, entryId: string | undefined): 'ongoing' | 'ended' | undefined {
+function stateOf(
+  verdict: AnswerComparison | undefined,
+  entryId: string | undefined,
+): 'ongoing' | 'ended' | undefined {
   if (verdict === undefined || verdict.kind === 'undecided') return undefined;
   return verdict.kind === 'differs' && (entryId === undefined || verdict.entries.has(entryId))
     ? 'ongoing'

@@ -1,4 +1,5 @@
 import { readFile } from 'node:fs/promises';
+import { errorText } from '../../../src/kernel/error-text.ts';
 import type { Logger } from '../../../src/kernel/logger.ts';
 import type { SavedPeriod } from '../evidence/periods.ts';
 import type { EvidencePart } from '../evidence/snapshot.ts';
@@ -51,7 +52,7 @@ export async function loadEvidence(
       secret: isSecret ? { secret, madeMs: typeof secretMadeMs === 'number' ? secretMadeMs : 0 } : undefined,
     };
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = errorText(error);
     log.warn({ why }, 'the stored evidence could not be read: starting with none');
     return undefined;
   }
@@ -68,7 +69,7 @@ export async function saveEvidence(
       JSON.stringify({ secret: secret?.secret, secretMadeMs: secret?.madeMs, part, periods }),
     );
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = errorText(error);
     log.warn({ why }, 'evidence could not be stored');
   }
 }

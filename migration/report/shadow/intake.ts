@@ -1,4 +1,5 @@
 import { promisify } from 'node:util';
+import { errorText } from '../../../src/kernel/error-text.ts';
 import type { NodeNames } from '../../consul/rules/gateway-nodes.ts';
 import { gunzip, gunzipSync } from 'node:zlib';
 import { observedBytesMax } from '../../../compat/http/interceptor.ts';
@@ -137,7 +138,7 @@ export class Intake {
   }
 
   #noteDefect(error: unknown): void {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = errorText(error);
     this.#options.gateway.log.error({ why }, 'evidence was lost by a defect');
     this.#options.evidence.note(`Evidence was lost by a defect: ${why.slice(0, 200)}`);
   }
@@ -192,7 +193,7 @@ export class Intake {
     let version: number | undefined;
     if (key !== undefined && status === 200 && index > 0) {
       version = answeredBy === 'source' ? index : gatewayVersions.behindIndex(key, index);
-      // A blocking query shows what the source had when it ended, not when it began.
+      // A blocking query shows what Consul had when it ended, not when it began.
       if (answeredBy === 'source') {
         sourceVersions.saw(key, index, kind.blocking ? endMs : startMs, endMs, false);
       }

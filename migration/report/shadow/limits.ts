@@ -2,7 +2,7 @@
 export const shadowLimits = {
   /** When a difference is looked at again, counted from the first look. */
   recheckDelaysMs: [1_000, 5_000, 30_000],
-  /** Share of comparisons for which the source is also compared with itself. */
+  /** Share of comparisons for which Consul is also compared with itself. */
   noisePercent: 1,
   /** Share of compared reads of single keys for which all gateways are asked for their version. */
   agreementPercent: 5,

@@ -1,5 +1,5 @@
 import type { Clock } from '../../ports/clock.ts';
-import type { Differences, Verdict } from './answers/compare-answers.ts';
+import type { Differences, AnswerComparison } from './answers/compare-answers.ts';
 import { lookAgain, openDifference } from './answers/open-difference.ts';
 import type { Question } from './answers/question.ts';
 import { shadowLimits } from './limits.ts';
@@ -10,7 +10,7 @@ export interface RepeatOptions {
   readonly signal: AbortSignal;
   readonly recheckDelaysMs: readonly number[];
   /** Compares both sides without counting it. Undefined: a side did not answer. */
-  readonly look: (question: Question) => Promise<Verdict | undefined>;
+  readonly look: (question: Question) => Promise<AnswerComparison | undefined>;
   readonly onCompared: (question: Question) => void;
   /** `atMs`: wall clock of the first look. */
   readonly onLasting: (question: Question, entries: Differences, atMs: number) => void;
@@ -38,7 +38,6 @@ export async function repeatReads(questions: readonly Question[], options: Repea
   };
   for (const question of questions) {
     if (signal.aborted || monoMs() > endMs || rechecks.length >= shadowLimits.followedMax) break;
-    // oxlint-disable-next-line no-await-in-loop -- clients' reads keep most of the rate at Consul
     const verdict = await look(question);
     if (verdict?.kind === 'matched' || verdict?.kind === 'ignored') decided(question);
     if (verdict?.kind !== 'differs') continue;
@@ -55,15 +54,13 @@ export async function repeatReads(questions: readonly Question[], options: Repea
 
 async function recheck(
   question: Question,
-  first: Extract<Verdict, { kind: 'differs' }>,
+  first: Extract<AnswerComparison, { kind: 'differs' }>,
   { clock, monoMs, signal, recheckDelaysMs, look, onLasting }: RepeatOptions,
 ): Promise<'transient' | 'persistent' | 'indeterminate'> {
   const atMs = clock.now();
   let open = openDifference(first, monoMs(), recheckDelaysMs);
   for (;;) {
-    // oxlint-disable-next-line no-await-in-loop -- one look after the other
     await clock.sleep(Math.max(0, open.recheck.dueMs - monoMs()), signal);
-    // oxlint-disable-next-line no-await-in-loop -- as above
     const verdict = signal.aborted ? undefined : await look(question);
     if (verdict === undefined) return 'indeterminate';
     const { outcome, difference } = lookAgain(open, verdict, monoMs(), recheckDelaysMs);

@@ -22,7 +22,7 @@ import { answerIgnoreRules } from '../rules/ignore-rules.ts';
 import { Redactor } from '../rules/redactor.ts';
 import { BothSides } from './answers/both-sides.ts';
 import { openGatewayReader } from './answers/gateway-reader.ts';
-import type { Verdict } from './answers/compare-answers.ts';
+import type { AnswerComparison } from './answers/compare-answers.ts';
 import type { Question } from './answers/question.ts';
 import { Comparisons } from './comparisons.ts';
 import { DifferenceWatch } from './difference-watch.ts';
@@ -154,7 +154,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     routes: options.routes,
     context: options.routeContext,
   });
-  /** The nodes of gateways and light agents, as they are here and as they are shown at the source. */
+  /** The nodes of gateways and light agents, as they are here and as they are shown at Consul. */
   const gatewayNodes = (): NodeNames => {
     const nodes = ownNodes(gateway);
     return {
@@ -189,7 +189,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   const bothSides = openBothSides(evidence);
   // What the gateway asks on its own behalf is counted where no report reads it.
   const uncounted = openBothSides(new Evidence(identity, clock.now()));
-  const look = async (question: Question): Promise<Verdict | undefined> =>
+  const look = async (question: Question): Promise<AnswerComparison | undefined> =>
     (await uncounted?.look(question, { of: question.of, prefix: '', phase: 'shadow', endpoint: '' }))
       ?.verdict;
   const isStillCompared = (question: Question): boolean =>
@@ -269,7 +269,6 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
       toMs = evidence.split(clock.now());
       const dueMs = monoMs() + settleMs;
       while (comparisons.hasOpenBefore(toMs) && monoMs() < dueMs && !queue.signal.aborted) {
-        // oxlint-disable-next-line no-await-in-loop -- waiting is the point
         await clock.sleep(tickMs, queue.signal);
       }
     }
@@ -302,7 +301,6 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     let savedMs = monoMs();
     let exchangedMs = -Infinity;
     while (!queue.signal.aborted) {
-      // oxlint-disable-next-line no-await-in-loop -- that is what a loop of ticks does
       await clock.sleep(tickMs, queue.signal);
       visibility.tick();
       intake.guarded(() => {
@@ -321,14 +319,13 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
           if (isCompared(phase)) evidence.listening({ of, prefix, phase }, clock.now());
       }
       if (monoMs() - savedMs < shadowLimits.persistEveryMs) continue;
-      // oxlint-disable-next-line no-await-in-loop -- one after the other
       await save();
       savedMs = monoMs();
     }
   };
 
   let comparableVersions = '';
-  /** Forgets versions when they no longer compare: another side decides them, or the source began another history. */
+  /** Forgets versions when they no longer compare: another side decides them, or Consul began another history. */
   const onRules = (): void => {
     notedMs = -Infinity;
     const now = JSON.stringify([

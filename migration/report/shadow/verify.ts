@@ -1,4 +1,5 @@
 import { isJsonObject } from '../../../compat/wire/go-json.ts';
+import { errorText } from '../../../src/kernel/error-text.ts';
 import { filterEach } from '../../../src/kernel/steps.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { MigrationKind } from '../../../src/state/migration/phases.ts';
@@ -86,11 +87,11 @@ export async function verify(
     options.onDone?.(result);
     return evidenceOf(result, '');
   } catch (error) {
-    return evidenceOf(undefined, error instanceof Error ? error.message : String(error));
+    return evidenceOf(undefined, errorText(error));
   }
 }
 
-/** What the gateways keep at the source for themselves. It is not copied, and so not compared. */
+/** What the gateways keep at Consul for themselves. It is not copied, and so not compared. */
 interface GatewaysOwn {
   readonly nodes: NodeNames;
   /** Called with what is left out. */

@@ -72,8 +72,8 @@ export class UsageCounts {
 
   /** The counts of a client under a prefix, to be added to at once. */
   of(client: ClientRef, prefix: string): Uses {
-    const held = this.#rows.get(idOf(client, prefix));
-    if (held !== undefined) return held.uses;
+    const known = this.#rows.get(idOf(client, prefix));
+    if (known !== undefined) return known.uses;
     if (this.#rows.size >= rowsMax) this.#makeRoom();
     return this.#row(client, prefix).uses;
   }

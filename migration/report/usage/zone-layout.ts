@@ -63,8 +63,8 @@ export function suggestZones(input: LayoutInput): readonly Ownership[] {
     const inherited = present.get(node.prefix) ?? parentOwner;
     const known = choices.get(node) ?? new Map<string, Choice>();
     choices.set(node, known);
-    const held = known.get(inherited);
-    if (held !== undefined) return held;
+    const earlier = known.get(inherited);
+    if (earlier !== undefined) return earlier;
     const forced = fixed.get(node.prefix);
     const best = (forced === undefined ? [inherited, ...owners] : [forced])
       .map((owner) => {
@@ -134,8 +134,8 @@ function candidatesOf(
 function treeOf({ writes, groups, zones, regions }: LayoutInput): ReadonlyMap<string, Node> {
   const nodes = new Map<string, Node>();
   const nodeOf = (prefix: string): Node => {
-    const held = nodes.get(prefix);
-    if (held !== undefined) return held;
+    const earlier = nodes.get(prefix);
+    if (earlier !== undefined) return earlier;
     const node = { prefix, children: [], own: new Map(), below: new Map() };
     nodes.set(prefix, node);
     if (prefix !== '') nodeOf(parentOf(prefix)).children.push(node);

@@ -1,4 +1,5 @@
 import { isJsonObject } from '../../../compat/wire/go-json.ts';
+import { errorText } from '../../../src/kernel/error-text.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { gatewayNodeMeta, gatewayNodePrefix } from '../../consul/rules/gateway-nodes.ts';
 import { isAttachedNode } from '../../../src/state/catalog/attached-nodes.ts';
@@ -20,9 +21,9 @@ import { describeAnswer, SourceEntries } from './source-entries.ts';
 
 /** Changes that come close together are sent together. Guess. */
 const settleMs = 200;
-/** Everything is compared with the source this often, whatever was sent before. Guess: Consul's agents do it each minute. */
+/** Everything is compared with Consul this often, whatever was sent before. Guess: Consul's agents do it each minute. */
 const verifyMs = 60_000;
-/** The node of a gateway that this fleet has never heard of stays at the source for so long. Guess. */
+/** The node of a gateway that this fleet has never heard of stays at Consul for so long. Guess. */
 const unknownNodeMs = 10 * 60_000;
 const retryMs = 2000;
 /** The same while a step waits for it. */
@@ -32,32 +33,32 @@ const exportedTopics = [topic.services, topic.checks, topic.nodes, topic.prepare
 const nodeTopic = topic.node('');
 
 export interface ExportOptions {
-  /** Whether a row of the catalog was decided here, and is not a copy of what the source has. */
+  /** Whether a row of the catalog was decided here, and is not a copy of what Consul has. */
   readonly isDecidedHere: (row: Row) => boolean;
 }
 
 export interface CatalogExportPart extends MigrationPart {
-  /** How far the source is behind. Undefined: another gateway does the export. */
+  /** How far Consul is behind. Undefined: another gateway does the export. */
   state(): ExportState | undefined;
   /**
-   * Resolves once the source was told of everything that is known here now; to false where that takes longer than `waitMs`.
-   * What the source refuses is in `state().problem`.
+   * Resolves once Consul was told of everything that is known here now; to false where that takes longer than `waitMs`.
+   * What Consul refuses is in `state().problem`.
    */
   drained(waitMs: number): Promise<boolean>;
-  /** The source was told of everything that was removed here below this index. */
+  /** Consul was told of everything that was removed here below this index. */
   readonly toldThrough: number;
 }
 
 export interface ExportState {
-  /** 0: the source has everything. */
+  /** 0: Consul has everything. */
   readonly pending: number;
   readonly lagMs: number;
-  /** Why the source lacks something, with the registrations that it refuses. */
+  /** Why Consul lacks something, with the registrations that it refuses. */
   readonly problem: string | undefined;
 }
 
 /**
- * Registers at the source what its clients must see of the fleet: the services of gateways and light agents until `final`, and
+ * Registers at Consul what its clients must see of the fleet: the services of gateways and light agents until `final`, and
  * after the catalog's cutover every change. The copier does it for all, since its replica has everything. A gateway or light agent
  * that fails is shown as critical.
  */
@@ -77,7 +78,7 @@ class CatalogExport implements CatalogExportPart {
   readonly #entries: SourceEntries;
   readonly #queries: QueryExport;
   readonly #hosts: HostExport;
-  /** Nothing but light agents has changed since the last round, so the next one needs no list of the source's nodes. */
+  /** Nothing but light agents has changed since the last round, so the next one needs no list of Consul's nodes. */
   #onlyHosts = false;
   #timer: NodeJS.Timeout | undefined;
   /** When the timer ends. */
@@ -86,14 +87,14 @@ class CatalogExport implements CatalogExportPart {
   #again = false;
   #stopped = false;
   #verifiedMs = -Infinity;
-  /** Nodes of gateways at the source that are no members here. */
+  /** Nodes of gateways at Consul that are no members here. */
   #missedSinceMs: ReadonlyMap<string, number> = new Map();
   #problem: string | undefined;
-  /** Since when the source may lack a change. */
+  /** Since when Consul may lack a change. */
   #behindMs: number | undefined;
   /** How many rounds have begun. */
   #rounds = 0;
-  /** The last round after which the source had everything. */
+  /** The last round after which Consul had everything. */
   #complete = 0;
   toldThrough = 0;
   readonly #ended = new Set<() => void>();
@@ -181,7 +182,6 @@ class CatalogExport implements CatalogExportPart {
         const ended = new Promise<'ended'>((resolve) => (tell = () => resolve('ended')));
         this.#ended.add(tell);
         this.#soon(soonMs);
-        // oxlint-disable-next-line no-await-in-loop -- round after round
         const how = await Promise.race([ended, over]);
         this.#ended.delete(tell);
         if (this.#complete >= first) return true;
@@ -258,7 +258,7 @@ class CatalogExport implements CatalogExportPart {
       if (!this.#entries.refusals.hasRemovals) this.toldThrough = highestIndex;
       this.#problem = undefined;
     } catch (error) {
-      const why = error instanceof Error ? error.message : String(error);
+      const why = errorText(error);
       if (this.#problem !== why) {
         this.#context.gateway.log.warn({ why }, 'services of gateways cannot be registered at Consul');
       }
@@ -326,7 +326,7 @@ class CatalogExport implements CatalogExportPart {
     }
   }
 
-  /** The nodes at the source that gateways registered, those of gateways that are gone among them. */
+  /** The nodes at Consul that gateways registered, those of gateways that are gone among them. */
   async #gatewayNodesThere(): Promise<readonly string[]> {
     const answer = await this.#proxy.ask({
       method: 'GET',

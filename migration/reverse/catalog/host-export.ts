@@ -9,9 +9,9 @@ import type { SourceEntries } from './source-entries.ts';
 const backlogPerRound = 100;
 
 /**
- * Registers the nodes of light agents at the source. There may be thousands, so a round sends only those that have changed, and
- * a part of a backlog. The backlog has all hosts when this gateway starts to copy; later, each verification adds those that the
- * source lacks, and the next hundred of the others.
+ * Registers the nodes of light agents at Consul. There may be thousands, so a round sends only those that have changed, and
+ * a part of a backlog. The backlog has all hosts when this gateway starts to copy; later, each verification adds those that
+ * Consul lacks, and the next hundred of the others.
  */
 export class HostExport {
   readonly #view: ReadView;
@@ -42,7 +42,7 @@ export class HostExport {
     this.#verified = undefined;
   }
 
-  /** `atSource`: the nodes that the source shows for the fleet, in lower case. */
+  /** `atSource`: the nodes that Consul shows for the fleet, in lower case. */
   async verify(atSource: ReadonlySet<string>): Promise<void> {
     const names = await lightAgentNames(this.#view);
     const from = (this.#verified ?? 0) % Math.max(1, names.length);
@@ -52,7 +52,7 @@ export class HostExport {
     this.#verified = from + due.length;
   }
 
-  /** Rejects when the source can decide nothing at the moment. */
+  /** Rejects when Consul can decide nothing at the moment. */
   async round(): Promise<void> {
     const names = new Set([...this.#changed, ...[...this.#backlog].slice(0, backlogPerRound)]);
     await someAtOnce([...names], async (name) => {

@@ -15,9 +15,9 @@ export class QueryExport {
   readonly #context: PartContext;
   readonly #proxy: SourceProxy;
   readonly #entries: Pick<SourceEntries, 'tell'>;
-  /** The index of the table when the source had all of it. */
+  /** The index of the table when Consul had all of it. */
   #told = -1;
-  /** The source chooses ids itself. Those that differ, by the ids here. */
+  /** Consul chooses ids itself. Those that differ, by the ids here. */
   readonly #idsThere = new Map<string, string>();
 
   constructor(context: PartContext, proxy: SourceProxy, entries: Pick<SourceEntries, 'tell'>) {
@@ -49,7 +49,7 @@ export class QueryExport {
     this.#told = index;
   }
 
-  /** Answers whether the source has the query as it is here. */
+  /** Answers whether Consul has the query as it is here. */
   async #tell(row: Row, there: SourceQueries): Promise<boolean> {
     const query = row.value === null ? undefined : preparedQueryValue(row);
     const id = this.#idThere(row.key, query, there);
@@ -59,8 +59,8 @@ export class QueryExport {
     }
     if (id !== undefined && id !== row.key) this.#idsThere.set(row.key, id);
     const wanted = { ...query, id: id ?? '' };
-    const held = there.queries.find(({ key }) => key === id);
-    if (held !== undefined && held.digest === digestQuery(wanted)) return true;
+    const stored = there.queries.find(({ key }) => key === id);
+    if (stored !== undefined && stored.digest === digestQuery(wanted)) return true;
     const body = renderDefinition(wanted, { createIndex: 0, modifyIndex: 0 });
     const what = `prepared query ${nameOfQuery(query)}`;
     if (id !== undefined) return this.#order(row.key, what, { method: 'PUT', path: `/v1/query/${id}`, body });
@@ -70,7 +70,7 @@ export class QueryExport {
     });
   }
 
-  /** The id that the source has for a query; undefined: it does not have it. */
+  /** The id that Consul has for a query; undefined: it does not have it. */
   #idThere(
     key: string,
     query: PreparedQueryValue | undefined,

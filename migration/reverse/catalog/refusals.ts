@@ -1,6 +1,6 @@
 import { backoffMs } from '../../../src/kernel/backoff.ts';
 
-/** Pauses between attempts to tell the source of one entry. Guess. */
+/** Pauses between attempts to tell Consul of one entry. Guess. */
 const pace = { firstMs: 2000, ceilingMs: 60_000 };
 
 /** Refused entries that `status` names. */
@@ -10,7 +10,7 @@ const listed = 100;
 interface Refusal {
   /** The entry, for people. */
   readonly what: string;
-  /** What the source was told. */
+  /** What Consul was told. */
   readonly text: string;
   readonly isRemoval: boolean;
   readonly why: string;
@@ -18,7 +18,7 @@ interface Refusal {
   readonly againMs: number;
 }
 
-/** Entries of the catalog that the source refused, by their names. Each is tried again after a pause that grows. */
+/** Entries of the catalog that Consul refused, by their names. Each is tried again after a pause that grows. */
 export class Refusals {
   readonly #all = new Map<string, Refusal>();
   readonly #monoMs: () => number;
@@ -27,7 +27,7 @@ export class Refusals {
     this.#monoMs = monoMs;
   }
 
-  /** Whether the source refused this text a short while ago. */
+  /** Whether Consul refused this text a short while ago. */
   holdsBack(name: string, text: string): boolean {
     const refusal = this.#all.get(name);
     return refusal !== undefined && refusal.text === text && this.#monoMs() < refusal.againMs;
@@ -46,7 +46,7 @@ export class Refusals {
     return before?.why !== why;
   }
 
-  /** The source took the entry, or is not to have it any more. Answers whether it had refused it. */
+  /** Consul took the entry, or is not to have it any more. Answers whether it had refused it. */
   delete(name: string): boolean {
     return this.#all.delete(name);
   }
@@ -67,7 +67,7 @@ export class Refusals {
     return Math.max(0, dueMs - this.#monoMs());
   }
 
-  /** Whether the source still has something that was removed here. */
+  /** Whether Consul still has something that was removed here. */
   get hasRemovals(): boolean {
     return [...this.#all.values()].some(({ isRemoval }) => isRemoval);
   }
@@ -76,7 +76,7 @@ export class Refusals {
     return this.#all.size;
   }
 
-  /** One sentence for people. Undefined: the source refuses nothing. */
+  /** One sentence for people. Undefined: Consul refuses nothing. */
   get problem(): string | undefined {
     if (this.#all.size === 0) return undefined;
     const some = [...this.#all.values()].slice(0, shown).map(({ what, why }) => `${what}: ${why}`);

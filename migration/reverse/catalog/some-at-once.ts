@@ -1,6 +1,6 @@
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 
-/** Requests to the source at a time. */
+/** Requests to Consul at a time. */
 const atOnce = 8;
 
 /** Runs `work` on all items, a bounded number at once. After an error it begins no other, and rejects once none runs. */
@@ -10,7 +10,6 @@ export async function someAtOnce<T>(all: readonly T[], work: (each: T) => Promis
     try {
       for (let next = left.shift(); next !== undefined; next = left.shift()) {
         // Work that finds nothing to send does not let the event loop turn.
-        // oxlint-disable-next-line no-await-in-loop -- one after the other
         await work(next).then(() => scheduler.pause());
       }
     } finally {

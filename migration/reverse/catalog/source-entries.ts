@@ -9,13 +9,13 @@ import type { RemovedEntry, WantedNode } from '../rules/wanted-nodes.ts';
 import { Refusals } from './refusals.ts';
 
 /**
- * The entries of the source's catalog that come from here. Each is told to the source once, and again when it changes. All methods
- * reject when the source can decide nothing at the moment.
+ * The entries of Consul's catalog that come from here. Each is told to Consul once, and again when it changes. All methods
+ * reject when Consul can decide nothing at the moment.
  */
 export class SourceEntries {
   readonly #context: PartContext;
   readonly #proxy: SourceProxy;
-  /** What the source has acknowledged, by the names of entries. '' stands for a removal. */
+  /** What Consul has acknowledged, by the names of entries. '' stands for a removal. */
   readonly #acknowledged = new Map<string, string>();
   readonly refusals: Refusals;
   /** The names of the entries that this round was about. */
@@ -36,14 +36,14 @@ export class SourceEntries {
     return this.#sent;
   }
 
-  /** Lets `tellAll` tell the source of everything. What it passes over need not be there any more. */
+  /** Lets `tellAll` tell Consul of everything. What it passes over need not be there any more. */
   async round(tellAll: () => Promise<void>): Promise<void> {
     this.#visited = new Set();
     await tellAll();
     this.refusals.keepOnly(this.#visited);
   }
 
-  /** Lets the next round tell everything again, whatever the source has acknowledged. */
+  /** Lets the next round tell everything again, whatever Consul has acknowledged. */
   verify(): void {
     this.#acknowledged.clear();
   }
@@ -59,7 +59,7 @@ export class SourceEntries {
     await this.#remove(entryOf(node), { Node: node });
   }
 
-  /** Returns whether the source has taken all of it. */
+  /** Returns whether Consul has taken all of it. */
   async registerNode({ name, node, services, checks, checkIndexes }: WantedNode): Promise<boolean> {
     const taken = [await this.#put(entryOf(name), node)];
     for (const [id, service] of services) {
@@ -77,13 +77,13 @@ export class SourceEntries {
     return !taken.includes(false);
   }
 
-  /** Makes a node at the source equal to the wanted one. Returns whether it is. */
+  /** Makes a node at Consul equal to the wanted one. Returns whether it is. */
   async replaceNode(wanted: WantedNode): Promise<boolean> {
     const isRegistered = await this.registerNode(wanted);
     return (await this.removeExtras(wanted)) && isRegistered;
   }
 
-  /** Removes what is on a gateway's node at the source and not on the gateway. Returns whether all of that is gone. */
+  /** Removes what is on a gateway's node at Consul and not on the gateway. Returns whether all of that is gone. */
   async removeExtras({ name, services, checks }: WantedNode): Promise<boolean> {
     const ids = JSON.stringify([[...services.keys()], [...checks.keys()]]);
     const all = entryOf(name, 'ids').name;
@@ -140,7 +140,7 @@ export class SourceEntries {
     return isTaken;
   }
 
-  /** Registers an entry, without the fields that the source is too old for. */
+  /** Registers an entry, without the fields that Consul is too old for. */
   async #register(body: JsonObject): ReturnType<SourceProxy['ask']> {
     const answer = await this.#proxy.ask({
       method: 'PUT',
@@ -176,8 +176,8 @@ export class SourceEntries {
   }
 
   /**
-   * Tells the source of one entry. Answers whether it took it: what it refuses keeps no other entry back.
-   * @throws Error when the source can decide nothing at the moment
+   * Tells Consul of one entry. Answers whether it took it: what it refuses keeps no other entry back.
+   * @throws Error when Consul can decide nothing at the moment
    */
   async tell(
     { name, what, text, isRemoval = false }: Entry & { readonly text: string; readonly isRemoval?: boolean },
@@ -207,7 +207,7 @@ export class SourceEntries {
   }
 }
 
-/** An entry of the source's catalog. */
+/** An entry of Consul's catalog. */
 interface Entry {
   /** In lower case, since Consul compares names without case. Entries on a node begin with the node's name and a space. */
   readonly name: string;

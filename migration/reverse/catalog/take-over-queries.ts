@@ -4,7 +4,7 @@ import type { SourceAsker } from '../../consul/proxy/source-proxy.ts';
 import { readSourceQueries } from '../../consul/read/read-queries.ts';
 
 /**
- * Brings the source's prepared queries here after the catalog's cutover, if there never was one here: a gateway of an earlier
+ * Brings Consul's prepared queries here after the catalog's cutover, if there never was one here: a gateway of an earlier
  * release left them there.
  */
 export async function takeOverQueries(
@@ -14,7 +14,6 @@ export async function takeOverQueries(
   if (gateway.view.tableIndex(Kind.preparedQuery) > 0) return;
   const { queries } = await readSourceQueries(source, settings.source?.token ?? '');
   for (const { value: query } of queries) {
-    // oxlint-disable-next-line no-await-in-loop -- once, and few
     await gateway.propose({ kind: 'prepared-query-put', query, isNew: true });
   }
 }

@@ -9,36 +9,36 @@ import type { ContestReason } from '../rules/verdict.ts';
 /** Bounds the size of a commit that forgets keys. */
 const keysPerCommit = 128;
 
-/** A key that somebody wrote at the source, past the gateways. It is not copied back until an operator decides. */
+/** A key that somebody wrote at Consul, past the gateways. It is not copied back until an operator decides. */
 export interface ContestedKey {
   readonly key: string;
   readonly why: ContestReason;
-  /** Its index at the source when that was found; 0: it was missing. */
+  /** Its index at Consul when that was found; 0: it was missing. */
   readonly index: number;
   /** Wall clock, milliseconds. */
   readonly atMs: number;
 }
 
-/** A transaction at the source that may or may not have been done. */
+/** A transaction at Consul that may or may not have been done. */
 export interface Batch {
   /** What the transaction writes to the progress key. */
   readonly id: string;
   readonly keys: readonly string[];
 }
 
-/** The state of the source when the authority moved, or when copying back began anew. */
+/** The state of Consul when the authority moved, or when copying back began anew. */
 export interface Baseline {
   readonly term: number;
   readonly index: number;
   /** Another gateway was the owner since: what is known here of single keys is out of date. */
   readonly over: boolean;
-  /** The source was restored or replaced, and lacks keys for that reason. Nobody deleted them. */
+  /** Consul was restored or replaced, and lacks keys for that reason. Nobody deleted them. */
   readonly behind: boolean;
   /** See `ballotOf`. In any other ballot, another server may have been the leader meanwhile. */
   readonly ballot: number;
 }
 
-/** What the source was known by when it was last written. */
+/** What Consul was known by when it was last written. */
 export interface KnownSource {
   /** The index of the rule's term key. */
   readonly termKeyIndex: number;
@@ -77,29 +77,37 @@ export class CopyBackStore {
   }
 
   baseline(prefix: string): Baseline | undefined {
-    const held = this.#read<readonly [number, number, boolean, boolean?, number?]>(`b/${prefix}`);
-    if (held === undefined) return undefined;
-    return { term: held[0], index: held[1], over: held[2], behind: held[3] ?? false, ballot: held[4] ?? 0 };
+    const stored = this.#read<readonly [number, number, boolean, boolean?, number?]>(`b/${prefix}`);
+    if (stored === undefined) return undefined;
+    return {
+      term: stored[0],
+      index: stored[1],
+      over: stored[2],
+      behind: stored[3] ?? false,
+      ballot: stored[4] ?? 0,
+    };
   }
 
   source(prefix: string): KnownSource | undefined {
-    const held = this.#read<readonly [number, string, readonly string[]]>(`s/${prefix}`);
-    return held === undefined ? undefined : { termKeyIndex: held[0], sourceId: held[1], servers: held[2] };
+    const stored = this.#read<readonly [number, string, readonly string[]]>(`s/${prefix}`);
+    return stored === undefined
+      ? undefined
+      : { termKeyIndex: stored[0], sourceId: stored[1], servers: stored[2] };
   }
 
-  /** The index of this gateway's progress key at the source, which each of its transactions writes. 0: none is known. */
+  /** The index of this gateway's progress key at Consul, which each of its transactions writes. 0: none is known. */
   progress(prefix: string): number {
     return this.#read<number>(`p/${prefix}`) ?? 0;
   }
 
-  /** The index at the source that our last write of a key got; 0: it removed the key. */
+  /** The index at Consul that our last write of a key got; 0: it removed the key. */
   written(key: string): number | undefined {
     return this.#read<number>(`k/${key}`);
   }
 
   batch(prefix: string): Batch | undefined {
-    const held = this.#read<readonly [string, readonly string[]]>(`t/${prefix}`);
-    return held === undefined ? undefined : { id: held[0], keys: held[1] };
+    const stored = this.#read<readonly [string, readonly string[]]>(`t/${prefix}`);
+    return stored === undefined ? undefined : { id: stored[0], keys: stored[1] };
   }
 
   isContested(key: string): boolean {
@@ -126,7 +134,6 @@ export class CopyBackStore {
   }
 
   async write(...changes: readonly Change[]): Promise<void> {
-    // oxlint-disable-next-line no-await-in-loop -- rare
     for (const { mark } of changes) if (mark !== undefined) await this.#share(mark);
     const puts = changes.flatMap((change) => change.puts);
     const deletes = changes.flatMap((change) => change.deletes);
@@ -143,7 +150,6 @@ export class CopyBackStore {
       const keys = rows
         .filter((row) => row.value !== null && isMeant(row.key.slice(2)))
         .map(({ key }) => key);
-      // oxlint-disable-next-line no-await-in-loop -- page by page
       await this.write({ puts: [], deletes: keys.map((key) => ({ kind, key })) });
       const last = rows.at(-1);
       if (rows.length < keysPerCommit || last === undefined) break;

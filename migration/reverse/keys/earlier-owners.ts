@@ -7,10 +7,10 @@ import { readKey } from '../../consul/read/read-key.ts';
 import { progressKey, writeProgress } from './source-writes.ts';
 
 /**
- * Makes the source refuse what earlier owners of this gateway's zones below a prefix have sent and it has not got yet. Such a
+ * Makes Consul refuse what earlier owners of this gateway's zones below a prefix have sent and it has not got yet. Such a
  * transaction would look like a write past the gateways. Each checks the index of its sender's progress key, so this raises it.
  * Any server of a group may have been its leader.
- * @throws Error when the source cannot be asked
+ * @throws Error when Consul cannot be asked
  */
 export async function stopEarlierOwners(
   gateway: GatewayPort,

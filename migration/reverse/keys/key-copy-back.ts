@@ -14,7 +14,7 @@ import { ballotOf } from './source-continuity.ts';
 import type { SweepResult } from './sweep-keys.ts';
 
 /**
- * From a cutover until `final`: copies to the source what is written here, so that there is a way back. Each gateway does so for
+ * From a cutover until `final`: copies to Consul what is written here, so that there is a way back. Each gateway does so for
  * the keys that it owns, or whose group it leads.
  */
 export interface KeyCopyBack extends MigrationPart {
@@ -37,12 +37,12 @@ export interface KeyCopyBack extends MigrationPart {
   untilKept(what: { readonly key: string } | { readonly prefix: string }, waitMs: number): Promise<boolean>;
   /**
    * The index from which this gateway must keep tombstones; undefined: it need not. Only a tombstone proves that a client
-   * deleted a key, so it stays until the source has the deletion.
+   * deleted a key, so it stays until Consul has the deletion.
    */
   tombstonesNeededFrom(): number | undefined;
   /** The first contested keys that come after `after`, in bytewise order. */
   contested(prefix: string, after: string, limit: number): readonly ContestedKey[];
-  /** An operator decides that these contested keys are overwritten at the source. */
+  /** An operator decides that these contested keys are overwritten at Consul. */
   keepHere(keys: readonly string[]): Promise<void>;
 }
 
@@ -160,7 +160,6 @@ export function openKeyCopyBack(
       const isSame = isSameRule && now.zones === zonesOf.get(one);
       if (isSame && !isOpen) continue;
       running.delete(prefix);
-      // oxlint-disable-next-line no-await-in-loop -- few
       await one.stop();
       // Nobody copies back until no gateway is open: what is known here of single keys tells then who wrote them meanwhile.
       if (isSame) continue;
@@ -168,9 +167,7 @@ export function openKeyCopyBack(
       if (held === undefined) continue;
       const phase = phases.rules.find((each) => each.of === 'kv' && each.prefix === prefix)?.phase;
       // Another gateway copies keys back now, or did until now: what is known here of single keys gets out of date.
-      // oxlint-disable-next-line no-await-in-loop -- few
       if (phase === 'cutover') await store.write(keepBaseline(prefix, { ...held, over: true }));
-      // oxlint-disable-next-line no-await-in-loop -- few
       else await store.forget(prefix, (key) => (phases.ofKey(key)?.prefix ?? prefix) === prefix);
     }
     for (const [prefix, { rule, zones: own }] of wanted) {
@@ -209,7 +206,6 @@ export function openKeyCopyBack(
     const dueMs = gateway.monoMs() + waitMs;
     while (!isSo()) {
       if (gateway.monoMs() >= dueMs) return false;
-      // oxlint-disable-next-line no-await-in-loop -- a poll
       await gateway.clock.sleep(drainPollMs);
     }
     return true;
@@ -280,7 +276,6 @@ export function openKeyCopyBack(
         const one = rule === undefined ? undefined : running.get(rule.prefix);
         if (one === undefined)
           throw new Error(`${JSON.stringify(key)} is not replicated to Consul by this gateway`);
-        // oxlint-disable-next-line no-await-in-loop -- an operator's list
         await one.keepHere(key);
       }
     },

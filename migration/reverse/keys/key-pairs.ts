@@ -7,12 +7,12 @@ import { LeafSizer, namesOfReader, planLeaves, type NameSource } from '../../con
 import type { PlannedLeaf } from '../../consul/rules/leaves.ts';
 import { namesHere } from '../../ports/names-here.ts';
 
-/** A key that the source or this replica has. */
+/** A key that Consul or this replica has. */
 export interface KeyPair {
   readonly key: string;
-  /** Undefined: the source has no such key. */
+  /** Undefined: Consul has no such key. */
   readonly there: KvEntry | undefined;
-  /** The index of the source's answer. */
+  /** The index of Consul's answer. */
   readonly index: number;
 }
 
@@ -23,7 +23,7 @@ const namesCeiling = 4096;
 const pairsAtOnce = 48;
 
 /**
- * All keys below a prefix that either side has, as the source has them, some in each turn of the event loop.
+ * All keys below a prefix that either side has, as Consul has them, some in each turn of the event loop.
  * @throws Error when an answer does not show everything, or was given without a leader
  */
 export async function* keyPairs(
@@ -66,7 +66,6 @@ async function pairsOf(
   }
   const pairs: KeyPair[] = [];
   for (const key of leaf.names) {
-    // oxlint-disable-next-line no-await-in-loop -- large values, one by one
     const answer = await reader.get(key);
     if (answer.kind === 'denied') throw new Error('the token may not read all keys below the prefix');
     sizer.learn(1, answer.entry?.value.length ?? 0);

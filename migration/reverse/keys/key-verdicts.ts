@@ -11,12 +11,12 @@ import {
   type Content,
   type ContestReason,
   type SourceContent,
-  type Verdict,
+  type ReverseAction,
 } from '../rules/verdict.ts';
 import { keepContested, keepWritten, type Baseline, type Change } from './copy-back-store.ts';
 import { Trouble, type SourceContinuity, type SourceContinuityOptions } from './source-continuity.ts';
 
-/** The source takes no request that names the key: it cannot be written there either. */
+/** Consul takes no request that names the key: it cannot be written there either. */
 export class Unnameable extends Trouble {}
 
 export interface KeyVerdictsOptions extends Pick<
@@ -32,7 +32,7 @@ export interface KeyVerdictsOptions extends Pick<
   readonly onContested: (why: ContestReason) => void;
 }
 
-/** What is to be done at the source with single keys of a rule. */
+/** What is to be done at Consul with single keys of a rule. */
 export class KeyVerdicts {
   readonly #options: KeyVerdictsOptions;
 
@@ -40,12 +40,12 @@ export class KeyVerdicts {
     this.#options = options;
   }
 
-  /** `there`: the key as the source has it; null: it has none. */
+  /** `there`: the key as Consul has it; null: it has none. */
   of(
     key: string,
     there: SourceContent | null,
     { index: baseline, behind }: Baseline = this.#options.continuity.baseline,
-  ): Verdict {
+  ): ReverseAction {
     const { gateway, rule, store, zones, isByLock } = this.#options;
     const row = gateway.view.get(Kind.kv, key);
     // The rule has the highest term of its zones, so a lower one alone does not say that a row is from before the cutover.
@@ -90,7 +90,7 @@ export class KeyVerdicts {
     return keepContested({ key, why, index: there?.modifyIndex ?? 0, atMs: gateway.clock.now() });
   }
 
-  /** Null: the source has no such key. */
+  /** Null: Consul has no such key. */
   async readThere(key: string): Promise<KvEntry | null> {
     const { source, token } = this.#options;
     const reading = await readKey(source, token, key);

@@ -7,7 +7,7 @@ import { writeProgress } from './source-writes.ts';
  * Finds out whether a transaction was done whose answer was lost, or that this gateway crashed in, and answers what to remember
  * of its keys. The transaction wrote its id to the progress key. Where another value is there, the transaction was not done. Then
  * this writes the progress key, whose index the transaction checks, so that it cannot be done later.
- * @throws Error when the source cannot be asked, or went back to an earlier state
+ * @throws Error when Consul cannot be asked, or went back to an earlier state
  */
 export async function resolveInDoubt(
   source: SourceAsker,
@@ -22,7 +22,6 @@ export async function resolveInDoubt(
   if (isDone) {
     const changes: Change[] = [keepProgress(prefix, index)];
     for (const key of keys) {
-      // oxlint-disable-next-line no-await-in-loop -- after trouble only
       const reading = await read(source, token, key);
       const now = reading.kind === 'entry' ? reading.entry.modifyIndex : 0;
       // A higher index is somebody else's write. It is judged later.

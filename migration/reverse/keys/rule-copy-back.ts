@@ -1,5 +1,6 @@
 import { backoffMs } from '../../../src/kernel/backoff.ts';
 import { batchesOf } from '../../../src/kernel/batches.ts';
+import { errorText } from '../../../src/kernel/error-text.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { PhaseRule } from '../../../src/state/migration/phases.ts';
 import { decodeKv } from '../../../src/state/values.ts';
@@ -38,7 +39,7 @@ import {
 const keysPerBatch = 60;
 const readsAtOnce = 8;
 const backoff = { firstMs: 200, ceilingMs: 5000 };
-/** How often the source is searched for writes past the gateways. Guess. */
+/** How often Consul is searched for writes past the gateways. Guess. */
 const sweepEveryMs = 30_000;
 
 export interface RuleCopyBackOptions
@@ -60,12 +61,12 @@ export interface KeyCopyBackState {
   /** Too many keys waited: there is no way back until everything was compared. */
   readonly lost: boolean;
   readonly problem: string | undefined;
-  /** Keys that only the source has, as the last sweep found them. */
+  /** Keys that only Consul has, as the last sweep found them. */
   readonly uncopied: UncopiedKeys;
 }
 
 /**
- * Copies the keys of one rule back to the source. Commits tell which keys were written here. After a start, or after too many
+ * Copies the keys of one rule back to Consul. Commits tell which keys were written here. After a start, or after too many
  * such keys, a sweep compares all keys of both sides instead.
  */
 export class RuleCopyBack {
@@ -79,17 +80,17 @@ export class RuleCopyBack {
   /** A sweep has put every key that differs into the queue. */
   #swept = false;
   #sweptMs = -Infinity;
-  /** The source's index of the prefix at the last look, and after our last write. */
+  /** Consul's index of the prefix at the last look, and after our last write. */
   #seenIndex = -1;
   #ownIndex = -1;
-  /** The queue was full: there is no way back to the source until a sweep has found what did not fit. */
+  /** The queue was full: there is no way back to Consul until a sweep has found what did not fit. */
   #lost = false;
   #overflowed = false;
   #problem: string | undefined;
-  /** Keys that are left out, because the source takes no request that names them. */
+  /** Keys that are left out, because Consul takes no request that names them. */
   readonly #unnameable = new Set<string>();
   #uncopied = countUncopied([]);
-  /** The source has everything that was written or deleted here up to this index. */
+  /** Consul has everything that was written or deleted here up to this index. */
   replicatedThrough = 0;
   #running: Promise<void> | undefined;
   #nextBatch = 1;
@@ -127,7 +128,7 @@ export class RuleCopyBack {
     await this.#running;
   }
 
-  /** To be called when a key of the rule may differ from the source. */
+  /** To be called when a key of the rule may differ from Consul. */
   touched(key: string): void {
     if (this.#queue.add(key)) {
       this.#wake();
@@ -205,12 +206,12 @@ export class RuleCopyBack {
     return result;
   }
 
-  /** @throws Trouble where the source has lost something that was written there */
+  /** @throws Trouble where Consul has lost something that was written there */
   assertUnbroken(): Promise<void> {
     return this.#continuity.assertUnbroken();
   }
 
-  /** An operator decides that a contested key is overwritten at the source. */
+  /** An operator decides that a contested key is overwritten at Consul. */
   async keepHere(key: string): Promise<void> {
     const { source, token, store } = this.#options;
     const reading = await readKey(source, token, key);
@@ -225,18 +226,16 @@ export class RuleCopyBack {
     let failures = 0;
     while (!this.#abort.signal.aborted) {
       try {
-        // oxlint-disable-next-line no-await-in-loop -- one round after the other
         await this.#round();
         this.#problem = undefined;
         failures = 0;
       } catch (error) {
-        const why = error instanceof Error ? error.message : String(error);
+        const why = errorText(error);
         if (this.#abort.signal.aborted) return;
         if (this.#problem === undefined) {
           gateway.log.warn({ prefix: rule.prefix, why }, 'reverse replication waits');
         }
         this.#problem = why;
-        // oxlint-disable-next-line no-await-in-loop -- one round after the other
         await gateway.clock.sleep(backoffMs(failures, backoff), this.#abort.signal);
         failures += 1;
       }
@@ -268,7 +267,6 @@ export class RuleCopyBack {
     const { store } = this.#options;
     const read: (readonly [string, KvEntry | null])[] = [];
     for (const some of batchesOf(await this.locks.take(keysPerBatch), readsAtOnce)) {
-      // oxlint-disable-next-line no-await-in-loop -- a bounded number at once
       read.push(...(await Promise.all(some.map(async (key) => [key, await this.#readThere(key)] as const))));
     }
     const writes: Write[] = [];
@@ -280,9 +278,7 @@ export class RuleCopyBack {
       }
       // The write makes what Consul has count as replicated, so a write that bypassed the gateways is noted first.
       if (verdict.kind === 'contested' && !store.isContested(key)) {
-        // oxlint-disable-next-line no-await-in-loop -- rare
         await this.#continuity.assertUnbroken();
-        // oxlint-disable-next-line no-await-in-loop -- rare
         await store.write(this.#verdicts.contested(key, verdict.why, there));
       }
       const write = this.locks.writeOf(key, there);
@@ -348,7 +344,7 @@ export class RuleCopyBack {
     }
   }
 
-  /** What is to be written of these keys. A key that was not written since the authority moved is read at the source first. */
+  /** What is to be written of these keys. A key that was not written since the authority moved is read at Consul first. */
   async #writesOf(keys: readonly string[]): Promise<readonly Write[]> {
     const { gateway, store, isOwn } = this.#options;
     const writes: Write[] = [];
@@ -366,7 +362,6 @@ export class RuleCopyBack {
     }
     for (let at = 0; at < unwritten.length; at += readsAtOnce) {
       const some = unwritten.slice(at, at + readsAtOnce);
-      // oxlint-disable-next-line no-await-in-loop -- a bounded number at once
       const contents = await Promise.all(some.map((key) => this.#readThere(key)));
       for (const [i, key] of some.entries()) {
         if (this.#unnameable.has(key)) continue;
@@ -374,7 +369,6 @@ export class RuleCopyBack {
         this.locks.saw(key, there ?? undefined);
         const verdict = this.#verdicts.of(key, there);
         if (verdict.kind === 'contested') {
-          // oxlint-disable-next-line no-await-in-loop -- rare
           await this.#continuity.assertUnbroken();
           changes.push(this.#verdicts.contested(key, verdict.why, there));
         } else if (verdict.kind === 'same') changes.push(keepWritten(key, verdict.index));
@@ -408,7 +402,6 @@ export class RuleCopyBack {
 
   /** Resolves to false if Consul refuses an operation on a lock. Then not all was written. */
   async #writeAll(termCheck: IndexCheck, writes: readonly Write[]): Promise<boolean> {
-    // oxlint-disable-next-line no-await-in-loop -- each checks the progress key that the one before has written
     for (const some of transactionsOf(writes)) if (!(await this.#write(termCheck, some))) return false;
     return true;
   }
@@ -449,9 +442,7 @@ export class RuleCopyBack {
       case 'changed':
         await this.#continuity.assertUnbroken();
         for (const key of outcome.keys) {
-          // oxlint-disable-next-line no-await-in-loop -- rare
           const change = await this.#verdicts.recheck(key);
-          // oxlint-disable-next-line no-await-in-loop -- rare
           if (change !== undefined) await store.write(change);
         }
         throw new Trouble('keys had another index at Consul: checking again');

@@ -44,11 +44,11 @@ export interface SourceContinuityOptions {
   readonly leaderships: readonly Leadership[];
   /** Whether the cutover was made here, by this gateway or in these ballots. */
   readonly isMadeHere: boolean;
-  /** The source that the fleet has agreed on. */
+  /** The Consul cluster that the fleet has agreed on. */
   readonly agreed: () => MigrationSource | undefined;
-  /** An operator named the source, so that its servers do not tell which cluster it is. */
+  /** An operator named Consul, so that its servers do not tell which cluster it is. */
   readonly isNamed: boolean;
-  /** Called when the source was restored or replaced, and everything is to be compared anew. */
+  /** Called when Consul was restored or replaced, and everything is to be compared anew. */
   readonly onRestored: (why: string) => void;
 }
 
@@ -61,7 +61,7 @@ const restored = 'Consul no longer has the last write to it: it was restored';
 const replaced = 'another Consul cluster was accepted';
 
 /**
- * Tells whether the source is still the cluster that the rule was moved away from, and still has what was last written there.
+ * Tells whether Consul is still the cluster that the rule was moved away from, and still has what was last written there.
  * Two keys show it: the term key of the rule, and the progress key that each of this gateway's transactions writes. Their indexes
  * fall when a snapshot is restored, and another cluster has neither.
  */
@@ -88,7 +88,7 @@ export class SourceContinuity {
   }
 
   /**
-   * What each write has to check at the source. Begins copying back, or begins it anew, where the term key is not the one that
+   * What each write has to check at Consul. Begins copying back, or begins it anew, where the term key is not the one that
    * was known.
    * @throws Trouble where the term key cannot be had, or another cluster answers
    */
@@ -120,7 +120,7 @@ export class SourceContinuity {
     return check;
   }
 
-  /** `why`: the source was restored or replaced. Undefined: this gateway did not copy back in this term yet. */
+  /** `why`: Consul was restored or replaced. Undefined: this gateway did not copy back in this term yet. */
   async #begin(
     termKeyIndex: number,
     now: Parameters<typeof keepSource>[1],
@@ -128,7 +128,7 @@ export class SourceContinuity {
   ): Promise<void> {
     const { gateway, rule, store, isOwn, isMadeHere, onRestored, source, token } = this.#options;
     const { prefix, term } = rule;
-    // The gateway that made the step has copied back from its start. Others take what is at the source now for what it left.
+    // The gateway that made the step has copied back from its start. Others take what is at Consul now for what it left.
     const isFirst = isMadeHere && store.baseline(prefix)?.term !== term;
     await stopEarlierOwners(gateway, source, token, prefix);
     const index = isFirst ? termKeyIndex : await this.#currentIndex();
@@ -152,13 +152,13 @@ export class SourceContinuity {
   }
 
   /**
-   * To be called before anything is concluded from what the source shows of a key.
-   * @throws Trouble where the source lacks what was last written there
+   * To be called before anything is concluded from what Consul shows of a key.
+   * @throws Trouble where Consul lacks what was last written there
    */
   async assertUnbroken(): Promise<void> {
     const { store, rule } = this.#options;
     const { prefix } = rule;
-    // Read before the source is asked, which may be ahead of this and must not be behind it.
+    // Read before Consul is asked, which may be ahead of this and must not be behind it.
     const known = store.source(prefix);
     const progress = store.progress(prefix);
     if (known === undefined) return;
@@ -249,7 +249,7 @@ export class SourceContinuity {
   /** The index of all keys, with which Consul answers for a missing one. */
   async #currentIndex(): Promise<number> {
     const { source, token, gateway } = this.#options;
-    // A new name each time: where a gateway is the source, a missing key keeps the index of its first answer.
+    // A new name each time: where a gateway is Consul, a missing key keeps the index of its first answer.
     const reading = await readKey(source, token, `${gatewayKeys}absent-${Math.round(gateway.monoMs())}`);
     if (reading.kind !== 'absent') throw new Trouble('no index of Consul could be read');
     return reading.index;

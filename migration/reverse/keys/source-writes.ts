@@ -10,7 +10,7 @@ import { entryOf, isDenied, readTxnAnswer, txnBody, type IndexCheck } from '../.
 import type { LockOp } from '../../locks/rules/lock-ops.ts';
 import type { Content } from '../rules/verdict.ts';
 
-/** A write that the source refuses unless the key still has this index there (0: is missing). */
+/** A write that Consul refuses unless the key still has this index there (0: is missing). */
 export interface Write {
   readonly key: string;
   /** Null: the key is to be removed. */
@@ -34,7 +34,7 @@ export interface ProgressWrite {
  * - `lock-refused`: an operation on the lock of each of these keys failed, and nothing was written;
  * - `term-changed`: the term key had another index, and nothing was written;
  * - `source-changed`: the progress key had another index, and nothing was written;
- * - `unnameable`: the source takes no request that names one of the keys, and nothing was written;
+ * - `unnameable`: Consul takes no request that names one of the keys, and nothing was written;
  * - `trouble`: nothing was written;
  * - `unknown`: it may have been written.
  */

@@ -49,7 +49,7 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
       if (store.isContested(key)) continue;
       compared += 1;
       const written = store.written(key);
-      // Where the second is true, we wrote the key after the source gave this answer.
+      // Where the second is true, we wrote the key after Consul gave this answer.
       if (isQueued(key) || (written !== undefined && written > index)) continue;
       const verdict = verdicts.of(key, there ?? null, baseline);
       if (verdict.kind === 'same') {
@@ -64,7 +64,6 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
       differing += 1;
       if (verdict.kind !== 'contested') onDiffering(key);
       else {
-        // oxlint-disable-next-line no-await-in-loop -- rare
         const change = await verdicts.recheck(key).catch((error: unknown) => {
           if (error instanceof Unnameable) return { key, why: 'unnameable' } as const;
           throw error;
@@ -77,7 +76,6 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
         }
       }
     }
-    // oxlint-disable-next-line no-await-in-loop -- leaf by leaf
     await store.write(...changes);
   }
   return {

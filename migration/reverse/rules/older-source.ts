@@ -6,12 +6,12 @@ export function unknownField(status: number, text: string): string | undefined {
   return status === 400 ? /json: unknown field "([^"]+)"/.exec(text)?.[1] : undefined;
 }
 
-/** A registration without a field that the source does not know. A service with several ports keeps its default one. */
+/** A registration without a field that Consul does not know. A service with several ports keeps its default one. */
 export function withoutField(value: JsonObject, field: string): JsonObject {
   const kept: Record<string, JsonValue> = {};
   for (const [name, item] of Object.entries(value)) {
     if (name === field) continue;
-    // What is further in may have a field of that name, too, which the source knows.
+    // What is further in may have a field of that name, too, which Consul knows.
     const without = (each: JsonValue): JsonValue =>
       isJsonObject(each) && !(field in value) ? withoutField(each, field) : each;
     kept[name] = Array.isArray(item) ? item.map(without) : without(item);

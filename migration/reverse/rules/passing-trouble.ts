@@ -1,7 +1,7 @@
 const troubles = /leader|rate limit|i\/o timeout|deadline|\bEOF\b|connection re(fused|set)/i;
 
 /**
- * Whether an answer says that the source can decide nothing at the moment. Other errors are about the request: Consul answers
+ * Whether an answer says that Consul can decide nothing at the moment. Other errors are about the request: Consul answers
  * what it refuses with 500, too.
  */
 export function isPassingTrouble(status: number, text: string): boolean {

@@ -4,41 +4,41 @@ export interface Content {
   readonly flags: bigint;
 }
 
-/** A key at the source. */
+/** A key at Consul. */
 export interface SourceContent extends Content {
   readonly modifyIndex: number;
 }
 
-/** What is known of a key at the source from before. */
+/** What is known of a key at Consul from before. */
 export interface Known {
-  /** What the source had up to this index was there when the authority moved. */
+  /** What Consul had up to this index was there when the authority moved. */
   readonly baseline: number;
   /** The index that our last write of the key got, 0 if it removed the key. Undefined: we did not write it since. */
   readonly written: number | undefined;
-  /** The key was not written here since the authority moved, so the source had it then. */
+  /** The key was not written here since the authority moved, so Consul had it then. */
   readonly untouched: boolean;
   /** This replica has neither the key nor a tombstone of it, so nothing shows that a client deleted it. */
   readonly unknown: boolean;
-  /** No client has written the key here, and what the source has cannot be copied. */
+  /** No client has written the key here, and what Consul has cannot be copied. */
   readonly uncopied: boolean;
 }
 
-/** What somebody did with a contested key at the source, past the gateways. */
+/** What somebody did with a contested key at Consul, past the gateways. */
 export type ContestReason = 'changed' | 'created' | 'deleted';
 
 /**
- * - `same`: nothing is to be written. The source has the key at this index, or has none (0);
+ * - `same`: nothing is to be written. Consul has the key at this index, or has none (0);
  * - `write`, `delete`: if the key still has this index there (0: is missing);
  * - `contested`: the key must not be overwritten;
  * - `uncopied`: nor must this one, which never got here.
  */
-export type Verdict =
+export type ReverseAction =
   | { readonly kind: 'same' | 'write' | 'delete'; readonly index: number }
   | { readonly kind: 'contested'; readonly why: ContestReason }
   | { readonly kind: 'uncopied' };
 
-/** What is to be done with a key at the source. Only what a client wrote or deleted here replaces what the source has. */
-export function judge(here: Content | null, there: SourceContent | null, known: Known): Verdict {
+/** What is to be done with a key at Consul. Only what a client wrote or deleted here replaces what Consul has. */
+export function judge(here: Content | null, there: SourceContent | null, known: Known): ReverseAction {
   if (there === null) {
     if (here === null) return { kind: 'same', index: 0 };
     const wasThere = known.written === undefined ? known.untouched : known.written > 0;

@@ -19,7 +19,7 @@ import { decodeJsonBody } from '../../../compat/wire/json-body.ts';
 import type { ReadView, Row, RowView } from '../../../src/state/store.ts';
 import type { NodeValue } from '../../../src/state/values.ts';
 
-/** A node as the source is to show it. */
+/** A node as Consul is to show it. */
 export interface WantedNode {
   readonly name: string;
   /** The body of `/v1/catalog/register`, without services and checks. */
@@ -35,7 +35,7 @@ export interface WantedNode {
 }
 
 /**
- * The node of a gateway, with the services of its agent. Its name is not the gateway's own: an agent of the source may still
+ * The node of a gateway, with the services of its agent. Its name is not the gateway's own: an agent of Consul may still
  * have that name, and would remove within a minute what it does not know.
  */
 export function gatewayNode(
@@ -81,7 +81,7 @@ export function lightAgentNode(view: ReadView, nodeName: string): WantedNode | u
 }
 
 /**
- * The nodes that were registered, changed or removed here after the catalog's cutover. The source is told of them, so that there
+ * The nodes that were registered, changed or removed here after the catalog's cutover. Consul is told of them, so that there
  * is a way back. `isHere`: whether a row was decided here.
  */
 export function* changedHere(

@@ -1,3 +1,4 @@
+import { errorText } from '../../kernel/error-text.ts';
 import { openUnixDatagrams } from './unix-datagram.ts';
 
 /** What a service tells the program that runs it, with the protocol of systemd's `sd_notify`. */
@@ -33,7 +34,7 @@ export async function openServiceManager(
       stopping: () => say('STOPPING=1'),
     };
   } catch (error) {
-    onProblem(error instanceof Error ? error.message : String(error));
+    onProblem(errorText(error));
     return nobody;
   }
 }

@@ -11,7 +11,7 @@ import { losesByTerm } from '../../state/migration/mirror.ts';
 import type { Row } from '../../state/store.ts';
 import { recordProblem } from '../../state/validate-record.ts';
 import type { WriteScope } from '../../state/write-scope.ts';
-import { readGrants, zoneValue, Zones, type Verdict } from '../../state/zones/zones.ts';
+import { readGrants, zoneValue, Zones, type WriterStanding } from '../../state/zones/zones.ts';
 import { SetAsideRecords, newCounts, type MergeCounts } from './set-aside-records.ts';
 import { joinableRows, missingFrom } from '../startup/state-join.ts';
 import type { Origin } from './origins.ts';
@@ -183,7 +183,7 @@ export class Merging {
     }
     const zones = this.#zonesWith(readable);
     const writer = { origin: origin.id, seq, nodeId: origin.nodeId };
-    const verdicts: Verdict[] = [];
+    const verdicts: WriterStanding[] = [];
     for (const record of readable) {
       const verdict = zones.judge(record.kind, record.key, record.term, writer);
       if (verdict.kind === 'unknown') {
@@ -194,7 +194,8 @@ export class Merging {
     }
     const scope = core.mergeScope(stamp, now);
     readable.forEach((record, i) => {
-      if (this.#record(scope, origin, place, record, verdicts[i] as Verdict, now)) this.counts.applied += 1;
+      if (this.#record(scope, origin, place, record, verdicts[i] as WriterStanding, now))
+        this.counts.applied += 1;
     });
     core.finish(scope);
     return true;
@@ -246,7 +247,7 @@ export class Merging {
     origin: Origin,
     place: Place,
     record: ReplicatedRecord,
-    verdict: Verdict,
+    verdict: WriterStanding,
     now: Instant,
   ): boolean {
     const { seq } = place;

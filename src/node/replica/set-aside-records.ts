@@ -2,7 +2,7 @@ import type { ReplicatedRecord } from '../../crdt/log-entry.ts';
 import { compareVersions } from '../../crdt/version.ts';
 import { isReplicated, type Kind } from '../../state/kinds.ts';
 import { quarantineRowsMax, type Row, type SetAside, type SetAsideTable } from '../../state/store.ts';
-import type { Verdict, Zone } from '../../state/zones/zones.ts';
+import type { WriterStanding, Zone } from '../../state/zones/zones.ts';
 import type { Origin } from './origins.ts';
 import type { Conflict } from './follow-up-writes.ts';
 import { recordOf } from './log-reader.ts';
@@ -203,7 +203,7 @@ export class SetAsideRecords {
     for (const { id } of records) this.#core.store.removeSetAside('quarantine', id);
   }
 
-  #judge(record: ReplicatedRecord, { id: origin, nodeId }: Origin, seq: number): Verdict {
+  #judge(record: ReplicatedRecord, { id: origin, nodeId }: Origin, seq: number): WriterStanding {
     return this.#core.zones.judge(record.kind, record.key, record.term, { origin, seq, nodeId });
   }
 

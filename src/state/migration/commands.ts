@@ -109,7 +109,7 @@ function orderProblem(
   const distance = phases.indexOf(phase) - phases.indexOf(from);
   // A new rule may start with the phase that the prefix has already.
   if (Math.abs(distance) <= 1) return undefined;
-  // The emergency exit. It is allowed from every phase in which the source decides, because then no authority
+  // The emergency exit. It is allowed from every phase in which Consul decides, because then no authority
   // moves.
   if (phase === 'passthrough' && authorityOf(from) === 'source') return undefined;
   const ways = [-1, 1].map((by) => phases[phases.indexOf(from) + by]).filter((way) => way !== undefined);
@@ -157,7 +157,7 @@ function planGrants(
     const lent = wanted ?? before;
     if (isNew || lent !== before) grants.push(plannedGrant(context, command, from, at, lent));
   };
-  // In passthrough nothing is copied, but the source goes on deciding what it was lent.
+  // In passthrough nothing is copied, but Consul goes on deciding what it was lent.
   const wanted = phase === 'passthrough' ? undefined : authorityOf(phase) === 'source';
   plan(zone, of === 'catalog' ? externalNodes : prefix, wanted);
   if (of === 'catalog' || wanted === undefined) return { zone, grants };
@@ -194,7 +194,7 @@ function plannedGrant(
     cause: lent ? 'lent' : takesBack ? 'taken-back' : 'placed',
     term: termFor(context, prefix, ownerId),
     reason: `migration: ${phase}${reason === '' ? '' : `: ${reason}`}`,
-    // Any gateway may have logged what the source decided. What it logs after this grant must not count.
+    // Any gateway may have logged what Consul decided. What it logs after this grant must not count.
     fencesAllLogs: takesBack,
   };
 }

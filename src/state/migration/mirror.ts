@@ -12,7 +12,7 @@ import { decodeValue, encodeValue } from '../values.ts';
 import type { WriteScope } from '../write-scope.ts';
 import { checksOfNode, getNode, servicesOfNode } from '../catalog/catalog.ts';
 
-/** A register copied from a source Consul, with the source's version: its stamp is the ModifyIndex. */
+/** A register copied from Consul, with Consul's version: its stamp is the ModifyIndex. */
 export interface MirrorRecord {
   readonly kind:
     | typeof Kind.kv
@@ -21,14 +21,14 @@ export interface MirrorRecord {
     | typeof Kind.check
     | typeof Kind.preparedQuery;
   readonly key: string;
-  /** ModifyIndex at the source. For a deletion: the index at which the absence was proved. */
+  /** ModifyIndex at Consul. For a deletion: the index at which the absence was proved. */
   readonly stamp: number;
-  /** CreateIndex at the source. */
+  /** CreateIndex at Consul. */
   readonly born: number;
-  /** `null`: deleted at the source. */
+  /** `null`: deleted at Consul. */
   readonly value: Uint8Array | null;
   readonly ix: string | null;
-  /** For a deleted catalog entry: its name in the source's spelling. */
+  /** For a deleted catalog entry: its name in Consul's spelling. */
   readonly name?: string;
 }
 
@@ -45,7 +45,7 @@ export interface MirrorConflict {
   readonly kind: Kind;
   readonly key: string;
   /**
-   * The version that is kept because it was written here under a higher term. All zero when the source no longer
+   * The version that is kept because it was written here under a higher term. All zero when Consul no longer
    * decides this register, since its migration has reached the cutover, and there is no row.
    */
   readonly held: Version;
@@ -54,7 +54,7 @@ export interface MirrorConflict {
 /**
  * - `unchanged`: the value was equal. A newer version is stored all the same, or else every later comparison of
  *   versions would find the difference again.
- * - `older`: there is another value with the same or a higher version of the source.
+ * - `older`: there is another value with the same or a higher version of Consul.
  */
 export interface MirrorApplied {
   readonly kind: 'mirror';
@@ -73,8 +73,8 @@ export interface MirrorState {
 }
 
 /**
- * The term of what a source Consul decides outside of any migration. Owners write with higher terms. In a zone that
- * is lent to the source its records have the zone's term.
+ * The term of what Consul decides outside of any migration. Owners write with higher terms. In a zone that
+ * is lent to Consul its records have the zone's term.
  */
 export const defaultSourceTerm = 0;
 
@@ -140,7 +140,7 @@ export function losesByTerm(loser: Version, winner: Version): boolean {
 
 /**
  * Relays a row of an earlier term again under the present one. A lent zone gets a new term with each grant, and a gateway that has
- * not heard of that goes on relaying under the old one. An older decision of the source would then replace a newer one.
+ * not heard of that goes on relaying under the old one. An older decision of Consul would then replace a newer one.
  */
 export function relayAgain(scope: WriteScope, row: Row): Row | undefined {
   const { kind, key, timeline, stamp } = row;
@@ -185,7 +185,7 @@ function keptInstead(
 
 /**
  * Whether a deletion concerns an old spelling of a name. Names are compared without case here, but with case by the
- * reader of the source: when an entry came back in another spelling, the end of the old one must not delete it.
+ * reader of Consul: when an entry came back in another spelling, the end of the old one must not delete it.
  */
 function isRespelled(record: MirrorRecord, held: Row | undefined): boolean {
   if (record.name === undefined || held === undefined || held.value === null) return false;

@@ -20,7 +20,7 @@ export interface PhaseRule {
   /** Number of steps made with this rule. */
   readonly step: number;
   /**
-   * The term of the zone since authority last moved. It stands in the term key at the source, which refuses writes
+   * The term of the zone since authority last moved. It stands in the term key at Consul, which refuses writes
    * of gateways that missed the move.
    */
   readonly term: number;
@@ -44,17 +44,17 @@ export interface PastStep {
   readonly overridden: readonly string[];
 }
 
-/** The source Consul of the migration. */
+/** Consul of the migration. */
 export interface MigrationSource {
   /** Made of its datacenter and the node ids of its servers: see migration/consul/cluster/cluster-id.ts. */
   readonly id: string;
   /**
-   * The current timeline: how many times the source's history was replaced by another one (a restored snapshot, a
+   * The current timeline: how many times Consul's history was replaced by another one (a restored snapshot, a
    * rebuilt cluster).
    */
   readonly timeline: number;
   /**
-   * What the source's ACLs do where no rule decides; `off`: it has none. Every gateway enforces them for what it answers
+   * What Consul's ACLs do where no rule decides; `off`: it has none. Every gateway enforces them for what it answers
    * itself. Undefined: nobody has found out yet, or the gateway that wrote this is too old to enforce anything.
    */
   readonly acl?: SourceAcl;
@@ -100,7 +100,7 @@ export interface MigrationForget {
   readonly expectStep: number;
 }
 
-/** Sets the source. A timeline lower than the known one of the same source is refused. */
+/** Sets Consul. A timeline lower than the known one of the same source is refused. */
 export interface MigrationSourceSet {
   readonly kind: 'migration-source';
   readonly source: MigrationSource;
@@ -137,7 +137,7 @@ export function readerOf(phase: Phase): 'source' | 'here' {
   return phase === 'local-reads' || authorityOf(phase) === 'here' ? 'here' : 'source';
 }
 
-/** Whether a write goes to the source and then, with the index that it got there, to the fleet. */
+/** Whether a write goes to Consul and then, with the index that it got there, to the fleet. */
 export function isDual(phase: Phase): boolean {
   return phase === 'dual' || phase === 'shadow' || phase === 'local-reads';
 }

@@ -3,7 +3,7 @@ import type { MigrationKind, MigrationSource, PhaseRule } from './phases.ts';
 import type { ReadView } from '../store.ts';
 import { decodeValue } from '../values.ts';
 
-/** Key of the register that describes the source. */
+/** Key of the register that describes Consul. */
 export const sourceKey = 'source';
 
 const catalogRuleKey = 'catalog';
@@ -15,7 +15,7 @@ export function ruleKey(of: MigrationKind, prefix: string): string {
 }
 
 /**
- * What a migration's register covers, which decides the zone that it belongs to. The register of the source belongs
+ * What a migration's register covers, which decides the zone that it belongs to. The register of Consul belongs
  * to the root zone.
  */
 export function subjectOf(key: string): { readonly of: MigrationKind; readonly prefix: string } {

@@ -5,8 +5,8 @@ import type { Row } from '../store.ts';
 import { lends, type Zones } from '../zones/zones.ts';
 
 /**
- * The ModifyIndex that the source Consul gave a row; undefined if the source did not write it. The index is
- * meaningless if `Row.timeline` is below the source's present timeline.
+ * The ModifyIndex that Consul gave a row; undefined if Consul did not write it. The index is
+ * meaningless if `Row.timeline` is below Consul's present timeline.
  */
 export function sourceIndexOf(
   zones: Zones,

@@ -24,7 +24,7 @@ export interface Zone {
 }
 
 /** Whether the writer of a record was allowed to write it, as far as this gateway knows the grants. */
-export type Verdict =
+export type WriterStanding =
   | { readonly kind: 'legitimate' }
   /** Written under a grant that has not arrived here. */
   | { readonly kind: 'unknown' }
@@ -33,9 +33,9 @@ export type Verdict =
   /** Written by an owner after the fence of the next grant, as a takeover may cause. The record is a conflict. */
   | { readonly kind: 'over'; readonly zone: Zone };
 
-const legitimate: Verdict = { kind: 'legitimate' };
-const unknown: Verdict = { kind: 'unknown' };
-const stranger: Verdict = { kind: 'stranger' };
+const legitimate: WriterStanding = { kind: 'legitimate' };
+const unknown: WriterStanding = { kind: 'unknown' };
+const stranger: WriterStanding = { kind: 'stranger' };
 
 /** Who wrote a record: the id of its log entry, and the node id of the gateway that logged it. */
 export interface Writer {
@@ -202,7 +202,7 @@ export class Zones {
   }
 
   /** Judges a record that another gateway logged. */
-  judge(kind: number, key: string, term: number, writer: Writer): Verdict {
+  judge(kind: number, key: string, term: number, writer: Writer): WriterStanding {
     // Term 0 is a source Consul's word outside of any migration. Consul is its one writer, so any gateway may log
     // it.
     if ((kind !== Kind.kv && kind !== Kind.migration && !isInExternalNodes(kind)) || term === 0)

@@ -143,7 +143,6 @@ describe.each(['sealed', 'plain'] as const)('an open port, %s', (mode) => {
       { numRuns: 600, seed: 42 },
     );
     for (const [i, input] of inputs.entries()) {
-      // eslint-disable-next-line no-await-in-loop
       await sendRaw(attacker, input, b.transport.local.port);
       a.transport.send(b.transport.local, 'packet', bytesOf(`still here ${i}`));
     }

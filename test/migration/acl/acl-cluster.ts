@@ -6,7 +6,7 @@ import { openFleetVerdicts } from '../../../migration/acl/fleet-verdicts.ts';
 import { SourceAccess } from '../../../migration/acl/source-access.ts';
 import { VerdictCheck } from '../../../migration/acl/verdict-check.ts';
 import { judgeVerdicts } from '../../../migration/acl/verdicts-gate.ts';
-import type { Verdict } from '../../../migration/gates/gates.ts';
+import type { GateFinding } from '../../../migration/gates/gates.ts';
 import type { PartContext } from '../../../migration/ports/parts.ts';
 import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
 import type { SourceAcl } from '../../../src/state/migration/phases.ts';
@@ -143,7 +143,7 @@ export interface AclGateway {
   readonly access: SourceAccess;
   rights(secret: string): Promise<Authorizer>;
   /** The gate `acl-verdicts`, after clients have used these tokens. */
-  gate(...used: readonly string[]): Promise<Verdict>;
+  gate(...used: readonly string[]): Promise<GateFinding>;
 }
 
 const question = JSON.stringify([{ Resource: 'key', Segment: 'a', Access: 'read' }]);

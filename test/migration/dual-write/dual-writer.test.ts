@@ -327,8 +327,8 @@ test('a held write is routed by the new phase when the hold is over', async () =
   });
   let isHeld = true;
   let hasArrived = false;
-  migrating.holds = {
-    held: () => {
+  migrating.pauses = {
+    pauseOf: () => {
       hasArrived = true;
       return isHeld ? held : undefined;
     },

@@ -76,10 +76,10 @@ describeRealConsul('grapevine migrate copy, over the mirror API', () => {
     );
     await run({ prefix: ['gone/'], kvOnly: true });
     await ask(consul.url, '/v1/kv/gone/?recurse', 'DELETE');
-    const held = await run({ prefix: ['gone/'], kvOnly: true });
-    expect(held.code).toBe(1);
-    expect(held.text).toContain('Withheld 60: deletes held back by the mass-delete breaker');
-    expect(held.text).toContain('and 55 more');
+    const stored = await run({ prefix: ['gone/'], kvOnly: true });
+    expect(stored.code).toBe(1);
+    expect(stored.text).toContain('Withheld 60: deletes held back by the mass-delete breaker');
+    expect(stored.text).toContain('and 55 more');
     const allowed = await run({ prefix: ['gone/'], kvOnly: true, allowDeletes: true });
     expect(allowed.code).toBe(0);
     expect(target.liveKeys('kv')).toEqual([]);

@@ -207,9 +207,9 @@ describeRealConsul('a copy from a real Consul', () => {
     await copy(source, target, { prefixes: ['mass/'], catalog: false });
     await ask(url, '/v1/kv/mass/?recurse', 'DELETE');
 
-    const held = await copy(source, target, { prefixes: ['mass/'], catalog: false });
-    expect(held.counts.kv).toMatchObject({ deleted: 0, withheld: 60 });
-    expect(noticed(held, 'delete-withheld')).toMatchObject({ count: 60 });
+    const stored = await copy(source, target, { prefixes: ['mass/'], catalog: false });
+    expect(stored.counts.kv).toMatchObject({ deleted: 0, withheld: 60 });
+    expect(noticed(stored, 'delete-withheld')).toMatchObject({ count: 60 });
 
     const asked: number[] = [];
     const answered = await copy(source, target, {
@@ -288,7 +288,7 @@ describeRealConsul('a copy from a real Consul', () => {
     const dying: MirrorTarget = {
       address: 'dying',
       state: target.state,
-      held: target.held,
+      stored: target.stored,
       apply: async (batch) => {
         left -= 1;
         if (left < 0) throw new Error('killed');

@@ -6,7 +6,7 @@ import type {
   ApplyOutcome,
   HeldEntry,
   HeldPage,
-  HeldQuery,
+  StoredQuery,
   MirrorBatch,
   MirrorRecord,
   MirrorState,
@@ -46,7 +46,7 @@ export class MemoryTarget implements MirrorTarget {
     otherSources: [],
   });
 
-  readonly held = async (query: HeldQuery): Promise<HeldPage> => {
+  readonly stored = async (query: StoredQuery): Promise<HeldPage> => {
     const keys = [...this.#of(query.kind).keys()]
       .filter(
         (key) => key.startsWith(query.prefix) && (query.after === '' || compareUtf8(key, query.after) > 0),
@@ -65,14 +65,14 @@ export class MemoryTarget implements MirrorTarget {
     const counts = { applied: 0, unchanged: 0, older: 0 };
     const conflicts: { kind: string; key: string; heldTerm: number }[] = [];
     for (const record of batch.records) {
-      const held = this.#of(record.kind).get(record.key);
+      const stored = this.#of(record.kind).get(record.key);
       const next = registerOf(record, batch.timeline);
-      if (held !== undefined && held.term > 0) {
-        conflicts.push({ kind: record.kind, key: record.key, heldTerm: held.term });
-      } else if (held !== undefined && compareVersions(next, held) <= 0) {
+      if (stored !== undefined && stored.term > 0) {
+        conflicts.push({ kind: record.kind, key: record.key, heldTerm: stored.term });
+      } else if (stored !== undefined && compareVersions(next, stored) <= 0) {
         counts.older += 1;
       } else {
-        const same = held !== undefined && held.deleted === next.deleted && held.digest === next.digest;
+        const same = stored !== undefined && stored.deleted === next.deleted && stored.digest === next.digest;
         this.#of(record.kind).set(record.key, next);
         counts[same ? 'unchanged' : 'applied'] += 1;
       }

@@ -47,7 +47,7 @@ async function handle(
       return { status: 200, body: { ...shown, Datacenter: datacenter } };
     }
     case 'GET /v1/grapevine/mirror/held': {
-      const page = await target.held({
+      const page = await target.stored({
         source: query('source'),
         kind: query('kind') as MirrorKind,
         prefix: query('prefix'),

@@ -56,7 +56,7 @@ describeRealConsul('grapevine migrate as a process', () => {
     return response.headers.get('x-consul-index') ?? '1';
   }
 
-  async function held(): Promise<number> {
+  async function stored(): Promise<number> {
     const response = await fetch(`${gateway.url}/v1/kv/k/?keys`);
     return response.status === 404 ? 0 : ((await response.json()) as string[]).length;
   }
@@ -66,7 +66,7 @@ describeRealConsul('grapevine migrate as a process', () => {
     const copy = ['copy', '-kv-only', '-rps=3', '-concurrency=1'];
     const killed = await run(copy, (pid) => process.kill(pid, 'SIGKILL'));
     expect(killed.code).toBeNull();
-    const afterKill = await held();
+    const afterKill = await stored();
     expect(afterKill).toBeGreaterThan(0);
     expect(afterKill).toBeLessThan(keys);
 
@@ -78,7 +78,7 @@ describeRealConsul('grapevine migrate as a process', () => {
     expect(ended.stdout).toContain('keys      6,000 copied, 0 deleted, 0 unchanged');
     expect(ended.stdout).toContain('Resumed where an earlier run ended');
     expect(ended.code).toBe(0);
-    expect(await held()).toBe(keys);
+    expect(await stored()).toBe(keys);
   });
 
   test('compare prints its verdict first, writes the report, and exits with the verdict’s code', async () => {

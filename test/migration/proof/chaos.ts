@@ -44,9 +44,7 @@ async function run({ seed, ms, log }: MigrationChaosOptions): Promise<readonly s
     log(`from ${start}`);
     await walk(testbed, 'app/', start);
     while (Date.now() < endMs && testbed.problems.length === 0) {
-      // oxlint-disable-next-line no-await-in-loop -- one thing after the other
       await act(testbed, rng);
-      // oxlint-disable-next-line no-await-in-loop
       await testbed.checkpoint('all was healed');
     }
     if (testbed.problems.length === 0) {
@@ -69,7 +67,6 @@ async function run({ seed, ms, log }: MigrationChaosOptions): Promise<readonly s
 export async function walk(testbed: Testbed, prefix: string, to: Phase): Promise<void> {
   for (let at = ruleAt(testbed, prefix); at !== to; at = ruleAt(testbed, prefix)) {
     const direction = phases.indexOf(to) > phases.indexOf(at) ? 1 : -1;
-    // oxlint-disable-next-line no-await-in-loop -- one step after the other
     await testbed.step(prefix, phases[phases.indexOf(at) + direction] as Phase);
   }
 }

@@ -77,7 +77,6 @@ export class KeyClients {
   /** Resolves once no request is under way at the endpoints of these names. */
   async untilIdle(isOne: (endpoint: string) => boolean): Promise<void> {
     while ([...this.#busy].some(([endpoint, count]) => count > 0 && isOne(endpoint))) {
-      // oxlint-disable-next-line no-await-in-loop -- until it is so
       await new Promise<void>((resolve) => {
         const before = this.#onIdle;
         this.#onIdle = () => {

@@ -51,7 +51,6 @@ export async function loseRights(log: (text: string) => void): Promise<readonly 
         throw new Error(answer.text);
       });
     for (const phase of ['mirror', 'dual', 'shadow', 'local-reads']) {
-      // oxlint-disable-next-line no-await-in-loop -- one step after the other
       await step(phase);
     }
     const problems: string[] = [];
@@ -81,7 +80,6 @@ export async function loseRights(log: (text: string) => void): Promise<readonly 
       return seen.status !== 200 || (JSON.parse(seen.text) as string[]).length === 0;
     });
     for (let n = 0; n < 5; n++) {
-      // oxlint-disable-next-line no-await-in-loop -- a change, and a look, after the other
       await pass(`without rights ${n}`).catch((error: unknown) => problems.push(String(error)));
     }
     await check('without rights');

@@ -101,7 +101,6 @@ describeRealConsul('rights while a Consul with ACLs is moved', () => {
       },
     });
     for (const [method, path, body] of contents) {
-      // oxlint-disable-next-line no-await-in-loop -- in this order
       expect((await ask(consul.url, method, path, body)).status).toBe(200);
     }
     for (const n of [1, 2]) {
@@ -130,7 +129,6 @@ describeRealConsul('rights while a Consul with ACLs is moved', () => {
     for (const kind of ['catalog', 'kv']) {
       const order = { prefix: '', kind, phase, override: true, reason: 'a test' };
       let last = '';
-      // oxlint-disable-next-line no-await-in-loop -- one after the other
       await fleet.until(`${kind} is in ${phase}: ${last}`, async () => {
         const { text } = await ask(
           (fleet.gateways[0] as FleetGateway).agent.url,

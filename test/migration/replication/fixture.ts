@@ -111,13 +111,13 @@ export class TailFixture {
   }
 
   step(of: MigrationKind, prefix: string, phase: Phase): CommandOutcome {
-    const held = ruleAt(this.phases, of, prefix);
+    const stored = ruleAt(this.phases, of, prefix);
     return this.run({
       kind: 'migration-step',
       of,
       prefix,
       phase,
-      expectStep: held?.step ?? 0,
+      expectStep: stored?.step ?? 0,
       reason: 'test',
       overridden: [],
       fences: [],

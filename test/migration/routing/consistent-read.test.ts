@@ -23,12 +23,12 @@ const read = () => migrating.http.request('/v1/kv/app/a?consistent');
 
 /** Holds writes until a request waits for that, and `end` has run. */
 function holdUntil(end: () => void): void {
-  const held = async (): Promise<void> => {
+  const pause = async (): Promise<void> => {
     await new Promise((resolve) => setImmediate(resolve));
-    migrating.holds = { held: () => undefined };
+    migrating.pauses = { pauseOf: () => undefined };
     end();
   };
-  migrating.holds = { held };
+  migrating.pauses = { pauseOf: pause };
 }
 
 test('a gateway that missed a cutover refuses a consistent read', async () => {

@@ -27,7 +27,6 @@ test('a read that the source answered is reported with its index and type, unles
   }
   observed.follow(request, [rule], 0, Promise.resolve({ status: 200, headers: [], body: pieces() }));
   while (told.length < 2) {
-    // oxlint-disable-next-line no-await-in-loop -- a turn of the event loop
     await new Promise<void>((resolve) => setImmediate(resolve));
   }
   expect(told).toMatchObject([

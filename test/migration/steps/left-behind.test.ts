@@ -7,7 +7,7 @@ import {
   type LeftBehind,
 } from '../../../migration/steps/left-behind.ts';
 import { federationVerdict, readFederation } from '../../../migration/steps/federation.ts';
-import type { Verdict } from '../../../migration/gates/gates.ts';
+import type { GateFinding } from '../../../migration/gates/gates.ts';
 import type { PartContext } from '../../../migration/ports/parts.ts';
 import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
 import { FakePhases, LiveGateway, partContext, sourceSettings } from '../../support/live-gateway.ts';
@@ -19,7 +19,7 @@ async function readAt<T>(url: string, read: (context: PartContext) => Promise<T>
   return read({ ...partContext(gateway, new FakePhases(), settings), proxy }).finally(() => proxy.close());
 }
 
-const datacentersAt = async (url: string): Promise<Verdict> =>
+const datacentersAt = async (url: string): Promise<GateFinding> =>
   federationVerdict(await readAt(url, readFederation), 'cutover');
 
 describeRealConsul('what stays at Consul', () => {

@@ -1,6 +1,7 @@
 import { renderJson, type JsonObject } from '../../../../compat/wire/go-json.ts';
 import type { Requester } from '../../../../migration/consul/http/connection.ts';
 import { count } from '../../../../compat/cli/terminal/format.ts';
+import { errorText } from '../../../../src/kernel/error-text.ts';
 import type { ExitCode, Host } from '../host.ts';
 import { openSides, readSettings, withTokenHint, type CommonFlags } from './settings.ts';
 import { passAclGates, skippableGates } from '../../../../migration/once/acl-gates.ts';
@@ -91,7 +92,7 @@ export async function aclCommand(flags: AclFlags, host: Host): Promise<ExitCode>
     return reading.left.length > 0 ? 1 : 0;
   } catch (error) {
     host.progress.end();
-    host.complain(withTokenHint(error instanceof Error ? error.message : String(error), tokens));
+    host.complain(withTokenHint(errorText(error), tokens));
     host.complain(isLastSent ? unknownEnd : 'Nothing was imported.');
     return 2;
   } finally {

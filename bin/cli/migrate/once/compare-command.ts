@@ -7,6 +7,7 @@ import { HttpConsulReader } from '../../../../migration/consul/read/http-consul-
 import { withoutGatewayKeys } from '../../../../migration/consul/read/without-gateway-keys.ts';
 import { count, shellWord } from '../../../../compat/cli/terminal/format.ts';
 import { filteredHint } from '../../../../compat/cli/terminal/hints.ts';
+import { errorText } from '../../../../src/kernel/error-text.ts';
 import type { ExitCode, Host } from '../host.ts';
 import { openSides, parseDelays, readSettings, withTokenHint, type CommonFlags } from './settings.ts';
 import { replaceFile } from '../../../../migration/report/files/replace-file.ts';
@@ -95,7 +96,7 @@ export async function compareCommand(flags: CompareFlags, host: Host): Promise<E
       host.complain('Interrupted: no report was written, because half a comparison says nothing.');
       return 130;
     }
-    host.complain(withTokenHint(error instanceof Error ? error.message : String(error), settings.value));
+    host.complain(withTokenHint(errorText(error), settings.value));
     return 2;
   } finally {
     sides.close();

@@ -10,6 +10,7 @@ import { sourceIdentity } from '../../../../migration/consul/cluster/cluster-id.
 import { HttpTarget } from '../../../../migration/once/http-target.ts';
 import { copyText, needsDecision } from '../../../../migration/once/copy-text.ts';
 import { bytes, count, shellWord, shownKey } from '../../../../compat/cli/terminal/format.ts';
+import { errorText } from '../../../../src/kernel/error-text.ts';
 import type { ExitCode, Host } from '../host.ts';
 import { openSides, readSettings, withTokenHint, type CommonFlags } from './settings.ts';
 
@@ -81,7 +82,7 @@ export async function copyCommand(flags: CopyFlags, host: Host): Promise<ExitCod
       host.complain(`Interrupted. To resume: ${again}`);
       return 130;
     }
-    host.complain(withTokenHint(error instanceof Error ? error.message : String(error), settings.value));
+    host.complain(withTokenHint(errorText(error), settings.value));
     host.complain(`What was copied so far stays. Fix the cause, and resume with: ${again}`);
     return 2;
   } finally {

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { parseGoDuration } from '../../../../compat/wire/go-duration.ts';
+import { errorText } from '../../../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../../../src/kernel/result.ts';
 import type { Clock } from '../../../../migration/ports/clock.ts';
 import { normalisePrefixes } from '../../../../migration/consul/rules/leaves.ts';
@@ -115,7 +116,7 @@ function withFiles<T>(read: () => T): Result<T, string> {
   try {
     return ok(read());
   } catch (error) {
-    return err(error instanceof Error ? error.message : String(error));
+    return err(errorText(error));
   }
 }
 

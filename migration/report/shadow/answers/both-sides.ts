@@ -9,7 +9,7 @@ import type { CellKey, MismatchKind } from '../../evidence/snapshot.ts';
 import type { BackgroundQueue } from '../load/background-queue.ts';
 import type { GatewayVersions } from '../versions/gateway-versions.ts';
 import type { SourceVersions, Staleness } from '../versions/source-versions.ts';
-import { compareAnswers, differs, type Difference, type Verdict } from './compare-answers.ts';
+import { compareAnswers, differs, type Difference, type AnswerComparison } from './compare-answers.ts';
 import type { GatewayReader } from './gateway-reader.ts';
 import { normalizeAnswer, type NormalizedAnswer, type SideAnswer } from './normalize.ts';
 import type { Question } from './question.ts';
@@ -31,19 +31,19 @@ export interface BothSidesOptions {
   readonly ownToken: string;
 }
 
-/** One comparison of both sides: source, gateway, and the source again where they differ. */
+/** One comparison of both sides: source, gateway, and Consul again where they differ. */
 export interface Look {
-  /** The latest answer of the source. */
+  /** The latest answer of Consul. */
   readonly source: NormalizedAnswer;
   readonly here: NormalizedAnswer;
-  readonly verdict: Verdict;
+  readonly verdict: AnswerComparison;
   /** When the gateway was read (monotonic milliseconds). */
   readonly atMs: number;
 }
 
 /**
  * Asks both sides a client's question again and compares their answers. What the answers tell beside their content is
- * counted, too: latencies, errors, and which versions the source has. Undefined: a side did not answer, or at too great a length.
+ * counted, too: latencies, errors, and which versions Consul has. Undefined: a side did not answer, or at too great a length.
  */
 export class BothSides {
   readonly #options: BothSidesOptions;
@@ -111,7 +111,7 @@ export class BothSides {
     );
   }
 
-  /** What the source has, whatever the client may see of it. */
+  /** What Consul has, whatever the client may see of it. */
   async #allAtSource(question: Question): Promise<NormalizedAnswer | undefined> {
     const { queue, source, ownToken } = this.#options;
     await queue.untilAllowed();
@@ -128,7 +128,11 @@ export class BothSides {
   }
 
   /** Of entries that one side alone shows, those that the other side has and hides from this client are of kind `access`. */
-  async #withRights(question: Question, verdict: Verdict, caller: Caller): Promise<Verdict> {
+  async #withRights(
+    question: Question,
+    verdict: AnswerComparison,
+    caller: Caller,
+  ): Promise<AnswerComparison> {
     if (verdict.kind !== 'differs') return verdict;
     const kinds = new Set([...verdict.entries.values()].map(({ kind }) => kind));
     const mayHideHere = kinds.has('missing') && caller.shares !== '';
@@ -149,7 +153,7 @@ export class BothSides {
     );
   }
 
-  /** `before`: the source's answer, where it is known already. */
+  /** `before`: Consul's answer, where it is known already. */
   async look(question: Question, at: CellKey, before?: NormalizedAnswer): Promise<Look | undefined> {
     const first = before ?? (await this.readSource(question, at));
     const caller = await this.#options.callerOf(question.token);
@@ -167,7 +171,7 @@ export class BothSides {
     return { source: after, here, verdict: found, atMs };
   }
 
-  /** Compares the source with itself, as `look` compares both sides. Null: no difference. */
+  /** Compares Consul with itself, as `look` compares both sides. Null: no difference. */
   async compareSourceWithItself(question: Question, at: CellKey): Promise<MismatchKind | null | undefined> {
     const first = await this.readSource(question, at);
     const second = first && (await this.readSource(question, at));
@@ -179,7 +183,7 @@ export class BothSides {
     return verdict.kind === 'differs' ? verdict.difference : null;
   }
 
-  /** How long an answer of the gateway, given at `readMs`, was behind the source. Undefined: not known. */
+  /** How long an answer of the gateway, given at `readMs`, was behind Consul. Undefined: not known. */
   staleness(question: Question, shown: NormalizedAnswer, readMs: number): Staleness | undefined {
     const { key } = question;
     if (key === undefined) return undefined;
@@ -187,7 +191,7 @@ export class BothSides {
     return version === undefined ? undefined : this.#options.sourceVersions.staleness(key, version, readMs);
   }
 
-  /** Notes the newest index of all keys at the source, by which later writes are dated. */
+  /** Notes the newest index of all keys at Consul, by which later writes are dated. */
   async noteSourceIndex(): Promise<void> {
     const { queue, source, monoMs, ownToken } = this.#options;
     await queue.untilAllowed();
@@ -210,10 +214,10 @@ export class BothSides {
 }
 
 /** Whether a comparison found anything but equal answers. */
-export function needsAnotherLook(verdict: Verdict): boolean {
+export function needsAnotherLook(verdict: AnswerComparison): boolean {
   return verdict.kind === 'differs' || verdict.kind === 'undecided';
 }
 
-async function compared(...answers: Parameters<typeof compareAnswers>): Promise<Verdict> {
+async function compared(...answers: Parameters<typeof compareAnswers>): Promise<AnswerComparison> {
   return scheduler.run('comparing a shadow read', compareAnswers(...answers));
 }

@@ -3,14 +3,14 @@ import { forEach, type Steps } from '../../../../src/kernel/steps.ts';
 import type { MismatchKind } from '../../evidence/snapshot.ts';
 import type { NormalizedEntry, NormalizedAnswer } from './normalize.ts';
 
-// Three answers are compared: the source's, the gateway's, and the source's once more. Each entry of the gateway's answer
-// may agree with either of the source's. Where these two differ and the gateway agrees with neither, nothing can be said.
+// Three answers are compared: Consul's, the gateway's, and Consul's once more. Each entry of the gateway's answer
+// may agree with either of Consul's. Where these two differ and the gateway agrees with neither, nothing can be said.
 
-export type Verdict =
+export type AnswerComparison =
   | { readonly kind: 'matched' }
   /** The answers differ only in what the rules leave out. */
   | { readonly kind: 'ignored' }
-  /** The source changed between its two answers. */
+  /** Consul changed between its two answers. */
   | { readonly kind: 'undecided' }
   | { readonly kind: 'differs'; readonly difference: MismatchKind; readonly entries: Differences };
 
@@ -62,12 +62,12 @@ const severity: readonly MismatchKind[] = [
   'metadata-only',
 ];
 
-/** Compares the gateway's answer with two of the source: one read before it and one after it. They may be the same. */
+/** Compares the gateway's answer with two of Consul: one read before it and one after it. They may be the same. */
 export function* compareAnswers(
   before: NormalizedAnswer,
   here: NormalizedAnswer,
   after: NormalizedAnswer,
-): Steps<Verdict> {
+): Steps<AnswerComparison> {
   const differences = new Map<string, Difference>();
   const counts = new Map<MismatchKind, number>();
   let isMoving = false;
@@ -103,7 +103,7 @@ export function* compareAnswers(
         (side) => fingerprintOf(side.entries.get(id)),
       );
     yield* forEach(before.entries.keys(), compareEntry);
-    // An entry that the source alone has, and only in its later answer, is no difference.
+    // An entry that Consul alone has, and only in its later answer, is no difference.
     yield* forEach(here.entries.keys(), (id) => {
       if (!before.entries.has(id)) compareEntry(id);
     });
@@ -135,7 +135,7 @@ export function* compareAnswers(
   return { kind: isIgnored ? 'ignored' : 'matched' };
 }
 
-export function differs(entries: Differences): Extract<Verdict, { kind: 'differs' }> {
+export function differs(entries: Differences): Extract<AnswerComparison, { kind: 'differs' }> {
   const kinds = new Set([...entries.values()].map(({ kind }) => kind));
   return { kind: 'differs', difference: severity.find((kind) => kinds.has(kind)) ?? 'value', entries };
 }

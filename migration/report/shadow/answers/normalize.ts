@@ -32,7 +32,7 @@ export interface NormalizedEntry {
   readonly flags: string;
   readonly session: string;
   readonly lockIndex: number;
-  /** The source's ModifyIndex of a key. Undefined: not known, or no key. */
+  /** Consul's ModifyIndex of a key. Undefined: not known, or no key. */
   readonly version: number | undefined;
   readonly length: number;
 }
@@ -52,7 +52,7 @@ export interface NormalizedAnswer {
 export interface NormalizeContext {
   /** Node names of the fleet's gateways, in lower case. These nodes are left out: they are no copies. */
   readonly gatewayNodes: NodeNames;
-  /** For answers of a gateway: the source's ModifyIndex behind the index that the gateway shows for a key. */
+  /** For answers of a gateway: Consul's ModifyIndex behind the index that the gateway shows for a key. */
   readonly versionHere?: (key: string, shownIndex: number) => number | undefined;
 }
 
@@ -248,7 +248,7 @@ function namesIn(object: JsonObject): { node: string; service: string; check: st
   };
 }
 
-/** Whether it is the service `consul` or one of its checks. These are the source's servers, which are not copied. */
+/** Whether it is the service `consul` or one of its checks. These are Consul's servers, which are not copied. */
 function isSourceServer(object: JsonObject): boolean {
   const nested = object['Service'];
   return (isJsonObject(nested) ? nested['Service'] : (nested ?? object['ServiceName'])) === 'consul';

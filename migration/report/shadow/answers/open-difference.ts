@@ -6,7 +6,7 @@ import {
   type Recheck,
   type RecheckStep,
 } from '../../rules/recheck.ts';
-import { differs, mayBePartial, type Differences, type Verdict } from './compare-answers.ts';
+import { differs, mayBePartial, type Differences, type AnswerComparison } from './compare-answers.ts';
 
 /** An answer that differed and is looked at again. */
 export interface OpenDifference {
@@ -19,7 +19,7 @@ export interface OpenDifference {
 }
 
 export function openDifference(
-  { difference, entries }: Extract<Verdict, { kind: 'differs' }>,
+  { difference, entries }: Extract<AnswerComparison, { kind: 'differs' }>,
   nowMs: number,
   delaysMs: readonly number[],
 ): OpenDifference {
@@ -37,7 +37,7 @@ export function openDifference(
  */
 export function lookAgain(
   open: OpenDifference,
-  verdict: Verdict,
+  verdict: AnswerComparison,
   nowMs: number,
   delaysMs: readonly number[],
 ): Omit<RecheckStep, 'recheck'> & { readonly difference: OpenDifference } {
@@ -48,13 +48,13 @@ export function lookAgain(
 }
 
 /** Whether a later look still finds the difference. */
-export function isFoundAgain(open: OpenDifference, verdict: Verdict): boolean {
+export function isFoundAgain(open: OpenDifference, verdict: AnswerComparison): boolean {
   return verdict.kind === 'differs' && findAgain(open, verdict).found !== 'cleared';
 }
 
 function findAgain(
   { entries: before, isPartial }: OpenDifference,
-  verdict: Verdict,
+  verdict: AnswerComparison,
 ): { found: Found; entries: Differences; isPartial?: boolean } {
   if (verdict.kind === 'undecided') return { found: 'changed', entries: before };
   const now = verdict.kind === 'differs' ? verdict.entries : new Map<string, never>();

@@ -78,7 +78,7 @@ export function readKindOf(request: ApiRequest, datacenter: string): ReadKind | 
 /** Undefined: no URL means this key, so that it cannot be asked for again. */
 export function asQuestion(request: ApiRequest, kind: ReadKind): Question | undefined {
   if (kind.of === 'kv' && !isPathSafe(kind.subject)) return undefined;
-  // While a gateway cannot tell what a client may see, the source answers it.
+  // While a gateway cannot tell what a client may see, Consul answers it.
   if (request.caller.refusal?.status === 500) return undefined;
   const parameters = parametersOf(request);
   const path = kind.of === 'kv' ? `${keyPath}${encodeKeyPath(kind.subject)}` : encodedPath(request.path);

@@ -5,7 +5,7 @@ import { sharedRequester } from '../../../consul/read/shared-reader.ts';
 import { unpackedBytesMax } from '../limits.ts';
 import type { SideAnswer } from './normalize.ts';
 
-/** Undefined: the source did not answer, or with a server error, or refused the request for its rate. */
+/** Undefined: Consul did not answer, or with a server error, or refused the request for its rate. */
 export async function readSource(
   source: SourceAsker,
   question: Pick<SourceQuestion, 'path' | 'token' | 'signal'>,
@@ -31,7 +31,7 @@ export interface SourceConnectionOptions {
   readonly signal: AbortSignal;
 }
 
-/** The source as a connection, which readers of Consul's whole API take. */
+/** Consul as a connection, which readers of Consul's whole API take. */
 export function sourceConnection(options: SourceConnectionOptions): Requester {
   const { source, address, token, untilAllowed, signal } = options;
   const shared = sharedRequester(source, token, address);

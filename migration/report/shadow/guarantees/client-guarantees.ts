@@ -34,7 +34,7 @@ export interface ReadSummary {
   readonly answeredBy: 'source' | 'here';
   readonly status: number;
   readonly index: number;
-  /** The source's ModifyIndex of the key that was read; undefined: not known. */
+  /** Consul's ModifyIndex of the key that was read; undefined: not known. */
   readonly version: number | undefined;
   /** Monotonic milliseconds. */
   readonly startMs: number;
@@ -108,7 +108,7 @@ export class ClientGuarantees {
 
   #versionOf(key: string, { counts, answeredBy, status, index, version }: ReadSummary): number | undefined {
     if (authorityOf(counts.at.phase) === 'here') {
-      // After the cutover the source has no versions of the key. This gateway's indexes tell its versions apart, too.
+      // After the cutover Consul has no versions of the key. This gateway's indexes tell its versions apart, too.
       return answeredBy === 'here' && status === 200 ? index : undefined;
     }
     if (status === 200) return version;

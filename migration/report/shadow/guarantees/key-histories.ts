@@ -23,10 +23,10 @@ export class KeyHistories {
   }
 
   add(key: string, operation: KeyOperation, nowMs: number): void {
-    const held = this.#keys.get(key) ?? { sinceMs: nowMs, operations: [] };
-    held.operations.push(operation);
-    if (held.operations.length < operationsMax) this.#keys.set(key, held);
-    else this.#complete(key, held.operations);
+    const known = this.#keys.get(key) ?? { sinceMs: nowMs, operations: [] };
+    known.operations.push(operation);
+    if (known.operations.length < operationsMax) this.#keys.set(key, known);
+    else this.#complete(key, known.operations);
   }
 
   /** Hands over what is old enough. Called a few times a second. */

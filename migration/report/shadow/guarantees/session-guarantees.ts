@@ -102,8 +102,8 @@ export class SessionGuarantees {
 
   #clientKey(client: string, at: ScopeKey, key: string): ClientKey {
     const id = `${client}\n${key}`;
-    const held = this.#keys.get(id);
-    if (held !== undefined) return held;
+    const earlier = this.#keys.get(id);
+    if (earlier !== undefined) return earlier;
     const made = { at, readVersion: 0, readEndMs: -1, wroteVersion: 0, wroteEndMs: -1 };
     this.#keys.set(id, made);
     return made;

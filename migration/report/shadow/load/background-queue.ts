@@ -5,7 +5,7 @@ import { TokenBucket } from '../../../../src/kernel/token-bucket.ts';
 export interface BackgroundQueueOptions {
   /** How much work runs at once. */
   readonly concurrencyMax: number;
-  /** Requests to the source. */
+  /** Requests to Consul. */
   readonly perSecondMax: number;
   /** How much work may wait. */
   readonly queueMax: number;
@@ -50,7 +50,7 @@ export class BackgroundQueue {
     return true;
   }
 
-  /** Resolves when the next request to the source may be made. */
+  /** Resolves when the next request to Consul may be made. */
   async untilAllowed(): Promise<void> {
     const waitMs = this.#bucket.reserve(this.#options.monoMs());
     if (waitMs > 0) await this.#options.sleep(waitMs, this.signal);
@@ -58,7 +58,6 @@ export class BackgroundQueue {
 
   /** Resolves when nothing waits or runs. */
   async idle(): Promise<void> {
-    // oxlint-disable-next-line no-await-in-loop -- work may offer more work
     while (this.#unfinished.size > 0) await Promise.all(this.#unfinished);
   }
 

@@ -7,7 +7,7 @@ import { LruMap } from '../load/lru-map.ts';
 
 /** A version of a key as this gateway holds it. */
 interface HeldVersion {
-  /** The source's ModifyIndex. */
+  /** Consul's ModifyIndex. */
   readonly version: number;
   readonly deleted: boolean;
   /** The index that this gateway shows for it. */
@@ -24,7 +24,7 @@ export interface GatewayVersionsOptions {
   readonly monoMs: () => number;
   /** Whether arrivals of a key's versions are recorded. */
   readonly isRecorded: (key: string) => boolean;
-  /** The source's timeline. Undefined: not known. */
+  /** Consul's timeline. Undefined: not known. */
   readonly timeline: () => number | undefined;
 }
 
@@ -33,7 +33,7 @@ const keysMax = 20_000;
 const arrivalsPerKeyMax = 8;
 
 /**
- * Which of the source's versions of a key this gateway holds, and since when, by its own clock. Other gateways ask for it
+ * Which of Consul's versions of a key this gateway holds, and since when, by its own clock. Other gateways ask for it
  * as a duration, so that nobody compares the clocks of two machines.
  */
 export class GatewayVersions {
@@ -63,13 +63,13 @@ export class GatewayVersions {
     }
   }
 
-  /** Undefined: what is held was not written by the source. A key that was never held is deleted at version 0. */
+  /** Undefined: what is held was not written by Consul. A key that was never held is deleted at version 0. */
   current(key: string): Pick<HeldVersion, 'version' | 'deleted'> | undefined {
     if (this.#options.view.get(Kind.kv, key) === undefined) return { version: 0, deleted: true };
     return this.#held(key);
   }
 
-  /** The source's version of a key that this gateway showed under an index of its own; undefined: not known any more. */
+  /** Consul's version of a key that this gateway showed under an index of its own; undefined: not known any more. */
   behindIndex(key: string, shownIndex: number): number | undefined {
     const held = this.#held(key);
     if (held?.shownIndex === shownIndex) return held.version;

@@ -1,19 +1,19 @@
 import { countLeading } from '../../../../src/kernel/binary-search.ts';
 import { LruMap } from '../load/lru-map.ts';
 
-/** What is known of one version of a key at the source. Times are monotonic milliseconds of this gateway. */
+/** What is known of one version of a key at Consul. Times are monotonic milliseconds of this gateway. */
 interface SeenVersion {
-  /** The source's ModifyIndex. */
+  /** Consul's ModifyIndex. */
   readonly version: number;
-  /** From when on it is certain that the source has it. */
+  /** From when on it is certain that Consul has it. */
   firstMs: number;
   /** The last moment at which it was the newest, as far as is known. */
   lastMs: number;
-  /** The source acknowledged it to this gateway, so that `firstMs` is when it was written. */
+  /** Consul acknowledged it to this gateway, so that `firstMs` is when it was written. */
   acknowledged: boolean;
 }
 
-/** How long an answer was behind the source, between two bounds that are equal where it is known exactly. */
+/** How long an answer was behind Consul, between two bounds that are equal where it is known exactly. */
 export interface Staleness {
   readonly lowMs: number;
   readonly highMs: number;
@@ -24,7 +24,7 @@ export interface Staleness {
 const keysMax = 20_000;
 const versionsPerKeyMax = 16;
 
-/** Which versions of a key the source had, and when, as far as acknowledgements and answers tell. */
+/** Which versions of a key Consul had, and when, as far as acknowledgements and answers tell. */
 export class SourceVersions {
   readonly #keys = new LruMap<SeenVersion[]>(keysMax);
   readonly #writeTimes = new WriteTimes();
@@ -35,23 +35,23 @@ export class SourceVersions {
     this.#sinceMs = sinceMs;
   }
 
-  /** The version was the newest at some moment from `fromMs` to `toMs`. At `toMs` it is certain that the source has it. */
+  /** The version was the newest at some moment from `fromMs` to `toMs`. At `toMs` it is certain that Consul has it. */
   saw(key: string, version: number, fromMs: number, toMs: number, acknowledged: boolean): void {
     const versions = this.#keys.get(key) ?? [];
-    const held = versions.find((each) => each.version === version);
-    if (held === undefined) {
+    const known = versions.find((each) => each.version === version);
+    if (known === undefined) {
       versions.push({ version, firstMs: toMs, lastMs: fromMs, acknowledged });
       versions.sort((a, b) => a.version - b.version);
       if (versions.length > versionsPerKeyMax) versions.shift();
     } else {
-      held.firstMs = Math.min(held.firstMs, toMs);
-      held.lastMs = Math.max(held.lastMs, fromMs);
-      held.acknowledged ||= acknowledged;
+      known.firstMs = Math.min(known.firstMs, toMs);
+      known.lastMs = Math.max(known.lastMs, fromMs);
+      known.acknowledged ||= acknowledged;
     }
     this.#keys.set(key, versions);
   }
 
-  /** At `atMs` the source had no write of any key above `index`. */
+  /** At `atMs` Consul had no write of any key above `index`. */
   hadNothingAbove(index: number, atMs: number): void {
     this.#writeTimes.hadNothingAbove(index, atMs);
   }
@@ -60,7 +60,7 @@ export class SourceVersions {
    * How far a read that showed `version` and began at `readMs` was behind. Undefined: nothing is known of the key.
    *
    * The time is exact where the write that overwrote the version was acknowledged to this gateway. A write past this
-   * gateway happened after the last moment at which the source had an older version, or a lower index, and before it was
+   * gateway happened after the last moment at which Consul had an older version, or a lower index, and before it was
    * first seen. One that came right before a write through this gateway goes unseen: the true time is greater then, by the
    * time between the two.
    */

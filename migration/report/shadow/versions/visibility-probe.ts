@@ -27,7 +27,7 @@ interface WatchedWrite {
   readonly at: ScopeKey;
   readonly key: string;
   readonly version: number;
-  /** When the source acknowledged it (monotonic milliseconds). */
+  /** When Consul acknowledged it (monotonic milliseconds). */
   readonly ackMs: number;
   round: number;
   /** Gateways that are not known to have the write. The number says how long after the acknowledgement they had not. */

@@ -29,7 +29,7 @@ function drop(id: string): void {
   source.touchCatalog();
 }
 
-function held(): readonly string[] {
+function stored(): readonly string[] {
   return allPreparedQueries(fixture.state.store).map((row) => {
     const { name, service } = preparedQueryValue(row);
     return `${name} ${service.service}`;
@@ -37,7 +37,7 @@ function held(): readonly string[] {
 }
 
 const problem = (): string | undefined => fixture.tail.progress('catalog', '')?.problem;
-const shown = (): unknown => [held(), problem(), fixture.tail.status()];
+const shown = (): unknown => [stored(), problem(), fixture.tail.status()];
 
 describe('the copy of prepared queries', () => {
   beforeEach(() => {
@@ -50,13 +50,13 @@ describe('the copy of prepared queries', () => {
   test('has all of them, and then each change', async () => {
     put(ids[0], 'web', 'web');
     fixture.step('catalog', '', 'mirror');
-    await until(() => held().join() === 'web web', shown);
+    await until(() => stored().join() === 'web web', shown);
     put(ids[1], 'db', 'db');
-    await until(() => held().join() === 'web web,db db', shown);
+    await until(() => stored().join() === 'web web,db db', shown);
     put(ids[0], 'web', 'web-2');
-    await until(() => held().join() === 'web web-2,db db', shown);
+    await until(() => stored().join() === 'web web-2,db db', shown);
     drop(ids[0]);
-    await until(() => held().join() === 'db db', shown);
+    await until(() => stored().join() === 'db db', shown);
     expect(fixture.counts).toMatchObject({ copied: 3, deleted: 1 });
     expect(problem()).toBeUndefined();
   });
@@ -65,12 +65,12 @@ describe('the copy of prepared queries', () => {
     put(ids[0], 'secret', 'web', { Token: '<hidden>' });
     put(ids[1], 'db', 'db');
     fixture.step('catalog', '', 'mirror');
-    await until(() => held().join() === 'db db', shown);
+    await until(() => stored().join() === 'db db', shown);
     expect(problem()).toBe(
       '1 prepared query of Consul cannot be copied: secret: its token is hidden from the token of the gateways',
     );
     put(ids[0], 'secret', 'web', { Token: 'told' });
-    await until(() => held().length === 2 && problem() === undefined, shown);
+    await until(() => stored().length === 2 && problem() === undefined, shown);
   });
 
   test('keeps what may only be hidden', async () => {
@@ -78,16 +78,16 @@ describe('the copy of prepared queries', () => {
     put(ids[0], 'web', 'web');
     put(ids[1], '', 'db', { Session: ids[0] });
     fixture.step('catalog', '', 'mirror');
-    await until(() => held().length === 2, shown);
+    await until(() => stored().length === 2, shown);
     const knowsAcls = (): boolean => JSON.stringify(fixture.tail.status()).includes('"aclsEnabled":true');
     await until(knowsAcls, shown);
     source.mayReadResource = ({ resource }) => resource !== 'acl';
     drop(ids[0]);
     drop(ids[1]);
-    await until(() => held().join() === ' db', shown);
+    await until(() => stored().join() === ' db', shown);
     expect(problem()).toMatch(/^Consul does not show 1 prepared query any more, and may only hide/);
     source.mayReadResource = () => true;
     source.touchCatalog();
-    await until(() => held().length === 0 && problem() === undefined, shown);
+    await until(() => stored().length === 0 && problem() === undefined, shown);
   });
 });

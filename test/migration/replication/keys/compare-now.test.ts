@@ -35,7 +35,7 @@ async function prepared(disk = new Disk()): Promise<TailFixture> {
 }
 
 /** Compares as under a hold, and expects both sides to be equal at once. Answers the prefixes that were listed. */
-async function compareHeld(fixture: TailFixture): Promise<readonly string[]> {
+async function compareStored(fixture: TailFixture): Promise<readonly string[]> {
   const listed = new Set<string>();
   source.beforeList = (prefix) => listed.add(prefix);
   await fixture.tail.compareNow('kv', '', waitMs, true);
@@ -61,23 +61,23 @@ function writtenAndDeleted(key: string): (fixture: TailFixture) => void {
 describe('the comparison under a hold', () => {
   test('lists only the leaves that changed since the comparison before it', async () => {
     const fixture = await prepared();
-    expect(await compareHeld(fixture)).toEqual([]);
+    expect(await compareStored(fixture)).toEqual([]);
     source.set('app/1/2/3', 'second');
     source.delete('app/3/0/0');
-    expect(await compareHeld(fixture)).toEqual(['app/1/2', 'app/3/0']);
+    expect(await compareStored(fixture)).toEqual(['app/1/2', 'app/3/0']);
   });
 
   test('finds new keys outside of all leaves', async () => {
     const fixture = await prepared();
     for (const key of ['a', 'app/', 'app/1/7/0', 'app/9', 'other']) source.set(key, 'new');
-    expect(await compareHeld(fixture)).not.toContain('app/1/2');
+    expect(await compareStored(fixture)).not.toContain('app/1/2');
   });
 
   test('finds a leaf emptied by the delete of a tree above it, which leaves its index as it was', async () => {
     writtenAndDeleted('app/1/2/old');
     const fixture = await prepared();
     source.deleteTree('app/1/');
-    expect(await compareHeld(fixture)).toContain('app/1/2');
+    expect(await compareStored(fixture)).toContain('app/1/2');
   });
 
   test.each(['app/1/2/late', 'app/7/late'])(
@@ -86,7 +86,7 @@ describe('the comparison under a hold', () => {
       const relay = writtenAndDeleted(key);
       const fixture = await prepared();
       relay(fixture);
-      expect(await compareHeld(fixture)).toHaveLength(1);
+      expect(await compareStored(fixture)).toHaveLength(1);
     },
   );
 
@@ -97,17 +97,17 @@ describe('the comparison under a hold', () => {
     writtenAndDeleted('app/7/late')(first);
     const second = all.start({ limits, disk });
     await until(() => second.tail.progress('kv', '') !== undefined);
-    expect(await compareHeld(second)).toContain('app/7');
+    expect(await compareStored(second)).toContain('app/7');
   });
 
   test('lists all leaves after a snapshot was restored, which raises no index', async () => {
     const fixture = await prepared();
     const snapshot = source.snapshot();
     source.set('app/1/2/3', 'lost');
-    await compareHeld(fixture);
-    await compareHeld(fixture);
+    await compareStored(fixture);
+    await compareStored(fixture);
     source.restore(snapshot);
-    expect(await compareHeld(fixture)).toHaveLength(16);
+    expect(await compareStored(fixture)).toHaveLength(16);
   });
 
   test('lists all leaves once the source may have forgotten a delete', async () => {
@@ -115,12 +115,12 @@ describe('the comparison under a hold', () => {
     source.delete('app/1/2/0');
     source.reap();
     fixture.skippedMs = 15 * 60_000;
-    expect(await compareHeld(fixture)).toHaveLength(16);
+    expect(await compareStored(fixture)).toHaveLength(16);
   });
 
   test('lists all leaves where the token may not write a checkpoint', async () => {
     source.mayWrite = false;
-    expect(await compareHeld(await prepared())).toHaveLength(16);
+    expect(await compareStored(await prepared())).toHaveLength(16);
   });
 
   test.each([{ filtered: true }, { knownLeader: false }, { index: null }])(
@@ -151,7 +151,7 @@ describe('the comparison under a hold', () => {
           else if (what === 'save') snapshot = source.snapshot();
           else source.restore(snapshot);
         }
-        await compareHeld(fixture);
+        await compareStored(fixture);
       }
     });
     await expect(fc.assert(property, { seed: 1, numRuns: 15, endOnFailure: true })).resolves.toBeUndefined();

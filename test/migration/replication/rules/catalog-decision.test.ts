@@ -1,9 +1,9 @@
 import { describe, expect, test } from '@jest/globals';
 import { atOnce } from '../../../../src/kernel/steps.ts';
 import { agreeOnCatalog, compareCatalog } from '../../../../migration/replication/rules/catalog-decision.ts';
-import type { Held } from '../../../../migration/replication/rules/held.ts';
+import type { Stored } from '../../../../migration/replication/rules/stored.ts';
 
-function held(key: string, stamp: number, more: Partial<Held> = {}): Held {
+function stored(key: string, stamp: number, more: Partial<Stored> = {}): Stored {
   return { key, term: 0, timeline: 1, stamp, deleted: false, digest: key, storedAt: 0, ...more };
 }
 
@@ -13,14 +13,14 @@ function item(key: string, stamp: number, digest = key): { key: string; stamp: n
 
 describe('the decision about catalog entries', () => {
   test('a lower index with the same bytes is no change, since old servers renumber entries at a restart', () => {
-    expect(atOnce(compareCatalog(1, 0, [held('n', 9)], [item('n', 4)]))).toMatchObject({
+    expect(atOnce(compareCatalog(1, 0, [stored('n', 9)], [item('n', 4)]))).toMatchObject({
       unchanged: ['n'],
       suspects: [],
     });
   });
 
   test('an entry is deleted when two readings lack it, not when one does', () => {
-    const registers = [held('n', 9)];
+    const registers = [stored('n', 9)];
     const first = atOnce(compareCatalog(1, 0, registers, []));
     expect(first.absent).toEqual(['n']);
     const back = atOnce(agreeOnCatalog(1, 0, registers, first, { items: [item('n', 9)], index: 20 }));
@@ -30,7 +30,7 @@ describe('the decision about catalog entries', () => {
   });
 
   test('nothing is deleted without an index that proves it', () => {
-    const registers = [held('n', 9)];
+    const registers = [stored('n', 9)];
     const first = atOnce(compareCatalog(1, 0, registers, []));
     expect(atOnce(agreeOnCatalog(1, 0, registers, first, { items: [], index: null }))).toMatchObject({
       tombstones: [],
@@ -38,7 +38,7 @@ describe('the decision about catalog entries', () => {
   });
 
   test('a contradiction is a fork only when both readings have it', () => {
-    const registers = [held('n', 9)];
+    const registers = [stored('n', 9)];
     const other = [item('n', 7, 'other')];
     const first = atOnce(compareCatalog(1, 0, registers, other));
     expect(atOnce(agreeOnCatalog(1, 0, registers, first, { items: other, index: 20 }))).toMatchObject({
@@ -53,7 +53,7 @@ describe('the decision about catalog entries', () => {
   });
 
   test('an index below the held one of a missing entry is a fork', () => {
-    const registers = [held('n', 9)];
+    const registers = [stored('n', 9)];
     const first = atOnce(compareCatalog(1, 0, registers, []));
     expect(atOnce(agreeOnCatalog(1, 0, registers, first, { items: [], index: 8 }))).toMatchObject({
       kind: 'fork',
@@ -61,7 +61,7 @@ describe('the decision about catalog entries', () => {
   });
 
   test('what the fleet’s clients wrote is kept', () => {
-    const own = [held('n', 9, { term: 2 })];
+    const own = [stored('n', 9, { term: 2 })];
     expect(atOnce(compareCatalog(1, 0, own, [item('n', 99, 'other')]))).toMatchObject({
       kept: ['n'],
       upserts: [],
@@ -70,7 +70,7 @@ describe('the decision about catalog entries', () => {
   });
 
   test('in a lent zone the source replaces entries of an earlier term, but not of a later one', () => {
-    const earlier = [{ ...held('n', 99), term: 6 }];
+    const earlier = [{ ...stored('n', 99), term: 6 }];
     expect(atOnce(compareCatalog(1, 7, earlier, [item('n', 4)]))).toMatchObject({
       upserts: ['n'],
       suspects: [],
@@ -79,7 +79,7 @@ describe('the decision about catalog entries', () => {
       agreeOnCatalog(1, 7, earlier, atOnce(compareCatalog(1, 7, earlier, [])), { items: [], index: 20 }),
     );
     expect(gone).toMatchObject({ kind: 'plan', tombstones: [{ key: 'n', stamp: 20 }] });
-    const later = [{ ...held('n', 1), term: 8 }];
+    const later = [{ ...stored('n', 1), term: 8 }];
     expect(atOnce(compareCatalog(1, 7, later, [item('n', 4)]))).toMatchObject({ kept: ['n'], upserts: [] });
     expect(atOnce(compareCatalog(1, 7, later, [])).absent).toEqual([]);
   });

@@ -5,9 +5,9 @@ import {
   type LeafAnswer,
   type LeafDecision,
 } from '../../../../migration/replication/rules/leaf-decision.ts';
-import type { Held, Listed } from '../../../../migration/replication/rules/held.ts';
+import type { Stored, Listed } from '../../../../migration/replication/rules/stored.ts';
 
-function held(key: string, stamp: number, more: Partial<Held> = {}): Held {
+function stored(key: string, stamp: number, more: Partial<Stored> = {}): Stored {
   return {
     key,
     term: 0,
@@ -37,14 +37,14 @@ function answer(items: readonly Listed[], more: Partial<LeafAnswer> = {}): LeafA
   };
 }
 
-function decide(registers: readonly Held[], of: LeafAnswer, proveEveryAbsence = false): LeafDecision {
-  return decideLeaf({ timeline: 1, termOf: () => 0, held: registers, answer: of, proveEveryAbsence });
+function decide(registers: readonly Stored[], of: LeafAnswer, proveEveryAbsence = false): LeafDecision {
+  return decideLeaf({ timeline: 1, termOf: () => 0, stored: registers, answer: of, proveEveryAbsence });
 }
 
 describe('the decision about one leaf', () => {
   test('writes new and newer keys, and leaves equal ones', () => {
     expect(
-      decide([held('a', 5), held('b', 6)], answer([item('a', 5), item('b', 9), item('c', 7)])),
+      decide([stored('a', 5), stored('b', 6)], answer([item('a', 5), item('b', 9), item('c', 7)])),
     ).toMatchObject({
       kind: 'plan',
       upserts: ['b', 'c'],
@@ -55,15 +55,15 @@ describe('the decision about one leaf', () => {
   });
 
   test('deletes a missing key at the index of the list, where that is not below the held stamp', () => {
-    expect(decide([held('a', 100)], answer([]))).toMatchObject({ tombstones: [{ key: 'a', stamp: 100 }] });
+    expect(decide([stored('a', 100)], answer([]))).toMatchObject({ tombstones: [{ key: 'a', stamp: 100 }] });
   });
 
   test('asks for a missing key by itself, where its held stamp is above the index', () => {
-    expect(decide([held('a', 101)], answer([]))).toMatchObject({ tombstones: [], proofs: ['a'] });
+    expect(decide([stored('a', 101)], answer([]))).toMatchObject({ tombstones: [], proofs: ['a'] });
   });
 
   test('takes the same for a fork at the empty prefix, which has the index of all keys', () => {
-    const decision = decide([held('a', 101)], answer([], { indexIsTable: true }));
+    const decision = decide([stored('a', 101)], answer([], { indexIsTable: true }));
     expect(decision).toMatchObject({ kind: 'fork', evidence: [{ why: 'absent-under-lower-index' }] });
   });
 
@@ -72,7 +72,7 @@ describe('the decision about one leaf', () => {
     ['no-leader', { knownLeader: false }],
     ['filtered-by-acl', { filtered: true }],
   ] as const)('an answer that cannot be believed deletes nothing and still upserts: %s', (why, trust) => {
-    expect(decide([held('a', 5)], answer([item('b', 7)], trust))).toMatchObject({
+    expect(decide([stored('a', 5)], answer([item('b', 7)], trust))).toMatchObject({
       kind: 'plan',
       upserts: ['b'],
       tombstones: [],
@@ -82,29 +82,35 @@ describe('the decision about one leaf', () => {
   });
 
   test('asks for every missing key by itself where the source has ACLs', () => {
-    expect(decide([held('a', 5)], answer([]), true)).toMatchObject({ tombstones: [], proofs: ['a'] });
+    expect(decide([stored('a', 5)], answer([]), true)).toMatchObject({ tombstones: [], proofs: ['a'] });
   });
 
   test('neither deletes a tombstone again nor revives it by an older entry', () => {
-    expect(decide([held('a', 50, { deleted: true })], answer([]))).toMatchObject({
+    expect(decide([stored('a', 50, { deleted: true })], answer([]))).toMatchObject({
       tombstones: [],
       proofs: [],
     });
     const late = answer([item('a', 40)], { askedAt: 0 });
-    expect(decide([held('a', 50, { deleted: true })], late)).toMatchObject({ upserts: [], unchanged: ['a'] });
+    expect(decide([stored('a', 50, { deleted: true })], late)).toMatchObject({
+      upserts: [],
+      unchanged: ['a'],
+    });
   });
 
   test.each([
-    ['lower-index', held('a', 9), item('a', 8)],
-    ['same-index-other-bytes', held('a', 9), item('a', 9, 'other')],
-    ['same-index-was-deleted', held('a', 9, { deleted: true }), item('a', 9)],
+    ['lower-index', stored('a', 9), item('a', 8)],
+    ['same-index-other-bytes', stored('a', 9), item('a', 9, 'other')],
+    ['same-index-was-deleted', stored('a', 9, { deleted: true }), item('a', 9)],
   ] as const)('a source that contradicts itself has forked: %s', (why, register, listed) => {
     expect(decide([register], answer([listed]))).toMatchObject({ kind: 'fork', evidence: [{ why }] });
   });
 
   test('takes no answer for a fork that was asked for before the held state was stored', () => {
     const early = answer([item('a', 8)], { askedAt: 3 });
-    expect(decide([held('a', 9, { storedAt: 3 })], early)).toMatchObject({ kind: 'plan', unchanged: ['a'] });
+    expect(decide([stored('a', 9, { storedAt: 3 })], early)).toMatchObject({
+      kind: 'plan',
+      unchanged: ['a'],
+    });
   });
 
   test('concludes nothing from an answer of an earlier timeline', () => {
@@ -112,7 +118,7 @@ describe('the decision about one leaf', () => {
   });
 
   test('replaces or deletes what is held of an earlier timeline, whatever the indexes', () => {
-    const old = [held('a', 900, { timeline: 0 }), held('b', 901, { timeline: 0 })];
+    const old = [stored('a', 900, { timeline: 0 }), stored('b', 901, { timeline: 0 })];
     expect(decide(old, answer([item('a', 3)], { indexIsTable: true }))).toMatchObject({
       upserts: ['a'],
       tombstones: [{ key: 'b', stamp: 100 }],
@@ -120,7 +126,7 @@ describe('the decision about one leaf', () => {
   });
 
   test('keeps what the fleet’s clients wrote, whether or not the source has the key', () => {
-    const own = [held('a', 5, { term: 1 }), held('b', 5, { term: 1 })];
+    const own = [stored('a', 5, { term: 1 }), stored('b', 5, { term: 1 })];
     expect(decide(own, answer([item('a', 900)]))).toMatchObject({
       upserts: [],
       kept: ['a'],
@@ -134,34 +140,36 @@ describe('the decision about a read of one key', () => {
   const trust = { timeline: 1, askedAt: 1, knownLeader: true, filtered: false };
 
   test('deletes after a 404 at the held stamp or above, and takes one below it for a fork', () => {
-    expect(decideProof(1, 0, held('a', 9), { ...trust, index: 12, item: null })).toEqual({
+    expect(decideProof(1, 0, stored('a', 9), { ...trust, index: 12, item: null })).toEqual({
       kind: 'tombstone',
       stamp: 12,
     });
-    expect(decideProof(1, 0, held('a', 9), { ...trust, index: 8, item: null })).toMatchObject({
+    expect(decideProof(1, 0, stored('a', 9), { ...trust, index: 8, item: null })).toMatchObject({
       kind: 'fork',
     });
   });
 
   test('asks again after a 404 below a stamp that was stored after the request', () => {
-    const later = held('a', 9, { storedAt: 2 });
+    const later = stored('a', 9, { storedAt: 2 });
     expect(decideProof(1, 0, later, { ...trust, index: 8, item: null })).toEqual({ kind: 'unproved' });
   });
 
   test('concludes nothing from a 404 without an index or a leader', () => {
-    expect(decideProof(1, 0, held('a', 9), { ...trust, index: null, item: null })).toEqual({
+    expect(decideProof(1, 0, stored('a', 9), { ...trust, index: null, item: null })).toEqual({
       kind: 'unproved',
     });
-    expect(decideProof(1, 0, held('a', 9), { ...trust, knownLeader: false, index: 12, item: null })).toEqual({
+    expect(
+      decideProof(1, 0, stored('a', 9), { ...trust, knownLeader: false, index: 12, item: null }),
+    ).toEqual({
       kind: 'unproved',
     });
   });
 
   test('writes a newer key, and leaves one that is equal to what is held', () => {
-    expect(decideProof(1, 0, held('a', 9), { ...trust, index: 12, item: item('a', 12) })).toEqual({
+    expect(decideProof(1, 0, stored('a', 9), { ...trust, index: 12, item: item('a', 12) })).toEqual({
       kind: 'upsert',
     });
-    expect(decideProof(1, 0, held('a', 9), { ...trust, index: 9, item: item('a', 9) })).toEqual({
+    expect(decideProof(1, 0, stored('a', 9), { ...trust, index: 9, item: item('a', 9) })).toEqual({
       kind: 'unchanged',
     });
   });
@@ -170,7 +178,7 @@ describe('the decision about a read of one key', () => {
 describe('in a zone that is lent to the source', () => {
   const term = 7;
   const trust = { timeline: 1, askedAt: 1, knownLeader: true, filtered: false };
-  const lent = (heldTerm: number, stamp: number, deleted = false): Held => ({
+  const lent = (heldTerm: number, stamp: number, deleted = false): Stored => ({
     key: 'a',
     term: heldTerm,
     timeline: 1,
@@ -179,11 +187,11 @@ describe('in a zone that is lent to the source', () => {
     digest: 'here',
     storedAt: 0,
   });
-  const decided = (register: Held, items: readonly Listed[]): unknown =>
+  const decided = (register: Stored, items: readonly Listed[]): unknown =>
     decideLeaf({
       timeline: 1,
       termOf: () => term,
-      held: [register],
+      stored: [register],
       proveEveryAbsence: false,
       answer: { ...trust, index: 20, indexIsTable: true, items },
     });

@@ -5,7 +5,7 @@ import {
   type PointAnswer,
 } from '../../../../migration/replication/rules/leaf-decision.ts';
 import { compareVersions } from '../../../../src/crdt/version.ts';
-import type { Held } from '../../../../migration/replication/rules/held.ts';
+import type { Stored } from '../../../../migration/replication/rules/stored.ts';
 import { ConsulModel } from './consul-model.ts';
 
 /** The rules that the model copies by. Every set but `full` is known to be wrong. */
@@ -48,7 +48,7 @@ export class MirrorModel {
   wrongfulDeletes = 0;
   readonly #rules: RuleSet;
   readonly #disaster: Disaster;
-  readonly #held = new Map<string, Held>();
+  readonly #stored = new Map<string, Stored>();
   readonly #lastIndex = new Map<string, number>();
   #timeline = 1;
   #counter = 1;
@@ -193,9 +193,9 @@ export class MirrorModel {
   /** Keys that differ here from the source, or from the owner where the authority is here. */
   divergence(): string[] {
     return modelKeys.filter((key) => {
-      const held = this.#held.get(key);
+      const stored = this.#stored.get(key);
       const right = this.#lent ? this.consul.table.get(key)?.value : this.#truth.get(key);
-      return (held === undefined || held.deleted ? null : held.digest) !== (right ?? null);
+      return (stored === undefined || stored.deleted ? null : stored.digest) !== (right ?? null);
     });
   }
 
@@ -259,14 +259,14 @@ export class MirrorModel {
 
   #onRelay(message: Extract<Message, { kind: 'relay' }>): void {
     if (this.#rules === 'as-consul-replicate' || message.timeline !== this.#timeline) return;
-    const held = this.#held.get(message.key);
+    const stored = this.#stored.get(message.key);
     const { key, value, stamp, timeline } = message;
     // A gateway sent it that missed the move of the authority, or it waited in this gateway's queue until now.
     const isOver = message.term < this.#term && stamp % 2 === 0;
     if (isOver && this.#rules !== 'no-fence') return;
     if (!isOver && !this.#mirrors()) return;
     const term = isOver ? message.term : this.#lentTerm();
-    if (held === undefined || compareVersions({ term, timeline, stamp }, held) > 0) {
+    if (stored === undefined || compareVersions({ term, timeline, stamp }, stored) > 0) {
       this.#put({ key, term, timeline, stamp }, value);
     }
   }
@@ -285,12 +285,12 @@ export class MirrorModel {
       this.#replicate(prefix, answer);
       return;
     }
-    const held = [...this.#held.values()].filter((entry) => entry.key.startsWith(prefix));
-    const blunted = held.map((entry) => this.#blunt(entry, answer));
+    const stored = [...this.#stored.values()].filter((entry) => entry.key.startsWith(prefix));
+    const blunted = stored.map((entry) => this.#blunt(entry, answer));
     const decision = decideLeaf({
       timeline: this.#timeline,
       termOf: () => this.#lentTerm(),
-      held: blunted,
+      stored: blunted,
       answer,
       proveEveryAbsence: false,
     });
@@ -307,10 +307,10 @@ export class MirrorModel {
   }
 
   #onProof(key: string, answer: PointAnswer): void {
-    const stored = this.#held.get(key);
-    if (stored === undefined || !this.#mirrors()) return;
-    const held = this.#rules === 'no-fork-test' ? { ...stored, storedAt: Infinity } : stored;
-    const decision = decideProof(this.#timeline, this.#lentTerm(), held, answer);
+    const changed = this.#stored.get(key);
+    if (changed === undefined || !this.#mirrors()) return;
+    const stored = this.#rules === 'no-fork-test' ? { ...changed, storedAt: Infinity } : changed;
+    const decision = decideProof(this.#timeline, this.#lentTerm(), stored, answer);
     if (decision.kind === 'fork') this.#rebase();
     if (decision.kind === 'tombstone') this.#store(key, decision.stamp, null);
     if (decision.kind === 'upsert' && answer.item !== null)
@@ -318,13 +318,13 @@ export class MirrorModel {
   }
 
   /** Removes from the real decision what the rule set lacks. */
-  #blunt(held: Held, answer: LeafAnswer): Held {
+  #blunt(stored: Stored, answer: LeafAnswer): Stored {
     if (this.#rules === 'no-fork-test' || this.#rules === 'delete-on-any-absence') {
-      return { ...held, storedAt: Infinity };
+      return { ...stored, storedAt: Infinity };
     }
-    if (this.#rules !== 'no-equal-index-clause') return held;
-    const item = answer.items.find((candidate) => candidate.key === held.key);
-    return item !== undefined && item.stamp === held.stamp ? { ...held, storedAt: Infinity } : held;
+    if (this.#rules !== 'no-equal-index-clause') return stored;
+    const item = answer.items.find((candidate) => candidate.key === stored.key);
+    return item !== undefined && item.stamp === stored.stamp ? { ...stored, storedAt: Infinity } : stored;
   }
 
   /** consul-replicate's rule: skip what is not above the last list's index, delete what is absent. */
@@ -332,9 +332,9 @@ export class MirrorModel {
     const last = this.#lastIndex.get(prefix) ?? 0;
     const present = new Set(answer.items.map((item) => item.key));
     for (const item of answer.items) if (item.stamp > last) this.#store(item.key, item.stamp, item.digest);
-    for (const held of this.#held.values()) {
-      if (held.key.startsWith(prefix) && !held.deleted && !present.has(held.key))
-        this.#store(held.key, answer.index ?? 0, null);
+    for (const stored of this.#stored.values()) {
+      if (stored.key.startsWith(prefix) && !stored.deleted && !present.has(stored.key))
+        this.#store(stored.key, answer.index ?? 0, null);
     }
     this.#lastIndex.set(prefix, answer.index ?? 0);
   }
@@ -346,18 +346,23 @@ export class MirrorModel {
   }
 
   #store(key: string, stamp: number, value: string | null): void {
-    const held = this.#held.get(key);
+    const stored = this.#stored.get(key);
     const there = this.consul.table.get(key);
-    if (value === null && there !== undefined && held?.stamp === there.stamp && held.digest === there.value) {
+    if (
+      value === null &&
+      there !== undefined &&
+      stored?.stamp === there.stamp &&
+      stored.digest === there.value
+    ) {
       this.wrongfulDeletes += 1;
     }
     this.#put({ key, term: this.#lentTerm(), timeline: this.#timeline, stamp }, value);
   }
 
-  #put(version: Pick<Held, 'key' | 'term' | 'timeline' | 'stamp'>, value: string | null): void {
+  #put(version: Pick<Stored, 'key' | 'term' | 'timeline' | 'stamp'>, value: string | null): void {
     this.#counter += 1;
     this.#stores += 1;
-    this.#held.set(version.key, {
+    this.#stored.set(version.key, {
       ...version,
       deleted: value === null,
       digest: value ?? '',

@@ -20,9 +20,9 @@ describe('screening', () => {
   });
 
   test('a semaphore with holders is not copied', () => {
-    const held = Buffer.from('{"Limit":2,"Holders":{"s":true}}');
+    const stored = Buffer.from('{"Limit":2,"Holders":{"s":true}}');
     const free = Buffer.from('{"Limit":2,"Holders":{}}');
-    expect(screenKv({ ...entry, flags: semaphoreFlag, value: held })).toMatchObject({ copy: false });
+    expect(screenKv({ ...entry, flags: semaphoreFlag, value: stored })).toMatchObject({ copy: false });
     expect(screenKv({ ...entry, flags: semaphoreFlag, value: free })).toMatchObject({ copy: true });
     expect(screenKv({ ...entry, flags: semaphoreFlag })).toMatchObject({ copy: true });
   });

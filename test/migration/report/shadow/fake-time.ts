@@ -34,7 +34,6 @@ export class FakeTime {
     const endMs = this.nowMs + ms;
     await breathe();
     for (let next = this.#next(); next !== undefined && next.dueMs <= endMs; next = this.#next()) {
-      // oxlint-disable-next-line no-await-in-loop -- one moment after the other
       await this.#wake(next);
     }
     this.nowMs = endMs;
@@ -49,7 +48,6 @@ export class FakeTime {
     await breathe();
     while (!done) {
       const next = this.#next();
-      // oxlint-disable-next-line no-await-in-loop -- one moment after the other
       await (next === undefined ? breathe() : this.#wake(next));
     }
     return ended;
@@ -72,7 +70,6 @@ export class FakeTime {
 /** Lets the event loop do what does not wait for time. */
 async function breathe(): Promise<void> {
   for (let turn = 0; turn < 3 || scheduler.isBusy; turn += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- turns of the event loop
     await new Promise<void>((resolve) => setImmediate(resolve));
   }
 }

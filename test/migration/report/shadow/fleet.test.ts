@@ -34,10 +34,8 @@ describe('the visibility of writes on other gateways', () => {
     fleet.latencyMs = 15;
     for (let at = 0; at < 40; at += 1) {
       const entry = acknowledge(a, `k/${at}`, 'x');
-      // oxlint-disable-next-line no-await-in-loop -- one write after the other
       await a.time.advance(140);
       b.copy(entry);
-      // oxlint-disable-next-line no-await-in-loop -- as above
       await a.time.advance(2_000);
     }
     const { visibility } = sumScopes(a.shadow.ownEvidence().scopes);

@@ -118,7 +118,6 @@ async function injected(
     truth.set(kind, { differ, of: keys });
   }
   for (let at = 0; at < urls.length; at += 500) {
-    // oxlint-disable-next-line no-await-in-loop -- no more at once than the queue holds
     await rig.reads(...urls.slice(at, at + 500));
   }
   await rig.time.advance(40_000);
@@ -165,12 +164,9 @@ async function calm(seed: number, delayed: number): Promise<Report> {
   for (let round = 0; round < 3; round += 1) {
     const late = keys.filter(() => chance() < delayed);
     const entries = late.map((key) => rig.source.put(key, `round ${round}`));
-    // oxlint-disable-next-line no-await-in-loop -- rounds
     await rig.reads(...urls);
-    // oxlint-disable-next-line no-await-in-loop -- what is late comes now
     await rig.time.advance(200 + chance() * 100);
     rig.copy(...entries);
-    // oxlint-disable-next-line no-await-in-loop -- all looks are over
     await rig.time.advance(40_000);
   }
   const report = reportOf(rig);
@@ -211,12 +207,9 @@ describe('an answer that is behind by a known time', () => {
       const delayMs = 50 + Math.floor(chance() * 750);
       delays.push(delayMs);
       rig.read(`/v1/kv/${key}`);
-      // oxlint-disable-next-line no-await-in-loop -- keys one after the other
       await rig.idle();
-      // oxlint-disable-next-line no-await-in-loop -- as above
       await rig.time.advance(delayMs);
       rig.copy(entry);
-      // oxlint-disable-next-line no-await-in-loop -- as above
       await rig.time.advance(1_000);
     }
     const sum = sumCells(rig.shadow.ownEvidence().cells);
@@ -239,13 +232,10 @@ describe('an answer that is behind by a known time', () => {
       const sourceMs = rig.time.nowMs;
       const entry = rig.source.put(key, 'new');
       rig.shadow.acknowledged({ key, index: entry.modifyIndex, deleted: false, sourceMs, hereMs: sourceMs });
-      // oxlint-disable-next-line no-await-in-loop -- keys one after the other
       await rig.time.advance(300);
       rig.read(`/v1/kv/${key}`);
-      // oxlint-disable-next-line no-await-in-loop -- as above
       await rig.idle();
       rig.copy(entry);
-      // oxlint-disable-next-line no-await-in-loop -- as above
       await rig.time.advance(2_000);
     }
     const { staleness, versionsBehind } = sumScopes(rig.shadow.ownEvidence().scopes);
@@ -266,9 +256,7 @@ describe('an answer that is behind by a known time', () => {
     const entry = rig.source.put('late/a', 'new');
     for (let at = 0; at < 10; at += 1) {
       rig.read('/v1/kv/late/a');
-      // oxlint-disable-next-line no-await-in-loop -- one read after the other
       await rig.idle();
-      // oxlint-disable-next-line no-await-in-loop -- as above
       await rig.time.advance(20);
     }
     rig.copy(entry);

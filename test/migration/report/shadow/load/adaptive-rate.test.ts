@@ -74,7 +74,6 @@ describe('reads on a busy gateway', () => {
         rig.read(url);
         told += 1;
       }
-      // oxlint-disable-next-line no-await-in-loop -- time goes on between them
       await rig.time.advance(10);
     }
     await rig.idle();

@@ -6,11 +6,11 @@ import { Kind } from '../../../src/state/kinds.ts';
 import { rowsInPages } from '../../../src/state/scan-rows.ts';
 import type { ReadView, Row } from '../../../src/state/store.ts';
 import { mirrorDigest } from '../../consul/rules/digest.ts';
-import type { Held } from '../rules/held.ts';
+import type { Stored } from '../rules/stored.ts';
 import type { EncodedEntry } from '../../consul/read/decode-kv.ts';
 
 /**
- * Numbers the requests to the source. What was stored here while a request was under way cannot contradict its answer: the
+ * Numbers the requests to Consul. What was stored here while a request was under way cannot contradict its answer: the
  * numbers tell it from what was there before.
  */
 export class RequestCounter {
@@ -27,14 +27,14 @@ export class RequestCounter {
 }
 
 /** What this replica has of a leaf's keys, tombstones included. It follows every commit. */
-export class HeldCache {
+export class StoredCache {
   readonly #view: ReadView;
   readonly #place: { readonly prefix: string; readonly tree: boolean };
-  readonly #held = new Map<string, Held>();
+  readonly #stored = new Map<string, Stored>();
   /** Keys that were written since they were read, each with the number of the last request at that time. */
   readonly #dirty = new Map<string, number>();
   /**
-   * Entries of the source that are equal to what is held. While the source answers with the same bytes, nothing is to be
+   * Entries of Consul that are equal to what is held. While Consul answers with the same bytes, nothing is to be
    * decided about them.
    */
   readonly settled = new Map<string, EncodedEntry>();
@@ -69,15 +69,15 @@ export class HeldCache {
     const rows = rowsInPages(this.#view, Kind.kv, prefix, to);
     await scheduler.run(
       'replicating keys',
-      forEach(rows, (row) => this.#held.set(row.key, heldOf(row, 0))),
+      forEach(rows, (row) => this.#stored.set(row.key, storedOf(row, 0))),
     );
     this.#loaded = true;
   }
 
   /** By key. */
-  current(): ReadonlyMap<string, Held> {
+  current(): ReadonlyMap<string, Stored> {
     atOnce(this.#readDirty());
-    return this.#held;
+    return this.#stored;
   }
 
   *#readDirty(): Steps<void> {
@@ -85,14 +85,14 @@ export class HeldCache {
       this.#dirty.delete(key);
       this.settled.delete(key);
       const row = this.#view.get(Kind.kv, key);
-      if (row === undefined) this.#held.delete(key);
-      else this.#held.set(key, heldOf(row, storedAt));
+      if (row === undefined) this.#stored.delete(key);
+      else this.#stored.set(key, storedOf(row, storedAt));
       yield;
     }
   }
 }
 
-function heldOf(row: Row, storedAt: number): Held {
+function storedOf(row: Row, storedAt: number): Stored {
   const { key, term, timeline, stamp } = row;
   const deleted = row.value === null;
   return {

@@ -1,19 +1,19 @@
 import type { Version } from '../../../src/crdt/version.ts';
 
 /** What the target has under one key, tombstones included. */
-export type Held = Version & {
+export type Stored = Version & {
   readonly key: string;
   readonly deleted: boolean;
   /** Hex SHA-256 of the canonical value (source/rules/digest.ts). Without meaning for a tombstone. */
   readonly digest: string;
   /**
-   * When this was stored, on the caller's counter of requests to the source. Only what was stored before an answer was asked
-   * for can contradict the answer. 0 where the target is always read before the source.
+   * When this was stored, on the caller's counter of requests to Consul. Only what was stored before an answer was asked
+   * for can contradict the answer. 0 where the target is always read before Consul.
    */
   readonly storedAt: number;
 };
 
-/** One entry in an answer of the source. */
+/** One entry in an answer of Consul. */
 export type Listed = {
   readonly key: string;
   /** Consul's ModifyIndex. */
@@ -21,7 +21,7 @@ export type Listed = {
   readonly digest: string;
 };
 
-/** What an answer of the source can be judged by. */
+/** What an answer of Consul can be judged by. */
 export type AnswerTrust = {
   /** The timeline when the answer was asked for. */
   readonly timeline: number;
@@ -35,7 +35,7 @@ export type AnswerTrust = {
 };
 
 /**
- * The term under which the source's value of a key is stored here: the term of the zone that is lent to the source, or 0 for
+ * The term under which Consul's value of a key is stored here: the term of the zone that is lent to Consul, or 0 for
  * `migrate copy`, where no zone is. What the target has under a later term was written by its clients, and is kept.
  */
 export type SourceTermOf = (key: string) => number;
