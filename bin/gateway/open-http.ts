@@ -94,6 +94,7 @@ export function openHttp(parts: HttpParts): HttpServer {
       return createExpressApp(dispatcher, mounts);
     },
     holds,
+    multiplexes: true,
     connectionsPerClientMax: config.limits.httpConnsPerClientMax,
     headerBytesMax: config.http.headerBytesMax,
     onUnreadable: (error, from) => requests.debug({ err: error, from }, 'Request cannot be read'),

@@ -92,7 +92,7 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
       if (events.list().every(({ id }) => id !== event.id))
         events.receive({ ...event, payload: Buffer.from(event.payload, 'base64') });
     },
-    onMoved: () => proxy.moved(),
+    onMoved: (from, hasFailed) => proxy.moved(from, hasFailed),
     ports: systemPorts,
     log,
   });

@@ -26,6 +26,7 @@ import { limitWaitOnHalfClose, onHalfClose } from './half-close.ts';
 import { IncomingRequest, tokenOf } from './incoming-request.ts';
 import { frontPage, notFoundPage, redirect } from './pages.ts';
 import { ParsingLimits, tooManyBodies } from './parsing-limits.ts';
+import { PlainRequest } from './plain-request.ts';
 import { pushHeaders, writeReply, type FlatHeaders } from './reply-writer.ts';
 import { readBody } from './request-body.ts';
 import { cleanPath } from './request-path.ts';
@@ -69,11 +70,14 @@ export class Dispatcher {
     const cleaned = cleanPath(rawPath);
     if (cleaned.kind !== 'path') return undefined;
     const match = this.#router.match(cleaned.path);
-    return match && { route: match.route, rest: match.rest, path: cleaned.path, rawQuery };
+    if (match !== undefined) return { route: match.route, rest: match.rest, path: cleaned.path, rawQuery };
+    const isShort = this.#options.interceptor?.isShort?.(cleaned.path, rawQuery) === true;
+    return isShort ? { route: unknownRoute, rest: '', path: cleaned.path, rawQuery } : undefined;
   }
 
   /** Whether the answer may be sent in one piece. */
   isShort({ route, rawQuery }: Endpoint): boolean {
+    if (route === unknownRoute) return true;
     const { short } = route;
     const { interceptor } = this.#options;
     // During a migration Consul may answer. Of its answers, only single keys are certain to be short.
@@ -160,6 +164,7 @@ export class Dispatcher {
         this.#answer(exchange, route, request);
       });
     };
+    if (route === unknownRoute && method !== 'GET' && req instanceof PlainRequest) return answer(req.body);
     if (method === 'GET' || route.streamsBody === true) return answer(noBody);
     const bytesMax = route.bodyBytesMax?.(context) ?? bodyBytesMaxDefault;
     readBody(req, bytesMax, (outcome) => {

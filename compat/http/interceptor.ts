@@ -51,6 +51,8 @@ export interface Interceptor {
   proxiesUnknownPath?(path: string): boolean;
   /** Whoever answers those paths checks their methods and tokens, so that is not done here. */
   readonly judgesRequests?: boolean;
+  /** For those paths, as `Route.short`. */
+  isShort?(path: string, rawQuery: string): boolean;
   /**
    * A function to call with the answer that the route gives; undefined if nobody needs it. Called once, before the
    * route.

@@ -5,19 +5,28 @@ import type { Socket } from 'node:net';
 
 /** A request that came in one piece. It has what short answers need of `IncomingMessage`. */
 export class PlainRequest {
-  readonly method: 'GET' | 'PUT';
+  readonly method: string;
   readonly url: string;
   readonly headers: IncomingHttpHeaders;
   readonly socket: Socket;
   /** The whole body. */
   readonly body: Uint8Array;
 
-  constructor({ method, url, headers }: PlainHead, socket: Socket, body: Uint8Array) {
+  constructor(
+    { method, url, headers }: Pick<PlainRequest, 'method' | 'url' | 'headers'>,
+    socket: Socket,
+    body: Uint8Array,
+  ) {
     this.method = method;
     this.url = url;
     this.headers = headers;
     this.socket = socket;
     this.body = body;
+  }
+
+  /** For routes that read their body as a stream. */
+  async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
+    yield this.body;
   }
 }
 

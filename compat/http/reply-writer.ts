@@ -2,6 +2,8 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { pipeline, Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { gzip } from 'node:zlib';
+import { MultiplexedResponse } from '../multiplex/response.ts';
+import { headerOf, withoutHeaders } from '../proxy/replies.ts';
 import type { Reply, StoredBody } from '../wire/http.ts';
 import type { ProxiedReply } from './interceptor.ts';
 import { paceOf } from './pace.ts';
@@ -12,7 +14,7 @@ import type { SharedAnswer } from '../watch/live-queries.ts';
 /** Smaller bodies are not compressed (as in Consul since 1.9). */
 export const gzipBytesMin = 1400;
 
-export function acceptsGzip(req: IncomingMessage): boolean {
+export function acceptsGzip(req: Pick<IncomingMessage, 'headers'>): boolean {
   const accepted = req.headers['accept-encoding'];
   return accepted !== undefined && /(^|[\s,])gzip(\s*;\s*q=(?!0(\.0*)?\s*(,|$))|[\s,]|$)/.test(accepted);
 }
@@ -37,7 +39,7 @@ export function writeReply(
   if (reply.stored !== undefined) {
     sendStored(req, res, reply.status, headers, reply.stored);
     reply.stored.release();
-  } else if (reply.body.length >= gzipBytesMin && acceptsGzip(req))
+  } else if (reply.body.length >= gzipBytesMin && (acceptsGzip(req) || res instanceof MultiplexedResponse))
     sendBytes(req, res, reply.status, headers, bytesOf(reply.body));
   else send(res, reply.status, headers, reply.body, byteLength(reply.body));
 }
@@ -65,9 +67,9 @@ export function writeShared(
 }
 
 /** The compressed form of bodies. Undefined: it could not be made. */
-const gzips = new WeakMap<Uint8Array, Promise<Uint8Array | undefined>>();
+const gzips = new WeakMap<Uint8Array, Promise<Buffer | undefined>>();
 
-function gzipped(body: Uint8Array): Promise<Uint8Array | undefined> {
+export function gzipped(body: Uint8Array): Promise<Buffer | undefined> {
   const made =
     gzips.get(body) ??
     new Promise((resolve) =>
@@ -85,6 +87,7 @@ function sendBytes(
   headers: FlatHeaders,
   body: Uint8Array,
 ): void {
+  if (res instanceof MultiplexedResponse && res.sendDifference(status, headers, body)) return;
   const sendAs = (bytes = body): void => {
     if (bytes !== body) headers.push('Content-Encoding', 'gzip');
     paceOf(body).run(bytes.length, () => send(res, status, headers, bytes, bytes.length));
@@ -104,6 +107,7 @@ function sendStored(
   headers: FlatHeaders,
   stored: StoredBody,
 ): void {
+  if (res instanceof MultiplexedResponse && res.sendDifference(status, headers, stored)) return;
   const pace = paceOf(stored);
   // It holds its compressed form.
   stored.hold();
@@ -129,17 +133,27 @@ export function writeProxied(res: ServerResponse, passed: ProxiedReply): void {
   else sendProxied(res, passed);
 }
 
+const ownHeaders: ReadonlySet<string> = new Set(['date', 'content-length']);
+
 function sendProxied(res: ServerResponse, { status, headers, body }: ProxiedReply): void {
   if (res.destroyed || res.headersSent) {
     if (body instanceof Readable) body.destroy();
     return;
   }
   if (res instanceof PlainResponse) {
-    const own = new Set(['date', 'content-length']);
-    const others = headers.filter((_, at) => !own.has(headers[at - (at % 2)]?.toLowerCase() ?? ''));
+    const others = withoutHeaders(headers, ownHeaders);
     const sendWhole = (whole: Uint8Array): void => send(res, status, others, whole, whole.length);
     if (body instanceof Uint8Array) sendWhole(body);
     else buffer(body).then(sendWhole, () => res.destroy());
+    return;
+  }
+  if (res instanceof MultiplexedResponse) {
+    const isPlain = body instanceof Uint8Array && headerOf(headers, 'content-encoding') === undefined;
+    if (isPlain && res.sendDifference(status, withoutHeaders(headers, ownHeaders), body)) return;
+    res.writeHead(status, headers);
+    if (body instanceof Readable) res.once('close', () => body.destroy());
+    if (body instanceof Uint8Array) res.end(body);
+    else void sendChunks(res, body);
     return;
   }
   res.sendDate = !headers.some((name, at) => at % 2 === 0 && name.toLowerCase() === 'date');

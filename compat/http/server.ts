@@ -25,6 +25,7 @@ import { logRequest, type RequestLog, type RequestTimes, timeRequest } from './r
 import { ownApiPrefix } from './router.ts';
 import type { TlsOptions } from './tls.ts';
 import { grantAccess, removeStaleSocket, type UnixSocketAccess } from './unix-socket.ts';
+import { MultiplexServer } from '../multiplex/server.ts';
 
 export type ListenAddress =
   | { readonly kind: 'tcp'; readonly host: string; readonly port: number }
@@ -44,6 +45,8 @@ export interface HttpServerOptions {
   readonly timeouts?: HttpTimeouts;
   /** Whether plain requests are answered without Node's HTTP server. Default: true. */
   readonly answersPlain?: boolean;
+  /** Whether light agents may open multiplexed connections. Default: false. */
+  readonly multiplexes?: boolean;
   /** Learns of requests that cannot be read, and from which address they came. */
   readonly onUnreadable?: (error: Error, from: string) => void;
 }
@@ -91,6 +94,7 @@ export class HttpServer {
   readonly #sweep: NodeJS.Timeout;
   readonly #bodySweep: NodeJS.Timeout;
   readonly #plain: PlainConnections;
+  readonly #multiplexed = new MultiplexServer((req, res) => this.#serveMultiplexed(req, res));
   #pages: RequestListener | undefined;
 
   constructor(options: HttpServerOptions) {
@@ -112,6 +116,15 @@ export class HttpServer {
     this.#observe(req, res);
     this.#options.dispatcher.handle(req, res);
   };
+
+  #serveMultiplexed(req: IncomingMessage, res: ServerResponse): void {
+    const { dispatcher } = this.#options;
+    const endpoint = dispatcher.find(req.url ?? '/');
+    this.#observe(req, res, endpoint);
+    this.#timed(req, () =>
+      endpoint ? dispatcher.serve({ req, res }, endpoint) : dispatcher.handle(req, res),
+    );
+  }
 
   #observe(req: IncomingMessage, res: ServerResponse, known?: Endpoint): void {
     const { dispatcher, requestLog, requestTimes } = this.#options;
@@ -151,6 +164,8 @@ export class HttpServer {
     const server = this.#createServer(tls);
     server.on('connection', (socket: Socket) => this.#onConnection(socket, tls !== undefined));
     server.on('secureConnection', (socket: Socket) => this.#track(socket));
+    if (this.#options.multiplexes === true)
+      server.on('connect', (req, socket) => this.#multiplexed.accept(req, socket as Socket));
     // Without a listener Node closes every socket that times out, also one that has nothing left to send.
     server.on('timeout', () => undefined);
     // Node's server ends a connection as soon as the client ends its side. This switch is the only way to answer first.
@@ -229,6 +244,7 @@ export class HttpServer {
     });
     for (const server of this.#servers) server.closeIdleConnections();
     this.#plain.close();
+    this.#multiplexed.close();
     const kill = setTimeout(() => {
       for (const socket of this.#sockets) socket.destroy();
     }, graceMs);

@@ -40,8 +40,8 @@ export interface GatewayLinkOptions {
   readonly generation: { get(): number; set(generation: number): void };
   /** An event may come again after a move. */
   readonly onEvent: (event: SentEvent) => void;
-  /** Called when requests are to go to another gateway, or to none. */
-  readonly onMoved?: () => void;
+  /** Called when requests no longer go to the gateway `from`. */
+  readonly onMoved?: (from: string, hasFailed: boolean) => void;
   readonly ports: RunnerPorts;
   readonly log: Logger;
 }
@@ -195,9 +195,9 @@ export class GatewayLink {
   /** Without a gateway that takes agents, requests go to one that responds. */
   async #choose(failed: string | undefined): Promise<Choice> {
     const choice = await this.#nearest((gateway) => (gateway === failed ? penaltyMs : 0));
-    const isMoved = choice.gateway !== this.#gateway;
+    const from = this.#gateway;
     this.#gateway = choice.gateway;
-    if (isMoved) this.#options.onMoved?.();
+    if (from !== undefined && from !== choice.gateway) this.#options.onMoved?.(from, from === failed);
     return choice;
   }
 

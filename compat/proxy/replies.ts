@@ -35,10 +35,21 @@ export function ownReply(reply: Reply): ProxiedReply {
 
 /** The source's headers that go on to the client, as pairs in one list. */
 export function passedHeaders(raw: readonly string[]): readonly string[] {
+  return withoutHeaders(raw, hopByHop);
+}
+
+/** The value of a header among names and values in turn. `name` is in lower case. */
+export function headerOf(headers: readonly string[], name: string): string | undefined {
+  const at = headers.findIndex((each, i) => i % 2 === 0 && each.toLowerCase() === name);
+  return at < 0 ? undefined : headers[at + 1];
+}
+
+/** The headers without those of these names, which are in lower case. */
+export function withoutHeaders(headers: readonly string[], names: ReadonlySet<string>): string[] {
   const kept: string[] = [];
-  for (let at = 0; at + 1 < raw.length; at += 2) {
-    const name = raw[at] as string;
-    if (!hopByHop.has(name.toLowerCase())) kept.push(name, raw[at + 1] as string);
+  for (let at = 0; at + 1 < headers.length; at += 2) {
+    const name = headers[at] as string;
+    if (!names.has(name.toLowerCase())) kept.push(name, headers[at + 1] as string);
   }
   return kept;
 }

@@ -1,6 +1,5 @@
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import type { HostFacts } from '../operators/host-facts.ts';
-import { wholeBody } from '../../compat/proxy/bodies.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { GatewayClient } from '../../compat/light/host/gateway-client.ts';
 
@@ -8,7 +7,6 @@ import { GatewayClient } from '../../compat/light/host/gateway-client.ts';
 export type Write = readonly [resource: 'node' | 'service', name: string];
 
 const answerMsMax = 10_000;
-const answerBytesMax = 4 * 1024 * 1024;
 /** Consul's limit. */
 const questionsMax = 64;
 
@@ -86,12 +84,9 @@ export class Gateways {
       body: Buffer.from(JSON.stringify(content)),
       blocksMs: undefined,
     };
-    const sent = await this.#client.send(gateway, request, AbortSignal.timeout(answerMsMax), 'once');
-    const body =
-      sent.kind === 'response' && (await wholeBody(sent.stream, answerBytesMax).catch(() => undefined));
-    if (sent.kind === 'response' && body)
-      return ok({ status: sent.stream.statusCode ?? 0, text: body.toString() });
+    const answer = await this.#client.ask(gateway, request, answerMsMax, 'once');
+    if (answer.ok) return answer;
     this.#gateway = undefined;
-    return err(`${gateway}: ${sent.kind === 'failed' ? sent.why : 'the response broke off'}`);
+    return err(`${gateway}: ${answer.error}`);
   }
 }

@@ -1,16 +1,17 @@
-import type { IncomingMessage } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ProxiedReply } from '../../http/interceptor.ts';
 import type { ApiRequest } from '../../wire/http.ts';
-import { wholeBody } from '../../proxy/bodies.ts';
+import { bodyOf, type GatewayReply } from '../../multiplex/client.ts';
+import { RecentValues } from '../../../src/kernel/recent-values.ts';
+import { headerOf, withoutHeaders } from '../../proxy/replies.ts';
 import { without } from '../../proxy/upstream-request.ts';
 
 /** What one request with `?cached` does with the cache. */
 export interface CacheEntry {
   /** Keeps a response, and returns it. */
-  keep(reply: Omit<ProxiedReply, 'body'> & { readonly body: IncomingMessage }): Promise<ProxiedReply>;
+  keep(reply: GatewayReply): Promise<GatewayReply>;
   /** The last response, for a request that no gateway answers. */
-  last(signal: AbortSignal): Promise<ProxiedReply | undefined>;
+  last(): Promise<ProxiedReply | undefined>;
 }
 
 interface Kept extends ProxiedReply {
@@ -26,11 +27,12 @@ const overheadBytes = 2048;
 /** A blocking query that has the last answer already waits this long for a gateway, so that its client does not spin. */
 const waitMs = 2000;
 
+const ofOneResponse: ReadonlySet<string> = new Set(['x-cache', 'age', 'date']);
+
 /** The last answers to requests with `?cached`, in memory. They are used only while no gateway responds. */
 export class CachedAnswers {
-  readonly #kept = new Map<string, Kept>();
+  readonly #kept = new RecentValues<Kept>(bytesMax);
   readonly #monoMs: () => number;
-  #bytes = 0;
 
   constructor(monoMs: () => number) {
     this.#monoMs = monoMs;
@@ -44,25 +46,25 @@ export class CachedAnswers {
     const key = JSON.stringify([token, path, asked, request.header('accept-encoding')]);
     return {
       keep: async (reply) => {
-        const { headers } = reply.body;
-        this.#set(key, undefined);
+        const header = (name: string): string | undefined => headerOf(reply.headers, name);
         // Only endpoints that Consul caches send X-Cache.
         const isKept =
-          reply.status === 200 && 'x-cache' in headers && Number(headers['content-length']) <= answerBytesMax;
+          reply.status === 200 &&
+          header('x-cache') !== undefined &&
+          Number(header('content-length')) <= answerBytesMax;
+        this.#kept.delete(key);
         if (!isKept) return reply;
-        const body = await wholeBody(reply.body, answerBytesMax);
-        const others = reply.headers.filter(
-          (_, at) => !/^(x-cache|age|date)$/i.test(reply.headers[at - (at % 2)] ?? ''),
-        );
-        const index = headers['x-consul-index']?.toString();
-        this.#set(key, { status: 200, headers: others, body, index, atMs: this.#monoMs() });
+        // The copy does not keep what was received with the body in memory.
+        const body = Buffer.from(await bodyOf(reply, answerBytesMax));
+        const headers = withoutHeaders(reply.headers, ofOneResponse);
+        const kept = { status: 200, headers, body, index: header('x-consul-index'), atMs: this.#monoMs() };
+        this.#kept.set(key, kept, body.length + 2 * key.length + overheadBytes);
         return { ...reply, body };
       },
-      last: async (signal) => {
+      last: async () => {
         const kept = this.#kept.get(key);
         if (kept === undefined) return undefined;
-        if (query.get('index') === kept.index)
-          await delay(waitMs, undefined, { signal }).catch(() => undefined);
+        if (query.get('index') === kept.index) await delay(waitMs, undefined, { ref: false });
         const age = Math.floor((this.#monoMs() - kept.atMs) / 1000);
         if (age >= ageMax(request.header('cache-control') ?? '')) return undefined;
         return {
@@ -73,20 +75,6 @@ export class CachedAnswers {
       },
     };
   }
-
-  /** The answer that was stored first goes first. */
-  #set(key: string, kept: Kept | undefined): void {
-    const before = this.#kept.get(key);
-    this.#bytes += sizeOf(kept) - sizeOf(before);
-    this.#kept.delete(key);
-    if (kept !== undefined) this.#kept.set(key, kept);
-    const [oldest] = this.#kept.keys();
-    if (this.#bytes > bytesMax && oldest !== undefined) this.#set(oldest, undefined);
-  }
-}
-
-function sizeOf(kept: Kept | undefined): number {
-  return kept === undefined ? 0 : kept.body.length + overheadBytes;
 }
 
 /** In seconds: the age from which the client takes an error rather than an old answer. */

@@ -1,29 +1,40 @@
 import http from 'node:http';
 import https from 'node:https';
+import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import type { AgentConfig } from '../../config/agent-config.ts';
 import { readTlsFiles } from '../../config/tls-files.ts';
 import type { GatewayCalls, Trouble } from '../gateway-link.ts';
 import { agentsPath, answerMsMax, type Answer } from '../protocol.ts';
-import { wholeBody } from '../../proxy/bodies.ts';
+import { bodyOf, MultiplexClient, type Call, type Sent, type WholeRequest } from '../../multiplex/client.ts';
+import { connectTarget, requestBytesMax, type Lane } from '../../multiplex/frames.ts';
+import { ReceivedVersions } from '../../multiplex/versions.ts';
+import { passedHeaders } from '../../proxy/replies.ts';
 import type { UpstreamRequest } from '../../proxy/upstream-request.ts';
 import { trustMachineAuthorities } from '../../../src/io/host/machine-authorities.ts';
-
-/** `unsent`: the gateway cannot have seen the request. */
-export type Sent =
-  | { readonly kind: 'response'; readonly stream: http.IncomingMessage }
-  | { readonly kind: 'failed'; readonly unsent: boolean; readonly why: string };
+import { err, ok, type Result } from '../../../src/kernel/result.ts';
 
 /** 256 events and the blocked entries of a host are far less. */
 const answerBytesMax = 4 * 1024 * 1024;
 
-/** HTTP connections to gateways. The protocol keeps a connection of its own, which clients' requests cannot use up. */
+/** A connection that is silent for this long is probed by TCP. */
+const keepAliveMs = 15_000;
+
+/**
+ * Connections to gateways. The protocol has one of its own, so that clients' requests never delay a heartbeat. Those requests
+ * share two multiplexed connections. Long uploads, and all requests to a gateway of version 0.3, take ordinary connections.
+ */
 export class GatewayClient implements GatewayCalls {
   #tls: https.RequestOptions = {};
   readonly #pools = {
     clients: newPools({ maxFreeSockets: 128, timeout: 30_000 }),
     protocol: newPools({ maxFreeSockets: 1 }),
   };
+  readonly #versions = new ReceivedVersions();
+  /** The gateways that have said that they multiplex, with the connections to them. */
+  readonly #multiplexed = new Map<string, Partial<Record<Lane, MultiplexClient>>>();
+  /** What carries clients' requests now, with the gateway at its other end. */
+  readonly #carriers = new Map<Socket | http.ClientRequest, string>();
 
   /** @throws StartupError if the certificates cannot be read */
   constructor(tls: AgentConfig['gatewayTls']) {
@@ -39,47 +50,102 @@ export class GatewayClient implements GatewayCalls {
   }
 
   close(): void {
+    for (const carrier of this.#carriers.keys()) carrier.destroy();
     for (const pools of Object.values(this.#pools)) for (const pool of Object.values(pools)) pool.destroy();
   }
 
-  /** Resolves with the beginning of the response. `signal` ends the request, also while its body is read. */
-  send(
-    gateway: string,
-    request: UpstreamRequest,
-    signal: AbortSignal,
-    use: 'clients' | 'protocol' | 'once',
-  ): Promise<Sent> {
+  /** Sends a request for a client. */
+  forward(gateway: string, request: UpstreamRequest): Call {
+    const connections = this.#multiplexed.get(gateway);
+    if (connections === undefined || !fitsFrame(request)) return this.#send(gateway, request, 'clients');
+    const lane = request.blocksMs === undefined ? 'short' : 'blocking';
+    const held = connections[lane];
+    return (held?.isUsable === true ? held : (connections[lane] = this.#connect(gateway, lane))).send(
+      request,
+    );
+  }
+
+  /** Closes the connections to a gateway when their requests have ended, or when it stays silent for `silentMs`. */
+  leaveConnections(gateway: string, silentMs: number): void {
+    for (const connection of Object.values(this.#multiplexed.get(gateway) ?? {})) connection.retire();
+    for (const [carrier, to] of this.#carriers)
+      if (to === gateway) carrier.setTimeout(silentMs, () => carrier.destroy());
+  }
+
+  #connect(gateway: string, lane: Lane): MultiplexClient {
+    const connection = new MultiplexClient(this.#versions);
+    const request = this.#request(gateway, { method: 'CONNECT', path: connectTarget(lane), agent: false });
+    const late = setTimeout(() => request.destroy(new Error('no response in time')), answerMsMax).unref();
+    request.on('error', (error: NodeJS.ErrnoException) =>
+      connection.failed(error.message || String(error.code)),
+    );
+    request.on('connect', ({ statusCode }, socket, early) => {
+      clearTimeout(late);
+      if (statusCode === 200) {
+        this.#carry(socket.setNoDelay(true).setKeepAlive(true, keepAliveMs), gateway);
+        socket.unshift(early);
+        return connection.connected(socket);
+      }
+      // A proxy stands before the gateway. The requests are repeated on ordinary connections.
+      if (statusCode !== 429) this.#multiplexed.delete(gateway);
+      socket.destroy();
+      return connection.failed(`the connection was refused with status ${statusCode}`);
+    });
+    request.end();
+    return connection;
+  }
+
+  #carry(carrier: Socket | http.ClientRequest, gateway: string): void {
+    this.#carriers.set(carrier, gateway);
+    carrier.once('close', () => this.#carriers.delete(carrier));
+  }
+
+  #request(gateway: string, options: http.RequestOptions): http.ClientRequest {
+    return isTls(gateway)
+      ? https.request(gateway, { ...this.#tls, ...options })
+      : http.request(gateway, options);
+  }
+
+  /** Sends a request on an ordinary connection. */
+  #send(gateway: string, request: UpstreamRequest, use: 'clients' | 'protocol' | 'once'): Call {
     const { method, path, headers, body } = request;
-    const isTls = gateway.startsWith('https:');
-    const agent = use !== 'once' && this.#pools[use][isTls ? 'https' : 'http'];
+    const agent = use !== 'once' && this.#pools[use][isTls(gateway) ? 'https' : 'http'];
     const length = body instanceof Uint8Array ? { 'content-length': body.length } : {};
-    const options = { ...(isTls && this.#tls), method, path, agent, headers: { ...headers, ...length } };
-    return new Promise((resolve) => {
-      if (signal.aborted) return resolve({ kind: 'failed', unsent: true, why: 'no response in time' });
-      const sent = (isTls ? https : http).request(gateway, options);
-      let isConnected = false;
-      // No error is given: Node throws one that reaches a connection which is back in its pool.
-      const abort = (): void => void sent.destroy();
-      signal.addEventListener('abort', abort, { once: true });
-      sent.once('close', () => signal.removeEventListener('abort', abort));
-      sent.once('socket', (socket) => {
-        if (sent.reusedSocket) isConnected = true;
-        else socket.once(isTls ? 'secureConnect' : 'connect', () => (isConnected = true));
+    const outgoing = this.#request(gateway, { method, path, agent, headers: { ...headers, ...length } });
+    if (use === 'clients') this.#carry(outgoing, gateway);
+    let [isConnected, isCancelled] = [false, false];
+    // No error is given: Node throws one that reaches a connection which is back in its pool.
+    const cancel = (): void => {
+      isCancelled = true;
+      outgoing.destroy();
+    };
+    const sent = new Promise<Sent>((resolve) => {
+      outgoing.once('socket', (socket) => {
+        if (outgoing.reusedSocket) isConnected = true;
+        else socket.once(isTls(gateway) ? 'secureConnect' : 'connect', () => (isConnected = true));
       });
-      sent.once('response', (stream) => resolve({ kind: 'response', stream }));
-      sent.on('error', ({ code, message }: NodeJS.ErrnoException) => {
-        const why = signal.aborted ? 'no response in time' : message || String(code);
+      outgoing.once('response', (stream) => {
+        const reply = { status: stream.statusCode ?? 500, headers: passedHeaders(stream.rawHeaders) };
+        resolve({ kind: 'response', reply: { ...reply, body: stream } });
+      });
+      outgoing.on('error', ({ code, message }: NodeJS.ErrnoException) => {
+        const why = isCancelled ? 'no response in time' : message || String(code);
         resolve({ kind: 'failed', unsent: !isConnected, why });
       });
-      if (body === undefined || body instanceof Uint8Array) sent.end(body);
-      else Readable.from(body).on('error', abort).pipe(sent);
     });
+    if (body === undefined || body instanceof Uint8Array) outgoing.end(body);
+    else Readable.from(body).on('error', cancel).pipe(outgoing);
+    return { sent, cancel };
   }
 
   /** On a new connection: a gateway then keeps none for the hosts of other gateways. */
   async ready(gateway: string): Promise<Trouble | undefined> {
     const answer = await this.#call(gateway, 'ready', undefined);
-    return answer.kind === 'trouble' ? answer : undefined;
+    if (answer.kind === 'trouble') return answer;
+    // A gateway of version 0.3 responds with `true`.
+    if (answer.value === true) this.#multiplexed.delete(gateway);
+    else if (!this.#multiplexed.has(gateway)) this.#multiplexed.set(gateway, {});
+    return undefined;
   }
 
   readonly attach: GatewayCalls['attach'] = (gateway, request) => this.#ask(gateway, 'attach', request);
@@ -111,24 +177,49 @@ export class GatewayClient implements GatewayCalls {
       body,
       blocksMs: undefined,
     } as const;
-    const late = new AbortController();
-    const timer = setTimeout(() => late.abort(), answerMsMax);
-    try {
-      const sent = await this.send(gateway, upstream, late.signal, body ? 'protocol' : 'once');
-      if (sent.kind === 'failed') return { kind: 'trouble', problem: sent.why, responds: false };
-      const { statusCode } = sent.stream;
-      const text = (await wholeBody(sent.stream, answerBytesMax)).toString();
-      if (statusCode === 200) return { kind: 'json', value: JSON.parse(text) };
-      const problem = statusCode === 404 ? olderProblem : `${text.slice(0, 300)} (${statusCode})`;
+    const answer = await this.ask(gateway, upstream, answerMsMax, body ? 'protocol' : 'once');
+    if (!answer.ok) return { kind: 'trouble', problem: answer.error, responds: false };
+    const { status, text } = answer.value;
+    if (status !== 200) {
+      const problem = status === 404 ? olderProblem : `${text.slice(0, 300)} (${status})`;
       return { kind: 'trouble', problem, responds: true };
-    } catch (error) {
-      return error instanceof SyntaxError
-        ? notAGateway
-        : { kind: 'trouble', problem: 'the response broke off', responds: false };
+    }
+    try {
+      return { kind: 'json', value: JSON.parse(text) };
+    } catch {
+      return notAGateway;
+    }
+  }
+
+  /** A request of the agent itself, with a short response. */
+  async ask(
+    gateway: string,
+    request: UpstreamRequest,
+    msMax: number,
+    use: 'protocol' | 'once',
+  ): Promise<Result<{ readonly status: number; readonly text: string }, string>> {
+    const call = this.#send(gateway, request, use);
+    const timer = setTimeout(call.cancel, msMax);
+    try {
+      const sent = await call.sent;
+      if (sent.kind === 'failed') return err(sent.why);
+      return ok({ status: sent.reply.status, text: (await bodyOf(sent.reply, answerBytesMax)).toString() });
+    } catch {
+      return err('the response broke off');
     } finally {
       clearTimeout(timer);
     }
   }
+}
+
+const isTls = (gateway: string): boolean => gateway.startsWith('https:');
+
+function fitsFrame(request: UpstreamRequest): request is WholeRequest {
+  const { path, headers, body } = request;
+  if (body !== undefined && !(body instanceof Uint8Array)) return false;
+  let bytes = path.length + (body?.length ?? 0);
+  for (const name in headers) bytes += (headers[name] as string).length;
+  return bytes <= requestBytesMax;
 }
 
 const olderProblem = 'it does not know light agents: upgrade it to this version of Grapevine';

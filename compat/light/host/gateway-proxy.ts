@@ -1,12 +1,11 @@
-import { setMaxListeners } from 'node:events';
-import type { IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
-import type { ProxiedReply } from '../../http/interceptor.ts';
+import type { ProxiedReply, ProxiedRequest } from '../../http/interceptor.ts';
+import { acceptsGzip, gzipped } from '../../http/reply-writer.ts';
+import { bodyOf, type Call, type GatewayReply } from '../../multiplex/client.ts';
 import type { GatewayLink } from '../gateway-link.ts';
 import { nodeHeader } from '../protocol.ts';
 import { failure, type ApiRequest } from '../../wire/http.ts';
-import { arrived, wholeBody } from '../../proxy/bodies.ts';
-import { ownReply, passedHeaders } from '../../proxy/replies.ts';
+import { headerOf, ownReply, withoutHeaders } from '../../proxy/replies.ts';
 import { upstreamRequest, type UpstreamRequest } from '../../proxy/upstream-request.ts';
 import { anonymousSecret } from '../../../src/state/acl/values.ts';
 import { CachedAnswers } from './cached-answers.ts';
@@ -39,80 +38,117 @@ const ofBrowsers = ['origin', 'sec-fetch-site'];
 const attemptsMax = 4;
 const ownBytesMax = 64 * 1024 * 1024;
 
+/** A request that has no response after this time makes the agent send a heartbeat, so that it finds a sick gateway early. */
+const slowMs = 400;
+
+const lengthHeader: ReadonlySet<string> = new Set(['content-length']);
+
+/** A request on its way, through all attempts to send it. */
+class Journey {
+  call: Call | undefined;
+  isCancelled = false;
+  isRead = false;
+  /** `#lookForSlowRequests` has seen it before. */
+  isOld = false;
+
+  readonly cancel = (): void => {
+    this.isCancelled = true;
+    this.call?.cancel();
+  };
+}
+
 /** Forwards requests to the agent's gateway. Reads that are under way follow the agent when it moves. */
 export class GatewayProxy {
   readonly #options: GatewayProxyOptions;
   readonly #cache = new CachedAnswers(() => performance.now());
-  #tenure = newTenure();
+  readonly #encodedNode: string;
+  /** The requests that wait for the beginning of their response. */
+  readonly #waiting = { short: new Set<Journey>(), blocking: new Set<Journey>() };
+  #slowTimer: NodeJS.Timeout | undefined;
 
   constructor(options: GatewayProxyOptions) {
     this.#options = options;
+    this.#encodedNode = encodeURIComponent(options.nodeName);
   }
 
-  /** To be called when the link has chosen another gateway, or none. */
-  moved(): void {
-    const ended = this.#tenure;
-    this.#tenure = newTenure();
-    ended.abort();
+  /**
+   * To be called when the link has left a gateway. Reads start again at the next one. Writes fail at once if the gateway
+   * `hasFailed`, so that their clients can go on. Otherwise they end where they are.
+   */
+  moved(from: string, hasFailed: boolean): void {
+    for (const journey of [...this.#waiting.short, ...this.#waiting.blocking])
+      if (journey.isRead || hasFailed) journey.call?.cancel();
+    this.#options.client.leaveConnections(from, lingerMs);
   }
 
-  async pass(request: ApiRequest, signal: AbortSignal): Promise<ProxiedReply> {
-    const given = upstreamRequest(request, Infinity);
-    const length =
-      request.header('content-length') ?? (request.header('transfer-encoding') ? undefined : '0');
-    const headers = {
-      ...given.headers,
-      ...this.#ownHeaders(request.token),
-      ...Object.fromEntries(
-        ofBrowsers.flatMap((name) =>
-          request.header(name) === undefined ? [] : [[name, request.header(name)]],
-        ),
-      ),
-      // The gateway can then refuse a body that is too large before it has come.
-      ...(length !== undefined && given.body !== undefined && { 'content-length': length }),
-    };
-    const cached = this.#options.usesCache ? this.#cache.entryOf(request) : undefined;
-    const response = await this.#send(
-      { ...given, headers, body: await repeatable(given.body, length) },
-      signal,
-    );
-    if (typeof response === 'string') {
-      return this.#withHeaders((await cached?.last(signal)) ?? ownReply(failure(500, response)));
+  pass(request: ApiRequest): ProxiedRequest {
+    const journey = new Journey();
+    return { kind: 'proxied', reply: this.#pass(request, journey), cancel: journey.cancel };
+  }
+
+  async #pass(request: ApiRequest, journey: Journey): Promise<ProxiedReply> {
+    const { method, path, blocksMs, ...given } = upstreamRequest(request, Infinity);
+    const headers = this.#withOwnHeaders(given.headers, request.token);
+    for (const name of ofBrowsers) {
+      const value = request.header(name);
+      if (value !== undefined) headers[name] = value;
     }
-    const reply = {
-      status: response.statusCode ?? 500,
-      headers: passedHeaders(response.rawHeaders),
-      body: response,
-    };
-    if (cached !== undefined) return this.#withHeaders(await cached.keep(reply));
-    return this.#withHeaders({ ...reply, body: arrived(response, Infinity) ?? response });
+    const cached = this.#options.usesCache ? this.#cache.entryOf(request) : undefined;
+    try {
+      let { body } = given;
+      if (body !== undefined && !(body instanceof Uint8Array)) {
+        const length =
+          request.header('content-length') ?? (request.header('transfer-encoding') ? undefined : '0');
+        // The gateway can then refuse a body that is too large before it has come.
+        if (length !== undefined) headers['content-length'] = length;
+        if (Number(length) <= repeatableBytesMax) body = await buffer(body);
+      }
+      let reply = await this.#send({ method, path, headers, body, blocksMs }, journey);
+      if (typeof reply === 'string')
+        return this.#withHeaders((await cached?.last()) ?? ownReply(failure(500, reply)));
+      if (reply.isRebuilt && acceptsGzip({ headers })) reply = await compressed(reply);
+      return this.#withHeaders(cached === undefined ? reply : await cached.keep(reply));
+    } catch (error) {
+      // The body of the request or of the response has broken off.
+      return ownReply(failure(500, `rpc error making call: ${(error as Error).message}`));
+    }
   }
 
   /** A GET for the agent itself. Undefined: no gateway has responded. */
-  async get(
-    path: string,
-    token: string,
-    { clientIp, signal }: OwnOptions = {},
-  ): Promise<OwnAnswer | undefined> {
-    const headers = {
-      ...this.#ownHeaders(token),
-      ...(clientIp !== undefined && { 'x-forwarded-for': clientIp }),
-    };
-    const request = { method: 'GET', path, headers, body: undefined, blocksMs: undefined } as const;
-    const response = await this.#send(request, signal ?? AbortSignal.timeout(lingerMs));
-    if (typeof response === 'string') return undefined;
-    const body = await wholeBody(response, ownBytesMax).catch(() => undefined);
-    const header = (name: string): string | undefined => response.headers[name]?.toString();
-    return body && { status: response.statusCode ?? 500, body: body.toString(), header };
+  async get(path: string, token: string, options: OwnOptions = {}): Promise<OwnAnswer | undefined> {
+    const { clientIp, signal = AbortSignal.timeout(lingerMs) } = options;
+    const headers = this.#withOwnHeaders(
+      clientIp === undefined ? {} : { 'x-forwarded-for': clientIp },
+      token,
+    );
+    const blocksMs = /[?&]index=[1-9]/.test(path) ? Infinity : undefined;
+    const journey = new Journey();
+    if (signal.aborted) return undefined;
+    signal.addEventListener('abort', journey.cancel);
+    try {
+      const reply = await this.#send({ method: 'GET', path, headers, body: undefined, blocksMs }, journey);
+      if (typeof reply === 'string') return undefined;
+      const body = await bodyOf(reply, ownBytesMax).catch(() => undefined);
+      return (
+        body && {
+          status: reply.status,
+          body: body.toString(),
+          header: (name) => headerOf(reply.headers, name),
+        }
+      );
+    } finally {
+      signal.removeEventListener('abort', journey.cancel);
+    }
   }
 
   /** Without a token of its own a request would get the gateway's default token. */
-  #ownHeaders(token: string): Readonly<Record<string, string>> {
+  #withOwnHeaders(given: Readonly<Record<string, string>>, token: string): Record<string, string> {
     const sent = token || anonymousSecret;
     return {
+      ...given,
       // A token in the query may have any characters, and goes first there too.
-      'x-consul-token': /^[\t\x20-\xff]+$/.test(sent) && !sent.includes('\x7f') ? sent : anonymousSecret,
-      [nodeHeader]: encodeURIComponent(this.#options.nodeName),
+      'x-consul-token': /^[\t\x20-\x7e\x80-\xff]+$/.test(sent) ? sent : anonymousSecret,
+      [nodeHeader]: this.#encodedNode,
     };
   }
 
@@ -120,47 +156,41 @@ export class GatewayProxy {
     const own = Object.entries(this.#options.responseHeaders);
     if (own.length === 0) return reply;
     const names = new Set(own.map(([name]) => name.toLowerCase()));
-    const kept = reply.headers.filter(
-      (_, at) => !names.has(reply.headers[at - (at % 2)]?.toLowerCase() ?? ''),
-    );
-    return { ...reply, headers: [...kept, ...own.flat()] };
+    return { ...reply, headers: [...withoutHeaders(reply.headers, names), ...own.flat()] };
   }
 
   /** Returns the text of the error if there is no response. A write is sent again only if no gateway can have seen it. */
-  async #send(request: UpstreamRequest, signal: AbortSignal): Promise<IncomingMessage | string> {
+  async #send(request: UpstreamRequest, journey: Journey): Promise<GatewayReply | string> {
     const { client, link } = this.#options;
-    const isRead = request.method === 'GET';
+    const waiting = this.#waiting[request.blocksMs === undefined ? 'short' : 'blocking'];
+    journey.isRead = request.method === 'GET';
     for (let attempt = 1; ; attempt++) {
-      const gateway = await link.chosen();
-      if (gateway === undefined || signal.aborted) return noServers;
-      const ending = new AbortController();
-      const end = (): void => ending.abort();
-      const { signal: tenure } = this.#tenure;
-      let response: IncomingMessage | undefined;
-      const onMoved = (): void => {
-        if (response !== undefined) response.setTimeout(lingerMs, end);
-        else if (isRead) end();
-        else setTimeout(() => (response === undefined ? end() : undefined), lingerMs).unref();
-      };
-      const done = (): void => {
-        signal.removeEventListener('abort', end);
-        tenure.removeEventListener('abort', onMoved);
-      };
-      signal.addEventListener('abort', end);
-      tenure.addEventListener('abort', onMoved);
-      const sent = await client.send(gateway, request, ending.signal, 'clients');
-      if (sent.kind === 'response') return (response = sent.stream.once('close', done));
-      done();
-      if (signal.aborted) return noServers;
+      const gateway = link.isAttached ? link.gateway : await link.chosen();
+      if (gateway === undefined || journey.isCancelled) return noServers;
+      journey.call = client.forward(gateway, request);
+      waiting.add(journey);
+      this.#slowTimer ??= setTimeout(this.#lookForSlowRequests, slowMs).unref();
+      const sent = await journey.call.sent;
+      waiting.delete(journey);
+      if (sent.kind === 'response') return sent.reply;
+      if (journey.isCancelled) return noServers;
       // The heartbeat finds out whether the gateway is gone, and then has another one chosen.
-      if (!tenure.aborted && link.isAttached) await link.beat();
+      if (link.gateway === gateway && link.isAttached) await link.beat();
       const isRepeatable = request.body === undefined || request.body instanceof Uint8Array;
-      if (!isRead && !sent.unsent)
+      if (!journey.isRead && !sent.unsent)
         return `rpc error making call: ${gateway}: ${sent.why}; the write may have been applied`;
       if (!isRepeatable || attempt === attemptsMax)
         return sent.unsent ? noServers : `rpc error making call: ${gateway}: ${sent.why}`;
     }
   }
+
+  readonly #lookForSlowRequests = (): void => {
+    const { link } = this.#options;
+    const waiting = [...this.#waiting.short];
+    if (waiting.some(({ isOld }) => isOld) && link.isAttached) void link.beat();
+    for (const journey of waiting) journey.isOld = true;
+    this.#slowTimer = waiting.length === 0 ? undefined : this.#slowTimer?.refresh();
+  };
 }
 
 interface OwnOptions {
@@ -170,22 +200,17 @@ interface OwnOptions {
   readonly signal?: AbortSignal;
 }
 
-function newTenure(): AbortController {
-  const tenure = new AbortController();
-  // Each request under way listens to it.
-  setMaxListeners(0, tenure.signal);
-  return tenure;
-}
-
-/** Consul's limit for values and transactions. */
+/** A body up to Consul's limit for values is read first, so that it can go to another gateway if the first is gone. */
 const repeatableBytesMax = 512 * 1024;
 
-/** A body of usual size is read first, so that it can go to another gateway if the first is gone. */
-async function repeatable(
-  body: UpstreamRequest['body'],
-  length: string | undefined,
-): Promise<UpstreamRequest['body']> {
-  if (body === undefined || body instanceof Uint8Array || !(Number(length) <= repeatableBytesMax))
-    return body;
-  return buffer(body);
+/** The response as the gateway would have sent it to a client that accepts gzip. */
+async function compressed(reply: GatewayReply): Promise<GatewayReply> {
+  const body = reply.body instanceof Uint8Array ? await gzipped(reply.body) : undefined;
+  if (body === undefined) return reply;
+  const others = withoutHeaders(reply.headers, lengthHeader);
+  return {
+    ...reply,
+    headers: [...others, 'Content-Encoding', 'gzip', 'Content-Length', String(body.length)],
+    body,
+  };
 }

@@ -12,7 +12,6 @@ import type { GatewayLink } from '../gateway-link.ts';
 import { agentsPath } from '../protocol.ts';
 import type { Route } from '../../routes/route.ts';
 import { failure, json, type ApiRequest } from '../../wire/http.ts';
-import { ownReply } from '../../proxy/replies.ts';
 import type { GatewayProxy } from './gateway-proxy.ts';
 
 const eventList = '/v1/event/list';
@@ -50,22 +49,16 @@ export function lightRoutes(link: GatewayLink): readonly Route[] {
   ].filter(({ path }) => !forwarded.has(path));
 }
 
-/** Every request ends with this reason. Without one, Node would make an error with a stack for each. */
-const closed = new Error('the response has ended');
+/** Responses to these are short as a rule, so the agent may hold them whole. */
+const shortPaths = /^\/v1\/(?:kv|session|health\/(?:service|node|checks)|catalog\/(?:service|node))\//;
 
 export function forwarding(proxy: GatewayProxy, link: GatewayLink): Interceptor {
   const pass = (request: ApiRequest): ProxiedRequest => {
-    const gone = new AbortController();
-    const reply = proxy.pass(request, gone.signal).then(
-      async (passed) => {
-        // The client that has fired an event finds it in this agent's list.
-        if (request.path.startsWith('/v1/event/fire/') && link.isAttached) await link.beat();
-        return passed;
-      },
-      // The body of the request or of the response has broken off.
-      (error: Error) => ownReply(failure(500, `rpc error making call: ${error.message}`)),
-    );
-    return { kind: 'proxied', reply, cancel: () => gone.abort(closed) };
+    const passed = proxy.pass(request);
+    if (!request.path.startsWith('/v1/event/fire/')) return passed;
+    // The client that has fired an event finds it in this agent's list.
+    const reply = passed.reply.then((fired) => (link.isAttached ? link.beat().then(() => fired) : fired));
+    return { ...passed, reply };
   };
   return {
     proxiesUnknownPath: (path) =>
@@ -74,6 +67,7 @@ export function forwarding(proxy: GatewayProxy, link: GatewayLink): Interceptor 
         ? [...forwarded].some((each) => `${path}/`.startsWith(each))
         : path.startsWith('/v1/') && !path.startsWith(agentsPath),
     judgesRequests: true,
+    isShort: (path, rawQuery) => shortPaths.test(path) && !/recurse|keys|stream|%/.test(rawQuery),
     intercept: (request, { path }) =>
       path === '' || (path === eventList && link.eventsAtSource) ? pass(request) : undefined,
   };
