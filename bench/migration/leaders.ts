@@ -9,7 +9,7 @@ import {
   vault,
   type Contender,
   type Program,
-} from '../failover/leader-programs.ts';
+} from '../drills/leader-programs.ts';
 
 // `npm run migration-day`: real Patroni and Vault must keep their leaders through the day of docs/runbook.md. Their sessions begin
 // at Consul. Each has a standby that moves to a gateway with its leader, and a contender that keeps trying at Consul. At the end the leaders are

@@ -188,7 +188,10 @@ export class ReferenceFleet {
     for (const region of layout === 'one region' ? (['eu'] as const) : (['eu', 'us'] as const))
       for (const name of this.#system.serverNames(region, isFederated)) await this.#add(name, region, true);
     for (const [n, region] of hosts.entries()) await this.#add(`web-${n + 1}`, region, false);
-    await allOf(this.servers.map((server) => this.#boot(server)));
+    await allOf(this.#serversOf('eu').map((server) => this.#boot(server)));
+    // So Consul's leader is in the first region too.
+    if (this.#system === consul) await this.leader();
+    await allOf(this.#serversOf('us').map((server) => this.#boot(server)));
     if (source === undefined) {
       for (const name of ['app', 'dns', 'migration'] as const)
         await this.#createToken(name, fleetFile(`policies/${name}.hcl`), this.tokens[name]);

@@ -1,4 +1,4 @@
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { dirname, join } from 'node:path';
 import { must } from '../../../src/kernel/assert.ts';
@@ -113,8 +113,7 @@ export class Machine {
   /** Kills the agent, and empties its data directory. */
   async wipe(): Promise<void> {
     await this.kill();
-    rmSync(this.dataDir, { recursive: true });
-    mkdirSync(this.dataDir);
+    for (const name of readdirSync(this.dataDir)) rmSync(join(this.dataDir, name), { recursive: true });
   }
 
   isListening(): Promise<boolean> {

@@ -1,4 +1,4 @@
-// Reads a history of operations on keys from standard input (see ../histories.ts), and has Porcupine check that it is
+// Reads a history of operations on keys from standard input (see ../clients/history.ts), and has Porcupine check that it is
 // linearizable. Prints each key for which that is not proved, and then exits with 1.
 package main
 

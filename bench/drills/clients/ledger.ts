@@ -1,0 +1,66 @@
+import type { Machine } from '../../../test/support/reference/machine.ts';
+import type { Observations, Place } from './observations.ts';
+
+const writeEveryMs = 250;
+
+/** Writers of keys that are written once, and the list of what was acknowledged to them. */
+export class Ledger {
+  readonly #seen: Observations;
+  readonly #acknowledged = new Map<string, string>();
+  readonly #writers: { readonly place: Place; readonly times: number[] }[] = [];
+
+  constructor(seen: Observations) {
+    this.#seen = seen;
+  }
+
+  /** It starts each write on time, also while earlier ones wait. After every fourth it reads its own write. */
+  addWriter(place: Place, prefix: string, query = ''): void {
+    const times: number[] = [];
+    this.#writers.push({ place, times });
+    const write = async (n: number): Promise<void> => {
+      const key = `${prefix}/ledger/${place.name}/${n}`;
+      if ((await this.#seen.ask(place, 'PUT', `kv/${key}?${query}`, key))?.text.trim() !== 'true') return;
+      times.push(performance.now());
+      this.note(key, key);
+      // Across regions Grapevine promises this only at the gateway that took the write, which a host may have left.
+      if (n % 4 !== 0 || prefix !== place.region) return;
+      const read = await this.#seen.ask(place, 'GET', `kv/${key}?raw&${query}`);
+      if (read !== undefined && read.text !== key)
+        this.#seen.wrong.push(`${place.name} missed its own write ${key}`);
+    };
+    let count = 0;
+    this.#seen.repeat(writeEveryMs, () => this.#seen.track(write(count++)));
+  }
+
+  /** Notes an acknowledged write that no writer made. */
+  note(key: string, value: string): void {
+    this.#acknowledged.set(key, value);
+  }
+
+  /** Whether each writer has had a write acknowledged since then, but for those at machines that are gone. */
+  allWroteSince(sinceMs: number, present: readonly Machine[]): boolean {
+    return this.#writers.every(
+      ({ place: { machine }, times }) =>
+        (machine !== undefined && !present.includes(machine)) || (times.at(-1) ?? 0) > sinceMs,
+    );
+  }
+
+  /** The longest time without an acknowledged write, of any writer at a healthy place of this kind. */
+  longestPauseMs(kind: Place['kind'], fromMs: number, toMs: number): number | undefined {
+    const pauses = this.#writers
+      .filter(({ place }) => place.kind === kind && this.#seen.isHealthy(place))
+      .flatMap(({ times }) => {
+        const marks = [fromMs, ...times.filter((ms) => ms > fromMs && ms < toMs), toMs];
+        return marks.slice(1).map((ms, i) => ms - (marks[i] ?? ms));
+      });
+    return pauses.length === 0 ? undefined : Math.max(...pauses);
+  }
+
+  /** The acknowledged keys below the prefix that the server's own copy lacks, or has with another value. */
+  async missingAt(server: Machine, prefix: string): Promise<readonly string[]> {
+    const stored = await server.api.keys(`${prefix}/ledger/`, 'recurse&stale');
+    return [...this.#acknowledged]
+      .filter(([key, value]) => key.startsWith(prefix) && stored.get(key)?.value !== value)
+      .map(([key]) => key);
+  }
+}

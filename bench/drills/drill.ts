@@ -1,0 +1,48 @@
+import type { FleetOptions, ReferenceFleet } from '../../test/support/reference/fleet.ts';
+import type { Machine } from '../../test/support/reference/machine.ts';
+import type { Clients } from './clients/clients.ts';
+import type { Network } from './network.ts';
+
+/** What a drill acts on. */
+export interface Scene {
+  readonly fleet: ReferenceFleet;
+  /** `web-1` to `web-3` are in `eu`, and begin at one server each. `web-4` is in `us`. */
+  readonly hosts: readonly Machine[];
+  readonly network: Network;
+  readonly clients: Clients;
+  /** The leader of `eu`, when the drill begins. */
+  readonly leader: Machine;
+  readonly standby: Machine;
+  /** Says that the fault is on these machines, so that failures of their own clients do not count. */
+  harm(this: void, ...machines: readonly Machine[]): void;
+}
+
+export interface Drill {
+  readonly name: string;
+  /** Whether the fault is on one machine. Then the goals for pauses, locks and health apply. */
+  readonly isOfOneMachine: boolean;
+  readonly hasNoConsulRow?: boolean;
+  /** The phase of a migration in which the drill begins. Without it there is no migration. */
+  readonly phase?: 'dual' | 'local-reads';
+  readonly fleet?: FleetOptions;
+  /** What must be in place before the measurement begins. */
+  setUp?(scene: Scene): Promise<void>;
+  /** Injects the fault, and removes it. Agents that are not running afterwards are started again. */
+  run(scene: Scene): Promise<void>;
+}
+
+/** What one drill did to the clients of one system. Times are in milliseconds, and absent where nothing was measured. */
+export interface Outcome {
+  readonly pauseMs: Readonly<Partial<Record<'server' | 'host' | 'balancer', number | undefined>>>;
+  /** By the text of the failure. */
+  readonly failures: Readonly<Record<string, number>>;
+  readonly wrong: readonly string[];
+  readonly lostLocks: readonly string[];
+  readonly doubledLocks: readonly string[];
+  readonly wronglyCritical: readonly string[];
+  readonly deadPassingMs?: number | undefined;
+  readonly needsPerson: boolean;
+}
+
+/** How long most faults last: longer than a session's TTL. */
+export const faultMs = 20_000;

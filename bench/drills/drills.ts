@@ -1,0 +1,14 @@
+import type { Drill } from './drill.ts';
+import { hostDrills } from './host-drills.ts';
+import { migrationDrills } from './migration-drills.ts';
+import { programDrill } from './program-drill.ts';
+import { serverDrills } from './server-drills.ts';
+import { wanDrills } from './wan-drills.ts';
+
+export const drills: readonly Drill[] = [
+  ...serverDrills,
+  programDrill,
+  ...hostDrills,
+  ...wanDrills,
+  ...migrationDrills,
+];

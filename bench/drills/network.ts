@@ -1,0 +1,88 @@
+import { execFileSync } from 'node:child_process';
+import type { Machine } from '../../test/support/reference/machine.ts';
+import type { Site, Spot } from '../../test/support/reference/site.ts';
+
+const prefix = '10.77.0';
+
+function ip(commands: readonly string[], ...flags: readonly string[]): void {
+  execFileSync('ip', [...flags, '-batch', '-'], { input: commands.join('\n') });
+}
+
+/**
+ * A network namespace for each machine, joined by a bridge. The clients run at the bridge, and always reach every
+ * machine that is plugged in. This process must have network and mount namespaces of its own: all of this ends with them.
+ */
+export class Network implements Site {
+  readonly #filtered = new Set<Machine>();
+  #count = 0;
+
+  constructor() {
+    execFileSync('mount', ['-t', 'tmpfs', 'drill', '/run']);
+    ip([
+      'link set lo up',
+      'link add name switch type bridge',
+      `address add ${prefix}.254/24 dev switch`,
+      // Without an address of its own a bridge takes that of a port, and changes it when a machine is added.
+      'link set dev switch address 02:00:00:00:00:fe up',
+    ]);
+  }
+
+  add(name: string): Promise<Spot> {
+    const n = ++this.#count;
+    const address = `${prefix}.${n}`;
+    ip([
+      `netns add ${name}`,
+      `link add name port${n} type veth peer name eth0 netns ${name}`,
+      `link set dev port${n} master switch up`,
+    ]);
+    ip(['link set lo up', `address add ${address}/24 dev eth0`, 'link set dev eth0 up'], '-n', name);
+    return Promise.resolve({ address, enter: ['nsenter', `--net=/run/netns/${name}`] });
+  }
+
+  /** Drops all packets between the two sides. */
+  cut(side: readonly Machine[], other: readonly Machine[]): void {
+    for (const machine of side) this.#filter(machine, `ip saddr ${setOf(other)} drop`);
+    for (const machine of other) this.#filter(machine, `ip saddr ${setOf(side)} drop`);
+  }
+
+  /** As a wrong firewall rule: the others cannot reach the machine's ports, but the machine's own connections work. */
+  closePorts(machine: Machine, others: readonly Machine[]): void {
+    this.#filter(machine, `ip saddr ${setOf(others)} th dport { 8300, 8301, 8302, 8501 } drop`);
+  }
+
+  /** The server refuses the host's requests, so that the host picks another server. Gossip still passes. */
+  turnAway(server: Machine, host: Machine): void {
+    this.#filter(server, `ip saddr ${host.address} tcp dport { 8300, 8501 } reject with tcp reset`);
+  }
+
+  /** The machine no longer responds at all, as without power. */
+  unplug(machine: Machine): void {
+    this.#filter(machine, 'drop', 'input');
+    this.#filter(machine, 'drop', 'output');
+  }
+
+  plugIn(machine: Machine): void {
+    if (this.#filtered.delete(machine)) nft(machine, 'flush ruleset');
+  }
+
+  heal(): void {
+    for (const machine of this.#filtered) this.plugIn(machine);
+  }
+
+  close(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  #filter(machine: Machine, rule: string, hook: 'input' | 'output' = 'input'): void {
+    this.#filtered.add(machine);
+    nft(machine, `table ip drill { chain ${hook} { type filter hook ${hook} priority 0; ${rule}; }; }`);
+  }
+}
+
+function setOf(machines: readonly Machine[]): string {
+  return `{ ${machines.map(({ address }) => address).join(', ')} }`;
+}
+
+function nft({ name }: Machine, rules: string): void {
+  execFileSync('nsenter', [`--net=/run/netns/${name}`, 'nft', '-f', '-'], { input: rules });
+}

@@ -1,0 +1,123 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { must } from '../../src/kernel/assert.ts';
+import { type FleetOptions, ReferenceFleet } from '../../test/support/reference/fleet.ts';
+import type { Machine } from '../../test/support/reference/machine.ts';
+import { Clients } from './clients/clients.ts';
+import type { Drill, Outcome, Scene } from './drill.ts';
+import { drills } from './drills.ts';
+import { leaderOf } from './leader.ts';
+import { Network } from './network.ts';
+
+// One drill against one system, in namespaces that run.ts has made: `perform.ts DRILL SYSTEM CHECKER DIRECTORY`. It writes
+// outcome.json, the clients' history and each machine's log into the directory. Its processes end with the namespaces.
+
+const [name, system, checker, directory] = process.argv.slice(2) as [
+  string,
+  'grapevine' | 'consul',
+  string,
+  string,
+];
+
+/** How long the fleet has to serve all clients again by itself, once the fault is removed. */
+const recoveryMs = 90_000;
+
+const network = new Network();
+const machines: Machine[] = [];
+
+/** Whichever server a drill harms, a host uses it: `web-2` begins at the second server, and so on. All further hosts begin at the first. */
+function assignServer(host: Machine): void {
+  const servers = machines.filter(({ isServer }) => isServer);
+  const n = Number(host.name.slice('web-'.length));
+  const own = servers.filter(({ region }) => region === host.region)[n <= 3 ? n - 1 : 0];
+  for (const server of servers) if (server !== own) network.turnAway(server, host);
+}
+
+async function startFleet(drill: Drill): Promise<Pick<Scene, 'fleet' | 'hosts'>> {
+  const prepare: FleetOptions['prepare'] = (machine) => {
+    machines.push(machine);
+    if (!machine.isServer && drill.phase === undefined) assignServer(machine);
+    return drill.fleet?.prepare?.(machine);
+  };
+  const options = { hosts: ['eu', 'eu', 'eu', 'us'], ...drill.fleet, site: network, prepare } as const;
+  if (drill.phase === undefined) {
+    const fleet = await ReferenceFleet.start({ ...options, system });
+    network.heal();
+    return { fleet, hosts: fleet.hosts };
+  }
+  const source = await ReferenceFleet.start({ ...options, system: 'consul', layout: 'one region' });
+  const serverConfig = { migration: { shadow: { percent: 100 } } };
+  const fleet = await ReferenceFleet.start({ source, serverConfig, prepare });
+  await fleet.run(['migrate', 'run', `-to=${drill.phase}`]);
+  for (const [n, host] of source.hosts.entries()) {
+    for (const server of fleet.servers) if (server !== fleet.servers[n]) network.turnAway(server, host);
+    await fleet.swap(host);
+  }
+  network.heal();
+  return { fleet, hosts: source.hosts };
+}
+
+async function recover({ fleet, hosts, clients }: Scene): Promise<void> {
+  const startIfStopped = async (machine: Machine): Promise<void> => {
+    if (!(await machine.isListening())) await machine.restart();
+  };
+  await Promise.all([...fleet.servers, ...hosts].map(startIfStopped));
+  await Promise.all([fleet.untilWhole(recoveryMs), clients.untilServed(recoveryMs)]);
+}
+
+async function perform(drill: Drill): Promise<Outcome> {
+  const { fleet, hosts } = await startFleet(drill);
+  const clients = new Clients(fleet, hosts);
+  const { seen, ledger, discovery } = clients;
+  await clients.start();
+  const leader = await leaderOf(fleet, 'eu');
+  const standby = must(fleet.servers.find((server) => server !== leader));
+  const harm = (...some: readonly Machine[]): void => some.forEach((machine) => seen.harmed.add(machine));
+  const scene = { fleet, hosts, network, clients, leader, standby, harm };
+  await drill.setUp?.(scene);
+  await sleep(2000);
+
+  const fromMs = performance.now();
+  console.log(
+    `${new Date().toISOString()} the drill begins; the leader is ${leader.name}, the standby ${standby.name}`,
+  );
+  await drill.run(scene);
+  console.log(`${new Date().toISOString()} the fault is removed`);
+  const needsPerson = await recover(scene).then(
+    () => false,
+    (error: unknown) => {
+      console.log(error);
+      return true;
+    },
+  );
+  // A server that returns can do harm too.
+  await sleep(4000);
+  const pauseOf = (kind: keyof Outcome['pauseMs']): number | undefined =>
+    ledger.longestPauseMs(kind, fromMs, performance.now());
+  const pauseMs = { server: pauseOf('server'), host: pauseOf('host'), balancer: pauseOf('balancer') };
+  await seen.stop();
+  writeFileSync(join(directory, 'history.json'), await clients.audit(checker));
+  return {
+    pauseMs,
+    failures: Object.fromEntries(seen.failures),
+    wrong: seen.wrong,
+    lostLocks: seen.lostLocks,
+    doubledLocks: seen.doubledLocks,
+    wronglyCritical: [...discovery.wronglyCritical],
+    deadPassingMs: discovery.deadPassingMs,
+    needsPerson,
+  };
+}
+
+// The agents' processes do not keep this one running.
+setInterval(() => {}, 60_000);
+try {
+  const outcome = await perform(must(drills.find((drill) => drill.name === name)));
+  writeFileSync(join(directory, 'outcome.json'), JSON.stringify(outcome, null, 2));
+} catch (error) {
+  console.error(error);
+  process.exitCode = 1;
+}
+for (const machine of machines) writeFileSync(join(directory, `${machine.name}.log`), machine.output());
+process.exit();

@@ -1,0 +1,111 @@
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Command, Option } from 'commander';
+import { runCommand } from '../../test/support/agent-process.ts';
+import { consulBinary, consulVersion } from '../../test/support/real-consul.ts';
+import type { Drill, Outcome } from './drill.ts';
+import { drills } from './drills.ts';
+import { programDrill } from './program-drill.ts';
+import { brokenPromises, head, missedGoals, row } from './table.ts';
+
+// `npm run drills`: see docs/drills.md.
+
+const systems = ['grapevine', 'consul'] as const;
+type System = (typeof systems)[number];
+
+const command = new Command('npm run drills --')
+  .description(
+    'Injects one fault at a time into the reference fleet and into Consul, and prints what clients noticed.',
+  )
+  .argument('[name...]', 'drills, or the beginnings of their names, such as leader-disk; default: all')
+  .addOption(new Option('--only <system>', 'leave out the rows of the other system').choices(systems))
+  .option('--parallel <n>', 'how many fleets run at once; each needs about half a core', Number, 1)
+  .addHelpText('after', `\nDrills: ${drills.map(({ name }) => name).join(', ')}.`)
+  .addHelpText('after', '\nThe exit code is 1 if Grapevine broke a promise. Times are only reported.')
+  .parse();
+const { only, parallel } = command.opts<{ only?: System; parallel: number }>();
+
+function chosenDrills(names: readonly string[]): readonly Drill[] {
+  for (const name of names)
+    if (!drills.some((drill) => drill.name.startsWith(name)))
+      command.error(`No drill is named "${name}". --help lists them.`);
+  return drills.filter((drill) => names.length === 0 || names.some((name) => drill.name.startsWith(name)));
+}
+
+const missing = (...programs: readonly string[]): readonly string[] =>
+  programs.filter((program) => spawnSync('sh', ['-c', `command -v ${program}`]).status !== 0);
+
+if (process.platform !== 'linux' || process.getuid?.() !== 0)
+  command.error('The drills need Linux and root, because each machine is a network namespace.');
+const missingTools = missing('unshare', 'nsenter', 'ip', 'nft', 'strace', 'go');
+if (missingTools.length > 0)
+  command.error(
+    `Not on the PATH: ${missingTools.join(', ')}. On Debian: apt-get install iproute2 nftables strace, and Go.`,
+  );
+
+const results = mkdtempSync(join(tmpdir(), 'grapevine-drills-'));
+const checker = join(results, 'porcupine');
+execFileSync('go', ['build', '-buildvcs=false', '-o', checker, '.'], {
+  cwd: join(import.meta.dirname, 'porcupine'),
+});
+const env = { CONSUL_BIN: consulBinary() };
+const notes: string[] = [];
+
+/** Returns the row. All processes, mounts and links of the drill end with its namespaces. */
+async function perform(drill: Drill, system: System): Promise<string | undefined> {
+  const directory = join(results, `${drill.name}.${system}`);
+  const scratch = mkdtempSync(join(tmpdir(), 'grapevine-drill-'));
+  mkdirSync(directory);
+  // Patroni runs as another user.
+  execFileSync('chmod', ['755', scratch]);
+  const namespaces = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
+  const program = [process.execPath, '--import=tsx', join(import.meta.dirname, 'perform.ts')];
+  const { stdout, stderr } = await runCommand(
+    'unshare',
+    [...namespaces, ...program, drill.name, system, checker, directory],
+    {
+      env: { ...env, TMPDIR: scratch },
+      signal: AbortSignal.timeout(15 * 60_000),
+    },
+  );
+  rmSync(scratch, { recursive: true, force: true, maxRetries: 5 });
+  writeFileSync(join(directory, 'drill.log'), stdout + stderr);
+  if (!existsSync(join(directory, 'outcome.json'))) {
+    notes.push(
+      `FAILED ${drill.name}, ${system}: the drill did not reach its end: ${stderr.trim().split('\n')[0]}`,
+    );
+    process.exitCode = 1;
+    return undefined;
+  }
+  const outcome = JSON.parse(readFileSync(join(directory, 'outcome.json'), 'utf8')) as Outcome;
+  if (system === 'consul') return row(drill, `Consul ${consulVersion()}`, outcome);
+  const broken = brokenPromises(drill, outcome);
+  if (broken.length > 0) process.exitCode = 1;
+  notes.push(...broken.map((text) => `FAILED ${drill.name}: ${text}`));
+  notes.push(...missedGoals(drill, outcome).map((text) => `slow   ${drill.name}: ${text}`));
+  return row(drill, 'Grapevine', outcome);
+}
+
+const queue = chosenDrills(command.args).flatMap((drill) => {
+  const lacking = drill === programDrill ? missing('patroni', 'pg_ctl', 'vault') : [];
+  if (lacking.length > 0) notes.push(`skipped ${drill.name}: not on the PATH: ${lacking.join(', ')}`);
+  return systems
+    .filter((system) => lacking.length === 0 && (only ?? system) === system)
+    .filter((system) => system === 'grapevine' || drill.hasNoConsulRow !== true)
+    .map((system) => ({ drill, system }));
+});
+
+console.log(
+  `${queue.length} runs of about a minute each. Logs and the details of each row are in ${results}.\n\n${head}`,
+);
+await Promise.all(
+  Array.from({ length: parallel }, async () => {
+    for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
+      const printed = await perform(next.drill, next.system);
+      if (printed !== undefined) console.log(printed);
+    }
+  }),
+);
+console.log(['', ...notes].join('\n'));

@@ -1,0 +1,44 @@
+import { spawnSync } from 'node:child_process';
+
+// Behind `npm run sim`, `chaos` and `bench`. A first argument such as `agents` chooses the program, and the other arguments
+// go to that program: `npm run sim -- agents --seeds 5`. Without one, the program under '' runs.
+
+const programs: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  sim: {
+    '': 'scripts/sim.ts',
+    agents: 'scripts/sim-agents.ts',
+    datacenters: 'scripts/sim-datacenters.ts',
+    'lock-stages': 'scripts/lock-stages.ts',
+    properties: 'scripts/soak.ts',
+  },
+  chaos: {
+    '': 'scripts/chaos.ts',
+    migration: 'scripts/migration-chaos.ts',
+    'migration-day': 'bench/migration/leaders.ts',
+    endurance: 'scripts/endurance.ts',
+  },
+  bench: {
+    '': 'bench/run.ts',
+    deployed: 'bench/deployed.ts',
+    agents: 'bench/agents.ts',
+    migration: 'bench/migration/run.ts',
+    start: 'bench/start.ts',
+    wan: 'bench/wan/run.ts',
+  },
+};
+
+const [script = '', ...args] = process.argv.slice(2);
+const choices = programs[script] ?? {};
+const name = args[0] === undefined || args[0].startsWith('-') ? '' : (args.shift() ?? '');
+const names = Object.keys(choices).filter(Boolean).join(', ');
+const file = choices[name];
+if (file === undefined) {
+  console.error(`"npm run ${script}" has no program "${name}". There are: ${names}.`);
+  process.exit(2);
+}
+if (name === '' && args.includes('--help')) {
+  console.log(`npm run ${script} -- NAME runs another program: ${names}.\n`);
+  // It has no flags, and would start its twenty minutes.
+  if (script === 'bench') process.exit(0);
+}
+process.exit(spawnSync(process.execPath, ['--import=tsx', file, ...args], { stdio: 'inherit' }).status ?? 1);
