@@ -30,6 +30,7 @@ export async function openUi(parts: UiParts): Promise<readonly RequestHandler[]>
       directory: join(directory, 'dist/ui'),
       migrates: migration.sources.length > 0,
       nodeName: context.gateway.nodeName,
+      datacenter: context.gateway.datacenter,
       pageHosts: migration.pageHosts,
       blockEndpoints: http.blockEndpoints,
       responseHeaders: http.responseHeaders,

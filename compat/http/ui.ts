@@ -9,11 +9,12 @@ import { writeReply } from './reply-writer.ts';
 export interface UiOptions {
   /** Path of the pages, with a slash at both ends. */
   readonly base: string;
-  /** Whether a Consul is configured that is migrated: then its page comes first. */
+  /** Whether a Consul is configured that is migrated. */
   readonly migrates: boolean;
   /** Directory with the files of the pages. */
   readonly directory: string;
   readonly nodeName: string;
+  readonly datacenter: string;
   readonly mayWrite: (remoteAddress: string) => boolean;
   readonly pageHosts: readonly string[];
   readonly blockEndpoints: readonly string[];
@@ -78,7 +79,7 @@ export function createUi(options: UiOptions): RequestHandler {
     const path = (req.url ?? '').split('?', 1)[0] ?? '';
     if (`${path}/` !== base && !path.startsWith(base)) return next();
     const name = path.slice(base.length);
-    files ??= readFiles(options.directory, base);
+    files ??= readFiles(options);
     const file = files.get(fileOf(name));
     const isFront = name === '' && base !== '/';
     // With base `/` any unknown path may be an endpoint, so it is left to the next handler.
@@ -93,7 +94,7 @@ export function createUi(options: UiOptions): RequestHandler {
     if (isFront)
       return send(req, res, {
         ...failure(302, ''),
-        headers: { Location: `${base}${options.migrates ? 'migration' : 'services'}` },
+        headers: { Location: `${base}overview` },
       });
     if (name === 'report') return sendReport(req, res);
     if (name === 'frame') return send(req, res, frame);
@@ -146,7 +147,7 @@ export function createUi(options: UiOptions): RequestHandler {
 
 /** The pages that `app.html` shows, and below the name of a datacenter those that Consul's console had. */
 const pagesOfApp =
-  /^(services|nodes|keys|locks|members|access|migration|reports)(\/|$)|^[^/]+\/(services|nodes|kv|acls|intentions|lock-sessions|overview)(\/|$)/;
+  /^(overview|services|nodes|keys|locks|members|access|migration|reports)(\/|$)|^[^/]+\/(services|nodes|kv|acls|intentions|lock-sessions|overview)(\/|$)/;
 
 /** The file that is served for a path below the base. */
 function fileOf(name: string): string {
@@ -155,9 +156,9 @@ function fileOf(name: string): string {
 
 /**
  * The files by name. Requests are looked up in this map and never joined to a path. A page that is served at many paths
- * names its files with the base, for which it has `{base}`.
+ * names its files with the base, for which it has `{base}`. It has `{datacenter}` too.
  */
-function readFiles(directory: string, base: string): ReadonlyMap<string, File> {
+function readFiles({ directory, base, datacenter }: UiOptions): ReadonlyMap<string, File> {
   const files = new Map<string, File>();
   for (const name of readdirSync(directory)) {
     const type = types[name.split('.').at(-1) ?? ''];
@@ -165,7 +166,11 @@ function readFiles(directory: string, base: string): ReadonlyMap<string, File> {
     const body = readFileSync(join(directory, name));
     const isTemplate = name === 'app.html';
     files.set(name, {
-      body: isTemplate ? Buffer.from(body.toString().replaceAll('{base}', escaped(base))) : body,
+      body: isTemplate
+        ? Buffer.from(
+            body.toString().replaceAll('{base}', escaped(base)).replace('{datacenter}', escaped(datacenter)),
+          )
+        : body,
       type,
     });
   }

@@ -154,9 +154,12 @@ describeBrowser('the UI while a Consul with ACLs is migrated', describeRealConsu
       ]);
       expect(await row('api').locator('.chip').allTextContents()).toEqual(['1 passing']);
       await page.getByRole('table').getByRole('link').first().click();
-      await page.getByRole('article').first().waitFor();
-      const headings = await page.getByRole('heading', { level: 3 }).allTextContents();
-      expect(headings).toEqual(['web-3 on b', 'web-4 on b', 'web-2 on a', 'web-1 on a']);
+      const instances = page.getByRole('table', { name: 'Instances' }).locator('td:first-child');
+      await instances.first().waitFor();
+      expect(await instances.allTextContents()).toEqual(['web-3', 'web-4', 'web-2', 'web-1']);
+      await page.getByRole('combobox', { name: 'Health' }).selectOption('warning');
+      await row('web-3').waitFor({ state: 'detached' });
+      expect(await instances.allTextContents()).toEqual(['web-2']);
       await open('nodes/a');
       expect(await page.locator('summary').first().textContent()).toBe(
         'warning http of the service web (web-2)',
@@ -248,6 +251,7 @@ describeBrowser('the UI while a Consul with ACLs is migrated', describeRealConsu
       'keys/jobs/leader',
       'locks',
       'members',
+      'overview',
     ];
     test('every page loads without an error and passes an accessibility check, light and dark', async () => {
       for (const path of [...pages, 'access', 'access/tokens/new', 'migration', 'reports']) {
@@ -264,5 +268,16 @@ describeBrowser('the UI while a Consul with ACLs is migrated', describeRealConsu
         }
       }
     });
+  });
+
+  test('after finish the migration page says so, and offers no panic', async () => {
+    await open('migration');
+    await button('Panic').waitFor();
+    await migrate('finish', `-from=${consul.url}`, '-yes', ...short.slice(0, -1));
+    await page.getByText('The migration is finished.').waitFor();
+    expect(await button('Panic').count()).toBe(0);
+    if (screenshots !== undefined) await page.screenshot({ path: `${screenshots}/finished.png` });
+    await open('');
+    await page.getByText('Migration from Consul: finished.').waitFor();
   });
 });

@@ -129,7 +129,7 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
       if (message.type() === 'error') complaints.push(message.text());
     });
     page.on('dialog', (dialog) => complaints.push(dialog.message()));
-    await page.goto(`${gateway.url}/ui/`);
+    await page.goto(`${gateway.url}/ui/migration`);
     await page.locator('#new-prefix:enabled').waitFor();
   });
   afterEach(async () => {
@@ -148,7 +148,6 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
   });
 
   test('shows the source, and that the first rules are in phase passthrough', async () => {
-    expect(page.url()).toBe(`${gateway.url}/ui/migration`);
     await phaseOf('all keys').waitFor();
     expect(await phaseOf('all keys').textContent()).toBe('passthrough');
     expect(await phaseOf('the catalog').textContent()).toBe('passthrough');
@@ -280,7 +279,7 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
     const stopping = card('paused/').getByRole('list', { name: 'Gates that stop paused/ before dual' });
     const red = stopping.locator('[data-state=red]').filter({ hasText: 'copying-runs' });
     await red.getByText('paused: <b>lunch').waitFor();
-    await button('Resume copying').click();
+    await button('Resume replication').click();
     await button('Pause replication…').waitFor();
     await red.waitFor({ state: 'detached' });
     expect(await page.locator('#overview').textContent()).not.toContain('lunch');

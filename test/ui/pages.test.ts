@@ -113,6 +113,20 @@ describeBrowser('the pages of a gateway', describe, () => {
     testMsMax,
   );
 
+  test.each([
+    ['a\r\nb\r\n', 'a\nnew\nb\n', 'a\r\nnew\r\nb\r\n'],
+    ['a\nb\r\nc', 'a\nb\nchanged', 'a\nb\r\nchanged'],
+  ])('saving %j keeps its line endings and its flags', async (before, typed, after) => {
+    const flags = '18446744073709551615';
+    await put(`kv/windows?flags=${flags}`, before);
+    await open('keys/windows');
+    await page.getByRole('textbox', { name: 'Value' }).fill(typed);
+    await page.getByRole('button', { name: 'Save' }).click();
+    await page.getByRole('button', { name: 'Discard', disabled: true }).waitFor();
+    expect(await valueOf('windows')).toBe(after);
+    expect(await (await fetch(`${gateway.url}/v1/kv/windows`)).text()).toContain(`"Flags":${flags},`);
+  });
+
   test(
     'characters that turn text around are written out, in the title of the tab too',
     async () => {
@@ -183,7 +197,17 @@ describeBrowser('the pages of a gateway', describe, () => {
     testMsMax,
   );
 
-  test.each(['services', 'services/web', 'nodes', 'keys', 'keys/shared', 'locks', 'members', 'access'])(
+  test.each([
+    'overview',
+    'services',
+    'services/web',
+    'nodes',
+    'keys',
+    'keys/shared',
+    'locks',
+    'members',
+    'access',
+  ])(
     'the page %s shows text as text, fits a phone, and passes an accessibility check',
     async (path) => {
       await page.setViewportSize({ width: 360, height: 640 });

@@ -50,7 +50,8 @@ export interface KeyEntry {
   readonly Key: string;
   /** Base64; null when empty. */
   readonly Value: string | null;
-  readonly Flags: number;
+  /** Digits, because it may exceed 2^53. */
+  readonly Flags: string;
   readonly Session?: string;
   readonly ModifyIndex: number;
 }
@@ -67,6 +68,7 @@ export interface HeldSession {
 }
 
 export interface Member {
+  readonly ID: string;
   readonly Name: string;
   readonly Addr: string;
   readonly Region: string;
@@ -79,6 +81,7 @@ export interface Zone {
   readonly Prefix: string;
   readonly ExternalNodes: boolean;
   readonly Owner: string;
+  readonly OwnerID: string;
   readonly Standbys: number;
   readonly Region: string;
   readonly Reachable: boolean;
@@ -87,6 +90,7 @@ export interface Zone {
 }
 
 export interface Group {
+  readonly ID: string;
   readonly Name: string;
   readonly Region: string;
   readonly Leader: string;
@@ -116,6 +120,7 @@ export interface Copy {
 }
 
 export interface FleetStatus {
+  readonly Problems: readonly string[];
   readonly Copies?: readonly Copy[];
   readonly Members: readonly Member[];
   readonly Zones: readonly Zone[];

@@ -1,5 +1,6 @@
 import { useEffect, useState } from 'preact/hooks';
 import { backoffMs } from '../../src/kernel/backoff.ts';
+import { shownDatacenter } from './place.ts';
 import { token } from './token.ts';
 
 /** How long the gateway may hold a request that waits for a change. */
@@ -145,12 +146,18 @@ export function useAnswer<T>(
   return state.path === path ? state.live : {};
 }
 
+/** The flags of a key are read as text: a number would round them, and saving would then change them. */
+const flags = /([{,]\s*"Flags":\s*)(\d+)/g;
+
 /** Asks the gateway once for JSON. Never rejects. */
 export async function ask(path: string, question: Question): Promise<Answer> {
   const answer = await askText(path, question);
   if (!answer.ok) return answer;
   try {
-    return { ...answer, body: answer.body === '' ? null : JSON.parse(answer.body) };
+    return {
+      ...answer,
+      body: answer.body === '' ? null : JSON.parse(answer.body.replaceAll(flags, '$1"$2"')),
+    };
   } catch {
     return {
       ok: false,
@@ -161,11 +168,16 @@ export async function ask(path: string, question: Question): Promise<Answer> {
 
 export async function askText(path: string, question: Question): Promise<Answer<string>> {
   const { secret, index = '', method = 'GET', body, signal, timeoutMs = answerMsMax } = question;
-  const waits = index === '' ? '' : `${path.includes('?') ? '&' : '?'}index=${index}&wait=${waitSeconds}s`;
+  const datacenter = path.startsWith('/v1/') ? shownDatacenter() : '';
+  const query = new URLSearchParams({
+    ...(index !== '' && { index, wait: `${waitSeconds}s` }),
+    ...(datacenter !== '' && { dc: datacenter }),
+  }).toString();
+  const address = query === '' ? path : `${path}${path.includes('?') ? '&' : '?'}${query}`;
   // A connection may break without a word: then no answer and no error would ever come.
   const late = AbortSignal.timeout(timeoutMs + (index === '' ? 0 : waitSeconds * 1000));
   try {
-    const response = await fetch(`${path}${waits}`, {
+    const response = await fetch(address, {
       method,
       headers: {
         ...(secret === '' ? {} : { 'X-Consul-Token': secret }),

@@ -7,15 +7,19 @@ import { KeysPage } from './pages/keys.tsx';
 import { LocksPage } from './pages/locks.tsx';
 import { MembersPage } from './pages/members.tsx';
 import { NodePage, NodesPage } from './pages/nodes.tsx';
+import { OverviewPage } from './pages/overview.tsx';
 import { ReportPage } from './pages/report.tsx';
 import { ServicePage, ServicesPage } from './pages/services.tsx';
+import { DatacenterSwitch } from './parts/datacenter-switch.tsx';
 import { Link } from './parts/link.tsx';
 import { visible } from './parts/text.ts';
 import { TokenButton } from './parts/token-button.tsx';
-import { usePlace, type PageName, type Place } from './place.ts';
+import { TokenPrompt } from './parts/token-prompt.tsx';
+import { servesOtherDatacenters, usePlace, type PageName, type Place } from './place.ts';
 import { RightsProvider, useAskedRights } from './rights.ts';
 
 const titles: Readonly<Record<PageName, string>> = {
+  overview: 'Overview',
   services: 'Services',
   nodes: 'Nodes',
   keys: 'Keys',
@@ -53,8 +57,9 @@ function App() {
           <h1>
             Grapevine <span class="node">{visible(rights.node)}</span>
           </h1>
+          <DatacenterSwitch place={place} />
           <nav aria-label="Pages" class="pages">
-            {shownPages(rights.migrates).map((page) => (
+            {shownPages(rights.migrates, place).map((page) => (
               <Link key={page} to={{ page, name: '' }} current={page === place.page}>
                 {titles[page]}
               </Link>
@@ -69,21 +74,24 @@ function App() {
             Read-only: {visible(rights.why)}
           </p>
         )}
-        <Page key={`${place.page} ${place.name}`} {...place} />
+        <TokenPrompt />
+        <Page key={`${place.datacenter} ${place.page} ${place.name}`} {...place} />
       </main>
     </RightsProvider>
   );
 }
 
 /** The pages of a migration are shown where a Consul is migrated. */
-function shownPages(migrates: boolean): readonly PageName[] {
-  return (Object.keys(titles) as PageName[]).filter(
-    (page) => migrates || !['migration', 'reports'].includes(page),
+function shownPages(migrates: boolean, { datacenter }: Place): readonly PageName[] {
+  return (Object.keys(titles) as PageName[]).filter((page) =>
+    datacenter ? servesOtherDatacenters(page) : migrates || !['migration', 'reports'].includes(page),
   );
 }
 
 function Page({ page, name }: Place) {
   switch (page) {
+    case 'overview':
+      return <OverviewPage />;
     case 'services':
       return name === '' ? <ServicesPage /> : <ServicePage name={name} />;
     case 'nodes':

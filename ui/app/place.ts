@@ -9,9 +9,12 @@ export interface Place {
   readonly page: PageName;
   /** The service, node, key or prefix that the page is about; empty for a list. */
   readonly name: string;
+  /** Empty for the gateway's own. A link without it stays in the datacenter that is shown. */
+  readonly datacenter?: string;
 }
 
 const pageNames = [
+  'overview',
   'services',
   'nodes',
   'keys',
@@ -31,7 +34,7 @@ const consulPages: Readonly<Record<string, PageName>> = {
   services: 'services',
   nodes: 'nodes',
   intentions: 'services',
-  overview: 'members',
+  overview: 'overview',
 };
 
 /** Reads a path below `base`, also one of Consul's console. */
@@ -41,7 +44,7 @@ export function placeOf(path: string): Place {
   const own = pageNames.find((name) => name === first);
   if (own !== undefined) return { page: own, name: decoded(segments.slice(1)) };
   const page = consulPages[second];
-  if (page === undefined) return { page: 'services', name: '' };
+  if (page === undefined) return { page: 'overview', name: '' };
   const rest = segments.slice(2);
   if (page === 'keys') return { page, name: decoded(rest.at(-1) === 'edit' ? rest.slice(0, -1) : rest) };
   if (page === 'access') return { page, name: decoded(rest).replace(/\/create$/, '/new') };
@@ -61,8 +64,27 @@ function decoded(segments: readonly string[]): string {
     .join('/');
 }
 
-export function addressOf({ page, name }: Place): string {
-  return `${base}${page}${name === '' ? '' : `/${escapedPath(name)}`}`;
+/** The other pages show what only a datacenter's own gateways know. */
+export function servesOtherDatacenters(page: PageName): boolean {
+  return ['services', 'nodes', 'keys', 'access'].includes(page);
+}
+
+export const ownDatacenter = document.documentElement.dataset['datacenter'] ?? '';
+
+/** The datacenter in the address, where Consul's console had it too. Empty for the gateway's own. */
+export function shownDatacenter(): string {
+  const path = location.pathname.slice(base.length);
+  const [first = ''] = path.split('/');
+  const named = pageNames.some((name) => name === first)
+    ? new URLSearchParams(location.search).get('dc')
+    : first;
+  return named === ownDatacenter || !servesOtherDatacenters(placeOf(path).page) ? '' : (named ?? '');
+}
+
+export function addressOf({ page, name, datacenter = shownDatacenter() }: Place): string {
+  const query =
+    datacenter !== '' && servesOtherDatacenters(page) ? `?dc=${encodeURIComponent(datacenter)}` : '';
+  return `${base}${page}${name === '' ? '' : `/${escapedPath(name)}`}${query}`;
 }
 
 const moved = 'grapevine-moved';
@@ -74,7 +96,10 @@ export function go(place: Place): void {
 
 /** The place that the address names, and a new rendering whenever it changes. */
 export function usePlace(): Place {
-  const read = (): Place => placeOf(location.pathname.slice(base.length));
+  const read = (): Place => ({
+    ...placeOf(location.pathname.slice(base.length)),
+    datacenter: shownDatacenter(),
+  });
   const [place, setPlace] = useState(read);
   useEffect(() => {
     const look = (): void => setPlace(read());

@@ -29,3 +29,18 @@ export function escapedPath(name: string): string {
 export function keyPath(key: string): string {
   return `/v1/kv/${escapedPath(key)}`;
 }
+
+/**
+ * A text field turns every line ending into `\n`. This gives each unchanged line its original ending back, and other lines the
+ * ending that the original begins with.
+ */
+export function withLineEndingsOf(original: string, edited: string): string {
+  const endings = new Map<string, string[]>();
+  const lines = [...original.matchAll(/([^\r\n]*)(\r\n|\r|\n)/gy)];
+  for (const [, line = '', ending = ''] of lines) {
+    if (!endings.has(line)) endings.set(line, []);
+    endings.get(line)?.push(ending);
+  }
+  const usual = lines[0]?.[2] ?? '\n';
+  return edited.replaceAll(/([^\n]*)\n/gy, (_, line: string) => line + (endings.get(line)?.shift() ?? usual));
+}

@@ -5,7 +5,8 @@ import { CommandFailure, during, Misuse } from '../../../compat/cli/shared/failu
 import { boolFlag } from '../../../compat/cli/shared/flags.ts';
 import type { Api } from '../../../compat/cli/shared/api.ts';
 import { count } from '../../../compat/cli/shared/table.ts';
-import { readZones, zoneName } from '../fleet/zone.ts';
+import { zoneName } from '../../../compat/routes/grapevine/status-problems.ts';
+import { readZones } from '../fleet/zone.ts';
 
 export function registerLeave(program: Command): void {
   addConsulCommand<{ readonly force?: boolean }>(program, 'leave', {

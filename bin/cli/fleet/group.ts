@@ -6,7 +6,8 @@ import { during } from '../../../compat/cli/shared/failure.ts';
 import { boolFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
 import { jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
 import { groupWarnings, renderGroups } from './render-groups.ts';
-import { delegate, readZones, zoneName } from './zone.ts';
+import { zoneName } from '../../../compat/routes/grapevine/status-problems.ts';
+import { delegate, readZones } from './zone.ts';
 
 interface CreateFlags extends ClientFlags, JsonFlag {
   readonly name?: string;

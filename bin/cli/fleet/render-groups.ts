@@ -1,6 +1,6 @@
 import type { GroupRow, MemberRow, ZoneRow } from '../../../compat/fleet/fleet-json.ts';
 import { columns, count, printable, roundTrip } from '../../../compat/cli/shared/table.ts';
-import { zoneName } from './zone.ts';
+import { zoneName } from '../../../compat/routes/grapevine/status-problems.ts';
 
 /** Every write of a group waits for a round trip between its servers. */
 const rttMsWorrying = 10;
@@ -17,25 +17,6 @@ export function renderGroups(groups: readonly GroupRow[]): string {
     FailureTolerance < 0 ? 'no majority' : count(FailureTolerance, 'failure'),
   ]);
   return columns([['Group', 'Region', 'Leader', 'Servers', 'Tolerates'], ...rows]);
-}
-
-/** What needs an operator. */
-export function groupProblems({
-  Name,
-  Leader,
-  Size,
-  Servers,
-  FailureTolerance,
-}: GroupRow): readonly string[] {
-  const group = `the group ${printable(Name)}`;
-  const failed = Servers.flatMap((server) => (server.Alive ? [] : [server.Name])).join(', ');
-  if (FailureTolerance < 0) return [`${group} has no majority: start ${failed}, or see docs/failures.md`];
-  if (Leader === '') return [`${group} has no leader: if that lasts, check the links between its servers`];
-  if (failed !== '')
-    return [`${group} tolerates ${count(FailureTolerance, 'more failure')}: start ${failed}`];
-  if (Servers.length < Size)
-    return [`${group} has ${Servers.length} of ${Size} servers: add one to its region`];
-  return [];
 }
 
 export function groupWarnings({ Name, Servers }: GroupRow): readonly string[] {

@@ -1,47 +1,18 @@
-import type { GroupRow, MemberRow, OriginRow, ZoneRow } from '../../../compat/fleet/fleet-json.ts';
+import type { MemberRow, OriginRow, ZoneRow } from '../../../compat/fleet/fleet-json.ts';
 import { duration } from '../../../compat/cli/terminal/format.ts';
 import { ago, columns, count, roundTrip } from '../../../compat/cli/shared/table.ts';
-import { groupProblems, groupWarnings, renderGroups, standbyNote } from './render-groups.ts';
-import { causeText, ownerName, zoneName } from './zone.ts';
-import { copiesTable, copyProblems } from './render-copies.ts';
-import type { CopyRow } from '../../../compat/routes/grapevine/sharing-port.ts';
-
-/** `/v1/grapevine/status`. */
-export interface StatusView {
-  readonly ClusterID: string;
-  readonly Gateway: MemberRow & { readonly Version: string };
-  readonly Leader: string;
-  /** Earlier releases leave it out. */
-  readonly Waiting?: string;
-  readonly Members: readonly MemberRow[];
-  readonly Zones: readonly ZoneRow[];
-  /** Earlier releases leave it out. */
-  readonly Groups?: readonly GroupRow[];
-  readonly Origins: readonly OriginRow[];
-  readonly Index: number;
-  readonly HealthScore: number;
-  readonly Queues: readonly {
-    readonly Name: string;
-    readonly Length: number;
-    readonly LengthMax: number;
-    readonly Dropped: number;
-  }[];
-  readonly Conflicts: number;
-  readonly Quarantined: number;
-  readonly Divergence: { readonly Found: number; readonly Repaired: number; readonly Last: string | null };
-  readonly Totals: Readonly<Record<string, number>>;
-  /** Gateways of earlier releases do not send these. */
-  readonly Copies?: readonly CopyRow[];
-  readonly MassFailureHosts?: number;
-  readonly PlaintextHosts?: readonly string[];
-  readonly PolicyWarnings?: readonly { readonly Text: string; readonly Invalid: boolean }[];
-}
+import { groupWarnings, renderGroups, standbyNote } from './render-groups.ts';
+import { causeText, ownerName } from './zone.ts';
+import { copiesTable } from './render-copies.ts';
+import {
+  policyWarnings,
+  statusProblems,
+  type StatusView,
+  zoneName,
+} from '../../../compat/routes/grapevine/status-problems.ts';
 
 /** Rows of a part that are shown; of thousands of gateways the rest is counted. */
 const rowsMax = 20;
-
-/** Older proofs than this are worth a look: heartbeats come every second or so. Guess. */
-const ageMsWorrying = 10_000;
 
 /** One screen of text, and whether something on it needs a person. */
 export function renderStatus(
@@ -50,23 +21,12 @@ export function renderStatus(
   /** What of a migration needs a person. */
   migrationTroubles: readonly string[] = [],
 ): { readonly text: string; readonly attention: boolean } {
-  const policies = (isInvalid: boolean): readonly string[] => [
-    ...new Set(status.PolicyWarnings?.filter(({ Invalid }) => Invalid === isInvalid).map(({ Text }) => Text)),
-  ];
   const { Groups: groups = [] } = status;
-  const problems = [
-    ...groups.flatMap(groupProblems),
-    ...problemsOf(status, nowMs),
-    ...massFailure(status),
-    ...plaintextHosts(status),
-    ...policies(true),
-    ...copyProblems(status.Copies ?? []),
-    ...migrationTroubles,
-  ];
+  const problems = [...statusProblems(status, nowMs), ...migrationTroubles];
   const notes = [
     ...standbyNote(status.Zones, status.Members),
     ...groups.flatMap(groupWarnings),
-    ...policies(false),
+    ...policyWarnings(status, false),
   ];
   const parts = [
     gateway(status),
@@ -167,72 +127,4 @@ function queues({ Queues: list, Index }: StatusView): string {
 
 function rest(length: number, noun: string): string {
   return length <= rowsMax ? '' : `\n  … and ${count(length - rowsMax, `more ${noun}`)}`;
-}
-
-function massFailure({ MassFailureHosts: hosts = 0 }: StatusView): readonly string[] {
-  if (hosts === 0) return [];
-  return [
-    `${hosts} light agents fell silent at once, and keep their last state for 5 minutes: check firewalls and routes to this gateway`,
-  ];
-}
-
-function plaintextHosts({ PlaintextHosts: hosts = [] }: StatusView): readonly string[] {
-  if (hosts.length === 0) return [];
-  const names =
-    hosts.slice(0, rowsMax).join(', ') +
-    (hosts.length > rowsMax ? ` and ${hosts.length - rowsMax} more` : '');
-  return [
-    `light agents with verify_outgoing send tokens to this gateway over plain HTTP: ${names}. Give them https:// addresses in grapevine.gateways`,
-  ];
-}
-
-function problemsOf(status: StatusView, nowMs: number): readonly string[] {
-  const { Members, Zones, Origins, Conflicts, Quarantined, Divergence } = status;
-  const failed = Members.filter(({ State }) => State === 'failed').map(({ Name }) => Name);
-  const behind = Origins.filter(({ Missing }) => Missing > 0).length;
-  // After either side has started or returned, the first proof takes an exchange of heartbeats.
-  const justMet = new Set(
-    Members.filter(({ State, Since }) => State === 'alive' && nowMs - Date.parse(Since) < ageMsWorrying).map(
-      ({ ID }) => ID,
-    ),
-  );
-  const old = Origins.filter(
-    ({ Active, AgeMs, NodeID }) => Active && (AgeMs ?? Infinity) > ageMsWorrying && !justMet.has(NodeID),
-  ).length;
-  return [
-    ...(status.Waiting && Zones.length > 0 ? [`${status.Gateway.Name} waits: ${status.Waiting}`] : []),
-    ...(Zones.length === 0
-      ? ['no zone is known: this datacenter was not founded, or this gateway has not joined it']
-      : []),
-    ...Zones.filter(({ Problem }) => Problem !== '').map(
-      (zone) => `writes to ${zoneName(zone)} are refused: ${zone.Problem}`,
-    ),
-    ...(failed.length === 0
-      ? []
-      : [
-          `${count(failed.length, 'gateway')} failed: ${failed.slice(0, 5).join(', ')}${failed.length > 5 ? ', …' : ''}`,
-        ]),
-    ...(behind === 0
-      ? []
-      : [`entries of ${count(behind, 'writer')} are missing at this gateway, and are being fetched`]),
-    ...(old === 0
-      ? []
-      : [
-          `${count(old, 'writer')} silent for more than ${duration(ageMsWorrying)}: reads at this gateway may be stale`,
-        ]),
-    ...(Conflicts === 0
-      ? []
-      : [
-          `${count(Conflicts, 'write')} left behind by a takeover: \`grapevine zone conflicts\`, and -drop once they are dealt with`,
-        ]),
-    ...(Quarantined === 0
-      ? []
-      : [`${count(Quarantined, 'record')} quarantined: GET /v1/grapevine/quarantine`]),
-    ...(Divergence.Found === 0
-      ? []
-      : [
-          `state differed from a peer's ${count(Divergence.Found, 'time')}, ` +
-            `${count(Divergence.Repaired, 'register')} repaired${Divergence.Last === null ? '' : `, last ${Divergence.Last}`}`,
-        ]),
-  ];
 }

@@ -7,7 +7,8 @@ import { CommandFailure } from '../../../compat/cli/shared/failure.ts';
 import { boolFlag, listFlag } from '../../../compat/cli/shared/flags.ts';
 import { count, printable } from '../../../compat/cli/shared/table.ts';
 import { jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
-import { copiesTable, copyName, copyProblems } from './render-copies.ts';
+import { copyName, copyProblems } from '../../../compat/routes/grapevine/status-problems.ts';
+import { copiesTable } from './render-copies.ts';
 
 interface CommonFlags extends ClientFlags, JsonFlag {
   readonly keys?: readonly string[];

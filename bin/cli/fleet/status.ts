@@ -8,7 +8,8 @@ import { addClientFlags, type ClientFlags } from '../../../compat/cli/shared/cli
 import { CommandFailure } from '../../../compat/cli/shared/failure.ts';
 import type { Api } from '../../../compat/cli/shared/api.ts';
 import { migrationTroubles, type StatusBody } from '../migrate/live-text.ts';
-import { renderStatus, type StatusView } from './render-status.ts';
+import type { StatusView } from '../../../compat/routes/grapevine/status-problems.ts';
+import { renderStatus } from './render-status.ts';
 
 interface StatusFlags extends ClientFlags, JsonFlag {
   readonly watch?: boolean;

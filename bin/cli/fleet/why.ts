@@ -5,7 +5,8 @@ import { jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
 import { addClientFlags, type ClientFlags } from '../../../compat/cli/shared/client-flags.ts';
 import { gapText } from './render-status.ts';
 import { ago, count, printable } from '../../../compat/cli/shared/table.ts';
-import { causeText, ownerName, zoneName } from './zone.ts';
+import { zoneName } from '../../../compat/routes/grapevine/status-problems.ts';
+import { causeText, ownerName } from './zone.ts';
 
 /** `/v1/grapevine/why/kv/:key`. */
 export interface Why {

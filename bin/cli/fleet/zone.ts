@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { zoneName } from '../../../compat/routes/grapevine/status-problems.ts';
 import { parseGoDuration } from '../../../compat/wire/go-duration.ts';
 import type { ConflictRow, ZoneRow } from '../../../compat/fleet/fleet-json.ts';
 import { errorText } from '../../../src/kernel/error-text.ts';
@@ -188,11 +189,6 @@ export function renderZones(zones: readonly ZoneRow[], nowMs: number): string {
     zone.Problem === '' ? 'ok' : printable(zone.Problem),
   ]);
   return columns([['Zone', 'Owner', 'Region', 'Term', 'Since', 'By', 'State'], ...rows]);
-}
-
-export function zoneName({ Prefix, ExternalNodes }: Pick<ZoneRow, 'Prefix' | 'ExternalNodes'>): string {
-  if (ExternalNodes) return '(external nodes)';
-  return Prefix === '' ? '(root)' : printable(Prefix);
 }
 
 export function ownerName({ Owner, OwnerID }: Pick<ZoneRow, 'Owner' | 'OwnerID'>): string {

@@ -13,6 +13,7 @@ import { sortedZones } from './zones.ts';
 import { lacks, needsOperator } from '../rights.ts';
 import type { Route } from '../route.ts';
 import { copyRows } from './sharing-port.ts';
+import { statusProblems } from './status-problems.ts';
 
 /** GET /v1/grapevine/members — the gateways of the LAN pool; with `?wan` those of all datacenters. */
 function membersRoute({ query }: ApiRequest, { agent }: RouteContext): RouteResult {
@@ -69,7 +70,7 @@ function statusRoute({ query, caller }: ApiRequest, context: RouteContext): Rout
       Invalid: isInvalid,
     })),
   };
-  return json(status, query.has('pretty'));
+  return json({ ...status, Problems: statusProblems(status, context.nowMs()) }, query.has('pretty'));
 }
 
 /** GET /v1/grapevine/why/kv/:key — who wrote the value of a key, who owns the key, and how fresh this replica is. */

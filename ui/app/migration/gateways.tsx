@@ -4,7 +4,7 @@ import { visible } from '../parts/text.ts';
 import { count } from './format.ts';
 import type { Gateway, View } from './status.ts';
 
-/** What each gateway does in the move. */
+/** What each gateway does in the migration. */
 export function Gateways({ view: { gateways, copier } }: { readonly view: View }) {
   return (
     <List
@@ -18,13 +18,13 @@ export function Gateways({ view: { gateways, copier } }: { readonly view: View }
           cell: ({ name, alive }) => (
             <>
               {visible(name)} {alive ? <Chip tone="good">alive</Chip> : <Chip tone="bad">not reachable</Chip>}{' '}
-              {name === copier && <Chip tone="off">copies</Chip>}
+              {name === copier && <Chip tone="off">runs the replication</Chip>}
             </>
           ),
         },
-        { title: 'Writes not done on both sides', cell: ({ open }) => (open === null ? '' : count(open)) },
-        { title: 'Keys to be repaired', cell: ({ repairs }) => (repairs === 0 ? '' : count(repairs)) },
-        { title: 'Does', cell: (gateway) => visible(doing(gateway)) },
+        { title: 'Dual writes in progress', cell: ({ open }) => (open === null ? '' : count(open)) },
+        { title: 'Keys to repair', cell: ({ repairs }) => (repairs === 0 ? '' : count(repairs)) },
+        { title: 'Activity', cell: (gateway) => visible(doing(gateway)) },
       ]}
     />
   );

@@ -10,7 +10,7 @@ interface Props {
   readonly troubles: number;
 }
 
-/** Where the move stands, whether something is wrong, and what comes next. */
+/** Where the migration stands, whether something is wrong, and what comes next. */
 export function Headline({ view, checks, troubles }: Props) {
   const rules = view.rules.filter(({ ofRehearsal }) => !ofRehearsal);
   return (
@@ -40,7 +40,7 @@ function quietText(rules: readonly Rule[], checks: ReadonlyMap<string, RuleCheck
 }
 
 /** How many keys are in which phase, the furthest first. Keys that are not copied were not counted. */
-function phasesText(rules: readonly Rule[]): string {
+export function phasesText(rules: readonly Rule[]): string {
   const hasOthers = rules.some(({ kind, prefix }) => kind !== 'catalog' && prefix !== '');
   const parts = phases.flatMap((phase, i) => {
     const here = rules.filter((rule) => rule.phase === i);

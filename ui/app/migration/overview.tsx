@@ -1,7 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { Chip } from '../parts/chip.tsx';
 import { visible } from '../parts/text.ts';
-import { ago, count, counted } from './format.ts';
+import { ago, counted } from './format.ts';
 import type { View } from './status.ts';
 
 export type OverviewOrder = 'plan' | 'pause' | 'resume' | 'rehearse';
@@ -25,14 +25,14 @@ export function Overview({ view, mayOrder, onOrder }: Props) {
   );
   return (
     <section id="overview" class="facts" aria-label="Consul and replication">
-      <Card name="Source" button={button('plan', 'Plan…')}>
+      <Card name="Consul" button={button('plan', 'Plan…')}>
         <p class="value">
           {copying.otherCluster !== null ? (
             <Chip tone="bad">another cluster</Chip>
           ) : trouble !== null ? (
-            <Chip tone="bad">trouble</Chip>
+            <Chip tone="bad">error</Chip>
           ) : copying.isUp ? (
-            <Chip tone="good">answers</Chip>
+            <Chip tone="good">reachable</Chip>
           ) : (
             <Chip tone="unknown">not asked yet</Chip>
           )}
@@ -40,7 +40,8 @@ export function Overview({ view, mayOrder, onOrder }: Props) {
         <p class="hint">{address === null ? 'not configured' : visible(address)}</p>
         {source !== null && (
           <p class="hint">
-            <code>{visible(source.id)}</code>, timeline {count(source.timeline)}
+            Cluster <code>{visible(source.id)}</code>
+            {(source.timeline ?? 0) > 0 && `, restored ${counted(source.timeline ?? 0, 'time')}`}
           </p>
         )}
       </Card>
@@ -49,7 +50,7 @@ export function Overview({ view, mayOrder, onOrder }: Props) {
         button={
           copying.paused === null
             ? button('pause', 'Pause replication…')
-            : button('resume', 'Resume copying', mayOrder)
+            : button('resume', 'Resume replication', mayOrder)
         }
       >
         <p class="value">
@@ -60,7 +61,7 @@ export function Overview({ view, mayOrder, onOrder }: Props) {
           ) : trouble !== null ? (
             <Chip tone="unknown">waits for Consul</Chip>
           ) : copying.running ? (
-            <Chip tone="good">runs</Chip>
+            <Chip tone="good">running</Chip>
           ) : (
             <Chip tone="off">idle</Chip>
           )}
@@ -73,7 +74,7 @@ export function Overview({ view, mayOrder, onOrder }: Props) {
           {rehearsal === null ? (
             'never'
           ) : (
-            <Chip tone={rehearsal.ok ? 'good' : 'bad'}>{rehearsal.ok ? 'went well' : 'failed'}</Chip>
+            <Chip tone={rehearsal.ok ? 'good' : 'bad'}>{rehearsal.ok ? 'passed' : 'failed'}</Chip>
           )}
         </p>
         <p class="hint">
@@ -102,9 +103,9 @@ function Card(props: {
 
 const sessionModes: Readonly<Record<string, string>> = {
   none: 'not asked yet',
-  source: 'Consul’s',
+  source: 'owned by Consul',
   paired: 'on both sides',
-  here: 'this fleet’s',
+  here: 'owned by the gateways',
 };
 
 function Sessions({ gateways }: Pick<View, 'gateways'>) {
@@ -119,7 +120,7 @@ function Sessions({ gateways }: Pick<View, 'gateways'>) {
       </p>
       {problems.map((problem) => (
         <p key={problem} class="hint">
-          <Chip tone="bad">trouble</Chip> {visible(problem)}
+          <Chip tone="bad">error</Chip> {visible(problem)}
         </p>
       ))}
     </Card>

@@ -1,6 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { useLive } from '../live.ts';
+import { Link } from '../parts/link.tsx';
 import { Loaded } from '../parts/loaded.tsx';
 import { visible } from '../parts/text.ts';
 import { useRights } from '../rights.ts';
@@ -25,7 +26,7 @@ const statusEveryMs = 1000;
 /** All gateways have to answer for the gates. */
 const gatesEveryMs = 4000;
 
-/** The move of a Consul: where it stands, what is wrong, and the orders that operators give. */
+/** The migration from Consul: where it stands, what is wrong, and the commands that operators give. */
 export function MigrationPage() {
   const status = useLive<unknown>('/v1/grapevine/migration/status', statusEveryMs);
   const gates = useLive<unknown>('/v1/grapevine/migration/gates', gatesEveryMs);
@@ -66,6 +67,7 @@ export function MigrationPage() {
     else void orderNow('resume', {}, 'Replication is resumed');
   };
 
+  if (view?.isFinished === true) return <Finished />;
   return (
     <div class={status.problem === undefined ? '' : 'stale'}>
       <div class="page-head">
@@ -126,6 +128,22 @@ export function MigrationPage() {
       </div>
       {dialog?.({ onClose: close, tell: log })}
     </div>
+  );
+}
+
+function Finished() {
+  return (
+    <>
+      <h2>Migration</h2>
+      <p class="notice good">
+        <strong>The migration is finished.</strong> The gateways own all keys, the catalog, sessions and ACLs,
+        and no longer need Consul. There is no rollback.
+      </p>
+      <p class="hint">
+        You can remove the block <code>migration</code> from the configuration. The{' '}
+        <Link to={{ page: 'overview', name: '' }}>overview</Link> shows the fleet.
+      </p>
+    </>
   );
 }
 

@@ -33,6 +33,7 @@ export function readStatus(body: unknown) {
   const rehearsal = fields(said['rehearsal']);
   const gateways = list(said['gateways']).map(readGateway);
   const copier = text(said['runner']);
+  const rules = list(said['rules']).map((rule) => readRule(fields(rule), gateways, copier));
   const runs = gateways.find(({ name }) => name === copier);
   return {
     /** Gateways that answer everybody though the source has ACLs. */
@@ -49,8 +50,13 @@ export function readStatus(body: unknown) {
             ok: rehearsal['ok'] === true,
             by: text(rehearsal['by']),
           },
-    rules: list(said['rules'])
-      .map((rule) => readRule(fields(rule), gateways, copier))
+    /** `migrate finish` has left nothing with Consul. */
+    isFinished:
+      rules.length > 0 &&
+      rules.every(({ phase, ofRehearsal }) => ofRehearsal || phases[phase] === 'final') &&
+      (said['ownAcls'] === true || source['acl'] === 'off') &&
+      gateways.every(({ sessions }) => sessions === null || sessions.mode === 'here'),
+    rules: rules
       // Rules of keys come before the rule of the catalog.
       .toSorted((a, b) => Number(a.kind === 'catalog') - Number(b.kind === 'catalog')),
     gateways,

@@ -5,10 +5,10 @@ import { DeleteButton } from '../parts/delete-button.tsx';
 import { Link } from '../parts/link.tsx';
 import { Loaded, Trouble } from '../parts/loaded.tsx';
 import { MetaList } from '../parts/meta.tsx';
-import { go } from '../place.ts';
+import { go, shownDatacenter } from '../place.ts';
 import { useRights } from '../rights.ts';
 import { token } from '../token.ts';
-import { escapedPath, keyPath, readable } from '../value.ts';
+import { escapedPath, keyPath, readable, withLineEndingsOf } from '../value.ts';
 import { KeyHeading } from './keys.tsx';
 
 export function KeyPage({ name }: { readonly name: string }) {
@@ -22,7 +22,7 @@ export function KeyPage({ name }: { readonly name: string }) {
       ) : (
         <Loaded of={entry}>{([found]) => <KeyCard key={found.Key} entry={found} />}</Loaded>
       )}
-      <Origin name={name} version={entry.value?.[0].ModifyIndex} />
+      {shownDatacenter() === '' && <Origin name={name} version={entry.value?.[0].ModifyIndex} />}
     </>
   );
 }
@@ -57,8 +57,9 @@ function Editor({ entry, text }: { readonly entry: KeyEntry; readonly text: stri
   const { write } = useRights();
   const [draft, setDraft] = useState<{ readonly text: string; readonly version: number }>();
   const [problem, setProblem] = useState<Problem>();
-  const isChanged = draft !== undefined && draft.text !== text;
-  const isOvertaken = isChanged && draft.version !== entry.ModifyIndex;
+  const stored = draft === undefined ? text : withLineEndingsOf(text, draft.text);
+  const isChanged = stored !== text;
+  const isOvertaken = isChanged && draft?.version !== entry.ModifyIndex;
 
   const send = async (method: 'PUT' | 'DELETE', body?: string): Promise<void> => {
     const version = draft?.version ?? entry.ModifyIndex;
@@ -84,7 +85,7 @@ function Editor({ entry, text }: { readonly entry: KeyEntry; readonly text: stri
     <form
       onSubmit={(event) => {
         event.preventDefault();
-        void send('PUT', draft?.text ?? text);
+        void send('PUT', stored);
       }}
     >
       <label>

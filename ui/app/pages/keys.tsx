@@ -18,6 +18,7 @@ export function KeysPage({ prefix }: { readonly prefix: string }) {
   return (
     <>
       <KeyHeading name={prefix} />
+      <NewKey prefix={prefix} />
       <Search label="Search here" value={search} onChange={setSearch} />
       <Loaded of={names}>
         {(all) => (
@@ -41,7 +42,6 @@ export function KeysPage({ prefix }: { readonly prefix: string }) {
           />
         )}
       </Loaded>
-      <NewKey prefix={prefix} />
     </>
   );
 }
@@ -87,7 +87,7 @@ function NewKey({ prefix }: { readonly prefix: string }) {
     else go({ page: 'keys', name: key });
   };
   return (
-    <form class="card row" onSubmit={(event) => void create(event)}>
+    <form class="card row item" onSubmit={(event) => void create(event)}>
       <label class="grow">
         New key below {prefix === '' ? 'the root' : visible(prefix)}
         <input

@@ -1,10 +1,10 @@
-import type { FleetStatus, Group, Member, Zone } from '../consul.ts';
+import type { FleetStatus, Group, Member } from '../consul.ts';
 import { useLive } from '../live.ts';
 import { OwnedByConsul } from '../migration/owned-by-consul.tsx';
 import { Chip } from '../parts/chip.tsx';
 import { List } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
-import { plural, visible } from '../parts/text.ts';
+import { plural, visible, zoneName } from '../parts/text.ts';
 import { Copies } from '../parts/copies.tsx';
 
 export function MembersPage() {
@@ -30,7 +30,7 @@ export function MembersPage() {
                   { title: 'State', cell: ({ State }) => <StateChip state={State} /> },
                   { title: 'Address', cell: ({ Addr }) => <code>{visible(Addr)}</code> },
                   { title: 'Round trip', cell: ({ RTTMs }) => (RTTMs === null ? '' : `${RTTMs} ms`) },
-                  { title: 'Its changes at this gateway', cell: ({ Name }) => freshness(Origins, Name) },
+                  { title: 'Replicated to this gateway', cell: ({ Name }) => freshness(Origins, Name) },
                 ]}
               />
             </section>
@@ -45,7 +45,7 @@ export function MembersPage() {
             keyOf={({ Prefix, ExternalNodes }) => `${ExternalNodes} ${Prefix}`}
             empty="This datacenter was not founded"
             columns={[
-              { title: 'Keys', cell: (zone) => <strong>{nameOf(zone, Zones.length)}</strong> },
+              { title: 'Keys', cell: (zone) => <strong>{zoneName(zone, Zones.length)}</strong> },
               { title: 'Owner', cell: ({ Owner }) => visible(Owner) },
               { title: 'Region', cell: ({ Region }) => visible(Region) },
               {
@@ -56,7 +56,7 @@ export function MembersPage() {
                 title: 'Writes',
                 cell: ({ Ready, Reachable, Problem }) =>
                   Ready && Reachable ? (
-                    <Chip tone="good">taken</Chip>
+                    <Chip tone="good">accepted</Chip>
                   ) : (
                     <>
                       <Chip tone="bad">refused</Chip> {visible(Problem)}
@@ -107,12 +107,6 @@ function regionsOf(members: readonly Member[]): readonly string[] {
   return [...new Set(members.map(({ Region }) => Region))].toSorted();
 }
 
-function nameOf({ Prefix, ExternalNodes }: Zone, zones: number): string {
-  if (ExternalNodes) return 'Nodes that are no gateways';
-  if (Prefix !== '') return visible(Prefix);
-  return zones === 1 ? 'All keys' : 'All other keys';
-}
-
 function StateChip({ state }: { readonly state: string }) {
   const tone = state === 'alive' ? 'good' : state === 'failed' ? 'bad' : 'unknown';
   return <Chip tone={tone}>{visible(state)}</Chip>;
@@ -121,5 +115,5 @@ function StateChip({ state }: { readonly state: string }) {
 /** How far this gateway has what another one wrote. */
 function freshness(logs: FleetStatus['Origins'], name: string): string {
   const missing = logs.filter(({ Node }) => Node === name).reduce((sum, log) => sum + log.Missing, 0);
-  return missing === 0 ? 'all' : `${plural(missing, 'change')} missing`;
+  return missing === 0 ? 'up to date' : `${plural(missing, 'change')} missing`;
 }

@@ -1,7 +1,15 @@
 import { useState } from 'preact/hooks';
 import type { Check, WholeNode } from '../consul.ts';
 import { useLive, wholeCatalogMs } from '../live.ts';
-import { CheckList, countsOf, failingFirst, Health } from '../parts/health.tsx';
+import {
+  CheckList,
+  countsOf,
+  failingFirst,
+  Health,
+  HealthFilter,
+  type Status,
+  statusOf,
+} from '../parts/health.tsx';
 import { Link } from '../parts/link.tsx';
 import { List, Search } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
@@ -10,14 +18,19 @@ import { visible } from '../parts/text.ts';
 
 export function NodesPage() {
   const [search, setSearch] = useState('');
+  const [health, setHealth] = useState<Status>();
   const nodes = useLive<readonly WholeNode[]>('/v1/internal/ui/nodes', wholeCatalogMs);
   const wanted = search.toLowerCase();
-  const matches = ({ Node, Address }: WholeNode): boolean =>
-    Node.toLowerCase().includes(wanted) || Address.includes(wanted);
+  const matches = ({ Node, Address, Checks }: WholeNode): boolean =>
+    (Node.toLowerCase().includes(wanted) || Address.includes(wanted)) &&
+    (health === undefined || health === statusOf(Checks));
   return (
     <>
       <h2>Nodes</h2>
-      <Search label="Search" value={search} onChange={setSearch} hint="A name or an address" />
+      <div class="filters">
+        <Search label="Search" value={search} onChange={setSearch} hint="A name or an address" />
+        <HealthFilter value={health} onChange={setHealth} />
+      </div>
       <Loaded of={nodes}>
         {(all) => (
           <List
@@ -69,7 +82,7 @@ export function NodePage({ name }: { readonly name: string }) {
               keyOf={({ ID }) => ID}
               empty="No services"
               columns={[
-                { title: 'Id', cell: ({ ID }) => visible(ID) },
+                { title: 'ID', cell: ({ ID }) => visible(ID) },
                 {
                   title: 'Service',
                   cell: ({ Service }) => (

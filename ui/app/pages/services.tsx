@@ -1,7 +1,16 @@
 import { useEffect, useState } from 'preact/hooks';
 import type { Instance, ServiceSummary } from '../consul.ts';
 import { useAnswer, useLive, wholeCatalogMs } from '../live.ts';
-import { CheckList, countsOf, failingFirst, Health, StatusChip, statusOf } from '../parts/health.tsx';
+import {
+  CheckList,
+  countsOf,
+  failingFirst,
+  Health,
+  HealthFilter,
+  type Status,
+  StatusChip,
+  statusOf,
+} from '../parts/health.tsx';
 import { Link } from '../parts/link.tsx';
 import { List, Search } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
@@ -13,20 +22,25 @@ const isExpression = (text: string): boolean => /==|!=|\s(in|contains|matches|is
 
 export function ServicesPage() {
   const [search, setSearch] = useState('');
+  const [health, setHealth] = useState<Status>();
   const filter = isExpression(search) ? `?filter=${encodeURIComponent(search)}` : '';
   const services = useLive<readonly ServiceSummary[]>(`/v1/internal/ui/services${filter}`, wholeCatalogMs);
   const wanted = filter === '' ? search.toLowerCase() : '';
-  const matches = ({ Name, Tags: tags }: ServiceSummary): boolean =>
-    [Name, ...(tags ?? [])].some((text) => text.toLowerCase().includes(wanted));
+  const matches = (service: ServiceSummary): boolean =>
+    [service.Name, ...(service.Tags ?? [])].some((text) => text.toLowerCase().includes(wanted)) &&
+    (health === undefined || health === worstOf(service));
   return (
     <>
       <h2>Services</h2>
-      <Search
-        label="Search"
-        value={search}
-        onChange={setSearch}
-        hint="A name or a tag, or an expression such as Service.Meta.team == web"
-      />
+      <div class="filters">
+        <Search
+          label="Search"
+          value={search}
+          onChange={setSearch}
+          hint="A name or a tag, or an expression such as Service.Meta.team == web"
+        />
+        <HealthFilter value={health} onChange={setHealth} />
+      </div>
       <Loaded of={services}>
         {(all) => (
           <List
@@ -76,27 +90,49 @@ function Instances({ service, filter }: { readonly service: ServiceSummary; read
   );
 }
 
+function worstOf({ ChecksCritical, ChecksWarning }: ServiceSummary): Status {
+  return ChecksCritical > 0 ? 'critical' : ChecksWarning > 0 ? 'warning' : 'passing';
+}
+
 /** Services with critical checks come first, then those with warnings. */
 function worstFirst(a: ServiceSummary, b: ServiceSummary): number {
   const grade = (service: ServiceSummary): number =>
-    service.ChecksCritical > 0 ? 0 : service.ChecksWarning > 0 ? 1 : 2;
+    ['critical', 'warning', 'passing'].indexOf(worstOf(service));
   return grade(a) - grade(b) || (a.Name < b.Name ? -1 : 1);
 }
 
 export function ServicePage({ name }: { readonly name: string }) {
   const instances = useLive<readonly Instance[]>(`/v1/health/service/${encodeURIComponent(name)}`);
+  const [health, setHealth] = useState<Status>();
+  const matches = ({ Checks }: Instance): boolean => health === undefined || health === statusOf(Checks);
   return (
     <>
       <h2>
         <Link to={{ page: 'services', name: '' }}>Services</Link> / {visible(name)}
       </h2>
+      <HealthFilter value={health} onChange={setHealth} />
       <Loaded of={instances}>
         {(all) => (
           <>
             <p class="hint">{plural(all.length, 'instance')}</p>
-            {failingFirst(all, ({ Checks }) => Checks).map((instance) => (
-              <InstanceCard key={`${instance.Node.Node} ${instance.Service.ID}`} instance={instance} />
-            ))}
+            <List
+              label="Instances"
+              rows={failingFirst(all.filter(matches), ({ Checks }) => Checks)}
+              keyOf={({ Node, Service }) => `${Node.Node} ${Service.ID}`}
+              empty={all.length === 0 ? 'No instances' : 'No instance matches'}
+              columns={[
+                { title: 'Instance', cell: ({ Service }) => visible(Service.ID) },
+                {
+                  title: 'Node',
+                  cell: ({ Node }) => (
+                    <Link to={{ page: 'nodes', name: Node.Node }}>{visible(Node.Node)}</Link>
+                  ),
+                },
+                { title: 'Address', cell: (instance) => <code>{visible(addressOf(instance))}</code> },
+                { title: 'Tags', cell: ({ Service }) => <Tags of={Service.Tags} /> },
+                { title: 'Health', cell: (instance) => <InstanceHealth instance={instance} /> },
+              ]}
+            />
           </>
         )}
       </Loaded>
@@ -104,26 +140,25 @@ export function ServicePage({ name }: { readonly name: string }) {
   );
 }
 
-function InstanceCard({ instance }: { readonly instance: Instance }) {
-  const { Node: node, Service: service, Checks: checks } = instance;
-  const address = service.Address === '' ? node.Address : service.Address;
+function addressOf({ Node, Service }: Instance): string {
+  const address = Service.Address === '' ? Node.Address : Service.Address;
+  return Service.Port ? `${address}:${Service.Port}` : address;
+}
+
+/** The details are folded while all checks pass. */
+function InstanceHealth({ instance: { Service: service, Checks: checks } }: { readonly instance: Instance }) {
   return (
-    <article class="card item" aria-label={visible(`${service.ID} on ${node.Node}`)}>
-      <h3>
-        {visible(service.ID)} on <Link to={{ page: 'nodes', name: node.Node }}>{visible(node.Node)}</Link>
-      </h3>
-      <p>
-        <code>{visible(service.Port ? `${address}:${service.Port}` : address)}</code>{' '}
-        <StatusChip status={statusOf(checks)} />
-      </p>
-      <Tags of={service.Tags} />
+    <details open={statusOf(checks) !== 'passing'}>
+      <summary>
+        <StatusChip status={statusOf(checks)} /> {plural(checks.length, 'check')}
+      </summary>
+      <CheckList checks={checks} />
       <MetaList of={service.Meta} />
       {service.Weights !== undefined && (
         <p class="hint">
           Weight in DNS: {service.Weights.Passing}, with a warning {service.Weights.Warning}
         </p>
       )}
-      <CheckList checks={checks} />
-    </article>
+    </details>
   );
 }

@@ -9,7 +9,7 @@ export interface StatusCounts {
 }
 
 const statuses = ['critical', 'warning', 'passing'] as const;
-type Status = (typeof statuses)[number];
+export type Status = (typeof statuses)[number];
 
 /** The status of an instance or node: that of its worst check. */
 export function statusOf(checks: readonly Check[] | null): Status {
@@ -48,6 +48,27 @@ export function Health({ counts }: { readonly counts: StatusCounts }) {
         </Chip>
       ))}
     </span>
+  );
+}
+
+/** Chooses the status that a list is narrowed to. */
+export function HealthFilter(props: {
+  readonly value: Status | undefined;
+  readonly onChange: (status: Status | undefined) => void;
+}) {
+  return (
+    <label class="search">
+      Health
+      <select
+        value={props.value ?? ''}
+        onChange={(event) => props.onChange(statuses.find((status) => status === event.currentTarget.value))}
+      >
+        <option value="">all</option>
+        {statuses.map((status) => (
+          <option key={status}>{status}</option>
+        ))}
+      </select>
+    </label>
   );
 }
 

@@ -1,5 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
+import { useRights } from '../rights.ts';
+import { token } from '../token.ts';
 import { plural } from './text.ts';
 
 /** A browser shows so many rows at once without a pause. */
@@ -20,7 +22,7 @@ export function List<T>(props: {
 }) {
   const { label, rows, keyOf, columns, empty } = props;
   const [all, setAll] = useState(false);
-  if (rows.length === 0) return <p class="card">{empty}</p>;
+  if (rows.length === 0) return <Empty text={empty} />;
   const shown = all ? rows : rows.slice(0, rowsMax);
   return (
     <div class="card list">
@@ -54,6 +56,19 @@ export function List<T>(props: {
         </p>
       )}
     </div>
+  );
+}
+
+/** With ACLs an empty list may only mean that the token sees nothing. */
+function Empty({ text }: { readonly text: string }) {
+  const secret = token.use();
+  const { deniesByDefault } = useRights();
+  if (deniesByDefault && secret === '') return <p class="card">Nothing is visible without a token.</p>;
+  return (
+    <p class="card">
+      {text}
+      {deniesByDefault && <span class="hint"> (only what this token may read is shown)</span>}
+    </p>
   );
 }
 

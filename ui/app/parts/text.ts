@@ -1,3 +1,5 @@
+import type { Zone } from '../consul.ts';
+
 /** Characters that cannot be seen, or that change the direction of the text around them. */
 const hidden = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
 
@@ -8,4 +10,11 @@ export function visible(text: string): string {
 
 export function plural(count: number, one: string, many = `${one}s`): string {
   return `${count.toLocaleString('en')} ${count === 1 ? one : many}`;
+}
+
+/** `zones`: how many there are in all. */
+export function zoneName({ Prefix, ExternalNodes }: Zone, zones: number): string {
+  if (ExternalNodes) return 'External nodes';
+  if (Prefix !== '') return visible(Prefix);
+  return zones === 1 ? 'All keys' : 'All other keys';
 }

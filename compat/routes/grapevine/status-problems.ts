@@ -1,0 +1,166 @@
+import { count, printable } from '../../cli/shared/table.ts';
+import { duration } from '../../cli/terminal/format.ts';
+import type { GroupRow, MemberRow, OriginRow, ZoneRow } from '../../fleet/fleet-json.ts';
+import type { CopyRow } from './sharing-port.ts';
+
+// What needs attention in a fleet. The gateway sends this list to the UI. `grapevine status` derives it from the same
+// response by itself, so that it also works with gateways of earlier releases.
+
+/** `/v1/grapevine/status`. */
+export interface StatusView {
+  readonly ClusterID: string;
+  readonly Gateway: MemberRow & { readonly Version: string };
+  readonly Leader: string;
+  /** Earlier releases leave it out. */
+  readonly Waiting?: string;
+  readonly Members: readonly MemberRow[];
+  readonly Zones: readonly ZoneRow[];
+  /** Earlier releases leave it out. */
+  readonly Groups?: readonly GroupRow[];
+  readonly Origins: readonly OriginRow[];
+  readonly Index: number;
+  readonly HealthScore: number;
+  readonly Queues: readonly {
+    readonly Name: string;
+    readonly Length: number;
+    readonly LengthMax: number;
+    readonly Dropped: number;
+  }[];
+  readonly Conflicts: number;
+  readonly Quarantined: number;
+  readonly Divergence: { readonly Found: number; readonly Repaired: number; readonly Last: string | null };
+  readonly Totals: Readonly<Record<string, number>>;
+  /** Gateways of earlier releases do not send these. */
+  readonly Copies?: readonly CopyRow[];
+  readonly MassFailureHosts?: number;
+  readonly PlaintextHosts?: readonly string[];
+  readonly PolicyWarnings?: readonly { readonly Text: string; readonly Invalid: boolean }[];
+}
+
+/** So many names are listed in one problem. */
+const namesMax = 20;
+
+/** Older proofs than this are worth a look: heartbeats come every second or so. Guess. */
+const ageMsWorrying = 10_000;
+
+/** An older copy needs attention even if no call has failed: its home writes faster than the budget allows, or nobody copies. */
+const copyAgeMsWorrying = 10_000;
+
+export function copyName({ Of, Prefix }: Pick<CopyRow, 'Of' | 'Prefix'>): string {
+  return Of === 'keys' ? `keys ${printable(Prefix)}` : Of === 'acl' ? 'ACLs' : 'services';
+}
+
+export function statusProblems(status: StatusView, nowMs: number): readonly string[] {
+  return [
+    ...(status.Groups ?? []).flatMap(groupProblems),
+    ...problemsOf(status, nowMs),
+    ...massFailure(status),
+    ...plaintextHosts(status),
+    ...policyWarnings(status, true),
+    ...copyProblems(status.Copies ?? []),
+  ];
+}
+
+export function policyWarnings({ PolicyWarnings = [] }: StatusView, isInvalid: boolean): readonly string[] {
+  return [...new Set(PolicyWarnings.filter(({ Invalid }) => Invalid === isInvalid).map(({ Text }) => Text))];
+}
+
+export function zoneName({ Prefix, ExternalNodes }: Pick<ZoneRow, 'Prefix' | 'ExternalNodes'>): string {
+  if (ExternalNodes) return '(external nodes)';
+  return Prefix === '' ? '(root)' : printable(Prefix);
+}
+
+function groupProblems({ Name, Leader, Size, Servers, FailureTolerance }: GroupRow): readonly string[] {
+  const group = `the group ${printable(Name)}`;
+  const failed = Servers.flatMap((server) => (server.Alive ? [] : [server.Name])).join(', ');
+  if (FailureTolerance < 0) return [`${group} has no majority: start ${failed}, or see docs/failures.md`];
+  if (Leader === '') return [`${group} has no leader: if that lasts, check the links between its servers`];
+  if (failed !== '')
+    return [`${group} tolerates ${count(FailureTolerance, 'more failure')}: start ${failed}`];
+  if (Servers.length < Size)
+    return [`${group} has ${Servers.length} of ${Size} servers: add one to its region`];
+  return [];
+}
+
+export function copyProblems(copies: readonly CopyRow[]): readonly string[] {
+  return copies.flatMap(({ Home, AgeMs, Problem, Skipped, SkippedExample, ...copy }) => {
+    const lines = [
+      Problem !== '' && `does not advance: ${printable(Problem)}`,
+      Problem === '' &&
+        (AgeMs ?? 0) > copyAgeMsWorrying &&
+        `is ${duration(AgeMs ?? 0)} old: ${Home} may write faster than the budget allows`,
+      Skipped > 0 && `lacks ${count(Skipped, 'invalid row')}, such as ${printable(SkippedExample)}`,
+    ];
+    return lines.flatMap((line) =>
+      line === false ? [] : `the copy of ${copyName(copy)} from ${Home} ${line}`,
+    );
+  });
+}
+
+function massFailure({ MassFailureHosts: hosts = 0 }: StatusView): readonly string[] {
+  if (hosts === 0) return [];
+  return [
+    `${hosts} light agents fell silent at once, and keep their last state for 5 minutes: check firewalls and routes to this gateway`,
+  ];
+}
+
+function plaintextHosts({ PlaintextHosts: hosts = [] }: StatusView): readonly string[] {
+  if (hosts.length === 0) return [];
+  const names =
+    hosts.slice(0, namesMax).join(', ') +
+    (hosts.length > namesMax ? ` and ${hosts.length - namesMax} more` : '');
+  return [
+    `light agents with verify_outgoing send tokens to this gateway over plain HTTP: ${names}. Give them https:// addresses in grapevine.gateways`,
+  ];
+}
+
+function problemsOf(status: StatusView, nowMs: number): readonly string[] {
+  const { Members, Zones, Origins, Conflicts, Quarantined, Divergence } = status;
+  const failed = Members.filter(({ State }) => State === 'failed').map(({ Name }) => Name);
+  const behind = Origins.filter(({ Missing }) => Missing > 0).length;
+  // After either side has started or returned, the first proof takes an exchange of heartbeats.
+  const justMet = new Set(
+    Members.filter(({ State, Since }) => State === 'alive' && nowMs - Date.parse(Since) < ageMsWorrying).map(
+      ({ ID }) => ID,
+    ),
+  );
+  const old = Origins.filter(
+    ({ Active, AgeMs, NodeID }) => Active && (AgeMs ?? Infinity) > ageMsWorrying && !justMet.has(NodeID),
+  ).length;
+  return [
+    ...(status.Waiting && Zones.length > 0 ? [`${status.Gateway.Name} waits: ${status.Waiting}`] : []),
+    ...(Zones.length === 0
+      ? ['no zone is known: this datacenter was not founded, or this gateway has not joined it']
+      : []),
+    ...Zones.filter(({ Problem }) => Problem !== '').map(
+      (zone) => `writes to ${zoneName(zone)} are refused: ${zone.Problem}`,
+    ),
+    ...(failed.length === 0
+      ? []
+      : [
+          `${count(failed.length, 'gateway')} failed: ${failed.slice(0, 5).join(', ')}${failed.length > 5 ? ', …' : ''}`,
+        ]),
+    ...(behind === 0
+      ? []
+      : [`entries of ${count(behind, 'writer')} are missing at this gateway, and are being fetched`]),
+    ...(old === 0
+      ? []
+      : [
+          `${count(old, 'writer')} silent for more than ${duration(ageMsWorrying)}: reads at this gateway may be stale`,
+        ]),
+    ...(Conflicts === 0
+      ? []
+      : [
+          `${count(Conflicts, 'write')} left behind by a takeover: \`grapevine zone conflicts\`, and -drop once they are dealt with`,
+        ]),
+    ...(Quarantined === 0
+      ? []
+      : [`${count(Quarantined, 'record')} quarantined: GET /v1/grapevine/quarantine`]),
+    ...(Divergence.Found === 0
+      ? []
+      : [
+          `state differed from a peer's ${count(Divergence.Found, 'time')}, ` +
+            `${count(Divergence.Repaired, 'register')} repaired${Divergence.Last === null ? '' : `, last ${Divergence.Last}`}`,
+        ]),
+  ];
+}

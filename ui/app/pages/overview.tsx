@@ -1,0 +1,190 @@
+import type { FleetStatus, Group, Member, Zone } from '../consul.ts';
+import { useLive } from '../live.ts';
+import { MigrationSummary } from '../migration/summary.tsx';
+import { Chip } from '../parts/chip.tsx';
+import { Copies } from '../parts/copies.tsx';
+import { Link } from '../parts/link.tsx';
+import { Loaded } from '../parts/loaded.tsx';
+import { plural, visible, zoneName } from '../parts/text.ts';
+import { useRights } from '../rights.ts';
+
+const statusEveryMs = 1000;
+
+/** So many gateways and zones of a region are drawn. The page of gateways lists all. */
+const drawnMax = 12;
+
+/** The fleet as a picture: each region with its groups, leaders and zones, and what needs attention. */
+export function OverviewPage() {
+  const status = useLive<FleetStatus>('/v1/grapevine/status', statusEveryMs);
+  const { migrates } = useRights();
+  return (
+    <div class={status.problem === undefined ? '' : 'stale'}>
+      <h2>Overview</h2>
+      <Loaded of={status}>
+        {(fleet) => {
+          const regions = [...new Set(fleet.Members.map(({ Region }) => Region))].toSorted();
+          return (
+            <>
+              <Attention problems={fleet.Problems} />
+              <div class="regions">
+                {regions.map((region) => (
+                  <RegionCard key={region} region={region} fleet={fleet} />
+                ))}
+              </div>
+              {regions.length > 1 && (
+                <p class="gossip">
+                  <span>
+                    Every region gets all changes by gossip. No write waits for another region’s vote.
+                  </span>
+                </p>
+              )}
+              {migrates && <MigrationSummary />}
+              <Copies copies={fleet.Copies} />
+            </>
+          );
+        }}
+      </Loaded>
+    </div>
+  );
+}
+
+function Attention({ problems }: { readonly problems: readonly string[] }) {
+  return (
+    <div role="status" class={`notice ${problems.length === 0 ? 'good' : 'bad'}`}>
+      <strong>{problems.length === 0 ? 'Nothing needs attention.' : 'Needs attention'}</strong>
+      {problems.length > 0 && (
+        <ul class="actions">
+          {problems.map((problem) => (
+            <li key={problem}>{visible(problem)}</li>
+          ))}
+        </ul>
+      )}
+    </div>
+  );
+}
+
+function RegionCard({ region, fleet }: { readonly region: string; readonly fleet: FleetStatus }) {
+  const groups = fleet.Groups.filter(({ Region }) => Region === region);
+  const seated = new Set(groups.flatMap(({ Servers }) => Servers.map(({ Name }) => Name)));
+  const members = fleet.Members.filter(({ Region, State }) => Region === region && State !== 'left');
+  const others = members.filter(({ Name }) => !seated.has(Name));
+  const ownedBy = (ids: readonly string[]): readonly Zone[] =>
+    fleet.Zones.filter(({ OwnerID }) => ids.includes(OwnerID));
+  return (
+    <section class="card region" aria-label={`Region ${visible(region)}`}>
+      <h3>Region {visible(region)}</h3>
+      <p class="hint">{distance(members, fleet)}</p>
+      {groups.map((group) => (
+        <div key={group.ID} class="group">
+          <p>
+            <strong>Group {visible(group.Name)}</strong> <Tolerance group={group} />
+          </p>
+          <ul class="servers">
+            {group.Servers.map(({ Name, Alive }) => (
+              <Server
+                key={Name}
+                name={Name}
+                role={Name === group.Leader ? 'leader' : 'standby'}
+                state={stateOf(members, Name, Alive)}
+              />
+            ))}
+          </ul>
+          <Zones zones={ownedBy([group.ID])} count={fleet.Zones.length} />
+        </div>
+      ))}
+      {others.length > 0 && (
+        <div class="group none">
+          <p>
+            <strong>In no group</strong>
+          </p>
+          <ul class="servers">
+            {[
+              ...others.filter(({ State }) => State !== 'alive'),
+              ...others.filter(({ State }) => State === 'alive'),
+            ]
+              .slice(0, drawnMax)
+              .map(({ Name, State }) => (
+                <Server key={Name} name={Name} role="gateway" state={State} />
+              ))}
+          </ul>
+          <More count={others.length} noun="gateway" />
+          <Zones zones={ownedBy(others.map(({ ID }) => ID))} count={fleet.Zones.length} />
+        </div>
+      )}
+    </section>
+  );
+}
+
+/** A group misses a server sooner than gossip declares it failed. */
+function stateOf(members: readonly Member[], name: string, isAliveInGroup: boolean): string {
+  const state = members.find(({ Name }) => Name === name)?.State ?? 'left';
+  return state === 'alive' && !isAliveInGroup ? 'unreachable' : state;
+}
+
+/** How far the region is from the gateway that serves this page, and how old this gateway's copy of its writes is. */
+function distance(members: readonly Member[], { Origins }: FleetStatus): string {
+  if (members.some(({ Self }) => Self)) return 'This gateway’s region';
+  const live = members.filter(({ State }) => State === 'alive');
+  const trips = live.flatMap(({ RTTMs }) => RTTMs ?? []);
+  const logs = Origins.filter(({ Region, Active }) => Active && Region === members[0]?.Region);
+  const ages = logs.flatMap(({ AgeMs }) => AgeMs ?? []);
+  const missing = logs.reduce((sum, { Missing }) => sum + Missing, 0);
+  return [
+    live.length === 0 && 'Not reachable',
+    trips.length > 0 && `Round trip ${Math.round(Math.min(...trips))} ms`,
+    ages.length > 0 && `lag at most ${(Math.max(...ages) / 1000).toFixed(1)} s`,
+    missing > 0 && `${plural(missing, 'change')} missing`,
+  ]
+    .filter(Boolean)
+    .join(', ');
+}
+
+function Tolerance({ group: { FailureTolerance: failures, Leader } }: { readonly group: Group }) {
+  if (failures < 0) return <Chip tone="bad">no majority</Chip>;
+  if (Leader === '') return <Chip tone="bad">no leader</Chip>;
+  return <Chip tone={failures > 0 ? 'good' : 'unknown'}>tolerates {plural(failures, 'failure')}</Chip>;
+}
+
+function Server({
+  name,
+  role,
+  state,
+}: {
+  readonly name: string;
+  readonly role: string;
+  readonly state: string;
+}) {
+  const isAlive = state === 'alive';
+  return (
+    <li class={isAlive ? role : 'down'}>
+      <span>{visible(name)}</span> <span class="hint">{isAlive ? role : visible(state)}</span>
+    </li>
+  );
+}
+
+function Zones({ zones, count }: { readonly zones: readonly Zone[]; readonly count: number }) {
+  if (zones.length === 0) return <p class="hint">Owns no zone</p>;
+  return (
+    <>
+      <p class="chips">
+        <span class="hint">Writes</span>
+        {zones.slice(0, drawnMax).map((zone) => (
+          <Chip key={zoneName(zone, count)} tone={zone.Problem === '' ? 'off' : 'bad'}>
+            {zoneName(zone, count)}
+            {zone.Problem !== '' && ': refused'}
+          </Chip>
+        ))}
+      </p>
+      <More count={zones.length} noun="zone" />
+    </>
+  );
+}
+
+function More({ count, noun }: { readonly count: number; readonly noun: string }) {
+  if (count <= drawnMax) return null;
+  return (
+    <p class="hint">
+      <Link to={{ page: 'members', name: '' }}>All {plural(count, noun)}</Link>
+    </p>
+  );
+}

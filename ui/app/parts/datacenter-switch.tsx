@@ -1,0 +1,26 @@
+import { go, ownDatacenter as own, type Place, servesOtherDatacenters } from '../place.ts';
+import { useRights } from '../rights.ts';
+import { visible } from './text.ts';
+
+/** The datacenter that the pages show, and a way to another one. */
+export function DatacenterSwitch({ place }: { readonly place: Place }) {
+  const { datacenters } = useRights();
+  const shown = place.datacenter || own;
+  const all = [...new Set([own, shown, ...datacenters])].toSorted();
+  if (all.length === 1) return <span class="chip">{visible(own)}</span>;
+  const choose = (name: string): void =>
+    go({
+      page: name === own || servesOtherDatacenters(place.page) ? place.page : 'services',
+      name: '',
+      datacenter: name === own ? '' : name,
+    });
+  return (
+    <select aria-label="Datacenter" value={shown} onChange={(event) => choose(event.currentTarget.value)}>
+      {all.map((name) => (
+        <option key={name} value={name}>
+          {visible(name)}
+        </option>
+      ))}
+    </select>
+  );
+}
