@@ -74,6 +74,11 @@ export function parseRules(text: string): Result<Rules, string> {
   return refusal === undefined ? ok(read.value.rules) : err(refusal);
 }
 
+/** The status for an error of `parseRules`: 500 as in Consul, or 400 where the text exceeds a limit that Consul does not have. */
+export function statusOfRefusal(error: string): 400 | 500 {
+  return /(more than \d+ (levels deep|labels|tokens|values)|longer than 4 MiB)$/.test(error) ? 400 : 500;
+}
+
 /** What an operator should know of a stored policy. */
 export interface PolicyWarning {
   /** One line that names the policy. */

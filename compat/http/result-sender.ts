@@ -266,7 +266,7 @@ export class ResultSender {
       if (result instanceof Error) this.#defect(exchange, result);
       else this.guard(exchange, () => use(result));
     };
-    const waiter = this.#options.live.request(read, deliver, accepts);
+    const waiter = this.#options.live.request(read, deliver, accepts, headBytes(req));
     if (isDelivered) return waiter;
     // A response to a closed connection emits no 'close'.
     if (req.socket.destroyed) onClose();
@@ -338,4 +338,10 @@ function baseHeaders(policy: DefaultPolicy, { responseHeaders }: ResultSenderOpt
   const headers: FlatHeaders = ['Vary', 'Accept-Encoding', 'X-Consul-Default-Acl-Policy', policy];
   pushHeaders(headers, responseHeaders);
   return headers;
+}
+
+function headBytes({ url = '', headers }: Exchange['req']): number {
+  let bytes = url.length;
+  for (const name in headers) bytes += name.length + (headers[name]?.length ?? 0);
+  return bytes;
 }

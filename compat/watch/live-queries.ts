@@ -70,14 +70,17 @@ export class LiveQueries {
     return this.#memo.peek(read.key) !== undefined;
   }
 
-  /** See `Memo.request`. */
+  /** See `Memo.request`. `requestBytes`: a read refers to its request, whose URL and headers may take a megabyte. */
   request(
     read: Read,
     deliver: (result: SharedAnswer | Error) => void,
     accepts?: (shared: SharedAnswer) => boolean,
+    requestBytes = 0,
   ): Waiter {
     const query: Query<SharedAnswer> = {
       key: read.key,
+      // The URL is kept as it came, decoded, and in the key.
+      size: 4 * requestBytes,
       evaluate: (dependencies, isAbandoned) => {
         const answer = read.evaluate(this.#view, dependencies, this.#pages);
         return 'body' in answer ? { answer } : this.storeBody(answer, isAbandoned);

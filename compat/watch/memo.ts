@@ -6,6 +6,8 @@ import { isAboutKeys, TopicIndex } from './topic-index.ts';
 /** Something that is computed from the state. Queries with equal keys share their value. */
 export interface Query<T> {
   readonly key: string;
+  /** The memory that the query itself keeps alive, in the unit of `sizeOf`. Default: none. */
+  readonly size?: number;
   /**
    * Computes the value for the state at the time of the call, and adds every topic that it depends on to `dependencies`. It may
    * stop with an error once `isAbandoned` returns true.
@@ -259,7 +261,7 @@ export class Memo<T> {
 
   #keep(entry: Entry<T>, value: T): void {
     const { sizeOf, sizeMax, counted } = this.#options;
-    const size = sizeOf(value);
+    const size = sizeOf(value) + (entry.query.size ?? 0);
     if (size > sizeMax) return;
     counted?.(value)?.hold();
     entry.kept = { value, size };

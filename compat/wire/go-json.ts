@@ -1,4 +1,3 @@
-import { parse as parseLossless } from 'lossless-json';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { parseGoDuration, type Nanoseconds } from './go-duration.ts';
@@ -29,20 +28,13 @@ export function parseJson(text: string): Result<JsonValue, string> {
   if (isTooDeep(text)) return err('exceeded max depth');
   const wellFormed = surrogateEscape.test(text) ? replaceLoneSurrogates(text) : text;
   try {
-    // Plain JSON.parse is several times as fast and exact where no number is that large.
-    if (!longDigits.test(wellFormed)) return ok(JSON.parse(wellFormed) as JsonValue);
-    return ok(parseLossless(wellFormed, null, losslessOptions) as JsonValue);
+    // Without a reviver JSON.parse is several times as fast, and exact where no number is that large.
+    return ok(JSON.parse(wellFormed, longDigits.test(wellFormed) ? exactNumber : undefined) as JsonValue);
   } catch (error) {
     if (text.trim() === '') return err('EOF');
     return err(errorText(error));
   }
 }
-
-/** The last of several equal names wins, in Go as in JSON.parse. */
-const losslessOptions = {
-  parseNumber: exactNumber,
-  onDuplicateKey: ({ newValue }: { newValue: unknown }): unknown => newValue,
-};
 
 function isTooDeep(text: string): boolean {
   // A shortcut: text with fewer brackets in all cannot be too deep.
@@ -80,9 +72,11 @@ function replaceLoneSurrogates(text: string): string {
   return text.replaceAll(escapes, (escape) => (escape.length === 6 ? '\\ufffd' : escape));
 }
 
-function exactNumber(text: string): number | bigint {
-  const value = Number(text);
-  return /^-?\d+$/.test(text) && !Number.isSafeInteger(value) ? BigInt(text) : value;
+function exactNumber(_name: string, value: unknown, context?: { readonly source?: string }): unknown {
+  if (typeof value !== 'number' || Number.isSafeInteger(value)) return value;
+  // No field is wider than 64 bits, and the time to convert digits grows faster than their number.
+  const { source = '' } = context ?? {};
+  return /^-?\d{1,40}$/.test(source) ? BigInt(source) : value;
 }
 
 /**

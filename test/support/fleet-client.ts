@@ -42,7 +42,7 @@ export class FleetClient {
     this.#headers = token === undefined ? {} : { 'X-Consul-Token': token };
   }
 
-  ask(method: string, path: string, body?: string, signal?: AbortSignal): Promise<FleetAnswer> {
+  ask(method: string, path: string, body?: string | Buffer, signal?: AbortSignal): Promise<FleetAnswer> {
     return new Promise((resolve, reject) => {
       const options = { method, agent: this.#agent, headers: this.#headers, ...(signal && { signal }) };
       const send = this.#agent instanceof TlsAgent ? tlsRequest : request;

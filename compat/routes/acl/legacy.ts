@@ -10,7 +10,7 @@ import {
 import { Kind } from '../../../src/state/kinds.ts';
 import { uuidProblem } from '../../../src/state/sessions/id.ts';
 import type { ReadView } from '../../../src/state/store.ts';
-import { parseRules } from '../../acl/rules.ts';
+import { parseRules, statusOfRefusal } from '../../acl/rules.ts';
 import { translateRules } from '../../acl/translate-rules.ts';
 import { shownSecret } from '../../wire/acl-json.ts';
 import type { JsonObject } from '../../wire/go-json.ts';
@@ -85,7 +85,8 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
   if (given === '' && path.endsWith('/update')) return failure(400, 'ACL ID must be set');
   if (type !== 'client' && type !== 'management') return failure(500, 'Invalid ACL Type');
   const parsed = parseRules(rules);
-  if (!parsed.ok) return failure(500, `ACL rule compilation failed: ${parsed.error}`);
+  if (!parsed.ok)
+    return failure(statusOfRefusal(parsed.error), `ACL rule compilation failed: ${parsed.error}`);
   const secretId = given || context.newId();
   const held = findAcl(context.view, 'token', secretId)?.value;
   if (held !== undefined && isNewer(held)) {

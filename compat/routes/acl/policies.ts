@@ -1,7 +1,7 @@
 import { findAcl, getAcl, listAcl, type AclPolicy } from '../../../src/state/acl/values.ts';
 import { builtInPolicies } from '../../../src/state/acl/built-in.ts';
 import { canonicalSessionId, uuidProblem } from '../../../src/state/sessions/id.ts';
-import { parseRules } from '../../acl/rules.ts';
+import { parseRules, statusOfRefusal } from '../../acl/rules.ts';
 import { listedPolicyJson, policyJson } from '../../wire/acl-json.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { changing, listing, needsAcl, refusedWrite, removing, showing } from './common.ts';
@@ -84,7 +84,7 @@ function contentProblem({ id, name, rules }: AclPolicy, heldName: string | undef
   }
   // What Consul wrote into these before may be more than is parsed here; they cannot be changed anyway.
   const parsed = builtInPolicies.some((each) => each.id === id) ? undefined : parseRules(rules);
-  return parsed?.ok === false ? failure(500, parsed.error) : undefined;
+  return parsed?.ok === false ? failure(statusOfRefusal(parsed.error), parsed.error) : undefined;
 }
 
 async function deleteRoute(request: ApiRequest, context: RouteContext, acl: AclPort): Promise<Reply> {
