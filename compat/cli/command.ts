@@ -4,6 +4,7 @@ import { printFailure } from './shared/hints.ts';
 import { FlagsFirstCommand } from './shared/flags-first.ts';
 import { boolFlag, formatFlag, textFlag, type Format } from './shared/flags.ts';
 import { addClientFlags } from './shared/client-flags.ts';
+import { terminalText } from './terminal/format.ts';
 import type { Api, ApiFlags } from './shared/api.ts';
 
 /** What a command prints at its end. */
@@ -94,7 +95,7 @@ async function runCommand<Flags extends object>(
         return openApi(flags);
       },
       say: (line) => {
-        if (flags.format === 'pretty') console.log(line);
+        if (flags.format === 'pretty') console.log(terminalText(line));
       },
     });
     // Consul skips these in silence, and with them all flags that follow.
@@ -103,7 +104,10 @@ async function runCommand<Flags extends object>(
     }
     if (typeof printed === 'number') return printed;
     const text = flags.format === 'json' ? await asJson(printed.json) : printed.text;
-    if (typeof text === 'string') console.log(text);
+    // A pipe gets names and values unchanged, as from Consul's commands: scripts pass them on.
+    if (text !== undefined && process.stdout.isTTY)
+      console.log(terminalText(Buffer.from(text).toString().replaceAll('\r\n', '\n')));
+    else if (typeof text === 'string') console.log(text);
     else if (text !== undefined) process.stdout.write(Buffer.concat([text, lineBreak]));
     return 0;
   } catch (error) {

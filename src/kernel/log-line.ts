@@ -1,3 +1,5 @@
+import { escapeControls } from './escape-controls.ts';
+
 export type LogLevel = 'trace' | 'debug' | 'info' | 'warn' | 'error';
 
 /** One line of the log. */
@@ -19,7 +21,7 @@ export function renderLogText({ level, time, name, message, fields }: LogLine): 
   const facts = Object.entries(fields).map(([key, value]) => `${key}=${quoted(value)}`);
   const text = message.replaceAll(/[\r\n]+/g, ' ');
   const tail = facts.length === 0 ? '' : `: ${facts.join(' ')}`;
-  return `${time} ${`[${level.toUpperCase()}]`.padEnd(7)} ${name}: ${text}${tail}`;
+  return escapeControls(`${time} ${`[${level.toUpperCase()}]`.padEnd(7)} ${name}: ${text}${tail}`);
 }
 
 function quoted(value: string | number | boolean | null): string {
@@ -36,5 +38,5 @@ export function renderLogJson({ level, time, name, message, fields }: LogLine): 
     '@module': name,
     '@timestamp': time.replace('Z', '000Z'),
   };
-  return JSON.stringify({ ...own, ...fields });
+  return escapeControls(JSON.stringify({ ...own, ...fields }));
 }

@@ -8,6 +8,7 @@ import { addClientFlags, type ClientFlags } from '../../../compat/cli/shared/cli
 import { Api } from '../../../compat/cli/shared/api.ts';
 import { during, exitCodeOf } from '../../../compat/cli/shared/failure.ts';
 import { calledAsConsul } from '../../../compat/cli/shared/program-name.ts';
+import { terminalText } from '../../../compat/cli/terminal/format.ts';
 import { columns, roundTrip } from '../../../compat/cli/shared/table.ts';
 
 /** One of `/v1/agent/members`. */
@@ -90,9 +91,9 @@ async function members(flags: MembersFlags): Promise<number> {
   const known = new Map(more.map((row) => [row.Name, row]));
   if (flags.json === true || flags.format === 'json') {
     const rows = shown.map((member) => known.get(member.Name) ?? member);
-    console.log(JSON.stringify(rows, null, 2));
+    console.log(terminalText(JSON.stringify(rows, null, 2)));
   } else {
-    console.log(renderMembers(shown, flags.detailed === true, known));
+    console.log(terminalText(renderMembers(shown, flags.detailed === true, known)));
   }
   return 0;
 }

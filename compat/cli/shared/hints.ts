@@ -1,3 +1,5 @@
+import { terminalText } from '../terminal/format.ts';
+
 // Commands word their failures as Consul's do. The cause and the next step follow on a line of their own. The HTTP client,
 // which sees every response, notes them here, so no command has to.
 
@@ -19,7 +21,7 @@ export function noteHint(hint: Hint | undefined): void {
 
 /** Prints a failure on stderr, and the hint for it. */
 export function printFailure(message: string): void {
-  console.error(message);
+  console.error(terminalText(message));
   if (latest?.quotes.some((quote) => message.includes(quote)) === true) printOnce(latest);
 }
 

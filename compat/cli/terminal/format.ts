@@ -38,16 +38,8 @@ export function percent(share: number): string {
   return `${Number(value.toPrecision(2))} %`;
 }
 
-/**
- * A text for a terminal, of one line or many. What somebody else wrote, a reason or the name of a key, must neither control the
- * terminal nor turn the order of what is read. Such characters are shown as JSON has them, so that JSON stays what it was.
- */
-export function terminalText(text: string): string {
-  return text.replaceAll(
-    /[^\P{Cc}\n\t]|[\p{Bidi_Control}\u2028\u2029]/gu,
-    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
-}
+/** A text for a terminal, of one line or many. It may contain what somebody else wrote, such as a reason or the name of a key. */
+export { escapeControls as terminalText } from '../../../src/kernel/escape-controls.ts';
 
 /** A key for a terminal: in quotes, with control characters escaped, when it has spaces or such characters. */
 export function shownKey(key: string): string {

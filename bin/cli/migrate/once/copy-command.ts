@@ -32,7 +32,7 @@ export async function copyCommand(flags: CopyFlags, host: Host): Promise<ExitCod
   const sides = openSides(settings.value, host.clock, host.signal, (_side, text) => host.progress.line(text));
   const list = flags.list === undefined ? null : createWriteStream(flags.list, { flags: 'a' });
   list?.on('error', (error) => host.complain(`-list: ${error.message}`));
-  const again = ['grapevine', ...host.args].map(shellWord).join(' ');
+  const again = ['grapevine', ...withoutSecrets(host.args)].map(shellWord).join(' ');
   try {
     const source = withoutGatewayKeys(new HttpConsulReader(sides.source));
     const target = new HttpTarget(sides.target);
@@ -106,4 +106,13 @@ function nextStep(flags: CopyFlags, from: string, to: string, undecided: boolean
   if (undecided)
     return 'Next: decide on what was withheld or refused above, then run the same command again.';
   return `Next: grapevine migrate compare ${sides}`;
+}
+
+/** The arguments for a hint, with a placeholder for each token and password. */
+function withoutSecrets(args: readonly string[]): readonly string[] {
+  return args.map((arg, i) =>
+    /^--?([a-z]+-)?token$/.test(args[i - 1] ?? '')
+      ? 'TOKEN'
+      : arg.replace(/^(--?([a-z]+-)?token=).+/s, '$1TOKEN').replace(/[^\s/=@]+:[^\s/]*@/, 'USER:PASSWORD@'),
+  );
 }
