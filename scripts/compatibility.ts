@@ -2,12 +2,13 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import type { Route, RouteState } from '../compat/routes/route.ts';
 import { routeTable } from '../compat/routes/table.ts';
 import { clients } from './compatibility-clients.ts';
+import { permissionsPage } from './permissions.ts';
 import { suites } from '../test/conformance/areas.ts';
 import { readRecording } from '../test/conformance/recording.ts';
 import { knownDifferences, type KnownDifference } from '../test/conformance/known-differences.ts';
 
-// Writes docs/compatibility.md from the table of the router and from the differences that the conformance tests declare. With
-// `--check` it writes nothing, and fails when the file is out of date.
+// Writes docs/compatibility.md from the table of the router and from the differences that the conformance tests declare, and
+// docs/permissions.md. With `--check` it writes nothing, and fails when a file is out of date.
 
 const { version } = readRecording(suites.kv);
 
@@ -114,12 +115,13 @@ const text = [
   ...differences(),
 ].join('\n');
 
-if (process.argv.includes('--check')) {
-  const held = readFileSync(file, 'utf8');
-  if (held !== text) {
-    console.error(`${file} is out of date: run "npm run docs"`);
+for (const [path, wanted] of [
+  [file, text],
+  ['docs/permissions.md', permissionsPage],
+] as const) {
+  if (!process.argv.includes('--check')) writeFileSync(path, wanted);
+  else if (readFileSync(path, 'utf8') !== wanted) {
+    console.error(`${path} is out of date: run "npm run docs"`);
     process.exitCode = 1;
   }
-} else {
-  writeFileSync(file, text);
 }

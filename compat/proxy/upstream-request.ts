@@ -1,3 +1,4 @@
+import { anonymousSecret } from '../../src/state/acl/values.ts';
 import { parseGoDuration } from '../wire/go-duration.ts';
 import type { ApiRequest, Method } from '../wire/http.ts';
 import { encodeKeyPath } from '../wire/key-path.ts';
@@ -36,6 +37,14 @@ export const jitterFraction = 16;
 const unorderedIndexes = '/v1/event/list';
 
 /**
+ * The token under which a client's request is forwarded. `token` is the client's own, or else this agent's default token. Without
+ * any token the request would get the default token of the server that receives it, which is not meant for this client.
+ */
+export function forwardedToken(token: string): string {
+  return token || anonymousSecret;
+}
+
+/**
  * A client's request as it is passed on. An index above `highWater`, the highest that the source has shown, is left out: the
  * client has it from a gateway, and Consul would let it wait for its whole time. Infinity keeps every index.
  */
@@ -52,10 +61,8 @@ export function upstreamRequest(request: ApiRequest, highWater: number): Upstrea
     const value = request.header(name);
     if (value !== undefined) headers[name] = value;
   }
-  // A request without a token has this gateway's default one.
-  const isGiven =
-    query.has('token') || headers['x-consul-token'] !== undefined || headers['authorization'] !== undefined;
-  if (!isGiven && request.token !== '') headers['x-consul-token'] = request.token;
+  // A token in the query may have characters that no header can carry. It takes precedence upstream too.
+  if (query.get('token') === '') headers['x-consul-token'] = forwardedToken(request.token);
   // Prepared queries may sort by the address of the client, which the source sees only so.
   if (request.path.startsWith('/v1/query/'))
     headers['x-forwarded-for'] = request.header('x-forwarded-for') ?? request.remoteAddress;

@@ -147,3 +147,13 @@ export class Visible {
     return { headers: { 'X-Consul-Results-Filtered-By-ACLs': 'true' } };
   }
 }
+
+/** Whether no node or service is hidden. The id of an instance or check does not tell its service, so only such a caller sees it. */
+export function readsCatalog({ rights }: Caller): boolean {
+  return rights.allowsEvery('node', 'read') && rights.allowsEvery('service', 'read');
+}
+
+/** Whether no key, node or service is hidden. */
+export function readsEverything(caller: Caller): boolean {
+  return caller.rights.allowsEvery('key', 'read') && readsCatalog(caller);
+}

@@ -25,7 +25,8 @@ import {
   type MirrorKindName,
 } from './mirror-decode.ts';
 import { rowDigest, type MirrorDigest } from './mirror-digest.ts';
-import { denied, needsOperator } from '../rights.ts';
+import { lacksForRecords, liveMigrationRefusal } from './mirror-rights.ts';
+import { denied, needsOperator, readsEverything } from '../rights.ts';
 import type { Route } from '../route.ts';
 
 // Grapevine's own endpoints for `grapevine migrate`: read what is stored here, and apply batches of what a source
@@ -37,7 +38,7 @@ const pageMax = 1000;
 const sourceLengthMax = 256;
 
 /** GET /v1/grapevine/mirror/state?source= — how far a source was copied. */
-function stateRoute({ query }: ApiRequest, context: RouteContext): RouteResult {
+function stateRoute({ query, caller }: ApiRequest, context: RouteContext): RouteResult {
   const source = query.get('source');
   const problem = sourceProblem(source);
   if (problem !== undefined) return problem;
@@ -49,9 +50,10 @@ function stateRoute({ query }: ApiRequest, context: RouteContext): RouteResult {
   const answer = {
     Source: source,
     Timeline: state.timeline,
-    Cursors: state.cursors,
+    // A cursor names keys and services. Without one a copy starts from the beginning, which is always safe.
+    Cursors: readsEverything(caller) ? state.cursors : {},
     GatewayNode: gateway.nodeName,
-    GatewayNodes: gatewayNodes(context),
+    GatewayNodes: gatewayNodes(context).filter((name) => caller.rights.allows('node', name, 'read')),
     Datacenter: gateway.datacenter,
     OtherSources: otherSources,
   };
@@ -90,7 +92,7 @@ function heldRoute(
 function mayRead({ rights }: Caller, kind: MirrorKindName, key: string): boolean {
   if (kind === 'kv') return rights.allows('key', key, 'read');
   const mayReadNode = rights.allows('node', key.split('/', 1)[0] ?? '', 'read');
-  return mayReadNode && (kind === 'node' || rights.allows('service', '', 'read'));
+  return mayReadNode && (kind === 'node' || rights.allowsEvery('service', 'read'));
 }
 
 function lacksOnPage(caller: Caller, kind: MirrorKindName): Reply {
@@ -188,7 +190,7 @@ interface Refused {
 }
 
 /** POST /v1/grapevine/mirror/apply — applies a batch and stores its progress in one commit. */
-function applyRoute({ body, query }: ApiRequest, context: RouteContext): RouteResult {
+function applyRoute({ body, query, caller }: ApiRequest, context: RouteContext): RouteResult {
   const parsed = decodeJsonBody(body);
   if (!parsed.ok) return failure(400, `Request decode failed: ${parsed.error}`);
   const fields = new GoFields(parsed.value, 'MirrorApply');
@@ -219,6 +221,9 @@ function applyRoute({ body, query }: ApiRequest, context: RouteContext): RouteRe
     if (decoded.ok) records.push(decoded.value);
     else refused.push({ Kind: kind, Key: key, Why: decoded.error });
   }
+  const refusal =
+    lacksForRecords(caller, context.view, records) ?? liveMigrationRefusal(context.view, source, records);
+  if (refusal !== undefined) return refusal;
   return {
     kind: 'write',
     command: { kind: 'mirror-apply', source, timeline, records, cursors },

@@ -1,4 +1,4 @@
-import { Kind } from '../../../src/state/kinds.ts';
+import { isCatalog, Kind } from '../../../src/state/kinds.ts';
 import type { Caller } from '../../acl/access-control.ts';
 import { externalNodes } from '../../../src/state/zones/zones.ts';
 import type { FleetOutcome, FleetPort, ReplayResult } from '../../fleet/fleet-port.ts';
@@ -14,7 +14,7 @@ import {
 } from '../../wire/http.ts';
 import { decodeBody, undecodable } from '../catalog/write.ts';
 import type { RouteContext } from '../context.ts';
-import { lacks, needsOperator } from '../rights.ts';
+import { denied, lacks, needsOperator } from '../rights.ts';
 import type { Route } from '../route.ts';
 
 /** GET /v1/grapevine/zones — all zones with their owners, sorted by prefix. */
@@ -121,9 +121,29 @@ function conflictsRoute(request: ApiRequest, { agent }: RouteContext): RouteResu
     : json(rows.filter(seenBy(caller)).map(conflictRow), request.query.has('pretty'));
 }
 
-/** Operators see the keys, and the values, that their token may read. */
-function seenBy({ rights }: Caller): (row: { readonly kind: number; readonly key: string }) => boolean {
-  return ({ kind, key }) => kind !== Kind.kv || rights.allows('key', key, 'read');
+interface Named {
+  readonly kind: number;
+  readonly key: string;
+}
+
+/** The name of a row other than a key does not tell whose it is, so such a row requires the permission on all of its kind. */
+function lacksForRow(caller: Caller, { kind, key }: Named, access: 'read' | 'write'): Reply | undefined {
+  if (kind === Kind.kv) return lacks(caller, 'key', access, key);
+  // Prepared queries hold tokens.
+  if (kind === Kind.acl || kind === Kind.preparedQuery)
+    return caller.rights.allowsPlain('acl', 'write') ? undefined : denied(caller, 'acl', 'write');
+  const isOfServices = isCatalog(kind) || kind === Kind.copiedService;
+  const resources = isOfServices
+    ? (['node', 'service'] as const)
+    : kind === Kind.session
+      ? (['session'] as const)
+      : [];
+  const lacking = resources.find((resource) => !caller.rights.allowsEvery(resource, access));
+  return lacking && denied(caller, lacking, access, '');
+}
+
+function seenBy(caller: Caller): (row: Named) => boolean {
+  return (row) => lacksForRow(caller, row, 'read') === undefined;
 }
 
 async function* exported(fleet: FleetPort, caller: Caller): AsyncGenerator<Uint8Array, void, undefined> {
@@ -166,10 +186,7 @@ function lacksForConflicts(
     const rows = fleet.conflicts(after, pageDefault);
     for (const { id, kind, key } of rows) {
       if (ids !== undefined && !ids.includes(id)) continue;
-      const refusal =
-        kind === Kind.kv
-          ? lacks(caller, 'key', 'write', key)
-          : (lacks(caller, 'node', 'write', '') ?? lacks(caller, 'service', 'write', ''));
+      const refusal = lacksForRow(caller, { kind, key }, 'write');
       if (refusal !== undefined) return refusal;
     }
     const last = rows.at(-1);
