@@ -76,7 +76,9 @@ export function openMigration(parts: MigrationOptions): Migration {
       observerOf: (...asked) => running?.interceptor.observerOf?.(...asked),
     },
     access: {
-      defaultToken: settings.acl.defaultToken,
+      get defaultToken() {
+        return settings.acl.defaultToken;
+      },
       get defaultPolicy() {
         return running?.access.defaultPolicy ?? noAccessControl.defaultPolicy;
       },

@@ -4,7 +4,7 @@ import type {
   MigrationOrder,
   MigrationQuestion,
 } from '../../compat/routes/grapevine/migration-port.ts';
-import { deniedText } from '../../compat/routes/rights.ts';
+import { deniedText, readsCatalog, readsEverything } from '../../compat/routes/rights.ts';
 import type { UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
 import type { Overview } from '../gates/gate-overview.ts';
 import type { HostFacts } from '../operators/host-facts.ts';
@@ -74,7 +74,7 @@ const forms: Partial<Record<MigrationQuestion | MigrationOrder, (body: never, ca
     keys: body.keys.filter((key) => sees(caller, key)),
     catalog: body.catalog && {
       ...body.catalog,
-      entries: body.catalog.entries.filter(() => seesCatalog(caller)),
+      entries: body.catalog.entries.filter(() => readsCatalog(caller)),
     },
   }),
 };
@@ -84,11 +84,11 @@ function withoutNames(text: string): string {
 }
 
 function planShown(plan: Plan, caller: Caller): Plan {
-  const shown = (line: string): string => (seesAll(caller) ? line : withoutNames(line));
+  const shown = (line: string): string => (readsEverything(caller) ? line : withoutNames(line));
   return {
     ...plan,
     ...(plan.needs && { needs: plan.needs.map((need) => ({ ...need, what: shown(need.what) })) }),
-    ...(plan.leftBehind && !seesCatalog(caller) && { leftBehind: plan.leftBehind.map(withoutNames) }),
+    ...(plan.leftBehind && !readsCatalog(caller) && { leftBehind: plan.leftBehind.map(withoutNames) }),
     prefixes: plan.prefixes.filter(({ prefix }) => sees(caller, prefix)),
     remarks: plan.remarks.map((remark) => ({
       ...remark,
@@ -147,20 +147,11 @@ function gatesShown(gates: readonly Gate[], caller: Caller): readonly Gate[] {
       .filter((key) => !sees(caller, key))
       .reduce(
         (text, key) => text.replaceAll(JSON.stringify(key), hidden),
-        namesCatalog && !seesCatalog(caller) ? withoutNames(gate.detail) : gate.detail,
+        namesCatalog && !readsCatalog(caller) ? withoutNames(gate.detail) : gate.detail,
       ),
   }));
 }
 
 function sees({ rights }: Caller, key: string): boolean {
   return rights.allows('key', key, 'read');
-}
-
-function seesAll({ rights }: Caller): boolean {
-  return rights.allows('key', '', 'read');
-}
-
-/** The entries that differ are named by ids, from which their service does not follow: they are for those who see all. */
-function seesCatalog({ rights }: Caller): boolean {
-  return rights.allows('node', '', 'read') && rights.allows('service', '', 'read');
 }

@@ -6,6 +6,12 @@ type Compared = Extract<VerdictsFact, { kind: 'compared' }>;
 
 const shownMax = 5;
 
+/** For a Consul server that has `acl.tokens.default`. */
+const defaultTokenAdvice =
+  "The gateways do not use the default token of Consul's server (acl.tokens.default). Clients that sent DNS queries, or requests " +
+  'without a token, to that server get only what the anonymous token allows. Give these clients a token, and set acl.tokens.dns. ' +
+  'If you copy the default token to the gateways, every client gets it, also those that their Consul agent denies today';
+
 /** The gate `acl-verdicts`: the gateways allow exactly what Consul allows. */
 export function judgeVerdicts(fact: VerdictsFact | undefined): GateFinding {
   if (fact === undefined) return { state: 'unknown', detail: 'Consul was not asked' };
@@ -16,9 +22,7 @@ export function judgeVerdicts(fact: VerdictsFact | undefined): GateFinding {
   if (disagreements.length > 0) {
     const shown = onePerToken(disagreements).slice(0, shownMax);
     const remedies = [
-      ...(disagreements.some(({ isTokenless }) => isTokenless)
-        ? ["If Consul's agent has acl.tokens.default, give the gateways the same"]
-        : []),
+      ...(disagreements.some(({ isTokenless }) => isTokenless) ? [defaultTokenAdvice] : []),
       'Rewrite the policy in plain HCL, or report the difference. After a change of a policy, a client agent takes 30 s to see it',
     ];
     return {
@@ -32,9 +36,7 @@ export function judgeVerdicts(fact: VerdictsFact | undefined): GateFinding {
   if (failures.length > 0)
     return { state: 'unknown', detail: `not compared: ${some(failures, '; ')}`, unchecked };
   if (fact.disagreements.length > 0) {
-    const warning =
-      "Consul's agent has acl.tokens.default, and the gateways have none. No HTTP client has relied on it so far, but DNS and " +
-      'requests without a token get only what the anonymous token allows. Give the gateways the same token, or one for DNS';
+    const warning = `${defaultTokenAdvice}. No HTTP client has asked a gateway for data without a token so far`;
     return { state: 'green', warns: true, detail: [warning, ...notes(fact)].join('. '), unchecked };
   }
   const agreed = `the gateways and Consul agree on ${plural(fact.checked, 'token')}, anonymous requests included`;

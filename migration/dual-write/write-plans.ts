@@ -10,7 +10,12 @@ import type { TxnOp } from '../../src/state/kv/txn.ts';
 import type { Zones } from '../../src/state/zones/zones.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { Phases } from '../ports/parts.ts';
-import { upstreamRequest, without, type UpstreamRequest } from '../../compat/proxy/upstream-request.ts';
+import {
+  forwardedToken,
+  upstreamRequest,
+  without,
+  type UpstreamRequest,
+} from '../../compat/proxy/upstream-request.ts';
 import { isGatewayKey } from '../consul/rules/gateway-keys.ts';
 import { kvAbsence, kvRecord } from '../consul/rules/kv-record.ts';
 import {
@@ -106,7 +111,7 @@ function planPut(
   const pretty = request.query.has('pretty');
   return {
     request,
-    token: request.token,
+    token: forwardedToken(request.token),
     startedMs: context.gateway.monoMs(),
     rules,
     ops: [putOp(command, index)],
@@ -137,7 +142,7 @@ function planDelete(
   const index = tree || cas === undefined ? 0n : sourceIndex(context, command.key, cas);
   return {
     request,
-    token: request.token,
+    token: forwardedToken(request.token),
     startedMs: context.gateway.monoMs(),
     rules,
     ops: [deleteOp(command, index)],
@@ -170,7 +175,7 @@ function planTxn(
   const changed = known.some((item, at) => item !== items[at]);
   return {
     request,
-    token: request.token,
+    token: forwardedToken(request.token),
     startedMs: context.gateway.monoMs(),
     rules,
     targets,

@@ -1,3 +1,4 @@
+import { forwardedToken } from '../../compat/proxy/upstream-request.ts';
 import { renderNode } from '../../compat/wire/catalog-json.ts';
 import { jsonType, type Reply } from '../../compat/wire/http.ts';
 import { getNode, nodeValue } from '../../src/state/catalog/catalog.ts';
@@ -12,7 +13,7 @@ export async function askSourceForDns(
   path: string,
   clientIp?: string,
 ): Promise<Reply> {
-  const token = context.settings.acl.dnsToken;
+  const token = forwardedToken(context.settings.acl.dnsToken);
   const [, name] = /^\/v1\/catalog\/node\/([^?]+)/.exec(path) ?? [];
   const own = name === undefined ? undefined : await ownNode(context, decodeURIComponent(name), token);
   if (own !== undefined)

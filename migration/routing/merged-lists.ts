@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto';
 import type { KeptBody } from '../../compat/http/body-store.ts';
 import { refusalOf, renewed } from '../../compat/routes/rights.ts';
 import { jsonType, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
@@ -50,7 +51,7 @@ export class MergedLists {
     const refusal = refusalOf(asked.caller);
     if (refusal !== undefined) return refusal;
     const { query, rest: prefix } = asked;
-    const name = `${query.has('keys') ? 'keys' : 'tree'} ${query.has('consistent')} ${prefix}`;
+    const name = `${query.has('keys') ? 'keys' : 'tree'} ${query.has('consistent')} ${hash('sha256', prefix)}`;
     const known = this.#shown.get(`${name} ${query.get('index')}`);
     if (known !== undefined) await this.#untilChanged(asked, known, signal);
     const request = known === undefined ? asked : await renewed(asked);

@@ -1,3 +1,4 @@
+import { flat } from '../../src/kernel/flat-text.ts';
 import type { Route } from '../../compat/routes/route.ts';
 import type { ApiRequest } from '../../compat/wire/http.ts';
 
@@ -27,5 +28,5 @@ export class UnsupportedEndpoints {
 
 /** The first three parts of a path: what follows may be anything. */
 function shortened(path: string): string {
-  return path.split('/', 4).join('/').slice(0, 100);
+  return flat(path.split('/', 4).join('/').slice(0, 100));
 }

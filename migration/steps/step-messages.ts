@@ -6,7 +6,11 @@ import { evidenceDuration } from '../report/query.ts';
 // An operator's order to make a step, and what its coordinator asks of the gateways that take part.
 
 export const prefixSchema = z.string().max(64 * 1024);
-export const reasonSchema = z.string().max(4096);
+/** A reason is printed within one line of a log or a table. */
+export const reasonSchema = z
+  .string()
+  .max(4096)
+  .overwrite((text) => text.replaceAll(/[\r\n]/g, ' '));
 export const kindSchema = z.enum(['kv', 'catalog']);
 
 /** Milliseconds; undefined: no duration that a hold may have. */

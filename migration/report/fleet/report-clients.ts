@@ -1,3 +1,4 @@
+import { readsCatalog } from '../../../compat/routes/rights.ts';
 import { z } from 'zod';
 import type { Caller } from '../../../compat/acl/access-control.ts';
 import type { Report } from '../model.ts';
@@ -10,9 +11,8 @@ const tokensMax = 50;
 const waitMs = 2_000;
 
 /** Whether a caller may see the name of a key. Names of catalog entries do not tell their service, so they need every permission. */
-export function mayRead({ rights }: Caller, of: string, name: string): boolean {
-  if (of === 'kv') return rights.allows('key', name, 'read');
-  return rights.allows('node', '', 'read') && rights.allows('service', '', 'read');
+export function mayRead(caller: Caller, of: string, name: string): boolean {
+  return of === 'kv' ? caller.rights.allows('key', name, 'read') : readsCatalog(caller);
 }
 
 /** The descriptions of tokens by accessor id, for a caller with `acl:read`. Those that Consul does not give in time are left out. */

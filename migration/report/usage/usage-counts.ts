@@ -1,3 +1,4 @@
+import { flat } from '../../../src/kernel/flat-text.ts';
 import type { ClientRef } from '../evidence/snapshot.ts';
 
 /** `reads` and `writes` are of all requests; the others say how many of these were made in which way. */
@@ -53,7 +54,7 @@ export function usagePrefix(key: string): string {
     if (slash < 0 || slash >= prefixLengthMax) break;
     end = slash + 1;
   }
-  return key.slice(0, end);
+  return key.length > prefixLengthMax ? flat(key.slice(0, end)) : key.slice(0, end);
 }
 
 /** `a/` for `a/b/`, and empty for `a/`. */

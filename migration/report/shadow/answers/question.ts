@@ -1,3 +1,4 @@
+import { forwardedToken } from '../../../../compat/proxy/upstream-request.ts';
 import type { ApiRequest } from '../../../../compat/wire/http.ts';
 import type { MigrationKind } from '../../../../src/state/migration/phases.ts';
 import { encodeKeyPath } from '../../../../compat/wire/key-path.ts';
@@ -67,9 +68,14 @@ const catalogForms: readonly (readonly [path: string, endpoint: string, form: An
   ['/v1/health/state/', 'health-state', 'catalog-list'],
 ];
 
+/** Comparisons keep thousands of requests, and anybody can send one of a megabyte. */
+function isOversized({ path, query, token }: ApiRequest): boolean {
+  return path.length + query.raw.length + token.length > 8192;
+}
+
 /** Undefined: such requests are not compared. */
 export function readKindOf(request: ApiRequest, datacenter: string): ReadKind | undefined {
-  if (request.method !== 'GET') return undefined;
+  if (request.method !== 'GET' || isOversized(request)) return undefined;
   const dc = request.query.get('dc');
   if (dc !== '' && dc !== datacenter) return undefined;
   return request.path.startsWith(keyPath) ? keyRead(request) : catalogRead(request);
@@ -86,7 +92,7 @@ export function asQuestion(request: ApiRequest, kind: ReadKind): Question | unde
     ...kind,
     id: idOf(request, parameters),
     path: `${path}?${[...parameters, 'consistent'].join('&')}`,
-    token: request.token,
+    token: forwardedToken(request.token),
     near: request.query.get('near') !== '',
   };
 }
