@@ -2,7 +2,7 @@ import type { Zones } from '../src/state/zones/zones.ts';
 import type { SessionStrategy } from './locks/session-pairs.ts';
 import { UsageCounts } from './report/usage/usage-counts.ts';
 import { isFinished } from './ports/is-over.ts';
-import { isTrial, type MigrationPart, type PartContext } from './ports/parts.ts';
+import { writesToConsul, type MigrationPart, type PartContext } from './ports/parts.ts';
 import { DualWriter } from './dual-write/dual-writer.ts';
 import { serveRuleTerms } from './dual-write/fleet-term.ts';
 import { IntentLog } from './dual-write/intent-log.ts';
@@ -27,11 +27,11 @@ export class ClientRequests implements MigrationPart {
   readonly #context: PartContext;
 
   constructor(context: PartContext, { pauses, zones, sessions }: ClientRequestsParts) {
-    const { proxy, gateway } = context;
+    const { gateway } = context;
     this.#context = context;
     this.intents = new IntentLog(gateway);
     serveRuleTerms(gateway, context.phases, pauses);
-    this.dual = isTrial(context) ? undefined : proxy && new DualWriter(context, proxy, this.intents, zones);
+    this.dual = writesToConsul(context) ? new DualWriter(context, this.intents, zones) : undefined;
     this.interceptor = new PhaseInterceptor(context, {
       pauses,
       sessions,

@@ -9,19 +9,22 @@ import { sourceIndexOf } from '../src/state/migration/source-index.ts';
 import { migrationSource, phaseRules } from '../src/state/migration/rules.ts';
 import { readerOf } from '../src/state/migration/phases.ts';
 import { openCatalogExport } from './reverse/catalog/catalog-export.ts';
-import { missingRights } from './reverse/rights.ts';
 import { openKeyCopyBack } from './reverse/keys/key-copy-back.ts';
-import { sharedReader } from './consul/read/shared-reader.ts';
 import { openSessionPairs } from './locks/session-pairs.ts';
 import { openTail } from './replication/tail.ts';
 import { openBypass } from './report/bypass/bypass.ts';
 import { openShadow, type Shadow, type ShadowOptions } from './report/shadow/shadow.ts';
 import type { GatewayPort } from './ports/gateway-port.ts';
-import { isTrial, type MigrationPart, type MigrationSettings, type PartContext } from './ports/parts.ts';
+import {
+  writesToConsul,
+  hasConsul,
+  isTrial,
+  type MigrationPart,
+  type MigrationSettings,
+  type PartContext,
+} from './ports/parts.ts';
 import { SourceDatacenters } from './consul/read/source-datacenters.ts';
 import { SourceProxy } from './consul/proxy/source-proxy.ts';
-import { mayReadPolicies, readSourceAcl } from './acl/read-acl.ts';
-import { gatewayKeys } from './consul/rules/gateway-keys.ts';
 import { ClientRequests } from './client-requests.ts';
 import { CopierChoice } from './fleet/copier.ts';
 import { CopyingPause } from './fleet/copying-pause.ts';
@@ -48,12 +51,11 @@ import { checkTakeOver } from './acl/take-over-check.ts';
 import { VerdictCheck } from './acl/verdict-check.ts';
 import { askSourceForDns } from './routing/dns-at-source.ts';
 import { WritePauses } from './routing/write-pauses.ts';
-import type { AccessFact } from './gates/gates.ts';
-import { readSourceFit } from './gates/source-gates.ts';
 import { StepCoordinator, type StepCoordinatorParts } from './steps/step-coordinator.ts';
 import { serveStepCalls } from './steps/step-participant.ts';
 import { openTermKeyRestore } from './steps/term-key-restore.ts';
 import { untilApplied } from './steps/until-applied.ts';
+import { openConsul } from './consul/consul.ts';
 
 /** The migration of one gateway. */
 export interface Migrator {
@@ -89,10 +91,9 @@ export function openMigrator(
   host: MigratorHost,
 ): Migrator {
   const hasSource = settings.source !== undefined;
-  const token = settings.source?.token ?? '';
   const proxy = settings.source && new SourceProxy(gateway, settings.source);
-  const reader = proxy && sharedReader(proxy, token, settings.source?.addresses[0] ?? '');
-  const datacenters = proxy && new SourceDatacenters(gateway, proxy, token);
+  const consul = settings.source && proxy && openConsul(gateway, proxy, settings.source);
+  const datacenters = consul && new SourceDatacenters(gateway, consul);
   const provisional = new ProvisionalRules(gateway, hasSource);
   const panicked = new PanickedRules(gateway);
   const phases = new ReplicaPhases(() =>
@@ -115,6 +116,7 @@ export function openMigrator(
     phases,
     settings,
     copier,
+    consul,
     proxy,
     datacenters,
     openGateways: openPeers(phases, peers),
@@ -131,16 +133,19 @@ export function openMigrator(
     },
   };
 
-  const writer = isTrial(context) ? undefined : proxy;
-  const sessions = writer && openSessionPairs(context, writer, () => pauses.pauseOf('kv', ''));
+  // A gateway's role is decided here. Parts that read Consul need `migration.source`, and a trial has none that write to it.
+  const reading = hasConsul(context) ? context : undefined;
+  const writing = writesToConsul(context) ? context : undefined;
+  const sessions = writing && openSessionPairs(writing, () => pauses.pauseOf('kv', ''));
   const requests = new ClientRequests(context, { pauses, zones, sessions });
   const isOpen = (key: string): boolean => requests.intents.isOpen(key);
   const bypass = openBypass(context, { own: requests.dual?.ownWrites, isOpen });
-  const tail = proxy && openTail(context, { isOpen, applying: (records) => bypass.applying(records) });
+  const tail = reading && openTail(reading, { isOpen, applying: (records) => bypass.applying(records) });
+  // Also without Consul: the owner of a zone must keep its tombstones until it can replicate them.
   const reverse = openKeyCopyBack(context, (rule) => untilApplied(gateway, rule));
   const exported =
-    writer &&
-    openCatalogExport(context, writer, {
+    writing &&
+    openCatalogExport(writing, {
       isDecidedHere: (row) => row.term > 0 && sourceIndexOf(zones(), row) === undefined,
     });
   const shadow: Shadow = openShadow(context, host);
@@ -154,8 +159,8 @@ export function openMigrator(
     reverse,
     shadow,
     ...(exported && { catalog: exported }),
-    fences: openTermKeyRestore(context, pauses, zones),
-    founding: openFounding(context, reader && proxy && { reader, acl: () => readSourceAcl(proxy, token) }),
+    ...(writing && { fences: openTermKeyRestore(writing, pauses, zones) }),
+    ...(reading && { founding: openFounding(reading) }),
   };
 
   const rehearsals = new LastRehearsal(gateway);
@@ -170,10 +175,10 @@ export function openMigrator(
     reverse,
     rehearsals,
     zones,
-    reader,
+    reader: consul?.reader,
     version: host.version,
   });
-  const ownAcl = proxy && aclOfSource(proxy, token, settings.source?.addresses);
+  const ownAcl = consul && aclOfSource(consul, settings.source?.addresses);
   if (ownAcl !== undefined) serveAcl(gateway, ownAcl);
   const origin = ownAcl ?? aclOfPeers(gateway, peers);
   const access = new SourceAccess({
@@ -196,11 +201,7 @@ export function openMigrator(
     exported,
     zones,
     evidence: (...step) => report.gates(...step),
-    askSource: () => sourceProblem(proxy, token),
-    askAccess: () => accessFact(proxy, token),
-    askFit: () => readSourceFit(context),
     askVerdicts,
-    askRights: async (of, prefix) => proxy && missingRights(proxy, token, of, prefix),
     sessionsReady: async (waitMs) => sessions?.ready(waitMs),
     pairHolders: async (prefix) => sessions?.pairHolders(prefix) ?? true,
   };
@@ -210,11 +211,10 @@ export function openMigrator(
     coordinator,
     phases,
     panicked,
-    reader,
     pause,
     report,
     named: { ...named, reporting: report },
-    checkTakeOver: () => checkTakeOver(context, origin, askVerdicts),
+    checkTakeOver: (own) => checkTakeOver(own, origin, askVerdicts),
     acceptSource: () => tail?.acceptOtherCluster() ?? false,
     sweep: (of, prefix, onDone) => shadow.verify(of, prefix, onDone),
   });
@@ -229,8 +229,8 @@ export function openMigrator(
     catalogElsewhere: (datacenter) => {
       const rule = phases.catalog;
       if (datacenter !== gateway.datacenter) return federated()?.catalogOf(datacenter, settings.acl.dnsToken);
-      if (proxy === undefined || rule === undefined || readerOf(rule.phase) === 'here') return undefined;
-      return (path, clientIp) => askSourceForDns(context, proxy, path, clientIp);
+      if (reading === undefined || rule === undefined || readerOf(rule.phase) === 'here') return undefined;
+      return (path, clientIp) => askSourceForDns(reading, reading.proxy, path, clientIp);
     },
     datacentersElsewhere: federated,
     tombstonesNeededFrom: () => {
@@ -293,24 +293,4 @@ export function openMigrator(
       for (const stop of stops.splice(0)) stop();
     },
   };
-}
-
-/** Why Consul cannot be asked; undefined: it can. */
-async function sourceProblem(proxy: SourceProxy | undefined, token: string): Promise<string | undefined> {
-  if (proxy === undefined) return 'this gateway has no migration.source';
-  const path = `/v1/kv/${gatewayKeys}absent?consistent`;
-  const answer = await proxy.ask({ method: 'GET', path, token });
-  if (answer.kind !== 'answer') return `it does not respond: ${answer.why}`;
-  if (answer.status === 200 || answer.status === 404) return undefined;
-  return `it responds ${answer.status} ${answer.body.toString().slice(0, 200)}`;
-}
-
-async function accessFact(proxy: SourceProxy | undefined, token: string): Promise<AccessFact | undefined> {
-  if (proxy === undefined) return undefined;
-  try {
-    const acl = await readSourceAcl(proxy, token);
-    return { acl, policiesReadable: acl === 'off' || (await mayReadPolicies(proxy, token)) };
-  } catch {
-    return undefined;
-  }
 }

@@ -52,13 +52,14 @@ export async function beginning(
 export const tooLarge = 'the answer is too large';
 
 /** Rejects with `tooLarge` where the body is longer than that. */
-export async function wholeBody(stream: Readable, bytesMax: number): Promise<Buffer> {
+export async function wholeBody(stream: Readable, bytesMax: number, onChunk?: () => void): Promise<Buffer> {
   const whole = arrived(stream, bytesMax);
   if (whole !== undefined) return whole;
   const chunks: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of scheduler.paced<Buffer>(stream)) {
     bytes += chunk.length;
+    onChunk?.();
     if (bytes > bytesMax) throw new Error(tooLarge);
     chunks.push(chunk);
   }

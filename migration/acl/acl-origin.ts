@@ -1,10 +1,10 @@
 import type { TokenStore } from '../../compat/acl/token-cache.ts';
 import type { SourceAcl } from '../../src/state/migration/phases.ts';
-import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
 import { keptAgentSettings } from './agent-settings.ts';
 import { askVerdicts, type TokenVerdicts } from './consul-verdicts.ts';
 import { readSourceAcl } from './read-acl.ts';
 import { SourceTokens } from './source-tokens.ts';
+import type { Consul } from '../consul/consul.ts';
 
 /** Where a gateway learns Consul's ACLs from: Consul itself, or another gateway that has it configured. */
 export interface AclOrigin {
@@ -15,25 +15,21 @@ export interface AclOrigin {
   verdicts(secret: string, acl: SourceAcl): Promise<TokenVerdicts>;
 }
 
-/** `ownToken`: the gateways' own at Consul. `addresses`: of Consul, for messages. */
-export function aclOfSource(
-  source: SourceAsker,
-  ownToken: string,
-  addresses: readonly string[] = [],
-): AclOrigin {
-  const tokens = new SourceTokens(source, ownToken);
-  const agent = keptAgentSettings(source, ownToken);
+/** `addresses`: of Consul, for messages. */
+export function aclOfSource(consul: Consul, addresses: readonly string[] = []): AclOrigin {
+  const tokens = new SourceTokens(consul.forClient);
+  const forVerdicts = { consul, agent: keptAgentSettings(consul), tokens: new SourceTokens(consul) };
   return {
     tokens,
     // This is the first thing that a gateway asks, so a wrong address shows here.
     acl: () =>
-      readSourceAcl(source, ownToken).catch((cause: Error) => {
+      readSourceAcl(consul.forClient).catch((cause: Error) => {
         const where = `migration.source ${addresses.join(', ')}`.trim();
         throw new Error(
           `no Consul responds at ${where} (${cause.message}): check the address and its TLS settings`,
           { cause },
         );
       }),
-    verdicts: (secret, acl) => askVerdicts({ source, agent, tokens }, secret, acl),
+    verdicts: (secret, acl) => askVerdicts(forVerdicts, secret, acl),
   };
 }

@@ -1,6 +1,6 @@
 import { z } from 'zod';
-import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
 import { answerOf } from './ask-servers.ts';
+import type { Consul } from '../consul/consul.ts';
 
 /** How the asked agent is configured. That says something about the cluster only if the agent is a server. */
 export interface AgentSettings {
@@ -17,8 +17,8 @@ const selfForm = z.object({
 });
 
 /** Without `agent:read` the agent counts as a client agent, of which only a header tells anything. */
-export async function readAgentSettings(source: SourceAsker, token: string): Promise<AgentSettings> {
-  const answer = await answerOf(source, { method: 'GET', path: '/v1/agent/self', token }, [200, 403]);
+export async function readAgentSettings(consul: Consul): Promise<AgentSettings> {
+  const answer = await answerOf(consul, { method: 'GET', path: '/v1/agent/self' }, [200, 403]);
   const self = answer.status === 200 ? selfForm.parse(JSON.parse(answer.body.toString())) : {};
   return {
     isServer: self.Config?.Server === true,
@@ -32,12 +32,11 @@ export async function readAgentSettings(source: SourceAsker, token: string): Pro
 const keptMs = 5000;
 
 /** For callers that ask once for each token: the response of /v1/agent/self is large. */
-export function keptAgentSettings(source: SourceAsker, token: string): () => Promise<AgentSettings> {
+export function keptAgentSettings(consul: Consul): () => Promise<AgentSettings> {
   let last: { readonly settings: Promise<AgentSettings>; readonly atMs: number } | undefined;
   return () => {
     const atMs = performance.now();
-    if (last === undefined || atMs - last.atMs > keptMs)
-      last = { settings: readAgentSettings(source, token), atMs };
+    if (last === undefined || atMs - last.atMs > keptMs) last = { settings: readAgentSettings(consul), atMs };
     return last.settings;
   };
 }

@@ -1,6 +1,7 @@
 import { z } from 'zod';
-import type { SourceAnswer, SourceAsker, SourceQuestion } from '../consul/proxy/source-proxy.ts';
+import type { SourceAnswer } from '../consul/proxy/source-proxy.ts';
 import { encodeKeyPath } from '../../compat/wire/key-path.ts';
+import type { Consul, ConsulQuestion } from '../consul/consul.ts';
 
 // Reads whose outcome Consul's servers decide, whichever agent takes them. An agent's headers, its /v1/agent/self and its
 // /v1/internal/acl/authorize follow that agent's own configuration, which on a client agent need not be the servers'.
@@ -26,7 +27,7 @@ const txnErrors = z.object({ Errors: z.array(z.object({ OpIndex: z.number(), Wha
  * `check-not-exists` the one to write, and Consul lists every operation that it refuses.
  */
 export async function keyVerdicts(
-  source: SourceAsker,
+  consul: Consul,
   token: string,
   questions: readonly KeyQuestion[],
 ): Promise<readonly boolean[]> {
@@ -36,7 +37,7 @@ export async function keyVerdicts(
       KV: { Verb: access === 'read' ? 'check-index' : 'check-not-exists', Key: name },
     }));
     const body = JSON.stringify(operations);
-    const answer = await answerOf(source, { method: 'PUT', path: '/v1/txn', token, body }, [200, 409]);
+    const answer = await answerOf(consul, { method: 'PUT', path: '/v1/txn', token, body }, [200, 409]);
     const errors = answer.status === 409 ? txnErrors.parse(JSON.parse(answer.body.toString())).Errors : [];
     const denied = new Set(
       errors.filter(({ What }) => /permission denied/i.test(What)).map(({ OpIndex }) => OpIndex),
@@ -47,13 +48,13 @@ export async function keyVerdicts(
 }
 
 /** Whether Consul serves a GET of this path, rather than responding 403. */
-export async function isServed(source: SourceAsker, token: string, path: string): Promise<boolean> {
-  return (await answerOf(source, { method: 'GET', path, token }, [200, 403, 404])).status !== 403;
+export async function isServed(consul: Consul, token: string, path: string): Promise<boolean> {
+  return (await answerOf(consul, { method: 'GET', path, token }, [200, 403, 404])).status !== 403;
 }
 
 /** Only servers with `enable_key_list_policy` refuse a list. Others leave out what the token may not read. */
-export function mayList(source: SourceAsker, token: string, prefix: string): Promise<boolean> {
-  return isServed(source, token, `/v1/kv/${encodeKeyPath(prefix)}?keys&separator=/`);
+export function mayList(consul: Consul, token: string, prefix: string): Promise<boolean> {
+  return isServed(consul, token, `/v1/kv/${encodeKeyPath(prefix)}?keys&separator=/`);
 }
 
 /** Of the names in key rules, those that a request can carry, and a key below each. Current versions refuse a leading slash. */
@@ -64,11 +65,11 @@ export function keysToAsk(names: ReadonlySet<string>): readonly string[] {
 
 /** Rejects without a response, and with one of another status than `expected`. */
 export async function answerOf(
-  source: SourceAsker,
-  question: SourceQuestion,
+  consul: Consul,
+  question: ConsulQuestion,
   expected: readonly number[],
 ): Promise<SourceAnswer> {
-  const answer = await source.ask(question);
+  const answer = await consul.ask(question);
   if (answer.kind !== 'answer') throw new Error(answer.why);
   if (expected.includes(answer.status)) return answer;
   const [path] = question.path.split('?');

@@ -1,10 +1,10 @@
 import { z } from 'zod';
 import type { SourceAcl } from '../../src/state/migration/phases.ts';
-import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
 import type { AgentSettings } from './agent-settings.ts';
 import { answerOf, batchesOf, isServed, keysToAsk, keyVerdicts, mayList, unnamed } from './ask-servers.ts';
 import { askedResources, namedIn, type NamesByResource } from './named-in-grants.ts';
 import type { SourceTokens } from './source-tokens.ts';
+import type { Consul } from '../consul/consul.ts';
 
 const plainResources = ['acl', 'keyring', 'operator'] as const;
 
@@ -31,7 +31,7 @@ export const tokenVerdictsForm = z
 export type TokenVerdicts = z.infer<typeof tokenVerdictsForm>;
 
 export interface VerdictSource {
-  readonly source: SourceAsker;
+  readonly consul: Consul;
   readonly agent: () => Promise<AgentSettings>;
   readonly tokens: SourceTokens;
 }
@@ -49,13 +49,13 @@ export async function askVerdicts(
   secret: string,
   acl: SourceAcl,
 ): Promise<TokenVerdicts> {
-  const { source, agent, tokens } = from;
+  const { consul, agent, tokens } = from;
   const grants = await tokens.written(secret);
   if (grants === null) return null;
   const names = namedIn(grants);
   const keys = keysToAsk(names.key);
-  const ofKeys = await realReads(source, secret, keys);
-  const told = await authorize(source, secret, otherQuestions(names, keys));
+  const ofKeys = await realReads(consul, secret, keys);
+  const told = await authorize(consul, secret, otherQuestions(names, keys));
   // Where no rule applies, the agent responds by its own default. A verdict that differs from that default comes from a rule.
   const { isServer, defaultPolicy = 'allow' } = await agent();
   const isPartial = !isServer && defaultPolicy !== acl;
@@ -64,12 +64,12 @@ export async function askVerdicts(
 }
 
 async function realReads(
-  source: SourceAsker,
+  consul: Consul,
   secret: string,
   keys: readonly string[],
 ): Promise<readonly AclVerdict[]> {
   const questions = keys.flatMap((name) => readAndWrite.map((access) => ({ name, access })));
-  const allowed = await keyVerdicts(source, secret, questions);
+  const allowed = await keyVerdicts(consul, secret, questions);
   const verdicts = questions.map((each, i): AclVerdict => ({
     resource: 'key',
     ...each,
@@ -77,10 +77,10 @@ async function realReads(
   }));
   const unwritable = verdicts.filter((each) => each.access === 'write' && !each.allowed);
   for (const { name } of unwritable.slice(0, listsMax)) {
-    verdicts.push({ resource: 'key', name, access: 'list', allowed: await mayList(source, secret, name) });
+    verdicts.push({ resource: 'key', name, access: 'list', allowed: await mayList(consul, secret, name) });
   }
   if (secret !== '') return verdicts;
-  const isOpen = await isServed(source, secret, `/v1/kv/${unnamed}/get`);
+  const isOpen = await isServed(consul, secret, `/v1/kv/${unnamed}/get`);
   return [...verdicts, { resource: 'key', name: `${unnamed}/get`, access: 'read', allowed: isOpen }];
 }
 
@@ -107,7 +107,7 @@ function otherQuestions(names: NamesByResource, keys: readonly string[]): readon
 const authorizedForm = z.array(z.object({ Allow: z.boolean() }));
 
 async function authorize(
-  source: SourceAsker,
+  consul: Consul,
   token: string,
   questions: readonly Question[],
 ): Promise<readonly AclVerdict[]> {
@@ -117,7 +117,7 @@ async function authorize(
       batch.map(({ resource, name, access }) => ({ Resource: resource, Segment: name, Access: access })),
     );
     const question = { method: 'POST', path: '/v1/internal/acl/authorize', token, body } as const;
-    const answer = await answerOf(source, question, [200, 404, 405]);
+    const answer = await answerOf(consul, question, [200, 404, 405]);
     // Before Consul 1.7 there are only the real reads.
     if (answer.status !== 200) return [];
     const told = authorizedForm.length(batch.length).parse(JSON.parse(answer.body.toString()));

@@ -40,8 +40,7 @@ export type AskVerdicts = (ageMsMax: number, without?: readonly string[]) => Pro
 
 /** Serves this gateway's check to the others. Returns how to run the checks of all gateways but those in `without`. */
 export function openFleetVerdicts(context: PartContext, check: VerdictCheck): AskVerdicts {
-  const { gateway, phases, proxy, settings } = context;
-  const token = settings.source?.token ?? '';
+  const { gateway, phases, consul } = context;
   serveLong(gateway, topic, (body) => {
     const { acl, ageMsMax } = callForm.parse(body);
     return check.run(acl, ageMsMax);
@@ -94,10 +93,10 @@ export function openFleetVerdicts(context: PartContext, check: VerdictCheck): As
 
   const ask: AskVerdicts = async (ageMsMax, without = []) => {
     try {
-      if (proxy === undefined) throw new Error('this gateway has no migration.source');
-      const acl = await readSourceAcl(proxy, token);
+      if (consul === undefined) throw new Error('this gateway has no migration.source');
+      const acl = await readSourceAcl(consul);
       if (acl === 'off') return { kind: 'no-acls' };
-      const listed = await answerOf(proxy, { method: 'GET', path: '/v1/acl/tokens', token }, [200]);
+      const listed = await answerOf(consul, { method: 'GET', path: '/v1/acl/tokens' }, [200]);
       const all = tokensForm.parse(JSON.parse(listed.body.toString())).map(({ AccessorID }) => AccessorID);
       return await compare(acl, all, ageMsMax, without);
     } catch (error) {

@@ -1,6 +1,6 @@
-import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
 import { readAgentSettings } from './agent-settings.ts';
 import { anonymousSecret, keysToAsk, keyVerdicts, mayList, unnamed } from './ask-servers.ts';
+import type { Consul } from '../consul/consul.ts';
 
 /** How long a finding counts. The setting changes only when the servers are restarted. */
 const keptMs = 30_000;
@@ -10,20 +10,14 @@ const keptMs = 30_000;
  * one under default deny. Otherwise each token is tried, and one that shows nothing is not affected by the setting.
  */
 export class KeyListPolicy {
-  readonly #source: SourceAsker;
-  readonly #ownToken: string;
+  readonly #consul: Consul;
   readonly #keysOf: (secret: string) => Promise<ReadonlySet<string>>;
   /** The promise has undefined until a token has shown the setting. */
   #known: { readonly isOn: Promise<boolean | undefined>; readonly untilMs: number } | undefined;
 
   /** `keysOf`: the names in the key rules of a token. */
-  constructor(
-    source: SourceAsker,
-    ownToken: string,
-    keysOf: (secret: string) => Promise<ReadonlySet<string>>,
-  ) {
-    this.#source = source;
-    this.#ownToken = ownToken;
+  constructor(consul: Consul, keysOf: (secret: string) => Promise<ReadonlySet<string>>) {
+    this.#consul = consul;
     this.#keysOf = keysOf;
   }
 
@@ -44,7 +38,7 @@ export class KeyListPolicy {
   async #ofCluster(): Promise<boolean | undefined> {
     const shown = await this.#shownBy(anonymousSecret, [unnamed]);
     if (shown !== undefined) return shown;
-    const agent = await readAgentSettings(this.#source, this.#ownToken);
+    const agent = await readAgentSettings(this.#consul);
     return agent.isServer ? agent.keyListPolicy : undefined;
   }
 
@@ -52,16 +46,16 @@ export class KeyListPolicy {
   async #shownBy(secret: string, prefixes: readonly string[]): Promise<boolean | undefined> {
     const may = (access: 'read' | 'write'): Promise<readonly boolean[]> =>
       keyVerdicts(
-        this.#source,
+        this.#consul,
         secret,
         prefixes.map((name) => ({ name, access })),
       );
     const unreadable = prefixes[(await may('read')).indexOf(false)];
-    if (unreadable !== undefined) return !(await mayList(this.#source, secret, unreadable));
+    if (unreadable !== undefined) return !(await mayList(this.#consul, secret, unreadable));
     // `write` includes `list`. Below it a rule may say `read` or `list`, and only a refusal tells which.
     const writable = await may('write');
     for (const prefix of prefixes.filter((_, i) => writable[i] === false)) {
-      if (!(await mayList(this.#source, secret, prefix))) return true;
+      if (!(await mayList(this.#consul, secret, prefix))) return true;
     }
     return undefined;
   }

@@ -1,9 +1,9 @@
 import type { SourceAcl } from '../../src/state/migration/phases.ts';
-import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
 import { readAgentSettings } from './agent-settings.ts';
 import { anonymousSecret, isServed, keyVerdicts, unnamed } from './ask-servers.ts';
 import { namedIn } from './named-in-grants.ts';
 import { MissingRight, SourceTokens } from './source-tokens.ts';
+import type { Consul } from '../consul/consul.ts';
 
 /** The asked agent has no ACLs, and the servers cannot be asked, for example because they have no leader. */
 export class OnlyAgentAnswered extends Error {}
@@ -12,33 +12,29 @@ export class OnlyAgentAnswered extends Error {}
  * Whether Consul's servers enforce ACLs, and what they do where no rule applies. It is learned from what they do, since the
  * asked agent may be configured otherwise. Rejects when Consul does not respond.
  */
-export async function readSourceAcl(source: SourceAsker, ownToken: string): Promise<SourceAcl> {
-  const answer = await source.ask({ method: 'GET', path: '/v1/acl/token/self', token: anonymousSecret });
+export async function readSourceAcl(consul: Consul): Promise<SourceAcl> {
+  const answer = await consul.ask({ method: 'GET', path: '/v1/acl/token/self', token: anonymousSecret });
   if (answer.kind !== 'answer') throw new Error(answer.why);
   const text = answer.body.toString();
   if (answer.status === 401 || text.includes('ACL support disabled')) {
     // An agent without ACLs forwards tokens all the same, and servers with ACLs refuse one that does not exist.
-    const isOpen = await isServed(source, unnamed, `/v1/kv/${unnamed}`).catch((error: Error) => {
+    const isOpen = await isServed(consul, unnamed, `/v1/kv/${unnamed}`).catch((error: Error) => {
       throw new OnlyAgentAnswered(error.message);
     });
     return isOpen ? 'off' : 'deny';
   }
   if (answer.status >= 500) throw new Error(`Consul does not say whether it has ACLs: ${text.slice(0, 200)}`);
   const shown =
-    (await defaultShownBy(source, ownToken, anonymousSecret)) ??
-    (ownToken === '' ? undefined : await defaultShownBy(source, ownToken, ownToken));
+    (await defaultShownBy(consul, anonymousSecret)) ??
+    (consul.token === '' ? undefined : await defaultShownBy(consul, consul.token));
   if (shown !== undefined) return shown;
-  const agent = await readAgentSettings(source, ownToken);
+  const agent = await readAgentSettings(consul);
   return agent.isServer && agent.defaultPolicy === 'allow' ? 'allow' : 'deny';
 }
 
 /** The default policy, by requests that no rule of this token applies to. Undefined: its rules may apply to all of them. */
-async function defaultShownBy(
-  source: SourceAsker,
-  ownToken: string,
-  secret: string,
-): Promise<'allow' | 'deny' | undefined> {
-  const grants = await new SourceTokens(source, ownToken).written(secret).catch((error: unknown) => {
+async function defaultShownBy(consul: Consul, secret: string): Promise<'allow' | 'deny' | undefined> {
+  const grants = await new SourceTokens(consul).written(secret).catch((error: unknown) => {
     if (error instanceof MissingRight) return null;
     throw error;
   });
@@ -46,15 +42,15 @@ async function defaultShownBy(
   if (grants === null || JSON.stringify(grants.identities).includes('"TemplateName"')) return undefined;
   const keysTell = !namedIn(grants).key.has('');
   const operatorTells = !grants.rules.some((rules) => /operator/i.test(rules));
-  if (keysTell && (await keyVerdicts(source, secret, [{ name: unnamed, access: 'write' }]))[0] !== true)
+  if (keysTell && (await keyVerdicts(consul, secret, [{ name: unnamed, access: 'write' }]))[0] !== true)
     return 'deny';
-  if (operatorTells && !(await isServed(source, secret, '/v1/operator/raft/configuration'))) return 'deny';
+  if (operatorTells && !(await isServed(consul, secret, '/v1/operator/raft/configuration'))) return 'deny';
   return keysTell || operatorTells ? 'allow' : undefined;
 }
 
 /** Whether a token may read Consul's policies, without which nobody can tell what clients' tokens allow. */
-export async function mayReadPolicies(source: SourceAsker, token: string): Promise<boolean> {
-  const answer = await source.ask({ method: 'GET', path: '/v1/acl/policies', token });
+export async function mayReadPolicies(consul: Consul): Promise<boolean> {
+  const answer = await consul.ask({ method: 'GET', path: '/v1/acl/policies' });
   if (answer.kind !== 'answer') throw new Error(answer.why);
   return answer.status === 200;
 }

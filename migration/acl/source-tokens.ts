@@ -1,10 +1,10 @@
 import { z } from 'zod';
 import type { TokenStore } from '../../compat/acl/token-cache.ts';
 import type { Grants, PolicyRecord, TokenRecord } from '../../compat/acl/token-record.ts';
-import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
 import { anonymousSecret } from './ask-servers.ts';
 import { KeyListPolicy } from './key-list-policy.ts';
 import { namedIn, type WrittenGrants } from './named-in-grants.ts';
+import type { Consul } from '../consul/consul.ts';
 
 const links = z.array(z.object({ ID: z.string() })).nullish();
 const grants = {
@@ -53,14 +53,12 @@ export class MissingRight extends Error {
  * read with the gateways' token, which needs `acl:read`.
  */
 export class SourceTokens implements TokenStore {
-  readonly #source: SourceAsker;
-  readonly #ownToken: string;
+  readonly #consul: Consul;
   readonly #keyListPolicy: KeyListPolicy;
 
-  constructor(source: SourceAsker, ownToken: string) {
-    this.#source = source;
-    this.#ownToken = ownToken;
-    this.#keyListPolicy = new KeyListPolicy(source, ownToken, async (secret) => {
+  constructor(consul: Consul) {
+    this.#consul = consul;
+    this.#keyListPolicy = new KeyListPolicy(consul, async (secret) => {
       const written = await this.written(secret);
       return written === null ? new Set() : namedIn(written).key;
     });
@@ -127,9 +125,9 @@ export class SourceTokens implements TokenStore {
 
   async #readOwn(path: string): Promise<unknown> {
     try {
-      const found = await this.#read(path, this.#ownToken);
+      const found = await this.#read(path, this.#consul.token);
       // Older versions say the same of a missing policy and of an unknown token.
-      if (found !== null || (await this.token(this.#ownToken)) !== null) return found;
+      if (found !== null || (await this.token(this.#consul.token)) !== null) return found;
     } catch (error) {
       if (!(error instanceof Refused)) throw error;
       throw new MissingRight('the migration token lacks acl:read at Consul');
@@ -139,7 +137,7 @@ export class SourceTokens implements TokenStore {
 
   /** Null: Consul says that there is no such thing. Its versions say so in two ways. */
   async #read(path: string, token: string): Promise<unknown> {
-    const answer = await this.#source.ask({ method: 'GET', path, token });
+    const answer = await this.#consul.ask({ method: 'GET', path, token });
     if (answer.kind !== 'answer') throw new Error(answer.why);
     const text = answer.body.toString('utf8');
     if (answer.status === 200) return JSON.parse(text);

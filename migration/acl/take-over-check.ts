@@ -1,4 +1,4 @@
-import type { PartContext } from '../ports/parts.ts';
+import type { ConsulContext } from '../ports/parts.ts';
 import { readAclReplicationVerdict } from '../steps/federation.ts';
 import type { Gate } from '../gates/gates.ts';
 import { judgeDatacenter, readSourceFit } from '../gates/source-gates.ts';
@@ -14,7 +14,7 @@ export interface TakeOverCheck {
 }
 
 export async function checkTakeOver(
-  context: PartContext,
+  context: ConsulContext,
   origin: AclOrigin,
   askVerdicts: AskVerdicts,
 ): Promise<TakeOverCheck> {

@@ -13,14 +13,14 @@ import { stringOf } from '../consul/read/decode.ts';
 import { defaultBounds, HttpConsulReader } from '../consul/read/http-consul-reader.ts';
 import { countUncopied, uncopiedKey, uncopiedText, type UncopiedKey } from '../consul/rules/uncopied-keys.ts';
 import { countChanges } from './changes.ts';
-import { askerOf, makeContact, type Consul } from './contact.ts';
+import { clientOf, makeContact, type AssessedConsul } from './contact.ts';
 import { distancesOf, networkForms, type Network } from './distances.ts';
 import type { Assessment, HeldLock, PrefixUse } from './model.ts';
 import { lackText } from './permissions.ts';
 import { verdictOf } from './verdict.ts';
 
 export interface AssessOptions {
-  readonly consul: Consul;
+  readonly consul: AssessedConsul;
   /** For `watchedMax` blocking queries at a time. */
   readonly watcher: Requester;
   /** For how long changes are counted. */
@@ -44,13 +44,12 @@ export async function assess(options: AssessOptions): Promise<Assessment> {
   const context: SourceContext = {
     gateway: { datacenter, nodeName: '', monoMs: clock.now },
     phases: { rules: [], source: undefined },
-    settings: { source: { token: consul.token, isReadOnly: true }, acl: { dnsToken: '' } },
-    proxy: askerOf(consul),
+    settings: { source: { isReadOnly: true }, acl: { dnsToken: '' } },
+    consul: clientOf(consul),
   };
   const keys = new KeyTally();
   const plan = await planMigration(
     context,
-    reader,
     {},
     ({ done, total }) => onProgress('keys', done, total),
     (entry) => keys.add(entry),
@@ -76,7 +75,7 @@ export async function assess(options: AssessOptions): Promise<Assessment> {
       unseen: [
         ...(lacking ?? []).filter(({ isEssential }) => isEssential).map(lackText),
         ...plan.blind.filter((what) => !what.startsWith('prepared queries')),
-        ...(left?.mesh.unread ?? []).filter((what) => what.startsWith('sidecars')),
+        ...left.mesh.unread.filter((what) => what.startsWith('sidecars')),
       ],
       distances,
     }),

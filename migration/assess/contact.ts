@@ -7,9 +7,11 @@ import { bodyText, ConsulRequests } from '../consul/read/consul-requests.ts';
 import { defaultBounds } from '../consul/read/http-consul-reader.ts';
 import { addressHint } from '../../compat/cli/terminal/hints.ts';
 import { lackingPermissions, type Permission } from './permissions.ts';
+import { openConsul, type Consul } from '../consul/consul.ts';
+import { systemClock } from '../ports/clock.ts';
 
 /** A Consul that a command reads, with the user's token. */
-export interface Consul {
+export interface AssessedConsul {
   /** A connection that sends this token; '' for none. */
   readonly withToken: (token: string) => Requester;
   readonly token: string;
@@ -23,7 +25,7 @@ export interface Contact {
 }
 
 /** The first requests, which show a wrong address or token. Rejects with a ConnectionError. */
-export async function makeContact(consul: Consul): Promise<Contact> {
+export async function makeContact(consul: AssessedConsul): Promise<Contact> {
   const requester = consul.withToken(consul.token);
   const requests = new ConsulRequests(requester);
   const get = async (path: string) =>
@@ -46,7 +48,7 @@ export async function makeContact(consul: Consul): Promise<Contact> {
   // Servers refuse a token that they do not know, and only filter this list for one that they do.
   const probe = '/v1/catalog/service/consul';
   requests.expect200(await get(probe), probe);
-  const acl = await readSourceAcl(askerOf(consul), consul.token);
+  const acl = await readSourceAcl(clientOf(consul));
   const lacking = acl === 'off' ? [] : await lackingPermissions(requester);
   if (consul.token === '' && lacking?.some(({ resource }) => resource === 'key') === true)
     throw new ConnectionError(
@@ -56,9 +58,15 @@ export async function makeContact(consul: Consul): Promise<Contact> {
   return { datacenter: await readDatacenter(requester), acl, lacking };
 }
 
-/** Lets the parts of a migration, which ask through a gateway's proxy, ask over a command's connections. */
-export function askerOf({ withToken }: Consul): SourceAsker {
+/** Lets the parts of a migration send their requests over a command's connections, which have their own limits and retries. */
+export function clientOf(consul: AssessedConsul): Consul {
+  const time = { clock: systemClock, monoMs: systemClock.now, random: Math.random };
+  return openConsul(time, linkOf(consul), { token: consul.token, requestsPerSecondMax: 1 }).forClient;
+}
+
+function linkOf({ withToken, token: ownToken }: AssessedConsul): SourceAsker {
   return {
+    address: withToken(ownToken).address,
     ask: async ({ method, path, token, body, bytesMax = defaultBounds.other }) => {
       if (method !== 'GET' && method !== 'PUT' && method !== 'POST')
         return { kind: 'unsent', why: `${method} is no read` };

@@ -5,7 +5,7 @@ import { readerOf, type PhaseRule } from '../../src/state/migration/phases.ts';
 import { sourceIndexOf } from '../../src/state/migration/source-index.ts';
 import type { Zones } from '../../src/state/zones/zones.ts';
 import { OwnWrites } from '../report/bypass/own-writes.ts';
-import type { PartContext } from '../ports/parts.ts';
+import type { PartContext, ConsulContext } from '../ports/parts.ts';
 import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
 import { ClusterCheck } from '../consul/cluster/same-cluster.ts';
 import { TermKeys } from '../consul/write/term-keys.ts';
@@ -43,7 +43,7 @@ interface Answered {
  */
 export class DualWriter {
   readonly #context: PartContext;
-  readonly #source: SourceProxy;
+  readonly #proxy: SourceProxy;
   readonly #intents: IntentLog;
   readonly #planContext: PlanContext;
   readonly #mutexes = new KeyMutexes();
@@ -62,31 +62,25 @@ export class DualWriter {
   readonly ownWrites: OwnWrites;
   readonly repairer: Repairer;
 
-  constructor(context: PartContext, source: SourceProxy, intents: IntentLog, zones: () => Zones) {
-    const { gateway, phases, settings } = context;
-    const token = settings.source?.token ?? '';
+  constructor(context: ConsulContext, intents: IntentLog, zones: () => Zones) {
+    const { gateway, phases, proxy } = context;
+    const consul = context.consul.forClient;
     this.#context = context;
-    this.#source = source;
+    this.#proxy = proxy;
     this.#intents = intents;
     this.#planContext = { gateway, phases, zones };
-    const cluster = new ClusterCheck(
-      source,
-      () => token,
-      () => phases.source,
-    );
-    this.termKeys = new TermKeys(source, () => token, cluster);
+    this.termKeys = new TermKeys(consul, new ClusterCheck(consul, () => phases.source));
     const refuseMissedStep = refuseMissedSteps(gateway);
-    const writes = { gateway, phases, source, termKeys: this.termKeys, refuseMissedStep };
+    const writes = { gateway, phases, consul, proxy, termKeys: this.termKeys, refuseMissedStep };
     const txns = new TermCheckedTxns(writes);
     this.#commits = new SharedCommits(gateway.clock, shareMsMax);
     this.#batches = new TxnBatches(gateway.clock, (plan) => txns.send(plan));
-    this.#leased = new LeasedWrites(writes, token);
+    this.#leased = new LeasedWrites(writes);
     this.ownWrites = new OwnWrites(gateway.monoMs);
     this.repairer = new Repairer({
       gateway,
       phases,
-      source,
-      token,
+      consul: context.consul,
       intents,
       mutexes: this.#mutexes,
       ownWrites: this.ownWrites,
@@ -243,7 +237,7 @@ export class DualWriter {
     let { records } = written;
     this.#noteOwn(records);
     if (trees !== undefined) {
-      this.#source.sawIndex(trees.index);
+      this.#proxy.sawIndex(trees.index);
       const deleting = deleteInParts(this.#context, trees, (part) =>
         relay(gateway, phases, part, plan.rules),
       );
@@ -287,7 +281,7 @@ export class DualWriter {
 
   #noteOwn(records: Written['records']): void {
     for (const { key, stamp, value } of records) {
-      this.#source.sawIndex(stamp);
+      this.#proxy.sawIndex(stamp);
       this.ownWrites.note(key, { index: stamp, deleted: value === null });
     }
   }

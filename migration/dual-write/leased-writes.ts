@@ -1,13 +1,12 @@
 import type { Reply } from '../../compat/wire/http.ts';
 import type { PhaseRule } from '../../src/state/migration/phases.ts';
 import { unreachable } from '../../compat/proxy/replies.ts';
-import { readKey, type KeyReading } from '../consul/read/read-key.ts';
-import { gatewayKeys } from '../consul/rules/gateway-keys.ts';
+import { gatewayKey, gatewayKeys } from '../consul/rules/gateway-keys.ts';
 import { isDenied, plainAnswerOf } from '../consul/write/consul-txn.ts';
-import { termKey } from '../consul/write/term-keys.ts';
 import { fleetTermOf } from './fleet-term.ts';
 import type { NotAcknowledged, SourceWriteContext } from './term-checked-txns.ts';
 import type { WritePlan } from './write-plans.ts';
+import type { KeyReading } from '../consul/read/key-reading.ts';
 
 /**
  * How long a gateway may write without a transaction after it has read that the term of a rule is its own, milliseconds.
@@ -28,23 +27,20 @@ type Lease =
  */
 export class LeasedWrites {
   readonly #context: SourceWriteContext;
-  /** The gateway's own. */
-  readonly #token: string;
   /** By prefix. */
   readonly #leases = new Map<string, { readonly term: number; readonly untilMs: number }>();
 
-  constructor(context: SourceWriteContext, token: string) {
+  constructor(context: SourceWriteContext) {
     this.#context = context;
-    this.#token = token;
   }
 
   async send(
     plan: WritePlan,
   ): Promise<{ readonly kind: 'written'; readonly reply: Reply } | NotAcknowledged> {
-    const { source, gateway } = this.#context;
+    const { proxy, gateway } = this.#context;
     const lease = await this.#lease(plan.rules);
     if (lease.kind === 'refused') return lease;
-    const sent = await source.passWhole(plan.plain());
+    const sent = await proxy.passWhole(plan.plain());
     if (sent.kind !== 'unsent' && gateway.monoMs() > lease.untilMs) {
       // The write may have come after a cutover that did not wait for it.
       const again = await this.#lease(plan.rules, true);
@@ -65,11 +61,11 @@ export class LeasedWrites {
    * sets no term key, and goes on where it cannot read one.
    */
   async missedStep(rules: readonly PhaseRule[]): Promise<Reply | undefined> {
-    const { gateway, source, refuseMissedStep } = this.#context;
+    const { gateway, consul, refuseMissedStep } = this.#context;
     for (const rule of rules) {
       if (this.#heldUntilMs(rule) !== undefined) continue;
       const untilMs = gateway.monoMs() + leaseMs;
-      const term = termOf(await readKey(source, this.#token, termKey(rule.prefix)));
+      const term = termOf(await consul.readKey(gatewayKey.term(rule.prefix)));
       if (term > rule.term) return refuseMissedStep(rule, term);
       if (term === rule.term) this.#leases.set(rule.prefix, { term, untilMs });
     }
@@ -101,12 +97,12 @@ export class LeasedWrites {
 
   /** Takes a lease by a read of its own: one that is under way already may have been answered earlier. */
   async #read(rule: PhaseRule): Promise<Lease> {
-    const { gateway, source, termKeys, refuseMissedStep } = this.#context;
+    const { gateway, consul, termKeys, refuseMissedStep } = this.#context;
     const refused = (reply: Reply): Lease => ({ kind: 'refused', reply });
     for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
       // What is read is no older than this, however long the answer takes.
       const untilMs = gateway.monoMs() + leaseMs;
-      const reading = await readKey(source, this.#token, termKey(rule.prefix));
+      const reading = await consul.readKey(gatewayKey.term(rule.prefix));
       if (reading.kind === 'trouble') {
         return reading.denied ? this.#askFleet(rule, reading.why) : refused(unreachable(reading.why));
       }

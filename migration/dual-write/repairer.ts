@@ -7,21 +7,19 @@ import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
 import type { OwnWrites } from '../report/bypass/own-writes.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { Phases } from '../ports/parts.ts';
-import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
-import { readKey, readNames } from '../consul/read/read-key.ts';
 import { isGatewayKey } from '../consul/rules/gateway-keys.ts';
 import { kvAbsence, kvRecord } from '../consul/rules/kv-record.ts';
 import { repairCauses, type IntentLog, type RepairCause } from './intent-log.ts';
 import type { KeyMutexes } from './key-mutexes.ts';
 import { deleteInParts, relay } from './relay.ts';
 import { isTree, keyTarget, pathOf, type WriteTarget } from './write-target.ts';
+import type { Consul } from '../consul/consul.ts';
+import { readNames } from '../consul/read/key-reading.ts';
 
 export interface RepairerOptions {
   readonly gateway: GatewayPort;
   readonly phases: Phases;
-  readonly source: SourceAsker;
-  /** The gateway's own. */
-  readonly token: string;
+  readonly consul: Consul;
   readonly intents: IntentLog;
   readonly mutexes: KeyMutexes;
   readonly ownWrites: OwnWrites;
@@ -72,12 +70,16 @@ export class Repairer {
     await this.#running;
   }
 
-  /**
-   * Reads a target at Consul now, and stores here what is there. `isOwn`: a write of this gateway may have caused what
-   * is found. Answers why it could not be done; undefined: it is done.
-   */
-  async lookUp(target: WriteTarget, isOwn = true): Promise<string | undefined> {
-    return isTree(target) ? this.#lookUpTree(target, isOwn) : this.#lookUpKey(pathOf(target), isOwn);
+  /** Reads a target at Consul after a client's write, and stores what is there. Resolves to why that failed, or to undefined. */
+  lookUp(target: WriteTarget): Promise<string | undefined> {
+    return this.#lookUp(this.#options.consul.forClient, target, true);
+  }
+
+  /** `isOwn`: a write of this gateway may have caused what is found. */
+  #lookUp(consul: Consul, target: WriteTarget, isOwn: boolean): Promise<string | undefined> {
+    return isTree(target)
+      ? this.#lookUpTree(consul, target, isOwn)
+      : this.#lookUpKey(consul, pathOf(target), isOwn);
   }
 
   async #run(signal: AbortSignal): Promise<void> {
@@ -150,7 +152,7 @@ export class Repairer {
     const release = await mutexes.take([target]);
     if (release === undefined) return 'it keeps being written';
     try {
-      return await this.lookUp(target, intents.repairs.get(target)?.cause !== 'asked');
+      return await this.#lookUp(this.#options.consul, target, intents.repairs.get(target)?.cause !== 'asked');
     } catch (error) {
       return errorText(error);
     } finally {
@@ -158,11 +160,11 @@ export class Repairer {
     }
   }
 
-  async #lookUpKey(key: string, isOwn: boolean): Promise<string | undefined> {
-    const { gateway, phases, source, token } = this.#options;
+  async #lookUpKey(consul: Consul, key: string, isOwn: boolean): Promise<string | undefined> {
+    const { gateway, phases } = this.#options;
     if (!this.#isSources(key)) return undefined;
     const { rules } = phases;
-    const reading = await readKey(source, token, key);
+    const reading = await consul.readKey(key);
     if (reading.kind === 'trouble') return reading.why;
     const record = reading.kind === 'entry' ? kvRecord(reading.entry) : kvAbsence(key, reading.index);
     if (isOwn) this.#noteOwn(record);
@@ -170,11 +172,11 @@ export class Repairer {
   }
 
   /** Deletes here what is below a prefix and is not at Consul. What is only there is left to the live tail. */
-  async #lookUpTree(target: WriteTarget, isOwn: boolean): Promise<string | undefined> {
-    const { gateway, phases, source, token, intents } = this.#options;
+  async #lookUpTree(consul: Consul, target: WriteTarget, isOwn: boolean): Promise<string | undefined> {
+    const { gateway, phases, intents } = this.#options;
     const prefix = pathOf(target);
     const { rules } = phases;
-    const there = await readNames(source, token, prefix);
+    const there = await readNames(consul.reader, prefix);
     if (there === undefined) return 'the names below a prefix could not be read';
     const keep = (key: string): boolean => there.names.has(key) || !this.#isSources(key);
     const store = async (part: readonly MirrorRecord[]): Promise<string | undefined> => {

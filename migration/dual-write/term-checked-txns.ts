@@ -6,20 +6,20 @@ import type { Phases } from '../ports/parts.ts';
 import { unreachable } from '../../compat/proxy/replies.ts';
 import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
 import { isRateLimit } from '../consul/http/retry-policy.ts';
-import { gatewayKeys } from '../consul/rules/gateway-keys.ts';
 import {
   isDenied,
-  readTxnAnswer,
   txnBody,
   txnBytesMax,
   type IndexCheck,
   type SetOp,
   type TxnError,
 } from '../consul/write/consul-txn.ts';
-import { termKey, type TermKeys } from '../consul/write/term-keys.ts';
+import type { TermKeys } from '../consul/write/term-keys.ts';
 import type { RefuseMissedStep } from './missed-step.ts';
 import { treesOf } from './write-target.ts';
 import type { TxnPlan } from './write-plans.ts';
+import type { Consul } from '../consul/consul.ts';
+import { gatewayKey } from '../consul/rules/gateway-keys.ts';
 
 /** What came of a transaction at Consul. */
 export type TxnOutcome =
@@ -41,7 +41,8 @@ export interface NotAcknowledged {
 export interface SourceWriteContext {
   readonly gateway: GatewayPort;
   readonly phases: Phases;
-  readonly source: SourceProxy;
+  readonly consul: Consul;
+  readonly proxy: SourceProxy;
   readonly termKeys: TermKeys;
   readonly refuseMissedStep: RefuseMissedStep;
 }
@@ -58,16 +59,16 @@ const attemptsMax = 3;
 export class TermCheckedTxns {
   readonly #gateway: GatewayPort;
   readonly #phases: Phases;
-  readonly #source: SourceProxy;
+  readonly #consul: Consul;
   readonly #termKeys: TermKeys;
   readonly #refuseMissedStep: RefuseMissedStep;
   /** Hashes of tokens that may not use the gateways' keys, and until when that is believed (monotonic). */
   readonly #withoutRights = new Map<string, number>();
 
-  constructor({ gateway, phases, source, termKeys, refuseMissedStep }: SourceWriteContext) {
+  constructor({ gateway, phases, consul, termKeys, refuseMissedStep }: SourceWriteContext) {
     this.#gateway = gateway;
     this.#phases = phases;
-    this.#source = source;
+    this.#consul = consul;
     this.#termKeys = termKeys;
     this.#refuseMissedStep = refuseMissedStep;
   }
@@ -94,21 +95,18 @@ export class TermCheckedTxns {
       const behind: SetOp[] = [
         ...restored.map(({ key, term }) => ({ key, value: String(term) })),
         // Consul tells no index of a deletion: that of a key which is set beside it is the same.
-        ...(plan.deletes
-          ? [{ key: `${gatewayKeys}mark/${this.#gateway.nodeName}`, value: randomUUID() }]
-          : []),
+        ...(plan.deletes ? [{ key: gatewayKey.mark(this.#gateway.nodeName), value: randomUUID() }] : []),
       ];
       const body = txnBody(checks, ops, behind);
       if (body.length > txnBytesMax) return { kind: 'no-txn' };
-      const answer = await this.#source.ask({ method: 'PUT', path: '/v1/txn', token, body });
+      const answer = await this.#consul.txn(body, token);
       if (answer.kind !== 'answer') {
         const reply = unreachable(answer.why);
         return { kind: answer.kind === 'unsent' ? 'refused' : 'unknown', reply };
       }
-      const text = answer.body.toString();
+      const { text, said } = answer;
       if (isRateLimit(answer.status, text)) return { kind: 'refused', reply: failure(answer.status, text) };
       if (answer.status >= 500) return { kind: 'unknown', reply: failure(answer.status, text) };
-      const said = readTxnAnswer(answer.status, text);
       if (said.kind === 'other') {
         if (answer.status === 200)
           return { kind: 'unknown', reply: unreachable('its response is not valid') };
@@ -153,8 +151,10 @@ export class TermCheckedTxns {
     const trees = treesOf(targets);
     if (trees.length === 0) return [];
     return this.#phases.rules
-      .filter(({ of, prefix }) => of === 'kv' && trees.some((tree) => termKey(prefix).startsWith(tree)))
-      .map(({ prefix, term }) => ({ prefix, term, key: termKey(prefix) }));
+      .filter(
+        ({ of, prefix }) => of === 'kv' && trees.some((tree) => gatewayKey.term(prefix).startsWith(tree)),
+      )
+      .map(({ prefix, term }) => ({ prefix, term, key: gatewayKey.term(prefix) }));
   }
 
   #lacksRights(token: string): boolean {

@@ -2,18 +2,13 @@ import { errorText } from '../../src/kernel/error-text.ts';
 import type { MigrationSource, SourceAcl } from '../../src/state/migration/phases.ts';
 import { getAcl } from '../../src/state/acl/values.ts';
 import type { Command } from '../../src/state/command.ts';
-import type { MigrationPart, PartContext } from '../ports/parts.ts';
+import type { MigrationPart, PartContext, ConsulContext } from '../ports/parts.ts';
 import { isFinished } from '../ports/is-over.ts';
 import { isKnownCluster, serverIds } from '../consul/cluster/same-cluster.ts';
 import { sourceIdentity } from '../consul/cluster/cluster-id.ts';
 import { storedDatacenter } from '../consul/cluster/source-fit.ts';
-import type { ConsulReader } from '../consul/read/consul-reader.ts';
 import { ruleAt } from './replica-phases.ts';
-
-export interface FoundingSource {
-  readonly reader: ConsulReader;
-  readonly acl: () => Promise<SourceAcl>;
-}
+import { readSourceAcl } from '../acl/read-acl.ts';
 
 /** How often the configured source is looked at until the fleet has agreed on one, and afterwards, milliseconds. */
 const foundEveryMs = 2000;
@@ -22,10 +17,10 @@ const checkEveryMs = 15_000;
 /**
  * Writes which source a fleet migrates from, and its first rules: everything is passthrough. The copier does it once, and
  * goes on to check that Consul which it has configured is the one that the fleet agreed on.
- * `source`: undefined: this gateway has none.
  */
-export function openFounding(context: PartContext, source: FoundingSource | undefined): MigrationPart {
-  const { gateway, phases, settings, copier } = context;
+export function openFounding(context: ConsulContext): MigrationPart {
+  const { gateway, phases, settings, copier, consul } = context;
+  const { reader } = consul;
   const abort = new AbortController();
   let running: Promise<void> | undefined;
   let problem: string | undefined;
@@ -33,7 +28,7 @@ export function openFounding(context: PartContext, source: FoundingSource | unde
 
   const hasOwnAcls = (): boolean => getAcl(gateway.view, 'bootstrap', '') !== undefined;
 
-  const found = async ({ reader, acl }: FoundingSource): Promise<void> => {
+  const found = async (): Promise<void> => {
     const id = settings.sourceId ?? (await sourceIdentity(reader, await reader.self()));
     const datacenter = storedDatacenter({ id, timeline: 0 }) ?? gateway.datacenter;
     if (id !== seenId && datacenter !== gateway.datacenter) {
@@ -47,7 +42,8 @@ export function openFounding(context: PartContext, source: FoundingSource | unde
     const isAgreed =
       agreed?.id === id || isKnownCluster(agreed?.servers ?? [], serverIds(await reader.servers()));
     // Imported ACLs keep the default policy that they had.
-    const known = agreed === undefined || (isAgreed && !hasOwnAcls()) ? await acl() : agreed.acl;
+    const known =
+      agreed === undefined || (isAgreed && !hasOwnAcls()) ? await readSourceAcl(consul) : agreed.acl;
     if (agreed === undefined) {
       await propose(context, { kind: 'migration-source', source: withAcl({ id, timeline: 0 }, known) });
     } else if (!isAgreed) {
@@ -73,10 +69,10 @@ export function openFounding(context: PartContext, source: FoundingSource | unde
     }
   };
 
-  const run = async (from: FoundingSource): Promise<void> => {
+  const run = async (): Promise<void> => {
     while (!abort.signal.aborted) {
       try {
-        if (copier.isHere && !isFinished(context)) await found(from);
+        if (copier.isHere && !isFinished(context)) await found();
         problem = undefined;
       } catch (error) {
         const text = errorText(error);
@@ -91,7 +87,7 @@ export function openFounding(context: PartContext, source: FoundingSource | unde
 
   return {
     start: () => {
-      if (source !== undefined) running = run(source);
+      running = run();
     },
     stop: async () => {
       abort.abort();

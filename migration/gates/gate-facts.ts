@@ -2,10 +2,16 @@ import { z } from 'zod';
 import { phases, type MigrationKind, type Phase, type PhaseRule } from '../../src/state/migration/phases.ts';
 import type { CatalogExportPart } from '../reverse/catalog/catalog-export.ts';
 import type { KeyCopyBack } from '../reverse/keys/key-copy-back.ts';
-import type { Copier, PartContext, TailControl } from '../ports/parts.ts';
+import {
+  hasConsul,
+  type Copier,
+  type PartContext,
+  type TailControl,
+  type ConsulContext,
+} from '../ports/parts.ts';
 import { sumUncopied, uncopiedReasons } from '../consul/rules/uncopied-keys.ts';
 import type { AskVerdicts } from '../acl/fleet-verdicts.ts';
-import { readUnreadable, type SourceFit } from './source-gates.ts';
+import { readSourceFit, readUnreadable } from './source-gates.ts';
 import type { ClientRequests } from '../client-requests.ts';
 import { lastMoveMs } from '../fleet/last-move.ts';
 import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
@@ -14,6 +20,10 @@ import type { AccessFact, Gate, GateFacts, ReverseFact } from './gates.ts';
 import { readFederation } from '../steps/federation.ts';
 import { isDnsTokenless, readLeftBehind } from '../steps/left-behind.ts';
 import { lostLocks } from '../locks/lost-locks.ts';
+import { missingRights } from '../reverse/rights.ts';
+import { storedDatacenter } from '../consul/cluster/source-fit.ts';
+import type { Consul } from '../consul/consul.ts';
+import { mayReadPolicies, readSourceAcl } from '../acl/read-acl.ts';
 
 export interface GateFactParts {
   readonly peers: Peers;
@@ -31,14 +41,7 @@ export interface GateFactParts {
     to: Phase,
     evidenceMs?: number,
   ) => Promise<readonly Gate[]>;
-  /** Answers why Consul cannot be asked; undefined: it can. */
-  readonly askSource: () => Promise<string | undefined>;
-  /** Asks Consul about its ACLs; undefined: it does not answer. */
-  readonly askAccess: () => Promise<AccessFact | undefined>;
-  readonly askFit: () => Promise<SourceFit>;
   readonly askVerdicts: AskVerdicts;
-  /** Asks Consul which rights copying back lacks; undefined: it does not tell. */
-  readonly askRights: (of: MigrationKind, prefix: string) => Promise<readonly string[] | undefined>;
 }
 
 /** The state of a rule before a step. */
@@ -169,6 +172,32 @@ export async function gatherGateFacts(
   );
   const all = [...told.values()];
   const isLeavingConsul = to === 'final' || (to === 'cutover' && before.phase !== 'final');
+  const askConsul = async (own: ConsulContext): Promise<ConsulFacts> => {
+    const { consul } = own;
+    const index = await consul.index();
+    return {
+      sourceProblem: index.ok ? undefined : index.error,
+      access: await readAccess(consul).catch(() => undefined),
+      fit: isForward ? await readSourceFit(own) : undefined,
+      unreadable: startsServing && of === 'catalog' ? await readUnreadable(own) : undefined,
+      missingRights: to === 'cutover' ? await missingRights(consul, of, prefix) : [],
+      federation: isLeavingConsul ? await readFederation(own) : undefined,
+      leftBehind: isLeavingConsul && of === 'catalog' ? await readLeftBehind(own) : undefined,
+    };
+  };
+  const withoutConsul: ConsulFacts = {
+    sourceProblem: 'this gateway has no migration.source',
+    access: undefined,
+    fit: {
+      ownDatacenter: gateway.datacenter,
+      datacenter: storedDatacenter(context.phases.source),
+      enterprise: undefined,
+    },
+    unreadable: context.phases.source?.acl === 'off' ? [] : undefined,
+    missingRights: to === 'cutover' ? undefined : [],
+    federation: undefined,
+    leftBehind: undefined,
+  };
   const ofCopier = copier.nodeName === undefined ? undefined : told.get(copier.nodeName);
   const [rehearsal] = all.flatMap((facts) => facts.rehearsal ?? []).toSorted((a, b) => b.atMs - a.atMs);
   return {
@@ -190,12 +219,8 @@ export async function gatherGateFacts(
         older: acted?.older ?? 0,
       };
     }),
-    sourceProblem: await parts.askSource(),
-    access: await parts.askAccess(),
-    fit: isForward ? await parts.askFit() : undefined,
+    ...(hasConsul(context) ? await askConsul(context) : withoutConsul),
     verdicts,
-    unreadable: startsServing && of === 'catalog' ? await readUnreadable(context) : undefined,
-    missingRights: to === 'cutover' ? await parts.askRights(of, prefix) : [],
     tail: ofCopier?.tail && {
       ...ofCopier.tail,
       problem: ofCopier.tail.problem ?? (of === 'catalog' ? uncopiedQueries(peers, copier) : undefined),
@@ -218,11 +243,20 @@ export async function gatherGateFacts(
       source: Math.max(0, ...all.map(({ sourceIndex }) => sourceIndex)),
       lowestHere: Math.min(Infinity, ...all.map(({ highestIndex }) => highestIndex)),
     },
-    federation: isLeavingConsul ? await readFederation(context) : undefined,
-    leftBehind: isLeavingConsul && of === 'catalog' ? await readLeftBehind(context) : undefined,
     dnsTokenless: [...told].filter(([, facts]) => facts.dnsTokenless === true).map(([name]) => name),
     evidence,
   };
+}
+
+/** The facts that come from Consul itself. */
+type ConsulFacts = Pick<
+  GateFacts,
+  'sourceProblem' | 'access' | 'fit' | 'unreadable' | 'missingRights' | 'federation' | 'leftBehind'
+>;
+
+async function readAccess(consul: Consul): Promise<AccessFact> {
+  const acl = await readSourceAcl(consul);
+  return { acl, policiesReadable: acl === 'off' || (await mayReadPolicies(consul)) };
 }
 
 function uncopiedQueries(peers: readonly Peer[], { nodeName }: Copier): string | undefined {

@@ -1,6 +1,5 @@
 import type { SourceContext } from '../ports/parts.ts';
 import { enterpriseProblem, readDatacenter, storedDatacenter } from '../consul/cluster/source-fit.ts';
-import { sharedReader, sharedRequester } from '../consul/read/shared-reader.ts';
 import { hidesSilently } from '../replication/rules/catalog-decision.ts';
 import { aclOfSource } from '../acl/acl-origin.ts';
 import { unnamed } from '../acl/ask-servers.ts';
@@ -17,10 +16,9 @@ export interface SourceFit {
   readonly enterprise: string | undefined;
 }
 
-export async function readSourceFit({ gateway, phases, proxy, settings }: SourceContext): Promise<SourceFit> {
-  const consul = proxy && sharedRequester(proxy, settings.source?.token ?? '');
+export async function readSourceFit({ gateway, phases, consul }: SourceContext): Promise<SourceFit> {
   const [datacenter, enterprise] = await Promise.all(
-    [readDatacenter, enterpriseProblem].map(async (read) => consul && read(consul).catch(() => undefined)),
+    [readDatacenter, enterpriseProblem].map((read) => read(consul).catch(() => undefined)),
   );
   return {
     ownDatacenter: gateway.datacenter,
@@ -54,17 +52,16 @@ export function judgeEdition(fit: SourceFit | undefined): GateFinding {
  */
 export async function readUnreadable({
   phases,
-  proxy,
-  settings,
+  consul,
 }: SourceContext): Promise<readonly string[] | undefined> {
   const acl = phases.source?.acl;
   if (acl === 'off') return [];
-  if (proxy === undefined || acl === undefined) return undefined;
-  const token = settings.source?.token ?? '';
+  if (acl === undefined) return undefined;
+  const { token } = consul;
   try {
-    const { version } = await sharedReader(proxy, token).self();
+    const { version } = await consul.reader.self();
     if (!hidesSilently({ aclsEnabled: true, tokenGiven: token !== '', version })) return [];
-    const told = await aclOfSource(proxy, token).verdicts(token, acl);
+    const told = await aclOfSource(consul).verdicts(token, acl);
     const denied = told?.verdicts.filter(
       ({ resource, access, allowed }) =>
         (resource === 'node' || resource === 'service') && access === 'read' && !allowed,

@@ -7,13 +7,13 @@ import { decodeJsonBody } from '../../compat/wire/json-body.ts';
 import { getCheck } from '../../src/state/catalog/catalog.ts';
 import { sessionCheckIds } from '../../src/state/sessions/health.ts';
 import { sessionIdProblem } from '../../src/state/sessions/id.ts';
-import type { PartContext } from '../ports/parts.ts';
 import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
 import { upstreamRequest, without, type UpstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import { gatewayHealthCheck, gatewayNodePrefix, ownNodeName } from '../consul/rules/gateway-nodes.ts';
 import { SourceEntries } from '../reverse/catalog/source-entries.ts';
 import { gatewayNode, lightAgentNode } from '../reverse/rules/wanted-nodes.ts';
-import type { SourceSessions } from './source-sessions.ts';
+import type { ConsulContext } from '../ports/parts.ts';
+import { SourceSessions } from './source-sessions.ts';
 
 /** Consul's refusals of a session whose node or checks it does not have, or has with an outdated status. */
 const unregistered = /Missing (node|check)|is in critical state/;
@@ -35,16 +35,16 @@ interface GatewaySession {
  * again with the migration token.
  */
 export class GatewaySessions {
-  readonly #context: PartContext;
+  readonly #context: ConsulContext;
   readonly #proxy: SourceProxy;
   readonly #sessions: SourceSessions;
   readonly #entries: SourceEntries;
 
-  constructor(context: PartContext, proxy: SourceProxy, sessions: SourceSessions) {
+  constructor(context: ConsulContext) {
     this.#context = context;
-    this.#proxy = proxy;
-    this.#sessions = sessions;
-    this.#entries = new SourceEntries(context, proxy);
+    this.#proxy = context.proxy;
+    this.#sessions = new SourceSessions(context.consul.forClient);
+    this.#entries = new SourceEntries(context.gateway, context.consul.forClient);
   }
 
   forward(request: ApiRequest, signal: AbortSignal): Promise<ProxiedReply> {
@@ -172,7 +172,7 @@ export class GatewaySessions {
     return {
       ...upstream,
       path,
-      headers: { ...headers, 'x-consul-token': this.#context.settings.source?.token ?? '' },
+      headers: { ...headers, 'x-consul-token': this.#context.consul.token },
     };
   }
 }

@@ -1,7 +1,7 @@
-import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
 import type { ConsulReader } from '../consul/read/consul-reader.ts';
 import { keeperName } from '../consul/rules/keeper.ts';
 import { SourceSessions, type SourceSession } from './source-sessions.ts';
+import type { Consul } from '../consul/consul.ts';
 
 /** Finds the keeper's session at Consul by its name, and creates it if there is none. */
 export class Keeper {
@@ -9,9 +9,9 @@ export class Keeper {
   readonly #reader: Pick<ConsulReader, 'servers'>;
   #id: string | undefined;
 
-  constructor(source: SourceAsker, token: string, reader: Pick<ConsulReader, 'servers'>) {
-    this.#sessions = new SourceSessions(source, token);
-    this.#reader = reader;
+  constructor(consul: Consul) {
+    this.#sessions = new SourceSessions(consul);
+    this.#reader = consul.reader;
   }
 
   /** Undefined: it must be found first. */

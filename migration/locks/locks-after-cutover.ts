@@ -3,11 +3,11 @@ import { lockDelayMsMax } from '../../src/state/kv/lock-delays.ts';
 import { authorityOf, type PhaseRule } from '../../src/state/migration/phases.ts';
 import { inTime } from '../ports/in-time.ts';
 import type { PartContext } from '../ports/parts.ts';
-import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
-import { putOp, readTxnAnswer, txnBody } from '../consul/write/consul-txn.ts';
+import { putOp, txnBody } from '../consul/write/consul-txn.ts';
 import { lastMoveMs } from '../fleet/last-move.ts';
 import { grantAgeMsMax } from './lent-lock-delays.ts';
 import type { WantedLock } from './lock-refusal.ts';
+import type { Consul } from '../consul/consul.ts';
 
 /** How long a lock waits for Consul, and for the keeper. It must end within the write pause of a rollback. */
 const waitMs = 1000;
@@ -53,9 +53,9 @@ export class LocksAfterCutover {
   }
 
   async isDelayed({ key }: WantedLock): Promise<boolean> {
-    const { gateway, phases, proxy } = this.#context;
+    const { gateway, phases, consul } = this.#context;
     const [atConsul, isKept] = await Promise.all([
-      proxy === undefined ? 'free' : inTime(gateway, waitMs, this.#askConsul(proxy, key)),
+      consul === undefined ? 'free' : inTime(gateway, waitMs, this.#askConsul(consul.forClient, key)),
       this.#untilKept(key),
     ]);
     // After `final` Consul may be turned off at any time.
@@ -67,12 +67,11 @@ export class LocksAfterCutover {
   }
 
   /** Undefined: Consul does not tell. */
-  async #askConsul(source: SourceAsker, key: string): Promise<'free' | 'delayed' | undefined> {
+  async #askConsul(consul: Consul, key: string): Promise<'free' | 'delayed' | undefined> {
     const mode = { kind: 'acquire', session: noSession } as const;
     const op = putOp({ kind: 'kv-put', key, flags: 0n, value: new Uint8Array(), mode }, 0n);
-    const token = this.#context.settings.source?.token ?? '';
-    const answer = await source.ask({ method: 'PUT', path: '/v1/txn', token, body: txnBody([], [op], []) });
-    const said = answer.kind === 'answer' ? readTxnAnswer(answer.status, answer.body.toString()) : undefined;
+    const answer = await consul.txn(txnBody([], [op], []));
+    const said = answer.kind === 'answer' ? answer.said : undefined;
     const what = said?.kind === 'failed' ? (said.errors[0]?.what ?? '') : '';
     if (what.endsWith(' due to lock delay')) return 'delayed';
     return what.startsWith('invalid session') ? 'free' : undefined;

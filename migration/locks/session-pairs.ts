@@ -9,9 +9,8 @@ import { canonicalSessionId, sessionIdProblem } from '../../src/state/sessions/i
 import { sessionValue } from '../../src/state/sessions/health.ts';
 import { getSession } from '../../src/state/sessions/sessions.ts';
 import type { SessionValue } from '../../src/state/values.ts';
-import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
 import { keeperName } from '../consul/rules/keeper.ts';
-import type { MigrationPart, PartContext } from '../ports/parts.ts';
+import type { MigrationPart, PartContext, ConsulContext } from '../ports/parts.ts';
 import { locksBelow } from './held-locks.ts';
 import { movedSession } from './rules/moved-session.ts';
 import { sessionModeOf, type SessionMode } from './rules/session-mode.ts';
@@ -58,17 +57,18 @@ const canaryName = 'grapevine canary';
  * touch keys that Consul still owns, and the cutover would then find a lock without knowing whether to release or delete it.
  */
 export function openSessionPairs(
-  context: PartContext,
-  proxy: SourceProxy,
+  context: ConsulContext,
   paused: () => Promise<void> | undefined = () => undefined,
 ): SessionPairs {
-  return new Pairs(context, proxy, paused);
+  return new Pairs(context, paused);
 }
 
 class Pairs implements SessionPairs {
   readonly #context: PartContext;
   readonly #requests: GatewaySessions;
   readonly #source: SourceSessions;
+  readonly #forStep: SourceSessions;
+  readonly #forClient: SourceSessions;
   readonly #twins: Twins;
   readonly #paused: () => Promise<void> | undefined;
   readonly #stops: (() => void)[] = [];
@@ -84,11 +84,13 @@ class Pairs implements SessionPairs {
   #problem: string | undefined;
   ending = 0;
 
-  constructor(context: PartContext, proxy: SourceProxy, paused: () => Promise<void> | undefined) {
+  constructor(context: ConsulContext, paused: () => Promise<void> | undefined) {
     this.#context = context;
     this.#paused = paused;
-    this.#source = new SourceSessions(proxy, context.settings.source?.token ?? '');
-    this.#requests = new GatewaySessions(context, proxy, this.#source);
+    this.#source = new SourceSessions(context.consul);
+    this.#forStep = new SourceSessions(context.consul.with({ priority: 'step' }));
+    this.#forClient = new SourceSessions(context.consul.forClient);
+    this.#requests = new GatewaySessions(context);
     this.#twins = new Twins(context.gateway.view);
     this.#stops.push(context.gateway.onCommit((touched) => this.#twins.committed(touched)));
     context.gateway.metrics.gauge('sessions.paired', () => this.#twins.ids.size);
@@ -131,7 +133,7 @@ class Pairs implements SessionPairs {
     const { gateway } = this.#context;
     const endMs = gateway.monoMs() + waitMs;
     const askedAt = gateway.view.highestIndex();
-    const list = await this.#source.list(0);
+    const list = await this.#forStep.list(0);
     if (list.kind === 'untrusted') throw new Error(`the sessions of Consul cannot be read: ${list.why}`);
     await this.#makeTwins(list.sessions, askedAt);
     if (gateway.monoMs() > endMs)
@@ -146,7 +148,7 @@ class Pairs implements SessionPairs {
       [...new Set(locks.map(({ session }) => session))].filter((id) => !getSession(gateway.view, id));
     if (unpaired().length === 0) return true;
     const askedAt = gateway.view.highestIndex();
-    const list = await this.#source.list(0);
+    const list = await this.#forStep.list(0);
     if (list.kind === 'untrusted') throw new Error(`the sessions of Consul cannot be read: ${list.why}`);
     const wanted = new Set(unpaired());
     // A keeper holds a lock only if a rollback could not take it away. Its twin ends with it like any other.
@@ -162,7 +164,7 @@ class Pairs implements SessionPairs {
     if (this.#mode !== 'paired' || sessionIdProblem(id) !== undefined) return;
     if (getSession(this.#context.gateway.view, id) !== undefined) return;
     const askedAt = this.#context.gateway.view.highestIndex();
-    const list = await this.#source.info(canonicalSessionId(id));
+    const list = await this.#forClient.info(canonicalSessionId(id));
     if (list.kind === 'sessions') await this.#makeTwins(list.sessions, askedAt);
   }
 

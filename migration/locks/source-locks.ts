@@ -12,7 +12,7 @@ import type { Write } from '../reverse/keys/source-writes.ts';
 
 export interface SourceLocksOptions extends Pick<
   SourceContinuityOptions,
-  'gateway' | 'rule' | 'source' | 'token' | 'reader' | 'store' | 'isOwn'
+  'gateway' | 'rule' | 'consul' | 'store' | 'isOwn'
 > {
   /** Resolves once no gateway reads the rule's keys at Consul any more, or those that may have had their time. */
   readonly untilApplied: () => Promise<unknown>;
@@ -75,7 +75,7 @@ export class SourceLocks {
 
   constructor(options: SourceLocksOptions) {
     this.#options = options;
-    this.#keeper = new Keeper(options.source, options.token, options.reader);
+    this.#keeper = new Keeper(options.consul);
     for (const { key, session } of this.#heldHere()) {
       this.#kept.add(key);
       this.#due.set(key, 0);

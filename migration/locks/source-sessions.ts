@@ -2,8 +2,8 @@ import { z } from 'zod';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import type { SessionValue } from '../../src/state/values.ts';
 import { canonicalSessionId, sessionIdProblem } from '../../src/state/sessions/id.ts';
-import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
 import { decodeInSlices } from '../consul/read/decode-in-slices.ts';
+import type { Consul } from '../consul/consul.ts';
 
 /** A session as Consul 1.8 and later show it. */
 const sessionForm = z.object({
@@ -47,12 +47,10 @@ const waitMs = 20_000;
 
 /** Reads and writes sessions of Consul with this gateway's token. */
 export class SourceSessions {
-  readonly #proxy: SourceAsker;
-  readonly #token: string;
+  readonly #consul: Consul;
 
-  constructor(proxy: SourceAsker, token: string) {
-    this.#proxy = proxy;
-    this.#token = token;
+  constructor(consul: Consul) {
+    this.#consul = consul;
   }
 
   /** All sessions. With an index above 0 it waits for a change, but not for ever. */
@@ -69,31 +67,21 @@ export class SourceSessions {
   /** Resolves to the new session's id. Undefined: Consul refuses. `node`: left out, that of the agent that is asked. */
   async create(name: string, node?: string): Promise<string | undefined> {
     const body = JSON.stringify({ Name: name, Node: node, LockDelay: '0s', Checks: [], NodeChecks: [] });
-    const answer = await this.#proxy.ask({
-      method: 'PUT',
-      path: '/v1/session/create',
-      token: this.#token,
-      body,
-    });
+    const answer = await this.#consul.ask({ method: 'PUT', path: '/v1/session/create', body });
     if (answer.kind !== 'answer' || answer.status !== 200) return undefined;
     const parsed = z.object({ ID: sessionForm.shape.ID }).safeParse(jsonOf(answer.body.toString()));
     return parsed.success ? canonicalSessionId(parsed.data.ID) : undefined;
   }
 
   async destroy(id: string): Promise<boolean> {
-    const answer = await this.#proxy.ask({
-      method: 'PUT',
-      path: `/v1/session/destroy/${id}`,
-      token: this.#token,
-    });
+    const answer = await this.#consul.ask({ method: 'PUT', path: `/v1/session/destroy/${id}` });
     return answer.kind === 'answer' && answer.status === 200;
   }
 
   async #read(path: string, blocksMs?: number, signal?: AbortSignal): Promise<SessionList> {
-    const answer = await this.#proxy.ask({
+    const answer = await this.#consul.ask({
       method: 'GET',
       path,
-      token: this.#token,
       ...(blocksMs === undefined ? {} : { blocksMs }),
       ...(signal === undefined ? {} : { signal }),
     });

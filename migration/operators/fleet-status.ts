@@ -2,7 +2,7 @@ import { errorText } from '../../src/kernel/error-text.ts';
 import { isRehearsalRule } from '../../src/state/migration/phases.ts';
 import { getAcl } from '../../src/state/acl/values.ts';
 import { isOver } from '../ports/is-over.ts';
-import type { MigrationPart, PartContext } from '../ports/parts.ts';
+import { hasConsul, type MigrationPart, type PartContext } from '../ports/parts.ts';
 import { ownGateFacts, type GateFactParts } from '../gates/gate-facts.ts';
 import type { StepCoordinator } from '../steps/step-coordinator.ts';
 import { openHostCounts } from './hosts.ts';
@@ -23,7 +23,7 @@ export function openFleetStatus(context: PartContext, parts: FleetStatusParts): 
   const own = (): object => ({
     node: gateway.nodeName,
     runner: copier.nodeName ?? null,
-    hasSource: context.proxy !== undefined,
+    hasSource: hasConsul(context),
     known: phases.known,
     rules: phases.rules.map(({ of, prefix, phase, step }) => {
       const { tail, ...facts } = ownGateFacts(context, parts, of, prefix);

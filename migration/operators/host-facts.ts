@@ -1,12 +1,11 @@
 import { z } from 'zod';
 import type { Phase } from '../../src/state/migration/phases.ts';
 import { missingHostRights } from '../reverse/rights.ts';
-import type { PartContext } from '../ports/parts.ts';
-import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
 import { stringOf } from '../consul/read/decode.ts';
 import { readSessionNames } from '../consul/read/inventory.ts';
 import { readSourceNode } from '../consul/read/read-node.ts';
 import { gatewayNodePrefix } from '../consul/rules/gateway-nodes.ts';
+import type { ConsulContext } from '../ports/parts.ts';
 
 // What `grapevine swap` asks about its host. The host's own token may not read it at Consul, so a gateway does.
 
@@ -35,16 +34,14 @@ export interface HostFacts {
 }
 
 export async function readHostFacts(
-  { phases, settings }: PartContext,
-  proxy: SourceProxy,
+  { phases, consul }: ConsulContext,
   { node, services }: z.infer<typeof hostOrder>,
 ): Promise<HostFacts> {
-  const token = settings.source?.token ?? '';
   const [agent, shown, sessions, missingRights] = await Promise.all([
-    readSourceNode(proxy, token, node),
-    readSourceNode(proxy, token, gatewayNodePrefix + node),
-    readSessionNames({ source: proxy, token }, node),
-    missingHostRights(proxy, token, gatewayNodePrefix + node, services),
+    readSourceNode(consul, node),
+    readSourceNode(consul, gatewayNodePrefix + node),
+    readSessionNames(consul, node),
+    missingHostRights(consul, gatewayNodePrefix + node, services),
   ]);
   const phase = phases.catalog?.phase ?? null;
   if (agent === undefined || shown === undefined || !sessions.ok || missingRights === undefined)

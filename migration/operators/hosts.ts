@@ -23,10 +23,10 @@ const answerMsMax = 1000;
 
 /** Serves the copier's count to other gateways. Returns how to read the counts. */
 export function openHostCounts(context: PartContext): () => Promise<HostCounts> {
-  const { gateway, copier, proxy, settings } = context;
+  const { gateway, copier, consul } = context;
 
   const readLeft = async (): Promise<HostCounts['left']> => {
-    const agents = proxy && (await readAgents({ source: proxy, token: settings.source?.token ?? '' }));
+    const agents = consul && (await readAgents(consul));
     if (agents?.ok !== true) return null;
     return { count: agents.value.clients.length, names: agents.value.clients.slice(0, namesMax) };
   };
@@ -42,7 +42,7 @@ export function openHostCounts(context: PartContext): () => Promise<HostCounts> 
   let kept: { readonly counts: HostCounts; readonly untilMs: number } | undefined;
   return async () => {
     if (kept !== undefined && gateway.monoMs() < kept.untilMs) return kept.counts;
-    asking ??= (proxy === undefined ? askCopier() : readLeft()).finally(() => (asking = undefined));
+    asking ??= (consul === undefined ? askCopier() : readLeft()).finally(() => (asking = undefined));
     const [left = null, { length: swapped }] = await Promise.all([
       inTime(gateway, answerMsMax, asking),
       lightAgentNames(gateway.view),

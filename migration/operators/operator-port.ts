@@ -9,8 +9,7 @@ import type {
 import { errorText } from '../../src/kernel/error-text.ts';
 import { authorityOf, rehearsalPrefix } from '../../src/state/migration/phases.ts';
 import { groupHeads } from '../ports/leadership.ts';
-import type { PartContext } from '../ports/parts.ts';
-import type { ConsulReader } from '../consul/read/consul-reader.ts';
+import { hasConsul, type PartContext, type ConsulContext } from '../ports/parts.ts';
 import { keyTarget } from '../dual-write/write-target.ts';
 import { lacksForKeys, shownTo } from '../acl/shown-to.ts';
 import type { TakeOverCheck } from '../acl/take-over-check.ts';
@@ -48,12 +47,10 @@ import { verify, type SweepRule } from '../report/fleet/verify.ts';
 export interface OperatorPortParts extends FleetStatusParts {
   readonly phases: ReplicaPhases;
   readonly panicked: PanickedRules;
-  /** Undefined: this gateway has no Consul configured. */
-  readonly reader: ConsulReader | undefined;
   readonly pause: CopyingPause;
   /** Takes another cluster that answers at Consul's address as the Consul to migrate. False: none does. */
   readonly acceptSource: () => boolean;
-  readonly checkTakeOver: () => Promise<TakeOverCheck>;
+  readonly checkTakeOver: (context: ConsulContext) => Promise<TakeOverCheck>;
   readonly report: FleetReport;
   readonly sweep: SweepRule;
 }
@@ -83,11 +80,17 @@ const done = (body: unknown = {}): MigrationAnswer => ({ status: 200, body });
 
 /** What operators ask and order, over HTTP and through other gateways. */
 export function openOperatorPort(context: PartContext, parts: OperatorPortParts): MigrationPort {
-  const { gateway, copier, proxy } = context;
-  const { phases, coordinator, reader, tail, reverse, report, requests } = parts;
+  const { gateway, copier } = context;
+  const { phases, coordinator, tail, reverse, report, requests } = parts;
   const overview = new GateOverview(context, parts, () => report.gathered());
   const fleetStatus = openFleetStatus(context, parts);
   showRules(context, parts, () => overview.read());
+
+  /** The gateway that reads Consul for this gateway. */
+  const readerName = (): string | undefined => (hasConsul(context) ? gateway.nodeName : copier.nodeName);
+  const withConsul =
+    (work: (context: ConsulContext) => Promise<unknown>) => async (): Promise<MigrationAnswer> =>
+      hasConsul(context) ? done(await work(context)) : noSource;
 
   /** Lets the gateway of this name do what is asked. `here`: does it at this one. */
   const doAt = async (
@@ -101,7 +104,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     if (handedOn) {
       // Two gateways that each take the other for the right one must not hand an order to and fro. Any gateway with `migration.source`
       // may do what only reads.
-      if (reader !== undefined && (what === 'plan' || what === 'verify')) return here();
+      if (hasConsul(context) && (what === 'plan' || what === 'verify')) return here();
       return { status: 409, body: `${nodeName} ${takenOver}` };
     }
     try {
@@ -166,8 +169,11 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     verify: checked(verifyOrder, async (order, asked) => {
       if (order.kind === 'catalog' && order.prefix !== '')
         return { status: 400, body: 'the catalog has one rule, and its prefix is empty' };
-      return doAt(copier.nodeName, 'verify', asked, async () =>
-        reader === undefined ? noSource : done(await verify(context, parts.sweep, order)),
+      return doAt(
+        copier.nodeName,
+        'verify',
+        asked,
+        withConsul(() => verify(context, parts.sweep, order)),
       );
     }),
     repair: checked(repairOrder, async ({ keys }) => {
@@ -179,15 +185,19 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
       return done({ queued: copied.length, passedOver: keys.length - copied.length });
     }),
     rehearse: checked(rehearseOrder, (_, asked) =>
-      atOwner(rehearsalPrefix, 'rehearse', asked, async () =>
-        reader === undefined
-          ? noSource
-          : done(await rehearse(context, { coordinator, rehearsals: parts.rehearsals, reader })),
+      atOwner(
+        rehearsalPrefix,
+        'rehearse',
+        asked,
+        withConsul((own) => rehearse(own, parts)),
       ),
     ),
     host: checked(hostOrder, (order, asked) =>
-      doAt(proxy === undefined ? copier.nodeName : gateway.nodeName, 'host', asked, async () =>
-        proxy === undefined ? noSource : done(await readHostFacts(context, proxy, order)),
+      doAt(
+        readerName(),
+        'host',
+        asked,
+        withConsul((own) => readHostFacts(own, order)),
       ),
     ),
     'report-restart': checked(restartOrder, (order) => report.restart(order)),
@@ -225,9 +235,9 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     plan: async (query, handedOn, caller) => {
       const answer = await doAt(copier.nodeName, 'plan', { body: query, handedOn }, async () => {
         if (query['progress'] !== undefined) return done(planned ?? null);
-        if (reader === undefined) return noSource;
+        if (!hasConsul(context)) return noSource;
         const endpoints = await unsupportedEndpoints();
-        const plan = planMigration(context, reader, endpoints, (progress) => (planned = progress));
+        const plan = planMigration(context, endpoints, (progress) => (planned = progress));
         return done(await plan.finally(() => (planned = undefined)));
       });
       if (handedOn || answer.status !== 200 || query['progress'] !== undefined) return answer;
@@ -240,12 +250,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
       );
     },
     'acl-check': (query, handedOn) =>
-      doAt(
-        reader === undefined ? copier.nodeName : gateway.nodeName,
-        'acl-check',
-        { body: query, handedOn },
-        async () => done(await parts.checkTakeOver()),
-      ),
+      doAt(readerName(), 'acl-check', { body: query, handedOn }, withConsul(parts.checkTakeOver)),
     usage: async (_query, _handedOn, caller) => done(await report.usage(caller, 'full')),
     report: (query, _, caller) => report.answer('report', query, caller),
     samples: (query, _, caller) => report.answer('samples', query, caller),

@@ -5,11 +5,10 @@ import { scheduler } from '../../src/runtime/scheduler.ts';
 import { keyOddities } from '../consul/rules/key-rules.ts';
 import { readAclWarnings } from '../once/acl-warnings.ts';
 import { screenKv } from '../replication/rules/screening.ts';
-import { bodyText, ConsulRequests, metaOf } from '../consul/read/consul-requests.ts';
+import { bodyText, metaOf } from '../consul/read/consul-requests.ts';
 import { decodeObjects, stringOf } from '../consul/read/decode.ts';
 import { defaultBounds } from '../consul/read/http-consul-reader.ts';
 import { queriesPath } from '../consul/read/read-queries.ts';
-import { sharedRequester } from '../consul/read/shared-reader.ts';
 import { nameOfQuery } from '../consul/rules/prepared-query.ts';
 import { queryRemark } from '../consul/rules/query-remarks.ts';
 import { LeafSizer, namesOfReader, planLeaves } from '../consul/read/plan-leaves.ts';
@@ -23,7 +22,7 @@ import { mayReadPolicies, readSourceAcl } from '../acl/read-acl.ts';
 import { judgeDatacenter, judgeEdition, readSourceFit } from '../gates/source-gates.ts';
 import { datacenterText, readFederation } from '../steps/federation.ts';
 import { leftBehindLines } from '../steps/left-behind.ts';
-import type { ConsulReader, KvEntry } from '../consul/read/consul-reader.ts';
+import type { KvEntry } from '../consul/read/consul-reader.ts';
 import { isTrial, type SourceContext } from '../ports/parts.ts';
 
 /** What there is to move at Consul, as far as the gateway's token may see it. */
@@ -78,12 +77,12 @@ export interface PlanProgress {
 /** Reads all keys, one list after the other. */
 export async function planMigration(
   context: SourceContext,
-  reader: ConsulReader,
   refusedEndpoints: Readonly<Record<string, number>>,
   onProgress: (progress: PlanProgress) => void = () => undefined,
   onEntry: (entry: KvEntry) => void = () => undefined,
 ): Promise<Plan> {
   const { gateway } = context;
+  const { reader } = context.consul;
   const blind: string[] = [];
   const tried = async <T>(what: string, work: () => Promise<T>, otherwise: T): Promise<T> => {
     try {
@@ -207,7 +206,7 @@ async function needsOf(
     acl,
   }: { readonly locks: number; readonly prefixes: readonly string[]; readonly acl: boolean },
 ): Promise<NonNullable<Plan['needs']>> {
-  const { proxy, settings, phases } = context;
+  const { consul, phases } = context;
   const needs: { readonly phase: Phase; readonly what: string }[] = [];
   const fit = await readSourceFit(context);
   for (const { state, detail } of [judgeDatacenter(fit), judgeEdition(fit)])
@@ -216,16 +215,15 @@ async function needsOf(
     const what = `${plural(locks, 'lock')} held by a session (held-lock): each holder must use a gateway by then, and keeps its lock`;
     needs.push({ phase: 'cutover', what });
   }
-  if (proxy === undefined || !acl || isTrial(context)) return needs;
-  const token = settings.source?.token ?? '';
+  if (!acl || isTrial(context)) return needs;
   const lacking = new Set<string>();
   const moved = [
     ...new Set([...prefixes, ...phases.rules.filter(({ of }) => of === 'kv').map(({ prefix }) => prefix)]),
   ];
   for (const prefix of moved) {
-    for (const rule of (await missingRights(proxy, token, 'kv', prefix)) ?? []) lacking.add(rule);
+    for (const rule of (await missingRights(consul, 'kv', prefix)) ?? []) lacking.add(rule);
   }
-  for (const rule of (await missingRights(proxy, token, 'catalog', '')) ?? []) lacking.add(rule);
+  for (const rule of (await missingRights(consul, 'catalog', '')) ?? []) lacking.add(rule);
   for (const rule of lacking) {
     needs.push({
       phase: 'cutover',
@@ -235,13 +233,8 @@ async function needsOf(
   return needs;
 }
 
-async function countServices({ proxy, settings }: SourceContext, blind: string[]): Promise<number> {
-  if (proxy === undefined) return 0;
-  const answer = await proxy.ask({
-    method: 'GET',
-    path: '/v1/catalog/services',
-    token: settings.source?.token ?? '',
-  });
+async function countServices({ consul }: SourceContext, blind: string[]): Promise<number> {
+  const answer = await consul.ask({ method: 'GET', path: '/v1/catalog/services' });
   if (answer.kind !== 'answer') throw new Error(answer.why);
   if (answer.status !== 200) throw new Error(`${answer.status} ${answer.body.toString().slice(0, 200)}`);
   if (metaOf(answer).filtered) blind.push('the token sees only some of the services');
@@ -252,12 +245,8 @@ async function countServices({ proxy, settings }: SourceContext, blind: string[]
 }
 
 /** Adds to `blind` which of them the token may not see: a source may not say so. */
-async function readQueries(
-  { proxy, settings }: SourceContext,
-  blind: string[],
-): Promise<readonly JsonObject[]> {
-  if (proxy === undefined) return [];
-  const requests = new ConsulRequests(sharedRequester(proxy, settings.source?.token ?? ''));
+async function readQueries({ consul }: SourceContext, blind: string[]): Promise<readonly JsonObject[]> {
+  const { requests } = consul;
   const answer = await requests.getWhole(queriesPath, defaultBounds.other);
   const needed = [
     { Resource: 'query', Segment: '', Access: 'read' },
@@ -277,16 +266,14 @@ async function readQueries(
   return requests.decode(decodeObjects(bodyText(answer)), queriesPath);
 }
 
-async function describeAccess({ proxy, settings }: SourceContext): Promise<readonly string[]> {
-  if (proxy === undefined) return [];
-  const token = settings.source?.token ?? '';
-  const acl = await readSourceAcl(proxy, token);
+async function describeAccess({ consul }: SourceContext): Promise<readonly string[]> {
+  const acl = await readSourceAcl(consul);
   if (acl === 'off') return ['Consul has no ACLs: whoever reaches a gateway may read and write.'];
   const enforced =
     `Consul has ACLs, and ${acl === 'deny' ? 'denies' : 'allows'} what no rule names. The gateways enforce them, ` +
     'also after a cutover.';
-  if (await mayReadPolicies(proxy, token)) {
-    const warnings = await readAclWarnings(sharedRequester(proxy, token));
+  if (await mayReadPolicies(consul)) {
+    const warnings = await readAclWarnings(consul);
     return [enforced, ...warnings.map((line) => `${line}.`)];
   }
   return [

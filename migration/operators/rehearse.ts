@@ -4,7 +4,7 @@ import { rehearsalPrefix, type Phase } from '../../src/state/migration/phases.ts
 import type { ReadView } from '../../src/state/store.ts';
 import { decodeKv } from '../../src/state/values.ts';
 import { keyPairs } from '../reverse/keys/key-pairs.ts';
-import type { MigrationPart, PartContext } from '../ports/parts.ts';
+import type { MigrationPart, PartContext, ConsulContext } from '../ports/parts.ts';
 import type { ConsulReader } from '../consul/read/consul-reader.ts';
 import { encodeKeyPath } from '../../compat/wire/key-path.ts';
 import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
@@ -22,7 +22,6 @@ export interface RehearsalReport {
 export interface RehearsalParts {
   readonly coordinator: StepCoordinator;
   readonly rehearsals: LastRehearsal;
-  readonly reader: ConsulReader;
 }
 
 const keysCount = 40;
@@ -33,9 +32,10 @@ const stepAttemptsMax = 6;
 const cleanupMs = 2000;
 
 /** Walks a prefix of its own to a cutover and back, with the code that walks every other, and compares both ends. */
-export async function rehearse(context: PartContext, parts: RehearsalParts): Promise<RehearsalReport> {
+export async function rehearse(context: ConsulContext, parts: RehearsalParts): Promise<RehearsalReport> {
   const { gateway, phases } = context;
-  const { coordinator, rehearsals, reader } = parts;
+  const { coordinator, rehearsals } = parts;
+  const { reader } = context.consul;
   const steps: { what: string; tookMs: number }[] = [];
   let term = 0;
 
@@ -162,16 +162,14 @@ async function compareKeys(
 
 /** Writes a key, or deletes it or all keys below a prefix. */
 async function writeAtSource(
-  { proxy, settings }: PartContext,
+  { consul }: ConsulContext,
   method: 'PUT' | 'DELETE',
   key: string,
   body?: string,
 ): Promise<void> {
-  if (proxy === undefined) throw new Error('this gateway has no migration.source');
   const recurse = method === 'DELETE' && key.endsWith('/') ? '?recurse' : '';
   const path = `/v1/kv/${encodeKeyPath(key)}${recurse}`;
-  const token = settings.source?.token ?? '';
-  const answer = await proxy.ask({ method, path, token, ...(body === undefined ? {} : { body }) });
+  const answer = await consul.ask({ method, path, ...(body === undefined ? {} : { body }) });
   if (answer.kind !== 'answer') throw new Error(answer.why);
   if (answer.status !== 200) throw new Error(`${answer.status} ${answer.body.toString().slice(0, 200)}`);
 }

@@ -4,7 +4,8 @@ import type { ApiRequest } from '../../compat/wire/http.ts';
 import type { MigrationKind, MigrationSource, PhaseRule } from '../../src/state/migration/phases.ts';
 import type { GatewayPort, SourceSettings } from './gateway-port.ts';
 import type { UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
-import type { SourceAsker, SourceProxy } from '../consul/proxy/source-proxy.ts';
+import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
+import type { Consul } from '../consul/consul.ts';
 
 // What the parts of a migration share, and ask of each other.
 
@@ -73,9 +74,11 @@ export interface PartContext {
   readonly phases: Phases;
   readonly settings: MigrationSettings;
   readonly copier: Copier;
-  /** The connections to Consul, shared by all parts; undefined: this gateway has no Consul configured. */
+  /** For this gateway's own requests. Undefined, as the next two: it has no `migration.source`. */
+  readonly consul: Consul | undefined;
+  /** Forwards the requests of clients. */
   readonly proxy: SourceProxy | undefined;
-  /** The other datacenters that Consul knows. Left out: this gateway has no Consul configured. */
+  /** The other datacenters that Consul knows. */
   readonly datacenters?: { names(): Promise<readonly string[]> } | undefined;
   readonly evidence: EvidenceSink;
   /** What a token of a client allows by now. Left out: everything. */
@@ -84,18 +87,34 @@ export interface PartContext {
   readonly openGateways?: OpenGateways;
 }
 
+/** What the parts are made with that only a gateway with `migration.source` has. */
+export interface ConsulContext extends PartContext {
+  readonly settings: MigrationSettings & { readonly source: SourceSettings };
+  readonly consul: Consul;
+  readonly proxy: SourceProxy;
+}
+
+export function hasConsul(context: PartContext): context is ConsulContext {
+  return context.consul !== undefined;
+}
+
+/** False for a trial, which has none of the parts that write to Consul. */
+export function writesToConsul(context: PartContext): context is ConsulContext {
+  return hasConsul(context) && !isTrial(context);
+}
+
 /** What reading Consul's inventory takes of a gateway. `grapevine assess` has this much without one. */
 export interface SourceContext {
   readonly gateway: Pick<GatewayPort, 'datacenter' | 'nodeName' | 'monoMs' | 'wan'>;
   readonly phases: Pick<Phases, 'rules' | 'source'>;
   readonly settings: {
-    readonly source: Pick<SourceSettings, 'token' | 'isReadOnly'> | undefined;
+    readonly source: Pick<SourceSettings, 'isReadOnly'> | undefined;
     readonly acl: Pick<AclSettings, 'dnsToken'>;
   };
-  readonly proxy: SourceAsker | undefined;
+  readonly consul: Consul;
 }
 
-/** Whether this is no migration, and only looks at Consul (authority/fleet/trial.ts). */
+/** Whether this is no migration, and only looks at Consul (fleet/trial.ts). */
 export function isTrial({ settings }: Pick<SourceContext, 'settings'>): boolean {
   return settings.source?.isReadOnly === true;
 }

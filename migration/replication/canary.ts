@@ -1,7 +1,7 @@
-import { gatewayKeys } from '../consul/rules/gateway-keys.ts';
 import type { TailReader } from './reader/tail-reader.ts';
 import { duration } from '../../compat/cli/terminal/format.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
+import { gatewayKey } from '../consul/rules/gateway-keys.ts';
 
 /** A value that is on its way. */
 interface Sent {
@@ -31,7 +31,7 @@ export class Canary {
     this.#reader = reader;
     this.#signal = signal;
     this.#everyMs = everyMs;
-    this.#key = `${gatewayKeys}canary/${gateway.nodeName}`;
+    this.#key = gatewayKey.canary(gateway.nodeName);
   }
 
   /** Since when a value is on its way, in milliseconds. 0: none is. */

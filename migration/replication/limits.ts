@@ -1,13 +1,11 @@
 import type { SourceSettings } from '../ports/gateway-port.ts';
+import { ownLanes } from '../consul/proxy/source-proxy.ts';
 
 /** Bounds and paces of the tail. Values that were not measured are marked as guesses. */
 export interface TailLimits {
   /** Blocking queries at once. */
   readonly waitingMax: number;
-  /** Other requests at once. */
-  readonly shortMax: number;
-  readonly requestsPerSecondMax: number;
-  readonly timeoutMs: number;
+
   /**
    * How long a blocking query waits. After that the leaf is compared in any case. Some versions of Consul cut answers after 30 s, and
    * wait up to a sixteenth longer than they are asked to.
@@ -43,9 +41,6 @@ export interface TailLimits {
 
 export const defaultTailLimits: TailLimits = {
   waitingMax: 48,
-  shortMax: 12,
-  requestsPerSecondMax: 500,
-  timeoutMs: 30_000,
   waitMs: 25_000,
   leafBytesAim: 1024 * 1024,
   leafNamesMax: 4096,
@@ -64,18 +59,15 @@ export const defaultTailLimits: TailLimits = {
   tickMs: 500,
 };
 
-/** The most connections. Consul allows one client address 200 by default. */
-const connectionsCeiling = 64;
+/** The most blocking queries. Consul allows one client address 200 connections by default. */
+const waitingCeiling = 52;
 
-export function limitsOf(source: SourceSettings): TailLimits {
-  const connections = Math.max(4, Math.min(connectionsCeiling, source.connectionsMax));
-  const shortMax = Math.max(2, Math.min(defaultTailLimits.shortMax, Math.floor(connections / 4)));
+export function limitsOf({ connectionsMax }: SourceSettings): TailLimits {
+  const { short, waiting } = ownLanes(connectionsMax);
   return {
     ...defaultTailLimits,
-    shortMax,
-    waitingMax: connections - shortMax,
-    listsAtOnce: Math.max(1, Math.min(defaultTailLimits.listsAtOnce, shortMax - 1)),
-    requestsPerSecondMax: source.requestsPerSecondMax,
-    timeoutMs: source.timeoutMs,
+    // One connection is left for the list of sessions.
+    waitingMax: Math.min(waitingCeiling, waiting - 1),
+    listsAtOnce: Math.max(1, Math.min(defaultTailLimits.listsAtOnce, short - 1)),
   };
 }

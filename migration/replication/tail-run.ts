@@ -20,7 +20,8 @@ import { orAborted } from './errors.ts';
 
 export interface TailRunOptions {
   readonly context: PartContext;
-  readonly reader: TailReader;
+  /** The requests of the reader must end when the signal aborts. */
+  readonly openReader: (signal: AbortSignal) => TailReader;
   readonly limits: TailLimits;
   readonly throttles: Throttles;
   readonly lag: LagMeter;
@@ -51,11 +52,12 @@ export class TailRun {
 
   constructor(options: TailRunOptions) {
     this.#options = options;
-    const { context, reader, limits, throttles, tokenGiven } = options;
+    const { context, limits, throttles, tokenGiven } = options;
     const { gateway, phases, evidence, settings } = context;
     const { signal } = this.#stop;
     // Every request under way listens to it.
     setMaxListeners(0, signal);
+    const reader = options.openReader(signal);
     this.#zones = new Zones(readGrants(gateway.view));
     this.agreement = new SourceAgreement({
       gateway,
@@ -117,7 +119,6 @@ export class TailRun {
     await this.#running;
     await this.#changing;
     await Promise.all(this.tails.map((tail) => tail.stop()));
-    this.#options.reader.close();
   }
 
   tail(of: MigrationKind, prefix: string): RuleTail | undefined {

@@ -1,19 +1,17 @@
-import { must } from '../../src/kernel/assert.ts';
 import { bytes, count, duration } from '../../compat/cli/terminal/format.ts';
 import { RateMeter } from '../terminal/rate-meter.ts';
 import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
 import type { MigrationKind } from '../../src/state/migration/phases.ts';
 import type { TailReader } from './reader/tail-reader.ts';
-import type { SourceSettings } from '../ports/gateway-port.ts';
-import type { MigrationPart, PartContext, TailControl, TailProgress } from '../ports/parts.ts';
+import type { MigrationPart, TailControl, TailProgress, ConsulContext } from '../ports/parts.ts';
 import { isOver } from '../ports/is-over.ts';
 import { CatalogTail } from './catalog/catalog-tail.ts';
 import type { KeyTail } from './keys/key-tail.ts';
 import { LagMeter } from './lag-meter.ts';
-import { defaultTailLimits, limitsOf, type TailLimits } from './limits.ts';
-import { openReader } from './reader/open-reader.ts';
+import { limitsOf, type TailLimits } from './limits.ts';
 import { TailRun } from './tail-run.ts';
 import { Throttles } from './throttles.ts';
+import { HttpTailReader } from './reader/http-tail-reader.ts';
 
 /** Copies what Consul decides to the fleet, for as long as this gateway is the copier. */
 export interface Tail extends MigrationPart, TailControl {
@@ -29,16 +27,16 @@ export interface TailOptions {
   readonly isOpen?: (key: string) => boolean;
   /** Called before records of keys are stored. */
   readonly applying?: (records: readonly MirrorRecord[]) => void;
-  /** Replaces the reader of the configured addresses. */
-  readonly openReader?: (limits: TailLimits, throttles: Throttles) => TailReader;
+  /** In place of the reader over HTTP. */
+  readonly reader?: TailReader;
 }
 
-export function openTail(context: PartContext, options: TailOptions = {}): Tail {
+export function openTail(context: ConsulContext, options: TailOptions = {}): Tail {
   return new LiveTail(context, options);
 }
 
 class LiveTail implements Tail {
-  readonly #context: PartContext;
+  readonly #context: ConsulContext;
   readonly #options: TailOptions;
   readonly #limits: TailLimits;
   readonly #throttles: Throttles;
@@ -50,12 +48,11 @@ class LiveTail implements Tail {
   #isStopped = false;
   #paused: { readonly reason: string; readonly over: Promise<void>; readonly end: () => void } | undefined;
 
-  constructor(context: PartContext, options: TailOptions) {
+  constructor(context: ConsulContext, options: TailOptions) {
     this.#context = context;
     this.#options = options;
     const { gateway, settings } = context;
-    const base = settings.source === undefined ? defaultTailLimits : limitsOf(settings.source);
-    this.#limits = { ...base, ...options.limits };
+    this.#limits = { ...limitsOf(settings.source), ...options.limits };
     this.#throttles = new Throttles(gateway.monoMs);
     const histogram = gateway.metrics.histogram('tail.lag_ms');
     this.#lag = new LagMeter(gateway.monoMs, histogram);
@@ -278,11 +275,10 @@ class LiveTail implements Tail {
   /** Starts or stops copying as the settings say. One change after the other. */
   #reconsider(): void {
     this.#changing = this.#changing.then(async () => {
-      const { copier, settings, phases } = this.#context;
-      const hasWork = phases.known && !isOver(phases);
-      const isWanted = !this.#isStopped && copier.isHere && settings.source !== undefined && hasWork;
+      const { copier, phases } = this.#context;
+      const isWanted = !this.#isStopped && copier.isHere && phases.known && !isOver(phases);
       if (isWanted === (this.#run !== undefined)) return;
-      if (settings.source !== undefined && isWanted) this.#begin(settings.source);
+      if (isWanted) this.#begin();
       else {
         const run = this.#run;
         this.#run = undefined;
@@ -291,18 +287,17 @@ class LiveTail implements Tail {
     });
   }
 
-  #begin(source: SourceSettings): void {
-    const { gateway, proxy } = this.#context;
-    const open =
-      this.#options.openReader ??
-      ((limits, throttles) => openReader(source, must(proxy).health, gateway, limits, throttles));
+  #begin(): void {
+    const { consul } = this.#context;
+    const onDelay = (reason: string, forMs: number): void => this.#throttles.note(reason, forMs);
     this.#run = new TailRun({
       context: this.#context,
-      reader: open(this.#limits, this.#throttles),
+      openReader: (signal) =>
+        this.#options.reader ?? new HttpTailReader(consul.with({ signal, onDelay, staysAtAddress: true })),
       limits: this.#limits,
       throttles: this.#throttles,
       lag: this.#lag,
-      tokenGiven: source.token !== '',
+      tokenGiven: consul.token !== '',
       paused: () => this.#paused?.over,
       isOpen: this.#options.isOpen ?? (() => false),
       applying: this.#options.applying ?? (() => undefined),

@@ -1,11 +1,10 @@
 import type { MigrationKind } from '../../src/state/migration/phases.ts';
-import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
-import { ConsulRequests, bodyText } from '../consul/read/consul-requests.ts';
+import { bodyText } from '../consul/read/consul-requests.ts';
 import { decodeObjects } from '../consul/read/decode.ts';
 import { defaultBounds } from '../consul/read/http-consul-reader.ts';
-import { sharedRequester } from '../consul/read/shared-reader.ts';
 import { ConnectionError } from '../consul/http/connection.ts';
 import { gatewayKeys } from '../consul/rules/gateway-keys.ts';
+import type { Consul } from '../consul/consul.ts';
 
 /** A right as Consul's policies have it, and how Consul is asked for it. */
 interface Right {
@@ -36,18 +35,16 @@ function needed(of: MigrationKind, prefix: string): readonly Right[] {
  * Undefined: Consul did not tell.
  */
 export function missingRights(
-  source: SourceAsker,
-  token: string,
+  consul: Consul,
   of: MigrationKind,
   prefix: string,
 ): Promise<readonly string[] | undefined> {
-  return missing(source, token, needed(of, prefix));
+  return missing(consul, needed(of, prefix));
 }
 
 /** The same for registering a node with services of these names. */
 export function missingHostRights(
-  source: SourceAsker,
-  token: string,
+  consul: Consul,
   node: string,
   services: readonly string[],
 ): Promise<readonly string[] | undefined> {
@@ -58,18 +55,14 @@ export function missingHostRights(
     Access: 'write',
   });
   // Consul takes 64 questions at a time. What is refused beyond them shows when the host is published.
-  return missing(source, token, [
+  return missing(consul, [
     write('node', node),
     ...services.slice(0, 63).map((name) => write('service', name)),
   ]);
 }
 
-async function missing(
-  source: SourceAsker,
-  token: string,
-  rights: readonly Right[],
-): Promise<readonly string[] | undefined> {
-  const requests = new ConsulRequests(sharedRequester(source, token));
+async function missing(consul: Consul, rights: readonly Right[]): Promise<readonly string[] | undefined> {
+  const { requests } = consul;
   const questions = rights.map(({ Resource, Segment, Access }) => ({ Resource, Segment, Access }));
   try {
     const answer = await requests.authorize(questions, defaultBounds.other);

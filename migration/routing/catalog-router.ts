@@ -128,14 +128,14 @@ export class CatalogRouter {
 
   /** Stores here what Consul holds of the node that a request changed there. */
   async #relay(request: ApiRequest): Promise<void> {
-    const { gateway, phases, proxy, settings } = this.#context;
+    const { gateway, phases, consul } = this.#context;
     const parsed = decodeJsonBody(request.body);
-    if (!parsed.ok || phases.source === undefined || proxy === undefined) return;
+    if (!parsed.ok || phases.source === undefined || consul === undefined) return;
     const fields = new GoFields(parsed.value, 'Request');
     const node = fields.string('Node');
     const gatewayNodes = ownNodes(gateway);
     if (node === '' || gatewayNodes.has(node.toLowerCase())) return;
-    const found = await readSourceNode(proxy, settings.source?.token ?? '', node);
+    const found = await readSourceNode(consul.forClient, node);
     if (found === undefined) return;
     const removed = { node, serviceId: fields.string('ServiceID'), checkId: fields.string('CheckID') };
     const records = [

@@ -88,17 +88,17 @@ export class QueryRouter {
 
   /** Creates a query at Consul first, which chooses ids itself. So the query keeps its id on the way back. */
   #create(asked: Asked, result: RouteResult): RouteResult {
-    const { gateway, proxy, settings } = this.#context;
-    if (result.kind !== 'write' || result.command.kind !== 'prepared-query-put' || proxy === undefined) {
+    const { gateway } = this.#context;
+    const consul = this.#context.consul?.forClient;
+    if (result.kind !== 'write' || result.command.kind !== 'prepared-query-put' || consul === undefined) {
       return result;
     }
     const { query } = result.command;
-    const token = settings.source?.token ?? '';
     const body = renderDefinition({ ...query, id: '' }, { createIndex: 0, modifyIndex: 0 });
     const create = async (): Promise<Reply> => {
-      const takenOver = takeOverQueries(this.#context, proxy).catch(() => undefined);
+      const takenOver = takeOverQueries(gateway, consul).catch(() => undefined);
       await inTime(gateway, otherSideMsMax, takenOver);
-      const told = proxy.ask({ method: 'POST', path: '/v1/query', token, body });
+      const told = consul.ask({ method: 'POST', path: '/v1/query', body });
       const answer = await inTime(gateway, otherSideMsMax, told);
       const id = answer?.kind === 'answer' && answer.status === 200 ? idOfCreated(answer.body) : undefined;
       const context = id === undefined ? asked.context : { ...asked.context, newId: () => id };
@@ -106,11 +106,7 @@ export class QueryRouter {
       if (again.kind !== 'write') throw new Error(`a query that was valid is answered by ${again.kind}`);
       const reply = again.reply(await gateway.propose(again.command));
       if (reply.status !== 200 && id !== undefined) {
-        await inTime(
-          gateway,
-          otherSideMsMax,
-          proxy.ask({ method: 'DELETE', path: `/v1/query/${id}`, token }),
-        );
+        await inTime(gateway, otherSideMsMax, consul.ask({ method: 'DELETE', path: `/v1/query/${id}` }));
       }
       return reply;
     };
@@ -133,9 +129,9 @@ export class QueryRouter {
   }
 
   async #relay(id: string): Promise<void> {
-    const { gateway, phases, proxy, settings } = this.#context;
-    if (phases.source === undefined || proxy === undefined) return;
-    const { queries, left, meta } = await readSourceQueries(proxy, settings.source?.token ?? '');
+    const { gateway, phases, consul } = this.#context;
+    if (phases.source === undefined || consul === undefined) return;
+    const { queries, left, meta } = await readSourceQueries(consul.forClient);
     const found = queries.find(({ key }) => key === id);
     const isGone = found === undefined && !left.has(id) && meta.knownLeader && !meta.filtered;
     const record = found === undefined ? isGone && goneQueryRecord(id, meta.index ?? 0) : queryRecord(found);

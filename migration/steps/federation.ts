@@ -31,19 +31,17 @@ const statusForm = z.object({
   rules: z.array(z.object({ phase: z.enum(phases), rehearsal: z.boolean().optional() })),
 });
 
-/** Undefined: this gateway has no Consul configured. */
-export async function readFederation(context: SourceContext): Promise<Federation | undefined> {
-  const { gateway, proxy, settings } = context;
-  if (proxy === undefined) return undefined;
-  const all = await readDatacenters({ source: proxy, token: settings.source?.token ?? '' });
+export async function readFederation(context: SourceContext): Promise<Federation> {
+  const { gateway, consul } = context;
+  const all = await readDatacenters(consul);
   if (!all.ok) return all;
   // A single datacenter of another name is the business of the gate `source-datacenter`.
   const others = all.value.length > 1 ? all.value.filter((name) => name !== gateway.datacenter) : [];
   return ok(await Promise.all(others.toSorted().map((name) => readDatacenter(context, name))));
 }
 
-async function readDatacenter({ gateway, settings }: SourceContext, name: string): Promise<Datacenter> {
-  const ask = gateway.wan?.ask(name, settings.source?.token ?? '');
+async function readDatacenter({ gateway, consul }: SourceContext, name: string): Promise<Datacenter> {
+  const ask = gateway.wan?.ask(name, consul.token);
   if (ask === undefined) {
     const gateways = gateway.wan?.datacenters().includes(name) === true ? 'unreachable' : 'none';
     return { name, gateways, phase: null, problem: '' };
@@ -109,12 +107,11 @@ export function federationVerdict(federation: Federation | undefined, to: Phase)
 
 /** The gate of `migrate acl`: Consul's secondaries cannot replicate from gateways. */
 export async function readAclReplicationVerdict(context: SourceContext): Promise<GateFinding> {
-  const { gateway, proxy, settings } = context;
+  const { gateway, consul } = context;
   const federation = await readFederation(context);
-  if (federation?.ok !== true || proxy === undefined) return notChecked(federation);
-  const asker = { source: proxy, token: settings.source?.token ?? '' };
+  if (!federation.ok) return notChecked(federation);
   const early = federation.value.filter((each) => !isCutOver(each));
-  const primaries = await Promise.all(early.map(({ name }) => readAclPrimary(asker, name)));
+  const primaries = await Promise.all(early.map(({ name }) => readAclPrimary(consul, name)));
   // A datacenter that cannot be asked may be a secondary.
   const secondaries = early.filter(
     (_, at) => primaries[at]?.ok !== true || primaries[at].value === gateway.datacenter,

@@ -16,15 +16,12 @@ export interface LeftBehind {
 
 const namesShown = 5;
 
-/** Undefined: this gateway has no Consul configured. */
-export async function readLeftBehind({ proxy, settings }: SourceContext): Promise<LeftBehind | undefined> {
-  if (proxy === undefined) return undefined;
-  const asker = { source: proxy, token: settings.source?.token ?? '' };
-  const [agents, mesh] = await Promise.all([readAgents(asker), readMesh(asker)]);
+export async function readLeftBehind({ consul }: SourceContext): Promise<LeftBehind> {
+  const [agents, mesh] = await Promise.all([readAgents(consul), readMesh(consul)]);
   return { agents, mesh };
 }
 
-export function isDnsTokenless({ phases, settings }: SourceContext): boolean {
+export function isDnsTokenless({ phases, settings }: Pick<SourceContext, 'phases' | 'settings'>): boolean {
   return phases.source?.acl === 'deny' && settings.acl.dnsToken === '';
 }
 

@@ -254,7 +254,7 @@ export class StepCoordinator {
     const { gateway, settings, copier, proxy } = this.#context;
     const { kind: of, prefix, phase: to } = order;
     const isKv = of === 'kv';
-    const token = settings.source?.token ?? '';
+    const consul = this.#context.consul?.with({ priority: 'step' });
     const zone = (isKv ? this.#parts.zones().ofKey(prefix) : this.#parts.zones().ofExternalNodes())?.value;
     // The whole move belongs to one ballot: after a failover, what the holds have proved is of no use.
     const leadership = leadershipOf(gateway, zone?.ownerId);
@@ -315,11 +315,11 @@ export class StepCoordinator {
       // Consul checks nothing when it takes a registration: a gateway that is left out still registers (docs/migration.md).
       raiseTermKey: async (waitMs) => {
         if (!isKv) return;
-        if (proxy !== undefined) await claimCutover(proxy, token, { prefix, ...owner });
+        if (consul !== undefined) await claimCutover(consul, { prefix, ...owner });
         await this.#raiseTermKey(prefix, from.term + 1, waitMs);
       },
       restoreTermKey: async () => {
-        if (isKv && proxy !== undefined) await restoreTermKey(proxy, token, from, owner);
+        if (isKv && consul !== undefined) await restoreTermKey(consul, from, owner);
       },
       untilLeasesExpire:
         !isKv || isComplete

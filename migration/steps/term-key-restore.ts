@@ -2,15 +2,12 @@ import { errorText } from '../../src/kernel/error-text.ts';
 import type { PhaseRule } from '../../src/state/migration/phases.ts';
 import type { Zones } from '../../src/state/zones/zones.ts';
 import { actsFor, leadershipOf } from '../ports/leadership.ts';
-import type { MigrationPart, PartContext } from '../ports/parts.ts';
-import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
-import { readKey } from '../consul/read/read-key.ts';
-import { gatewayKeys } from '../consul/rules/gateway-keys.ts';
-import { isDenied, putOp, readTxnAnswer, txnBody } from '../consul/write/consul-txn.ts';
-import { termKey } from '../consul/write/term-keys.ts';
+import type { MigrationPart, ConsulContext } from '../ports/parts.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import { isGuarded } from '../dual-write/missed-step.ts';
 import type { WritePauses } from '../routing/write-pauses.ts';
+import type { Consul } from '../consul/consul.ts';
+import { gatewayKey } from '../consul/rules/gateway-keys.ts';
 
 /** How a gateway owns the zone of a prefix that is cut over. */
 export interface Ownership {
@@ -30,27 +27,21 @@ function isLater(text: string, than: Ownership): boolean {
   return (zoneTerm - than.zoneTerm || ballot - than.ballot) > 0;
 }
 
-/** The key at Consul with the `Ownership` of the gateway that began the last cutover of a prefix. */
-function ownerKey(prefix: string): string {
-  return `${gatewayKeys}owner/${prefix}`;
-}
-
 /**
  * To be called before the term key of a prefix is raised for a cutover: an earlier owner of the zone must not set it back.
  * @throws Error where a later owner has begun a cutover
  */
 export async function claimCutover(
-  proxy: SourceProxy,
-  token: string,
+  consul: Consul,
   { prefix, ...ownership }: Ownership & { readonly prefix: string },
 ): Promise<void> {
-  const key = ownerKey(prefix);
+  const key = gatewayKey.owner(prefix);
   const value = ownershipText(ownership);
   for (;;) {
-    const held = await textAt(proxy, token, key);
-    if (isLater(held.value, ownership)) throw new Error('another gateway has taken the zone over');
-    if (held.value === value) return;
-    if (await setText(proxy, token, { ...held, value })) return;
+    const found = await consul.readText(key);
+    if (isLater(found.value, ownership)) throw new Error('another gateway has taken the zone over');
+    if (found.value === value) return;
+    if ((await consul.setText({ ...found, value })) !== undefined) return;
   }
 }
 
@@ -61,53 +52,19 @@ export async function claimCutover(
  * `isCalledOff` is asked last, and only if the key is raised.
  */
 export async function restoreTermKey(
-  proxy: SourceProxy,
-  token: string,
+  consul: Consul,
   { prefix, term }: Pick<PhaseRule, 'prefix' | 'term'>,
   ownership: Ownership,
   isCalledOff?: () => Promise<boolean>,
 ): Promise<'restored' | 'as-it-was'> {
   for (;;) {
-    const held = await textAt(proxy, token, termKey(prefix));
-    if (!(Number(held.value) > term)) return 'as-it-was';
-    const owner = await textAt(proxy, token, ownerKey(prefix));
+    const found = await consul.readText(gatewayKey.term(prefix));
+    if (!(Number(found.value) > term)) return 'as-it-was';
+    const owner = await consul.readText(gatewayKey.owner(prefix));
     if (isLater(owner.value, ownership) || (await isCalledOff?.()) === false) return 'as-it-was';
-    if (await setText(proxy, token, { ...held, value: `${term}` }, owner)) return 'restored';
+    if ((await consul.setText({ ...found, value: `${term}` }, { unchanged: owner })) !== undefined)
+      return 'restored';
   }
-}
-
-interface HeldText {
-  readonly key: string;
-  readonly value: string;
-  /** The key's ModifyIndex. 0: it is missing. */
-  readonly index: number;
-}
-
-async function textAt(proxy: SourceProxy, token: string, key: string): Promise<HeldText> {
-  const reading = await readKey(proxy, token, key);
-  if (reading.kind === 'trouble') throw new Error(reading.why);
-  if (reading.kind === 'absent') return { key, value: '0', index: 0 };
-  const { value, modifyIndex: index } = reading.entry;
-  return { key, value: Buffer.from(value).toString(), index };
-}
-
-/** Sets a key that still has this index, if `unchanged` has its index, too. False: one of them has another one by now. */
-async function setText(
-  proxy: SourceProxy,
-  token: string,
-  { key, value, index }: HeldText,
-  unchanged?: HeldText,
-): Promise<boolean> {
-  const checks = unchanged === undefined || unchanged.index === 0 ? [] : [unchanged];
-  const put = { kind: 'kv-put', key, flags: 0n, value: Buffer.from(value) } as const;
-  const body = txnBody(checks, [putOp({ ...put, mode: { kind: 'cas', index: 0n } }, BigInt(index))], []);
-  const answer = await proxy.ask({ method: 'PUT', path: '/v1/txn', token, body });
-  if (answer.kind !== 'answer') throw new Error(answer.why);
-  const said = readTxnAnswer(answer.status, answer.body.toString());
-  const denied = said.kind === 'failed' && said.errors.some(({ what }) => isDenied(what));
-  if (said.kind === 'other' || denied)
-    throw new Error(`${answer.status} ${answer.body.toString().slice(0, 200)}`);
-  return said.kind === 'done';
 }
 
 /** Longer than any hold: steps of a cutover that this gateway coordinated before it crashed have come by then. */
@@ -118,7 +75,7 @@ const leaderLooksMs = 10_000;
 
 /** Restores the term keys of cutovers that were cut short by a crash of this gateway, or by a failover of its group. */
 export function openTermKeyRestore(
-  { gateway, phases, proxy, settings }: PartContext,
+  { gateway, phases, consul }: ConsulContext,
   pauses: Pick<WritePauses, 'size'>,
   zones: () => Zones,
 ): MigrationPart {
@@ -127,9 +84,8 @@ export function openTermKeyRestore(
   let problem: string | undefined;
   const restored: string[] = [];
 
-  const run = async (source: SourceProxy): Promise<void> => {
+  const run = async (): Promise<void> => {
     const startMs = gateway.monoMs();
-    const token = settings.source?.token ?? '';
     /** By prefix: under what it was last looked at. */
     const looked = new Map<string, string>();
     while (!abort.signal.aborted) {
@@ -149,9 +105,7 @@ export function openTermKeyRestore(
           pauses.size === 0 &&
           ruleAt(phases, 'kv', rule.prefix)?.step === rule.step;
         try {
-          if (
-            (await restoreTermKey(source, token, rule, ownership, leadership && isCalledOff)) === 'restored'
-          ) {
+          if ((await restoreTermKey(consul, rule, ownership, leadership && isCalledOff)) === 'restored') {
             restored.push(rule.prefix);
             gateway.log.warn(
               { prefix: rule.prefix },
@@ -170,7 +124,7 @@ export function openTermKeyRestore(
 
   return {
     start: () => {
-      if (proxy !== undefined) running = run(proxy);
+      running = run();
     },
     stop: async () => {
       abort.abort();

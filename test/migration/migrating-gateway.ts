@@ -106,8 +106,8 @@ export class MigratingGateway {
     const settings = sourceSettings(address ?? 'none:1', limits);
     this.proxy = address === undefined ? undefined : new SourceProxy(this.gateway, settings);
     const context: PartContext = {
-      ...partContext(this.gateway, phases, settings),
-      proxy: this.proxy,
+      ...partContext(this.gateway, phases, settings, {}, this.proxy),
+      ...(this.proxy === undefined && { proxy: undefined, consul: undefined }),
       evidence: {
         observed: (each) => void this.observed.push(each),
         acknowledged: (each) => void this.acknowledged.push(each),

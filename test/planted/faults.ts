@@ -320,7 +320,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   {
     name: 'a late write of an earlier owner makes a key contested',
     file: 'migration/reverse/keys/source-continuity.ts',
-    change: ['await stopEarlierOwners(gateway, source, token, prefix);', ''],
+    change: ['await stopEarlierOwners(gateway, consul, prefix);', ''],
     caughtBy: ['migration/reverse/keys/earlier-owners', ''],
   },
   {

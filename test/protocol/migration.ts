@@ -30,6 +30,7 @@ import { ModelConsul } from './model-consul.ts';
 import { currentZones } from '../../migration/fleet/current-zones.ts';
 import type { SmallFleet } from './small-fleet.ts';
 import { keepBody } from '../support/keep-body.ts';
+import { openConsul } from '../../migration/consul/consul.ts';
 
 /** One way between a gateway and the source, in ms. */
 const sourceMs = 2;
@@ -117,6 +118,7 @@ export class Migration {
       gateway,
       phases: rules,
       proxy,
+      consul: openConsul(gateway, proxy, { token: '', requestsPerSecondMax: 10_000 }),
       settings: {
         acl: defaultAclSettings,
         ...settings,
@@ -180,6 +182,9 @@ export class Migration {
       status: {},
       sawIndex: () => {},
       ask: async (question: Parameters<SourceProxy['ask']>[0]) => {
+        // What the gates read is no part of the protocol.
+        if (/absent|acl|agent|namespaces|partitions/.test(question.path))
+          return { kind: 'unsent', why: 'a gate' };
         const { asked, told, answer } = this.source.answer(question);
         fleet.noteOf('migration', `${name} -> source  ${asked}`);
         await fleet.sleep(sourceMs);

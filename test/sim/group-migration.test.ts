@@ -1,9 +1,9 @@
 import { expect, test } from '@jest/globals';
-import { termKey } from '../../migration/consul/write/term-keys.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { SimGateway } from './lib/gateway.ts';
 import { play, prefix, type Scene } from './lib/scene.ts';
+import { gatewayKey } from '../../migration/consul/rules/gateway-keys.ts';
 
 // A migration whose zones belong to a group of three, through failovers. The simulator's final checks judge each, too.
 
@@ -47,9 +47,9 @@ test('the next leader sets back the term key of a cutover that died with its pre
   await play(async (scene) => {
     const { migration } = scene.fleet;
     await put(scene, leaderOf(scene), 'before');
-    const term = migration.source.get(termKey(prefix));
+    const term = migration.source.get(gatewayKey.term(prefix));
     const dead = await stepWith(scene, 'step', (leader) => {
-      expect(migration.source.get(termKey(prefix))).not.toBe(term);
+      expect(migration.source.get(gatewayKey.term(prefix))).not.toBe(term);
       leader.crash('killed');
     });
     const leader = leaderOf(scene);
@@ -66,12 +66,12 @@ test('a step in the open batch of a deposed leader is made by the next one, and 
   await play(async (scene) => {
     const { migration, network } = scene.fleet;
     await put(scene, leaderOf(scene), 'before');
-    const before = migration.source.get(termKey(prefix));
+    const before = migration.source.get(gatewayKey.term(prefix));
     const terms = new Set<unknown>();
     let heal = (): void => {};
     await stepWith(scene, 'step', (leader) => {
       heal = network.cut((_, to) => to === leader);
-      const look = (): unknown => terms.add(migration.source.get(termKey(prefix)));
+      const look = (): unknown => terms.add(migration.source.get(gatewayKey.term(prefix)));
       for (let ms = 0; ms < 5000; ms += 5) scene.fleet.queue.after(ms, look);
     });
     heal();

@@ -1,12 +1,14 @@
 import { defaultAclSettings } from '../../compat/acl/acl-settings.ts';
 import { systemClock } from '../../migration/ports/clock.ts';
 import type { GatewayMember, GatewayPort, SourceSettings } from '../../migration/ports/gateway-port.ts';
-import type { MigrationSettings, PartContext, Phases } from '../../migration/ports/parts.ts';
+import type { MigrationSettings, Phases, ConsulContext } from '../../migration/ports/parts.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import type { MigrationKind, Phase, PhaseRule } from '../../src/state/migration/phases.ts';
 import { readGrants, Zones } from '../../src/state/zones/zones.ts';
 import { StateFixture } from './state.ts';
 import { keepBody } from './keep-body.ts';
+import { SourceProxy, type SourceAsker } from '../../migration/consul/proxy/source-proxy.ts';
+import { openConsul, type Consul } from '../../migration/consul/consul.ts';
 
 /** A rule as tests need it: what they do not say is as at its first step. */
 export function ruleOf(
@@ -141,20 +143,28 @@ export function sourceSettings(address: string, more: Partial<SourceSettings> = 
   return { addresses: [address], token: '', tls: {}, ...limits, ...more };
 }
 
+/** A client of the Consul behind `link`, with this migration token. */
+export function consulOver(link: SourceAsker, token = ''): Consul {
+  const time = { clock: systemClock, monoMs: () => performance.now(), random: Math.random };
+  return openConsul(time, link, { token, requestsPerSecondMax: 100_000 });
+}
+
 /** What a part is made with, of a gateway that runs the migration alone. */
 export function partContext(
   gateway: GatewayPort,
   phases: Phases,
   source: SourceSettings,
   settings: Partial<MigrationSettings> = {},
-): PartContext {
+  proxy = new SourceProxy(gateway, source),
+): ConsulContext {
   const limits = { holdMsMax: 2000, lagMsMax: 1000, reverseKeysMax: 100_000, reportWindowMs: 86_400_000 };
   const shadow = { shadowPercent: 100, shadowRequestsPerSecondMax: 10_000 };
   return {
     gateway,
     phases,
-    proxy: undefined,
-    settings: { acl: defaultAclSettings, source, sourceId: undefined, ...limits, ...shadow, ...settings },
+    proxy,
+    consul: openConsul(gateway, proxy, source),
+    settings: { acl: defaultAclSettings, sourceId: undefined, ...limits, ...shadow, ...settings, source },
     copier: { isHere: true, nodeName: gateway.nodeName, onChange: () => () => {} },
     evidence: { observed: () => {}, acknowledged: () => {}, mark: () => {} },
   };

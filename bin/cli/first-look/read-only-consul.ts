@@ -1,11 +1,11 @@
 import { setMaxListeners } from 'node:events';
-import type { Consul } from '../../../migration/assess/contact.ts';
 import { Connection, ConnectionError, type Requester } from '../../../migration/consul/http/connection.ts';
 import type { ExitCode, Host } from '../migrate/host.ts';
 import { readSourceSettings, withTokenHint, type SourceSettings } from '../migrate/once/settings.ts';
 import type { SourceFlags } from '../migrate/source-flags.ts';
+import type { AssessedConsul } from '../../../migration/assess/contact.ts';
 
-export interface ReadOnlyConsul extends Consul {
+export interface ReadOnlyConsul extends AssessedConsul {
   readonly settings: SourceSettings;
   /** Another connection with the user's token, for so many requests at a time. */
   readonly open: (concurrencyMax: number) => Requester;

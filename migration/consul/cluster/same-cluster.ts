@@ -1,8 +1,7 @@
 import type { MigrationSource } from '../../../src/state/migration/phases.ts';
 import { ConnectionError } from '../http/connection.ts';
-import type { SourceAsker } from '../proxy/source-proxy.ts';
 import type { Server } from '../read/consul-reader.ts';
-import { sharedReader } from '../read/shared-reader.ts';
+import type { Consul } from '../consul.ts';
 
 /** The ids of a cluster's servers, sorted, without those that are in the catalog without an id at the moment. */
 export function serverIds(servers: readonly Server[]): readonly string[] {
@@ -31,17 +30,15 @@ export function otherClusterText(known: readonly string[], servers: readonly str
 
 /** Tells when another cluster answers at Consul's address, by the servers that were there before. */
 export class ClusterCheck {
-  readonly #source: SourceAsker;
-  readonly #token: () => string;
+  readonly #consul: Consul;
   readonly #agreed: () => MigrationSource | undefined;
   #known: readonly string[] = [];
   /** What the fleet had agreed on when `#known` was read. */
   #knownFor = '';
 
   /** `agreed`: the Consul cluster that the fleet has agreed on. After it changes, the servers found next are the known ones. */
-  constructor(source: SourceAsker, token: () => string, agreed: () => MigrationSource | undefined) {
-    this.#source = source;
-    this.#token = token;
+  constructor(consul: Consul, agreed: () => MigrationSource | undefined) {
+    this.#consul = consul;
     this.#agreed = agreed;
   }
 
@@ -63,7 +60,7 @@ export class ClusterCheck {
   /** Empty where they cannot be read: the token may not see them, say. */
   async #servers(): Promise<readonly string[]> {
     try {
-      return serverIds(await sharedReader(this.#source, this.#token()).servers());
+      return serverIds(await this.#consul.reader.servers());
     } catch (error) {
       if (!(error instanceof ConnectionError)) throw error;
       return [];

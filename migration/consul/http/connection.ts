@@ -41,8 +41,7 @@ export type ConnectionOptions = {
   readonly timeoutMs: number;
   readonly concurrencyMax: number;
   readonly requestsPerSecondMax: number;
-  /** Another connection, whose requests per second this one may use while they are spare. */
-  readonly borrowsFrom?: Connection;
+
   readonly attemptsMax: number;
   readonly clock: Clock;
   /** In [0, 1), for jitter. */
@@ -56,10 +55,7 @@ export type ConnectionOptions = {
     /** The likely cause and the next step, where no answer came. */
     readonly hint?: string;
   }) => void;
-  /** Called when the bound on requests per second makes a request wait. */
-  readonly onThrottle?: (waitMs: number) => void;
-  /** Asks for answers without compression, which costs both sides more than it saves on a short way. */
-  readonly uncompressed?: boolean;
+
   /** A request that could change something is refused with 403, and not sent. */
   readonly isReadOnly?: boolean;
 };
@@ -103,14 +99,14 @@ export const refusedAsReadOnly = {
 const burst = 2;
 
 /**
- * Requests to one address, for this gateway's or a command's own questions: a bounded number in flight and per second, and
+ * The requests of a command, which has no gateway, to one address: a bounded number in flight and per second, and
  * retried with a reason that is shown. Every request must be safe to repeat.
  */
 export class Connection implements Requester {
   readonly address: string;
   readonly #options: ConnectionOptions;
   readonly #settings: CreateAxiosDefaults;
-  /** Made with the first request, since loading axios takes memory that a gateway without `migration.source` does not need. */
+  /** Made with the first request. Gateways import this file for its errors, and need not load axios. */
   #http: AxiosInstance | undefined;
   readonly #agents: readonly http.Agent[];
   readonly #slots: Slots;
@@ -143,7 +139,6 @@ export class Connection implements Requester {
       validateStatus: () => true,
       headers: {
         Accept: 'application/json',
-        ...(options.uncompressed === true ? { 'Accept-Encoding': 'identity' } : {}),
         'User-Agent': 'grapevine-migrate',
         ...(options.token === undefined || options.token === '' ? {} : { 'X-Consul-Token': options.token }),
       },
@@ -231,23 +226,9 @@ export class Connection implements Requester {
   }
 
   async #throttle(signal: AbortSignal | undefined): Promise<void> {
-    const waitMs = this.#takeToken();
-    if (waitMs === 0) return;
-    this.#options.onThrottle?.(waitMs);
-    await this.#options.clock.sleep(waitMs, signal);
-  }
-
-  /** Returns how long the request has to wait for it. */
-  #takeToken(): number {
-    const { clock, borrowsFrom: lender } = this.#options;
-    const nowMs = clock.now();
-    const lent = lender === undefined ? undefined : lender.#bucket;
-    // The lender's own requests wait behind a few borrowed ones at most.
-    const borrows =
-      lent !== undefined &&
-      lent.waitMs(nowMs) < this.#bucket.waitMs(nowMs) &&
-      lent.balance(nowMs) - 1 >= -burst;
-    return (borrows ? lent : this.#bucket).reserve(nowMs);
+    const { clock } = this.#options;
+    const waitMs = this.#bucket.reserve(clock.now());
+    if (waitMs > 0) await clock.sleep(waitMs, signal);
   }
 
   #failure(request: WireRequest, code: string, attempts: number): ConnectionError {

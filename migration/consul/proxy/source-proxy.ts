@@ -5,7 +5,6 @@ import { failure, type Method } from '../../../compat/wire/http.ts';
 import { backoffMs } from '../../../src/kernel/backoff.ts';
 import { Slots, type Release } from '../../../src/kernel/slots.ts';
 import type { GatewayPort, SourceSettings } from '../../ports/gateway-port.ts';
-import type { AddressHealth } from '../http/address-health.ts';
 import { backoffs, isRateLimit, limitedAttempts } from '../http/retry-policy.ts';
 import { beginning, wholeBody } from '../../../compat/proxy/bodies.ts';
 import { refusedAsReadOnly } from '../http/connection.ts';
@@ -47,10 +46,16 @@ export interface SourceQuestion {
   /** A longer answer is not read to its end. */
   readonly bytesMax?: number;
   readonly signal?: AbortSignal;
+  /** No client waits for the request. It uses the gateway's own connections, and `Consul` repeats it if need be. */
+  readonly isOwn?: boolean;
+  /** See `Manner.staysAtAddress`. */
+  readonly staysAtAddress?: boolean;
 }
 
-/** Asks Consul on behalf of this gateway. */
+/** The connections over which `Consul` sends. */
 export interface SourceAsker {
+  /** The address in use, for messages. */
+  readonly address?: string | undefined;
   ask(question: SourceQuestion): Promise<SourceAnswer | NoAnswer>;
 }
 
@@ -66,11 +71,19 @@ const sharedBytesMax = 8 * 1024 * 1024;
 /** The share of the connections that blocking queries never take. */
 const shortShare = 1 / 4;
 
-/** Of the connections for blocking queries, the share for this gateway's own. */
-const ownShare = 1 / 8;
+/** Of the clients' connections for blocking queries, the share for queries that cannot be shared: those with `?hash=`. */
+const unsharedShare = 1 / 8;
+
+/** How `migration.limits.connections` is divided among the gateway's own requests. */
+export function ownLanes(connectionsMax: number): { readonly short: number; readonly waiting: number } {
+  const short = Math.max(2, Math.floor(connectionsMax * shortShare));
+  return { short, waiting: Math.max(2, connectionsMax - short) };
+}
 
 /** How many requests may wait for a connection, and for how long. */
 const queue = { lengthMax: 4096, waitMsMax: 5000 };
+
+type Lane = Pick<SourceQuestion, 'isOwn' | 'staysAtAddress'>;
 
 type Sending =
   | { readonly kind: 'response'; readonly response: Response; readonly release: () => void }
@@ -80,14 +93,16 @@ type Sending =
 const tooMany = 'Too many requests to Consul are waiting: try again later';
 
 /**
- * Passes the requests of this gateway's clients on to Consul, with their tokens, and asks questions of the gateway's own.
- * All of it goes over a bounded number of kept connections, the last of which are never taken by blocking queries.
+ * The connections to Consul. It forwards the requests of clients, with their tokens, and carries those of `Consul`. There are four
+ * bounded lanes: short and blocking requests, of clients and of the gateway. So no kind of request waits behind another kind.
  */
 export class SourceProxy {
   readonly #gateway: GatewayPort;
   readonly #transport: Transport;
   readonly #short: Slots;
   readonly #blocking: Slots;
+  readonly #own: Readonly<Record<'short' | 'waiting', Slots>>;
+  readonly #timeoutMs: number;
   readonly #waits: SharedWaits;
   readonly #stopping = new AbortController();
   readonly #count: Readonly<Record<'requests' | 'crowded', (by?: number) => void>>;
@@ -103,12 +118,15 @@ export class SourceProxy {
       if (typeof header === 'string' && /^\d{1,16}$/.test(header)) this.sawIndex(Number(header));
     });
     const waitingMax = Math.max(1, Math.floor(settings.connectionsMax * (1 - shortShare)));
-    const ownMax = Math.max(1, Math.floor(waitingMax * ownShare));
-    this.#blocking = new Slots(ownMax);
+    const unsharedMax = Math.max(1, Math.floor(waitingMax * unsharedShare));
+    const own = ownLanes(settings.connectionsMax);
+    this.#own = { short: new Slots(own.short), waiting: new Slots(own.waiting) };
+    this.#timeoutMs = settings.timeoutMs;
+    this.#blocking = new Slots(unsharedMax);
     this.#short = new Slots(Math.max(1, settings.connectionsMax - waitingMax));
     this.#waits = new SharedWaits({
       gateway,
-      placesMax: Math.max(1, waitingMax - ownMax),
+      placesMax: Math.max(1, waitingMax - unsharedMax),
       poll: (request, signal) => this.#poll(request, signal),
       alone: (request, signal) => this.#passAlone(request, signal),
     });
@@ -125,8 +143,8 @@ export class SourceProxy {
     return this.#short.taken + this.#blocking.taken + this.#waits.polling;
   }
 
-  get health(): AddressHealth {
-    return this.#transport.health;
+  get address(): string | undefined {
+    return this.#transport.address;
   }
 
   /** The highest X-Consul-Index or ModifyIndex that Consul has shown. */
@@ -207,7 +225,22 @@ export class SourceProxy {
     if (body !== undefined) headers['Content-Type'] = 'application/json';
     if (clientIp !== undefined) headers['X-Forwarded-For'] = clientIp;
     const data = typeof body === 'string' ? Buffer.from(body) : body;
-    return this.passWhole({ method, path, headers, blocksMs, body: data }, signal, question.bytesMax);
+    const request = { method, path, headers, blocksMs, body: data };
+    const { isOwn = false, bytesMax = answerBytesMax } = question;
+    if (!isOwn) return this.passWhole(request, signal, bytesMax);
+    return this.#passOnce(request, signal, (stream) => this.#ownBody(stream, bytesMax), question);
+  }
+
+  /** The time limit of the transport ends with the headers. No client would abort an own request whose body then stalls. */
+  async #ownBody(stream: Readable, bytesMax: number): Promise<Pick<SourceAnswer, 'body'>> {
+    const stall = (): NodeJS.Timeout =>
+      setTimeout(() => stream.destroy(new Error('the response stalled')), this.#timeoutMs);
+    let timer = stall();
+    const onChunk = (): void => {
+      clearTimeout(timer);
+      timer = stall();
+    };
+    return { body: await wholeBody(stream, bytesMax, onChunk).finally(() => clearTimeout(timer)) };
   }
 
   /**
@@ -247,10 +280,11 @@ export class SourceProxy {
     request: UpstreamRequest,
     signal: AbortSignal,
     read: (stream: Readable) => Promise<T>,
+    lane: Lane = {},
   ): Promise<(SourceAnswer & T) | NoAnswer> {
     // This gateway reads the body, and does not unpack it.
     const headers = { ...request.headers, 'accept-encoding': 'identity' };
-    const sent = await this.#send({ ...request, headers }, signal);
+    const sent = await this.#send({ ...request, headers }, signal, lane);
     if (sent.kind === 'crowded') return { kind: 'unsent', why: 'too many requests to Consul are waiting' };
     if (sent.kind === 'failed') return { kind: sent.unsent ? 'unsent' : 'unknown', why: sent.code };
     const { status, stream } = sent.response;
@@ -275,17 +309,21 @@ export class SourceProxy {
     this.#transport.close();
   }
 
-  async #send(request: UpstreamRequest, signal: AbortSignal): Promise<Sending> {
+  async #send(request: UpstreamRequest, signal: AbortSignal, lane: Lane = {}): Promise<Sending> {
     this.#count.requests();
-    const slots = request.blocksMs === undefined ? this.#short : this.#blocking;
-    const release = slots.tryTake() ?? (await waitForSlot(slots, signal));
+    const isBlocking = request.blocksMs !== undefined;
+    const own = isBlocking ? this.#own.waiting : this.#own.short;
+    const slots = lane.isOwn === true ? own : isBlocking ? this.#blocking : this.#short;
+    // A blocking query of the gateway may have to wait until another one ends.
+    const waitMs = lane.isOwn === true ? this.#timeoutMs + (request.blocksMs ?? 0) : queue.waitMsMax;
+    const release = slots.tryTake() ?? (await waitForSlot(slots, signal, waitMs));
     if (release === undefined) {
       this.#count.crowded();
       return { kind: 'crowded' };
     }
     let keep = false;
     try {
-      const sent = await this.#transport.send(request, signal);
+      const sent = await this.#transport.send(request, signal, lane.staysAtAddress);
       if (sent.kind !== 'response') return sent;
       keep = true;
       return { ...sent, release };
@@ -295,7 +333,7 @@ export class SourceProxy {
   }
 }
 
-async function waitForSlot(slots: Slots, signal: AbortSignal): Promise<Release | undefined> {
+async function waitForSlot(slots: Slots, signal: AbortSignal, waitMs: number): Promise<Release | undefined> {
   if (slots.waiting >= queue.lengthMax) return undefined;
-  return slots.take(signal, AbortSignal.timeout(queue.waitMsMax));
+  return slots.take(signal, AbortSignal.timeout(Math.ceil(waitMs)));
 }

@@ -44,7 +44,7 @@ export interface Response {
 
 /** Sends requests to the address of Consul that answers, over kept connections. Callers bound how many. */
 export class Transport {
-  /** Which addresses respond. The copying of this gateway goes by the same judgement. */
+  /** Which addresses respond. */
   readonly health: AddressHealth;
   readonly #gateway: GatewayPort;
   readonly #settings: SourceSettings;
@@ -102,11 +102,11 @@ export class Transport {
   /**
    * Tries the addresses in turn. A request that Consul may have seen is sent again only if it is a read.
    */
-  async send(request: UpstreamRequest, signal: AbortSignal): Promise<Sent> {
+  async send(request: UpstreamRequest, signal: AbortSignal, staysAtAddress = false): Promise<Sent> {
     const isRead = request.method === 'GET';
     const streamed = request.body !== undefined && !(request.body instanceof Uint8Array);
     let last: Extract<Sent, { kind: 'failed' }> = { kind: 'failed', unsent: true, code: 'no address' };
-    const { order } = this.health;
+    const order = staysAtAddress ? [this.health.current] : this.health.order;
     // Consul may have closed a kept connection just now. So a read tries the first address twice.
     let open = isRead ? [...order.slice(0, 1), ...order] : order;
     while (open.length > 0) {
@@ -127,7 +127,7 @@ export class Transport {
       if (this.health.isInTrouble(at)) open = open.filter((each) => each !== at);
       if (open.length > 0) this.#countMoved();
     }
-    this.#failed(last.code);
+    if (last.code !== movedOn) this.#failed(last.code);
     return last;
   }
 

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { isJsonObject, type JsonObject } from '../../../compat/wire/go-json.ts';
-import type { Requester } from '../http/connection.ts';
+import { isUnnameable, type Requester } from '../http/connection.ts';
 import { encodeKeyPath } from '../../../compat/wire/key-path.ts';
 import { bodyText, ConsulRequests, isConsul404, metaOf, type Answer } from './consul-requests.ts';
 import type {
@@ -14,11 +14,14 @@ import type {
   ReadMeta,
   ReadOptions,
   SourceSelf,
+  KvEntry,
 } from './consul-reader.ts';
 import { decodeKvEntries } from './decode-kv.ts';
 import { isNameRefusal, UrlNames } from './url-names.ts';
 import { decodeCatalogEntry, decodeNames, decodeObject, decodeObjects, stringOf } from './decode.ts';
 import { decodeInSlices } from './decode-in-slices.ts';
+import { gatewayKey } from '../rules/gateway-keys.ts';
+import { readTxnAnswer } from '../write/consul-txn.ts';
 
 /** Bounds of one answer, in bytes. */
 export type AnswerBounds = {
@@ -29,6 +32,9 @@ export type AnswerBounds = {
 };
 
 const mebibyte = 1024 * 1024;
+/** Consul before 1.10 takes 64 operations in a transaction. */
+const txnOperationsMax = 64;
+const getsAtOnce = 16;
 
 export const defaultBounds: AnswerBounds = {
   list: 16 * mebibyte,
@@ -42,6 +48,7 @@ export class HttpConsulReader implements ConsulReader {
   readonly #requests: ConsulRequests;
   readonly #bounds: AnswerBounds;
   readonly #names: UrlNames;
+  #hasGetOrEmpty = true;
 
   constructor(requester: Requester, bounds: AnswerBounds = defaultBounds, names = new UrlNames()) {
     this.#requests = new ConsulRequests(requester);
@@ -104,6 +111,84 @@ export class HttpConsulReader implements ConsulReader {
     if (entry?.key !== key) throw this.#requests.trouble('bad-answer', path, 'another key was answered');
     return { kind: 'read', meta: metaOf(answer), entry };
   };
+
+  /** Reads many keys with few requests. The reads are in the order of `keys`. */
+  readonly getAll = async (keys: readonly string[], options: ReadOptions): Promise<readonly PointRead[]> => {
+    const reads: PointRead[] = [];
+    while (reads.length < keys.length) {
+      const some = keys.slice(reads.length, reads.length + txnOperationsMax);
+      const batch = some.length === 1 ? undefined : await this.#getByTxn(some, options);
+      const singly = (): Promise<PointRead[]> =>
+        Promise.all(some.slice(0, getsAtOnce).map((key) => this.#getOne(key, options)));
+      reads.push(...(batch ?? (await singly())));
+    }
+    return reads;
+  };
+
+  /** A key that no request may name counts as denied: in both cases nobody can tell what became of it. */
+  async #getOne(key: string, options: ReadOptions): Promise<PointRead> {
+    try {
+      return await this.get(key, options);
+    } catch (error) {
+      if (isUnnameable(error)) return { kind: 'denied' };
+      throw error;
+    }
+  }
+
+  /**
+   * Reads keys in a transaction. Its response has no index, so the index of all keys is read first: the transaction comes later,
+   * and shows nothing older. Keys that ACLs hide are left out of the response. Undefined: the keys must be read one by one.
+   */
+  async #getByTxn(keys: readonly string[], options: ReadOptions): Promise<readonly PointRead[] | undefined> {
+    const before = await this.get(gatewayKey.absent, options);
+    if (before.kind === 'denied') return undefined;
+    const found = await this.#entriesByTxn(keys, options.signal);
+    const { meta } = before;
+    return (
+      found &&
+      keys.map((key): PointRead => {
+        const entry = found.get(key);
+        if (entry === undefined) return { kind: 'denied' };
+        const index = meta.index === null ? null : Math.max(meta.index, entry?.modifyIndex ?? 0);
+        return { kind: 'read', meta: { ...meta, index }, entry };
+      })
+    );
+  }
+
+  /**
+   * The entries by key; null for a missing key. Consul before 1.10 lacks `get-or-empty`. There a transaction of `get` fails and
+   * names every missing key, and a second transaction reads the others.
+   */
+  async #entriesByTxn(
+    keys: readonly string[],
+    signal: AbortSignal | undefined,
+  ): Promise<ReadonlyMap<string, KvEntry | null> | undefined> {
+    if (keys.length === 0) return new Map();
+    const Verb = this.#hasGetOrEmpty ? 'get-or-empty' : 'get';
+    const operations = keys.map((Key) => ({ KV: { Verb, Key } }));
+    const answer = await this.#requests.txn(operations, this.#bounds.other, signal);
+    if (answer.kind === 'too-large') return undefined;
+    const text = bodyText(answer);
+    if (answer.status === 200) {
+      const entries = this.#requests.decode(decodeKvEntries(text, 'txn'), txnPath);
+      return new Map(entries.map((entry) => [entry.key, entry.modifyIndex === 0 ? null : entry]));
+    }
+    if (Verb !== 'get' && text.includes(Verb)) {
+      this.#hasGetOrEmpty = false;
+      return this.#entriesByTxn(keys, signal);
+    }
+    const said = readTxnAnswer(answer.status, text);
+    const errors = said.kind === 'failed' ? said.errors : [];
+    const missing = new Set(
+      errors.flatMap(({ opIndex, what }) => (what.endsWith("doesn't exist") ? (keys[opIndex] ?? []) : [])),
+    );
+    if (missing.size === 0 || missing.size < errors.length) return undefined;
+    const others = await this.#entriesByTxn(
+      keys.filter((key) => !missing.has(key)),
+      signal,
+    );
+    return others && new Map([...others, ...[...missing].map((key) => [key, null] as const)]);
+  }
 
   readonly nodes = async (): Promise<NodesAnswer> => {
     const path = '/v1/catalog/nodes?consistent';

@@ -1,8 +1,8 @@
 import { isJsonObject, type JsonObject } from '../../../compat/wire/go-json.ts';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
-import type { SourceAsker } from '../proxy/source-proxy.ts';
 import { decodeInSlices } from './decode-in-slices.ts';
 import { decodeNames, decodeObject, decodeObjects, stringOf } from './decode.ts';
+import type { Consul } from '../consul.ts';
 
 // What Consul has that no step of a migration moves. Each reader fails with a line that says why it could not look.
 
@@ -16,12 +16,6 @@ export interface Agents {
 export interface MeshParts {
   readonly sort: string;
   readonly names: readonly string[];
-}
-
-/** The gateways' own access to Consul. */
-interface Asker {
-  readonly source: SourceAsker;
-  readonly token: string;
 }
 
 const aliveStatus = 1;
@@ -49,8 +43,8 @@ const configKinds = [
 /** How Consul says that it is too old for a feature, or has it turned off. */
 const lacksFeature = /invalid config entry kind|must be enabled/i;
 
-export async function readAgents(asker: Asker): Promise<Result<Agents, string>> {
-  const members = await readList(asker, '/v1/agent/members');
+export async function readAgents(consul: Consul): Promise<Result<Agents, string>> {
+  const members = await readList(consul, '/v1/agent/members');
   if (!members.ok) return members;
   const named = (role: string): readonly string[] =>
     members.value
@@ -66,7 +60,7 @@ export async function readAgents(asker: Asker): Promise<Result<Agents, string>> 
 
 /** `unread`: why some sorts are missing. */
 export async function readMesh(
-  asker: Asker,
+  consul: Consul,
 ): Promise<{ readonly found: readonly MeshParts[]; readonly unread: readonly string[] }> {
   const name = (each: JsonObject): string => stringOf(each, 'Name');
   const lists: readonly (readonly [string, string, (each: JsonObject) => string | undefined])[] = [
@@ -86,7 +80,7 @@ export async function readMesh(
         ['config entries', `/v1/config/${kind}`, (each: JsonObject) => `${kind}/${name(each)}`] as const,
     ),
   ];
-  const answers = await Promise.all(lists.map(([, path]) => readList(asker, path)));
+  const answers = await Promise.all(lists.map(([, path]) => readList(consul, path)));
   const found = new Map<string, string[]>();
   const unread = new Map<string, string>();
   for (const [at, [sort, , nameOf]] of lists.entries()) {
@@ -99,24 +93,24 @@ export async function readMesh(
 }
 
 /** All datacenters of the federation, Consul's own among them. */
-export async function readDatacenters(asker: Asker): Promise<Result<readonly string[], string>> {
-  const body = await read(asker, '/v1/catalog/datacenters');
+export async function readDatacenters(consul: Consul): Promise<Result<readonly string[], string>> {
+  const body = await read(consul, '/v1/catalog/datacenters');
   return body.ok ? decodeNames(body.value.toString()) : body;
 }
 
 /** The names of the sessions on a node. */
 export async function readSessionNames(
-  asker: Asker,
+  consul: Consul,
   node: string,
 ): Promise<Result<readonly string[], string>> {
-  const sessions = await readList(asker, `/v1/session/node/${encodeURIComponent(node)}`);
+  const sessions = await readList(consul, `/v1/session/node/${encodeURIComponent(node)}`);
   return sessions.ok ? ok(sessions.value.map((each) => stringOf(each, 'Name'))) : sessions;
 }
 
 /** The datacenter from which another one replicates its ACLs; '' if it does not. */
-export async function readAclPrimary(asker: Asker, datacenter: string): Promise<Result<string, string>> {
+export async function readAclPrimary(consul: Consul, datacenter: string): Promise<Result<string, string>> {
   const path = `/v1/acl/replication?dc=${encodeURIComponent(datacenter)}`;
-  const answer = await asker.source.ask({ method: 'GET', path, token: asker.token });
+  const answer = await consul.ask({ method: 'GET', path });
   if (answer.kind !== 'answer') return err(answer.why);
   if (answer.status !== 200) return err(`Consul responds ${answer.status}`);
   const status = decodeObject(answer.body.toString());
@@ -124,14 +118,14 @@ export async function readAclPrimary(asker: Asker, datacenter: string): Promise<
   return ok(status.value?.['Enabled'] === true ? stringOf(status.value, 'SourceDatacenter') : '');
 }
 
-async function readList(asker: Asker, path: string): Promise<Result<readonly JsonObject[], string>> {
-  const body = await read(asker, path);
+async function readList(consul: Consul, path: string): Promise<Result<readonly JsonObject[], string>> {
+  const body = await read(consul, path);
   return body.ok ? decodeInSlices(body.value, decodeObjects) : body;
 }
 
 /** A feature that this Consul does not have is an empty list. */
-async function read({ source, token }: Asker, path: string): Promise<Result<Buffer, string>> {
-  const answer = await source.ask({ method: 'GET', path, token });
+async function read(consul: Consul, path: string): Promise<Result<Buffer, string>> {
+  const answer = await consul.ask({ method: 'GET', path });
   if (answer.kind !== 'answer') return err(`Consul does not respond: ${answer.why}`);
   if (answer.status === 200) return ok(answer.body);
   const text = answer.body.toString().slice(0, 200).trim();

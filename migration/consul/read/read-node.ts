@@ -1,9 +1,8 @@
 import { ConnectionError } from '../http/connection.ts';
-import type { SourceAsker } from '../proxy/source-proxy.ts';
 import type { NodeReading } from './consul-reader.ts';
-import { ConsulRequests, metaOf } from './consul-requests.ts';
-import { defaultBounds, HttpConsulReader } from './http-consul-reader.ts';
-import { sharedRequester } from './shared-reader.ts';
+import { metaOf } from './consul-requests.ts';
+import { defaultBounds } from './http-consul-reader.ts';
+import type { Consul } from '../consul.ts';
 
 /** A node of Consul with all that is on it. */
 export interface SourceNode extends NodeReading {
@@ -15,15 +14,10 @@ export interface SourceNode extends NodeReading {
 const nodesIndexPath = '/v1/catalog/nodes?consistent&filter=Node==%22%22';
 
 /** Undefined: the node could not be read, or the answers do not show everything. */
-export async function readSourceNode(
-  source: SourceAsker,
-  token: string,
-  name: string,
-): Promise<SourceNode | undefined> {
-  const requester = sharedRequester(source, token);
+export async function readSourceNode(consul: Consul, name: string): Promise<SourceNode | undefined> {
   try {
-    const nodes = metaOf(await new ConsulRequests(requester).getWhole(nodesIndexPath, defaultBounds.other));
-    const reading = await new HttpConsulReader(requester).node(name);
+    const nodes = metaOf(await consul.requests.getWhole(nodesIndexPath, defaultBounds.other));
+    const reading = await consul.reader.node(name);
     const metas = [nodes, reading.servicesMeta, reading.checksMeta];
     if (metas.some(({ knownLeader, filtered }) => !knownLeader || filtered)) return undefined;
     const [all, services, checks] = metas.map(({ index }) => index ?? 0) as [number, number, number];

@@ -1,11 +1,10 @@
 import type { JsonObject } from '../../../compat/wire/go-json.ts';
-import type { SourceAsker } from '../proxy/source-proxy.ts';
 import { decodeSourceQuery, nameOfQuery, type SourceQuery } from '../rules/prepared-query.ts';
 import type { ReadMeta } from './consul-reader.ts';
-import { bodyText, ConsulRequests, metaOf } from './consul-requests.ts';
+import { bodyText, metaOf } from './consul-requests.ts';
 import { decodeObjects, stringOf } from './decode.ts';
 import { defaultBounds } from './http-consul-reader.ts';
-import { sharedRequester } from './shared-reader.ts';
+import type { Consul } from '../consul.ts';
 
 /** The prepared queries that Consul shows. */
 export interface SourceQueries {
@@ -30,8 +29,8 @@ export function sourceQueries(entries: readonly JsonObject[], meta: ReadMeta): S
 }
 
 /** @throws ConnectionError when Consul does not show them */
-export async function readSourceQueries(source: SourceAsker, token: string): Promise<SourceQueries> {
-  const requests = new ConsulRequests(sharedRequester(source, token));
+export async function readSourceQueries(consul: Consul): Promise<SourceQueries> {
+  const { requests } = consul;
   const answer = await requests.getWhole(queriesPath, defaultBounds.other);
   return sourceQueries(requests.decode(decodeObjects(bodyText(answer)), queriesPath), metaOf(answer));
 }

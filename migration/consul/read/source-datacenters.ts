@@ -1,12 +1,11 @@
 import { jsonType, type Reply } from '../../../compat/wire/http.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { inTime } from '../../ports/in-time.ts';
-import type { SourceAsker } from '../proxy/source-proxy.ts';
 import { ConnectionError } from '../http/connection.ts';
-import { bodyText, ConsulRequests } from './consul-requests.ts';
+import { bodyText } from './consul-requests.ts';
 import { decodeNames } from './decode.ts';
 import { defaultBounds } from './http-consul-reader.ts';
-import { sharedRequester } from './shared-reader.ts';
+import type { Consul } from '../consul.ts';
 
 /** How long the list of datacenters is believed. Guess: they seldom change. */
 const keptMs = 30_000;
@@ -27,17 +26,14 @@ export function isBehindSource({ wan }: Pick<GatewayPort, 'wan'>, datacenter: st
 /** The other datacenters as Consul reaches them: their servers may still be Consul's. */
 export class SourceDatacenters {
   readonly #gateway: Gateway;
-  readonly #source: SourceAsker;
-  readonly #token: string;
+  readonly #consul: Consul;
   #known: readonly string[] | undefined;
   #reading: Promise<readonly string[]> = Promise.resolve([]);
   #readMs = -Infinity;
 
-  /** `token`: of this gateway, '' for none. */
-  constructor(gateway: Gateway, source: SourceAsker, token: string) {
+  constructor(gateway: Gateway, consul: Consul) {
     this.#gateway = gateway;
-    this.#source = source;
-    this.#token = token;
+    this.#consul = consul;
   }
 
   /** The nearest first, as Consul last told them. */
@@ -59,7 +55,7 @@ export class SourceDatacenters {
     if (!isBehindSource(this.#gateway, datacenter))
       throw new Error(`no gateway in ${datacenter} is reachable`);
     const at = `${path}${path.includes('?') ? '&' : '?'}dc=${encodeURIComponent(datacenter)}`;
-    const answer = await this.#source.ask({ method: 'GET', path: at, token });
+    const answer = await this.#consul.forClient.ask({ method: 'GET', path: at, token });
     if (answer.kind !== 'answer') throw new Error(answer.why);
     return answer;
   }
@@ -77,7 +73,7 @@ export class SourceDatacenters {
 
   async #read(): Promise<readonly string[]> {
     const path = '/v1/catalog/datacenters';
-    const requests = new ConsulRequests(sharedRequester(this.#source, this.#token));
+    const { requests } = this.#consul.forClient;
     try {
       const answer = await requests.getWhole(path, defaultBounds.other);
       const names = requests.decode(decodeNames(bodyText(answer)), path);

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import { gatewayKeys } from '../../consul/rules/gateway-keys.ts';
 import type { TailDeps } from '../deps.ts';
+import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
 
 /**
  * A write at Consul before a comparison. Every later change there has a higher index, for as long as the write stands. A
@@ -31,7 +31,7 @@ export async function writeCheckpoint(
   const slot = previous?.slot === 0 ? 1 : 0;
   // Not every prefix can be part of a URL.
   const rule = createHash('sha256').update(rulePrefix).digest('hex').slice(0, 16);
-  const key = `${gatewayKeys}checkpoint/${gateway.nodeName}/${rule}-${slot}`;
+  const key = gatewayKey.checkpoint(gateway.nodeName, `${rule}-${slot}`);
   const value = `${gateway.clock.now()} ${gateway.random()}`;
   const [atMs, circumstances] = [gateway.monoMs(), circumstancesOf(deps)];
   const index = (await reader.put(key, value)) ? await indexOf(deps, key, value) : undefined;

@@ -4,7 +4,7 @@ import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { PhaseRule } from '../../../src/state/migration/phases.ts';
 import { mirrorState, type MirrorRecord } from '../../../src/state/migration/mirror.ts';
-import { gatewayKeys, isGatewayKey } from '../../consul/rules/gateway-keys.ts';
+import { gatewayKey, isGatewayKey } from '../../consul/rules/gateway-keys.ts';
 import { splitLeaves, type Leaf } from '../../consul/rules/leaves.ts';
 import { countUncopied, type UncopiedKeys } from '../../consul/rules/uncopied-keys.ts';
 import { Committer, Outdated } from '../committer.ts';
@@ -421,7 +421,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
   }
 
   get #absentKey(): string {
-    return `${this.rule.prefix}${gatewayKeys}absent`;
+    return `${this.rule.prefix}${gatewayKey.absent}`;
   }
 
   get #cursorName(): string {

@@ -1,23 +1,15 @@
 import { isJsonObject, type JsonObject } from '../../../compat/wire/go-json.ts';
 import { ok } from '../../../src/kernel/result.ts';
-import type {
-  ConsulReader,
-  PointRead,
-  ReadMeta,
-  ReadOptions,
-  SourceSelf,
-} from '../../consul/read/consul-reader.ts';
+import type { ConsulReader, ReadMeta, ReadOptions, SourceSelf } from '../../consul/read/consul-reader.ts';
 import { bodyText, ConsulRequests, isConsul404, metaOf } from '../../consul/read/consul-requests.ts';
 import { decodeInSlices } from '../../consul/read/decode-in-slices.ts';
-import { decodeKvEntries, encodeEntry } from '../../consul/read/decode-kv.ts';
+import { encodeEntry } from '../../consul/read/decode-kv.ts';
 import { decodeCatalogEntry, decodeObject, decodeObjects, stringOf } from '../../consul/read/decode.ts';
 import { defaultBounds, HttpConsulReader } from '../../consul/read/http-consul-reader.ts';
 import { encodeKeyPath } from '../../../compat/wire/key-path.ts';
-import { isNameRefusal, UrlNames } from '../../consul/read/url-names.ts';
-import { gatewayKeys } from '../../consul/rules/gateway-keys.ts';
+import { UrlNames } from '../../consul/read/url-names.ts';
 import { decodeList, type DecodedList } from './decode-list.ts';
-import { ConnectionError, isUnnameable } from '../../consul/http/connection.ts';
-import type { FailoverConnections } from './failover-connections.ts';
+import { ConnectionError } from '../../consul/http/connection.ts';
 import type {
   CatalogItem,
   CatalogList,
@@ -28,40 +20,35 @@ import type {
   ServiceNames,
   TailReader,
 } from './tail-reader.ts';
+import type { Consul } from '../../consul/consul.ts';
 
-/** Consul before 1.10 takes 64 operations in a transaction. */
-const txnOperationsMax = 64;
-const getsAtOnce = 16;
 /** Consul answers so many questions about rights at once. */
 const authorizationsMax = 64;
 
 export class HttpTailReader implements TailReader {
-  readonly #connections: FailoverConnections;
   readonly #requests: ConsulRequests;
   readonly #reader: HttpConsulReader;
-  readonly #names = new UrlNames();
+  readonly #names: UrlNames;
+  readonly getAll: TailReader['getAll'];
   readonly keys: ConsulReader['keys'];
   readonly get: ConsulReader['get'];
   readonly servers: ConsulReader['servers'];
-  /** Whether Consul knows the operation `get-or-empty`: Consul does since 1.10. */
-  #knowsGetOrEmpty: boolean | undefined;
 
-  constructor(connections: FailoverConnections) {
-    this.#connections = connections;
-    this.#requests = new ConsulRequests(connections);
-    this.#reader = new HttpConsulReader(connections, defaultBounds, this.#names);
+  constructor(consul: Consul) {
+    this.#requests = consul.requests;
+    this.#reader = consul.reader;
+    this.#names = consul.urlNames;
+    this.getAll = this.#reader.getAll;
     this.keys = this.#reader.keys;
     this.get = this.#reader.get;
     this.servers = this.#reader.servers;
   }
 
   get address(): string {
-    return this.#connections.address;
+    return this.#reader.address;
   }
 
   readonly self = (): Promise<SourceSelf> => this.#reader.self();
-
-  readonly close = (): void => this.#connections.close();
 
   readonly canWait = (prefix: string): boolean => this.#names.takes(prefix);
 
@@ -89,31 +76,6 @@ export class HttpTailReader implements TailReader {
     this.#requests.expect200(answer, path);
     return { ...shared, ...this.#requests.decode(await decodeList(answer.body, options.previous), path) };
   };
-
-  readonly getAll = async (keys: readonly string[], options: ReadOptions): Promise<readonly PointRead[]> => {
-    const reads: PointRead[] = [];
-    while (reads.length < keys.length) {
-      const some = keys.slice(reads.length, reads.length + txnOperationsMax);
-      const batch = some.length === 1 ? undefined : await this.#getByTxn(some, options);
-      if (batch !== undefined) {
-        reads.push(...batch);
-        continue;
-      }
-      const few = some.slice(0, getsAtOnce);
-      reads.push(...(await Promise.all(few.map((key) => this.#getOne(key, options)))));
-    }
-    return reads;
-  };
-
-  /** A key that no request may name is as good as one that the token may not read: nobody can tell what became of it. */
-  async #getOne(key: string, options: ReadOptions): Promise<PointRead> {
-    try {
-      return await this.get(key, options);
-    } catch (error) {
-      if (isUnnameable(error)) return { kind: 'denied' };
-      throw error;
-    }
-  }
 
   readonly nodes = (options: ReadOptions): Promise<CatalogList> =>
     this.#catalog('/v1/catalog/nodes', options, 'node');
@@ -175,39 +137,6 @@ export class HttpTailReader implements TailReader {
     this.#requests.expect200(answer, path);
     return true;
   };
-
-  /**
-   * Reads keys by one transaction. Its answer has no index. So the index of all keys is read first: the transaction is
-   * later, and shows nothing older. Keys that ACLs hide are missing in it, keys that are not there have index 0.
-   * Undefined: the keys must be read one by one.
-   */
-  async #getByTxn(keys: readonly string[], options: ReadOptions): Promise<readonly PointRead[] | undefined> {
-    if (this.#knowsGetOrEmpty === false) return undefined;
-    const absent = await this.get(`${gatewayKeys}absent`, options);
-    if (absent.kind === 'denied') return undefined;
-    const operations = keys.map((key) => ({ KV: { Verb: 'get-or-empty', Key: key } }));
-    const answer = await this.#requests.txn(operations, defaultBounds.other, options.signal);
-    if (answer.kind === 'too-large') return undefined;
-    if (isNameRefusal(answer.status, bodyText(answer))) return undefined;
-    if (answer.status !== 200 && this.#knowsGetOrEmpty === undefined) {
-      this.#knowsGetOrEmpty = false;
-      return undefined;
-    }
-    if (answer.status === 409) return undefined;
-    const path = '/v1/txn';
-    this.#requests.expect200(answer, path);
-    const entries = this.#requests.decode(decodeKvEntries(bodyText(answer), 'txn'), path);
-    this.#knowsGetOrEmpty = true;
-    const byKey = new Map(entries.map((entry) => [entry.key, entry]));
-    const { meta } = absent;
-    return keys.map((key): PointRead => {
-      const entry = byKey.get(key);
-      if (entry === undefined) return { kind: 'denied' };
-      if (entry.modifyIndex === 0) return { kind: 'read', meta, entry: null };
-      const index = meta.index === null ? null : Math.max(meta.index, entry.modifyIndex);
-      return { kind: 'read', meta: { ...meta, index }, entry };
-    });
-  }
 
   #catalog(
     path: string,

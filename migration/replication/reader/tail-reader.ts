@@ -37,7 +37,6 @@ export interface TailReader extends Pick<ConsulReader, 'address' | 'keys' | 'get
   ) => Promise<readonly boolean[]>;
   /** Writes one small key. False: the token may not. */
   readonly put: (key: string, value: string) => Promise<boolean>;
-  readonly close: () => void;
 }
 
 /** What a rule of Consul's ACLs is about. */

@@ -1,6 +1,5 @@
 import { authorityOf, isDual, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { PartContext } from '../../ports/parts.ts';
-import { gatewayKeys } from '../../consul/rules/gateway-keys.ts';
 
 const retryMs = 1000;
 const stepWaitMs = 10_000;
@@ -56,9 +55,9 @@ export class WatchedRules {
   }
 
   #update(): void {
-    const { phases, copier, proxy } = this.#context;
+    const { phases, copier } = this.#context;
     const { timeline } = phases.source ?? {};
-    const isActive = copier.isHere && proxy !== undefined && phases.known;
+    const isActive = copier.isHere && phases.known;
     const rules = new Map(
       phases.rules.filter((rule) => isActive && isDualAtSource(rule)).map((rule) => [nameOf(rule), rule]),
     );
@@ -98,10 +97,8 @@ export class WatchedRules {
 
   /** The newest index of all keys, which Consul answers for a key that is not there. 0: not known. */
   async #sourceIndex(): Promise<number> {
-    const { proxy, settings } = this.#context;
-    const path = `/v1/kv/${gatewayKeys}absent?consistent`;
-    const answer = await proxy?.ask({ method: 'GET', path, token: settings.source?.token ?? '' });
-    return answer?.kind === 'answer' ? Number(answer.header('x-consul-index') ?? 0) : 0;
+    const index = await this.#context.consul?.index();
+    return index?.ok === true ? index.value : 0;
   }
 }
 

@@ -5,13 +5,12 @@ import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 import { addValue, emptyHistogram, type Histogram } from '../evidence/histogram.ts';
 import type { Shadow } from '../shadow/shadow.ts';
 import type { PartContext } from '../../ports/parts.ts';
-import type { SourceProxy } from '../../consul/proxy/source-proxy.ts';
-import { readKey } from '../../consul/read/read-key.ts';
-import { gatewayKeys } from '../../consul/rules/gateway-keys.ts';
+import { gatewayKey, gatewayKeys } from '../../consul/rules/gateway-keys.ts';
 import { kvAbsence } from '../../consul/rules/kv-record.ts';
 import { relay } from '../../dual-write/relay.ts';
 import { callLong, serveLong } from '../../fleet/long-call.ts';
 import { ruleCall } from '../../steps/step-messages.ts';
+import type { Consul } from '../../consul/consul.ts';
 
 type Rule = { readonly of: MigrationKind; readonly prefix: string };
 
@@ -104,11 +103,11 @@ export class Probes {
   }
 
   async #probeHere({ of, prefix, sweep }: z.infer<typeof probeCall>): Promise<z.infer<typeof probeAnswer>> {
-    const { gateway, proxy } = this.#context;
-    if (proxy === undefined) return { isClean: true };
+    const { gateway, consul } = this.#context;
+    if (consul === undefined) return { isClean: true };
     const writes = emptyHistogram();
     const written = this.#writing
-      .then(() => this.#timeWrites(proxy, writes))
+      .then(() => this.#timeWrites(consul, writes))
       .then(
         () => '',
         (error: unknown) => `test writes failed: ${errorText(error)}`,
@@ -129,10 +128,10 @@ export class Probes {
     return { isClean: writeFailure === '' && differed === 0 && isSweepClean };
   }
 
-  async #timeWrites(proxy: SourceProxy, into: Histogram): Promise<void> {
+  async #timeWrites(consul: Consul, into: Histogram): Promise<void> {
     const gateways = this.#context.gateway.gateways().filter(({ alive }) => alive).length;
     while (into.count < Math.max(gatewayWritesMin, fleetWrites / gateways)) {
-      addValue(into, await this.#timeWrite(proxy));
+      addValue(into, await this.#timeWrite(consul));
     }
   }
 
@@ -140,18 +139,17 @@ export class Probes {
    * Makes a write as a dual write does: at Consul first, then into this gateway's log. Returns how long it took from Consul's
    * acknowledgement until every gateway had confirmed it. The write is a deletion, so no client of the gateways sees a key.
    */
-  async #timeWrite(proxy: SourceProxy): Promise<number> {
-    const { gateway, phases, settings } = this.#context;
-    const token = settings.source?.token ?? '';
-    const key = `${gatewayKeys}probe/${gateway.nodeId}`;
+  async #timeWrite(consul: Consul): Promise<number> {
+    const { gateway, phases } = this.#context;
+    const key = gatewayKey.probe(gateway.nodeId);
     const { rules } = phases;
     for (const method of ['PUT', 'DELETE'] as const) {
-      const answer = await proxy.ask({ method, path: `/v1/kv/${key}`, token });
+      const answer = await consul.ask({ method, path: `/v1/kv/${key}` });
       if (answer.kind !== 'answer') throw new Error(answer.why);
       if (answer.status !== 200)
         throw new Error(`Consul responded ${answer.status} to a write under ${gatewayKeys}`);
     }
-    const reading = await readKey(proxy, token, key);
+    const reading = await consul.readKey(key);
     if (reading.kind !== 'absent')
       throw new Error(reading.kind === 'trouble' ? reading.why : `somebody else writes ${key}`);
     const startMs = gateway.monoMs();

@@ -4,7 +4,6 @@ import type { RouteContext } from '../../../compat/routes/context.ts';
 import type { Route } from '../../../compat/routes/route.ts';
 import { authorityOf, isCompared, type MigrationKind } from '../../../src/state/migration/phases.ts';
 import type { EvidenceSink, MigrationPart, PartContext } from '../../ports/parts.ts';
-import type { SourceAsker } from '../../consul/proxy/source-proxy.ts';
 import { gatewayNodePrefix, ownNodes, type NodeNames } from '../../consul/rules/gateway-nodes.ts';
 import type { SweepResult } from '../compare/sweep.ts';
 import { Evidence } from '../evidence/evidence.ts';
@@ -51,8 +50,6 @@ export interface ShadowOptions {
   readonly store: EvidenceStore | undefined;
   /** Show keys and values in clear. */
   readonly reveal?: boolean;
-  /** In place of `context.client`. */
-  readonly source?: SourceAsker;
   /** In place of those of `shadowLimits`. */
   readonly recheckDelaysMs?: readonly number[];
   readonly noisePercent?: number;
@@ -99,8 +96,7 @@ const secretEveryMs = 2_000;
 export function openShadow(context: PartContext, options: ShadowOptions): Shadow {
   const { gateway, phases, settings } = context;
   const { clock, monoMs } = gateway;
-  const source = options.source ?? context.proxy;
-  const ownToken = settings.source?.token ?? '';
+  const ownToken = context.consul?.token ?? '';
   const recheckDelaysMs = options.recheckDelaysMs ?? shadowLimits.recheckDelaysMs;
   const linearizablePercent = options.linearizablePercent ?? shadowLimits.linearizablePercent;
   const agreementPercent = options.agreementPercent ?? shadowLimits.agreementPercent;
@@ -141,6 +137,11 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     monoMs,
     sleep: (ms, signal) => clock.sleep(ms, signal),
   });
+  const consul = context.consul?.with({
+    priority: 'background',
+    signal: queue.signal,
+    before: () => queue.untilAllowed(),
+  });
   const isSampledKey = (key: string): boolean => isSampled(key, percent, 'shadow');
   const gatewayVersions = new GatewayVersions({
     view: gateway.view,
@@ -172,18 +173,17 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     ruleOf: (key) => phases.ofKey(key),
   });
   const openBothSides = (counting: Evidence): BothSides | undefined =>
-    source &&
+    consul &&
     new BothSides({
       evidence: counting,
       queue,
       gatewayVersions,
       clock,
       monoMs,
-      source,
+      consul,
       gatewayReader,
       sourceVersions,
       gatewayNodes,
-      ownToken,
       callerOf: context.callerOf ?? (() => unrestricted),
     });
   const bothSides = openBothSides(evidence);
@@ -381,7 +381,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
         waiting: queue.waiting + intake.waiting,
         lookedAtAgain: comparisons?.open ?? 0,
         watchedWrites: visibility.watched,
-        hasSource: source !== undefined,
+        hasSource: consul !== undefined,
       };
     },
     ownEvidence,
@@ -427,7 +427,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     },
     probed: (probe) => evidence.probed(probe),
     verify: async (of, prefix, onDone) => {
-      if (source === undefined) {
+      if (consul === undefined) {
         const nowMs = clock.now();
         return {
           of,
@@ -444,13 +444,11 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
       const result = await verify(
         {
           gateway,
-          source,
+          consul,
           gatewayReader,
           queue,
           recheckDelaysMs,
           gatewayNodes: gatewayNodes(),
-          token: ownToken,
-          address: settings.source?.addresses[0] ?? 'Consul',
           onDone: (found) => {
             watch.swept({ of, prefix }, found, startedMs);
             onDone?.(found);

@@ -6,26 +6,23 @@ import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { ConsulReader } from '../../consul/read/consul-reader.ts';
 import { HttpConsulReader } from '../../consul/read/http-consul-reader.ts';
-import type { SourceAsker } from '../../consul/proxy/source-proxy.ts';
-import { gatewayKeys, isGatewayKey } from '../../consul/rules/gateway-keys.ts';
+import { isGatewayKey } from '../../consul/rules/gateway-keys.ts';
 import { gatewayNodeMeta, type NodeNames } from '../../consul/rules/gateway-nodes.ts';
 import { mismatchKinds } from '../compare/entries.ts';
 import { Sweep, type SweepResult } from '../compare/sweep.ts';
 import type { DifferenceKind, SweepEvidence } from '../evidence/snapshot.ts';
 import type { IgnoreRuleName } from '../rules/ignore-rules.ts';
 import type { GatewayReader } from './answers/gateway-reader.ts';
-import { sourceConnection } from './answers/source-reader.ts';
 import { shadowLimits } from './limits.ts';
 import type { BackgroundQueue } from './load/background-queue.ts';
+import type { Consul } from '../../consul/consul.ts';
 
 export interface VerifyOptions {
   readonly gateway: GatewayPort;
-  readonly source: SourceAsker;
+  readonly consul: Consul;
   readonly gatewayReader: GatewayReader;
-  readonly queue: Pick<BackgroundQueue, 'untilAllowed' | 'signal'>;
-  /** For what this gateway asks on its own behalf. */
-  readonly token: string;
-  readonly address: string;
+  readonly queue: Pick<BackgroundQueue, 'signal'>;
+
   readonly recheckDelaysMs: readonly number[];
   /** In lower case. */
   readonly gatewayNodes: NodeNames;
@@ -45,14 +42,7 @@ export async function verify(
     nodes: gatewayNodes,
     ignore: (rule, count) => (ignored[rule] = (ignored[rule] ?? 0) + count),
   };
-  const connection = sourceConnection({
-    source: options.source,
-    address: options.address,
-    token: options.token,
-    untilAllowed: () => queue.untilAllowed(),
-    signal: queue.signal,
-  });
-  const source = withoutGatewaysOwn(new HttpConsulReader(connection), own);
+  const source = withoutGatewaysOwn(options.consul.reader, own);
   const startedMs = gateway.clock.now();
   let throughIndex = 0;
   const evidenceOf = (result: SweepResult | undefined, failure: string): SweepEvidence => ({
@@ -66,9 +56,9 @@ export async function verify(
     ignored: { ...result?.ignored, ...ignored },
   });
   try {
-    // For a key that is not there Consul answers the index of all keys. The reads that follow are no older.
-    const absent = await source.get(`${gatewayKeys}absent`);
-    throughIndex = absent.kind === 'read' ? (absent.meta.index ?? 0) : 0;
+    // The reads that follow are no older than this index.
+    const index = await options.consul.index();
+    throughIndex = index.ok ? index.value : 0;
     const sweep = new Sweep({
       source,
       target: withoutGatewaysOwn(new HttpConsulReader(gatewayReader.connection), own),

@@ -9,10 +9,9 @@ import type { Phase } from '../../../src/state/migration/phases.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { topic } from '../../../src/state/topics.ts';
 import type { Row } from '../../../src/state/store.ts';
-import type { MigrationPart, PartContext } from '../../ports/parts.ts';
+import type { MigrationPart, ConsulContext } from '../../ports/parts.ts';
 import { decodeInSlices } from '../../consul/read/decode-in-slices.ts';
 import { decodeObjects } from '../../consul/read/decode.ts';
-import type { SourceProxy } from '../../consul/proxy/source-proxy.ts';
 import { changedHere, gatewayNode } from '../rules/wanted-nodes.ts';
 import { HostExport } from './host-export.ts';
 import { QueryExport } from './query-export.ts';
@@ -62,17 +61,12 @@ export interface ExportState {
  * after the catalog's cutover every change. The copier does it for all, since its replica has everything. A gateway or light agent
  * that fails is shown as critical.
  */
-export function openCatalogExport(
-  context: PartContext,
-  proxy: SourceProxy,
-  options: ExportOptions,
-): CatalogExportPart {
-  return new CatalogExport(context, proxy, options);
+export function openCatalogExport(context: ConsulContext, options: ExportOptions): CatalogExportPart {
+  return new CatalogExport(context, options);
 }
 
 class CatalogExport implements CatalogExportPart {
-  readonly #context: PartContext;
-  readonly #proxy: SourceProxy;
+  readonly #context: ConsulContext;
   readonly #options: ExportOptions;
   readonly #stops: (() => void)[] = [];
   readonly #entries: SourceEntries;
@@ -99,12 +93,11 @@ class CatalogExport implements CatalogExportPart {
   toldThrough = 0;
   readonly #ended = new Set<() => void>();
 
-  constructor(context: PartContext, proxy: SourceProxy, options: ExportOptions) {
+  constructor(context: ConsulContext, options: ExportOptions) {
     this.#context = context;
-    this.#proxy = proxy;
     this.#options = options;
-    this.#entries = new SourceEntries(context, proxy);
-    this.#queries = new QueryExport(context, proxy, this.#entries);
+    this.#entries = new SourceEntries(context.gateway, context.consul);
+    this.#queries = new QueryExport(context, this.#entries);
     this.#hosts = new HostExport(context.gateway.view, this.#entries);
     context.gateway.metrics.gauge('catalog.exported', () => this.#entries.size);
   }
@@ -328,11 +321,7 @@ class CatalogExport implements CatalogExportPart {
 
   /** The nodes at Consul that gateways registered, those of gateways that are gone among them. */
   async #gatewayNodesThere(): Promise<readonly string[]> {
-    const answer = await this.#proxy.ask({
-      method: 'GET',
-      path: '/v1/catalog/nodes?consistent',
-      token: this.#token,
-    });
+    const answer = await this.#context.consul.ask({ method: 'GET', path: '/v1/catalog/nodes?consistent' });
     if (answer.kind !== 'answer' || answer.status !== 200) throw new Error(describeAnswer(answer));
     const nodes = await decodeInSlices(answer.body, decodeObjects);
     if (!nodes.ok) throw new Error(`Consul's list of nodes cannot be read: ${nodes.error}`);
@@ -341,9 +330,5 @@ class CatalogExport implements CatalogExportPart {
         ? [Node]
         : [],
     );
-  }
-
-  get #token(): string {
-    return this.#context.settings.source?.token ?? '';
   }
 }

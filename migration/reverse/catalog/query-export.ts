@@ -3,26 +3,24 @@ import { Kind } from '../../../src/state/kinds.ts';
 import { getPreparedQuery, preparedQueryValue } from '../../../src/state/catalog/prepared-queries.ts';
 import type { Row } from '../../../src/state/store.ts';
 import type { PreparedQueryValue } from '../../../src/state/values.ts';
-import type { PartContext } from '../../ports/parts.ts';
-import type { SourceAnswer, NoAnswer, SourceProxy } from '../../consul/proxy/source-proxy.ts';
+import type { SourceAnswer, NoAnswer } from '../../consul/proxy/source-proxy.ts';
 import { readSourceQueries, type SourceQueries } from '../../consul/read/read-queries.ts';
 import { digestQuery, idOfCreated, nameOfQuery } from '../../consul/rules/prepared-query.ts';
 import type { SourceEntries } from './source-entries.ts';
 import { takeOverQueries } from './take-over-queries.ts';
+import type { ConsulContext } from '../../ports/parts.ts';
 
 /** Tells the source of the prepared queries that were made, changed or deleted here after the catalog's cutover. */
 export class QueryExport {
-  readonly #context: PartContext;
-  readonly #proxy: SourceProxy;
+  readonly #context: ConsulContext;
   readonly #entries: Pick<SourceEntries, 'tell'>;
   /** The index of the table when Consul had all of it. */
   #told = -1;
   /** Consul chooses ids itself. Those that differ, by the ids here. */
   readonly #idsThere = new Map<string, string>();
 
-  constructor(context: PartContext, proxy: SourceProxy, entries: Pick<SourceEntries, 'tell'>) {
+  constructor(context: ConsulContext, entries: Pick<SourceEntries, 'tell'>) {
     this.#context = context;
-    this.#proxy = proxy;
     this.#entries = entries;
   }
 
@@ -34,12 +32,12 @@ export class QueryExport {
   /** `isHere`: whether a row was decided here. */
   async round(isHere: (row: Row) => boolean): Promise<void> {
     const { view } = this.#context.gateway;
-    await takeOverQueries(this.#context, this.#proxy);
+    await takeOverQueries(this.#context.gateway, this.#context.consul);
     const index = view.tableIndex(Kind.preparedQuery);
     if (index === this.#told) return;
     const own = [...view.range(Kind.preparedQuery, '', undefined)].filter(isHere);
     if (own.length > 0) {
-      const there = await readSourceQueries(this.#proxy, this.#token);
+      const there = await readSourceQueries(this.#context.consul);
       // Deletions go first: another query may have taken the name.
       const ordered = own.toSorted((a, b) => Number(a.value !== null) - Number(b.value !== null));
       let isAllTold = true;
@@ -95,13 +93,9 @@ export class QueryExport {
     const { method, body = '' } = order;
     const entry = { name: `query ${key}`, what, text: body, isRemoval: method === 'DELETE' };
     return this.#entries.tell(entry, async () => {
-      const answer = await this.#proxy.ask({ ...order, token: this.#token });
+      const answer = await this.#context.consul.ask(order);
       onAnswer(answer);
       return answer;
     });
-  }
-
-  get #token(): string {
-    return this.#context.settings.source?.token ?? '';
   }
 }

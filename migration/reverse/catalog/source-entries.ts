@@ -1,20 +1,21 @@
 import { renderJson, type JsonObject } from '../../../compat/wire/go-json.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import type { PartContext } from '../../ports/parts.ts';
-import type { SourceProxy } from '../../consul/proxy/source-proxy.ts';
 import { readSourceNode } from '../../consul/read/read-node.ts';
 import { unknownField, withoutEmptyNewFields, withoutField } from '../rules/older-source.ts';
 import { isPassingTrouble } from '../rules/passing-trouble.ts';
 import type { RemovedEntry, WantedNode } from '../rules/wanted-nodes.ts';
 import { Refusals } from './refusals.ts';
+import type { GatewayPort } from '../../ports/gateway-port.ts';
+import type { Consul } from '../../consul/consul.ts';
+import type { SourceAnswer, NoAnswer } from '../../consul/proxy/source-proxy.ts';
 
 /**
  * The entries of Consul's catalog that come from here. Each is told to Consul once, and again when it changes. All methods
  * reject when Consul can decide nothing at the moment.
  */
 export class SourceEntries {
-  readonly #context: PartContext;
-  readonly #proxy: SourceProxy;
+  readonly #gateway: GatewayPort;
+  readonly #consul: Consul;
   /** What Consul has acknowledged, by the names of entries. '' stands for a removal. */
   readonly #acknowledged = new Map<string, string>();
   readonly refusals: Refusals;
@@ -22,10 +23,10 @@ export class SourceEntries {
   #visited = new Set<string>();
   #sent = 0;
 
-  constructor(context: PartContext, proxy: SourceProxy) {
-    this.#context = context;
-    this.#proxy = proxy;
-    this.refusals = new Refusals(context.gateway.monoMs);
+  constructor(gateway: GatewayPort, consul: Consul) {
+    this.#gateway = gateway;
+    this.#consul = consul;
+    this.refusals = new Refusals(gateway.monoMs);
   }
 
   get size(): number {
@@ -88,7 +89,7 @@ export class SourceEntries {
     const ids = JSON.stringify([[...services.keys()], [...checks.keys()]]);
     const all = entryOf(name, 'ids').name;
     if (this.#acknowledged.get(all) === ids) return true;
-    const found = await readSourceNode(this.#proxy, this.#token, name);
+    const found = await readSourceNode(this.#consul, name);
     if (found === undefined) throw new Error(`node ${name} cannot be read at Consul`);
     let isDone = true;
     const remove = async (entry: Entry, body: JsonObject): Promise<void> => {
@@ -141,11 +142,10 @@ export class SourceEntries {
   }
 
   /** Registers an entry, without the fields that Consul is too old for. */
-  async #register(body: JsonObject): ReturnType<SourceProxy['ask']> {
-    const answer = await this.#proxy.ask({
+  async #register(body: JsonObject): Promise<SourceAnswer | NoAnswer> {
+    const answer = await this.#consul.ask({
       method: 'PUT',
       path: '/v1/catalog/register',
-      token: this.#token,
       body: renderJson(body),
     });
     const field =
@@ -166,12 +166,7 @@ export class SourceEntries {
   #deregister(entry: Entry, body: JsonObject): Promise<boolean> {
     const text = renderJson(body);
     return this.tell({ ...entry, text, isRemoval: true }, () =>
-      this.#proxy.ask({
-        method: 'PUT',
-        path: '/v1/catalog/deregister',
-        token: this.#token,
-        body: text,
-      }),
+      this.#consul.ask({ method: 'PUT', path: '/v1/catalog/deregister', body: text }),
     );
   }
 
@@ -181,7 +176,7 @@ export class SourceEntries {
    */
   async tell(
     { name, what, text, isRemoval = false }: Entry & { readonly text: string; readonly isRemoval?: boolean },
-    ask: () => ReturnType<SourceProxy['ask']>,
+    ask: () => Promise<SourceAnswer | NoAnswer>,
   ): Promise<boolean> {
     this.#visited.add(name);
     if (this.refusals.holdsBack(name, text)) return false;
@@ -197,13 +192,9 @@ export class SourceEntries {
       throw new Error(why);
     }
     if (this.refusals.add(name, { what, text, why, isRemoval })) {
-      this.#context.gateway.log.warn({ what, why }, 'Consul refuses a registration');
+      this.#gateway.log.warn({ what, why }, 'Consul refuses a registration');
     }
     return false;
-  }
-
-  get #token(): string {
-    return this.#context.settings.source?.token ?? '';
   }
 }
 
@@ -220,7 +211,7 @@ function entryOf(node: string, kind = '', id = ''): Entry {
   return { name: `${node} ${kind} ${id}`.toLowerCase(), what: `${kind} ${id} on node ${node}` };
 }
 
-export function describeAnswer(answer: Awaited<ReturnType<SourceProxy['ask']>>): string {
+export function describeAnswer(answer: SourceAnswer | NoAnswer): string {
   if (answer.kind !== 'answer') return `Consul did not respond (${answer.why})`;
   const text = answer.body.toString('utf8').replaceAll(/\s+/g, ' ').trim();
   return `Consul responded ${answer.status} ${text.slice(0, 200)}`;

@@ -1,14 +1,13 @@
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
-import type { SourceAsker } from '../../consul/proxy/source-proxy.ts';
-import { sharedReader } from '../../consul/read/shared-reader.ts';
-import { gatewayKeys } from '../../consul/rules/gateway-keys.ts';
 import type { ContestedKey } from './copy-back-store.ts';
+import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
+import { Consul } from '../../consul/consul.ts';
 
 // A gateway keeps its contested keys in local registers. The leader of a group also marks them at Consul. Otherwise its
 // successor would take what Consul has for its predecessor's copies, and overwrite it.
 
-const marks = `${gatewayKeys}contested/`;
+const marks = gatewayKey.contested('');
 
 const markSchema = z.object({
   key: z.string(),
@@ -18,25 +17,20 @@ const markSchema = z.object({
 });
 
 /** Without `contested` it removes the mark. @throws Error when Consul does not take it */
-export async function writeMark(
-  source: SourceAsker,
-  token: string,
-  key: string,
-  contested?: ContestedKey,
-): Promise<void> {
+export async function writeMark(consul: Consul, key: string, contested?: ContestedKey): Promise<void> {
   const path = `/v1/kv/${marks}${createHash('sha256').update(key).digest('hex')}`;
-  const answer = await source.ask(
+  const answer = await consul.ask(
     contested === undefined
-      ? { method: 'DELETE', path, token }
-      : { method: 'PUT', path, token, body: JSON.stringify(contested) },
+      ? { method: 'DELETE', path }
+      : { method: 'PUT', path, body: JSON.stringify(contested) },
   );
   if (answer.kind !== 'answer') throw new Error(answer.why);
   if (answer.status !== 200) throw new Error(`Consul responded ${answer.status} to a write under ${marks}`);
 }
 
 /** @throws Error when Consul cannot be asked */
-export async function readMarks(source: SourceAsker, token: string): Promise<readonly ContestedKey[]> {
-  const answer = await sharedReader(source, token).list(marks);
+export async function readMarks(consul: Consul): Promise<readonly ContestedKey[]> {
+  const answer = await consul.reader.list(marks);
   if (answer.kind !== 'list') throw new Error(`too many keys are contested to read ${marks} at Consul`);
   return answer.entries.map(({ value }) => markSchema.parse(JSON.parse(Buffer.from(value).toString())));
 }

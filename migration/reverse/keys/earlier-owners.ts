@@ -2,9 +2,8 @@ import { getNodeById, nodeValue } from '../../../src/state/catalog/catalog.ts';
 import { readGrants, Zones } from '../../../src/state/zones/zones.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { actsFor } from '../../ports/leadership.ts';
-import type { SourceAsker } from '../../consul/proxy/source-proxy.ts';
-import { readKey } from '../../consul/read/read-key.ts';
-import { progressKey, writeProgress } from './source-writes.ts';
+import type { Consul } from '../../consul/consul.ts';
+import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
 
 /**
  * Makes Consul refuse what earlier owners of this gateway's zones below a prefix have sent and it has not got yet. Such a
@@ -12,12 +11,7 @@ import { progressKey, writeProgress } from './source-writes.ts';
  * Any server of a group may have been its leader.
  * @throws Error when Consul cannot be asked
  */
-export async function stopEarlierOwners(
-  gateway: GatewayPort,
-  source: SourceAsker,
-  token: string,
-  prefix: string,
-): Promise<void> {
+export async function stopEarlierOwners(gateway: GatewayPort, consul: Consul, prefix: string): Promise<void> {
   const { view, nodeName } = gateway;
   const own = new Zones(readGrants(view))
     .under(prefix)
@@ -28,17 +22,14 @@ export async function stopEarlierOwners(
       if (lent === true) break;
       const node = getNodeById(view, ownerId);
       const names = gateway.serversOf?.(ownerId) ?? (node === undefined ? [] : [nodeValue(node).node]);
-      for (const name of names) if (name !== nodeName) earlier.add(progressKey(name, prefix));
+      for (const name of names) if (name !== nodeName) earlier.add(gatewayKey.progress(name, prefix));
     }
   }
   const raise = async (key: string): Promise<void> => {
-    const held = await readKey(source, token, key);
-    if (held.kind === 'trouble') throw new Error(held.why);
-    const index = held.kind === 'entry' ? held.entry.modifyIndex : 0;
-    // The value stays: its writer may still have to find out by it whether a transaction was done. Consul raises no index
-    // unless something changes, so the flags do. Where the write fails, the index has just risen anyway.
-    const id = held.kind === 'entry' ? Buffer.from(held.entry.value).toString() : '';
-    await writeProgress(source, token, { key, index, id }, BigInt(index));
+    const progress = await consul.readText(key);
+    // The value stays, because its writer may still need it to find out whether a transaction was applied. Consul raises no index
+    // unless something changes, so the flags change. If the write fails, the index has just risen anyway.
+    await consul.setText(progress, { flags: BigInt(progress.index) });
   };
   await Promise.all([...earlier].map(raise));
 }

@@ -2,8 +2,7 @@ import { copyingOf, type PhaseRule } from '../../../src/state/migration/phases.t
 import { keyOfTopic, topic } from '../../../src/state/topics.ts';
 import type { Leadership } from '../../ports/gateway-port.ts';
 import { actsFor, leadershipOf } from '../../ports/leadership.ts';
-import type { MigrationPart, PartContext } from '../../ports/parts.ts';
-import { sharedReader } from '../../consul/read/shared-reader.ts';
+import { hasConsul, type MigrationPart, type PartContext } from '../../ports/parts.ts';
 import { readGrants, Zones } from '../../../src/state/zones/zones.ts';
 import { isGatewayKey } from '../../consul/rules/gateway-keys.ts';
 import { TermKeys } from '../../consul/write/term-keys.ts';
@@ -12,6 +11,7 @@ import { CopyBackStore, keepBaseline, type ContestedKey } from './copy-back-stor
 import { RuleCopyBack, type KeyCopyBackState } from './rule-copy-back.ts';
 import { ballotOf } from './source-continuity.ts';
 import type { SweepResult } from './sweep-keys.ts';
+import type { Consul } from '../../consul/consul.ts';
 
 /**
  * From a cutover until `final`: copies to Consul what is written here, so that there is a way back. Each gateway does so for
@@ -55,12 +55,11 @@ export function openKeyCopyBack(
   context: PartContext,
   untilApplied: (rule: PhaseRule) => Promise<unknown> = () => Promise.resolve(),
 ): KeyCopyBack {
-  const { gateway, phases, settings, proxy, evidence } = context;
+  const { gateway, phases, settings, evidence } = context;
   const store = new CopyBackStore(gateway, async ({ key, contested }) => {
     const isOfGroup =
       gateway.serversOf?.(new Zones(readGrants(gateway.view)).ofKey(key)?.value.ownerId ?? '') !== undefined;
-    if (isOfGroup && proxy !== undefined)
-      await writeMark(proxy, settings.source?.token ?? '', key, contested);
+    if (isOfGroup && hasConsul(context)) await writeMark(context.consul, key, contested);
   });
   const running = new Map<string, RuleCopyBack>();
   /** What `ownZones` said when each of them began. */
@@ -93,20 +92,16 @@ export function openKeyCopyBack(
       zones.under(prefix).some(({ value }) => value.ownerId === groupId),
     );
 
-  const open = (rule: PhaseRule, zones: Zones): RuleCopyBack | undefined => {
-    if (proxy === undefined) return undefined;
-    const token = settings.source?.token ?? '';
+  const open = (consul: Consul, rule: PhaseRule, zones: Zones): RuleCopyBack => {
     const leaderships = leadershipsUnder(zones, rule.prefix);
     const isLedSince = leaderships.length > 0 && ballotsBefore.get(rule.prefix) === ballotOf(leaderships);
     const one = new RuleCopyBack({
       gateway,
       rule,
-      token,
       store,
       zones,
-      source: proxy,
-      reader: sharedReader(proxy, token, settings.source?.addresses[0] ?? ''),
-      termKeys: new TermKeys(proxy, () => token),
+      consul,
+      termKeys: new TermKeys(consul),
       isOwn: (key) => isOwn(key, rule.prefix),
       leaderships,
       isMadeHere: rule.byNode === gateway.nodeId || isLedSince,
@@ -171,8 +166,8 @@ export function openKeyCopyBack(
       else await store.forget(prefix, (key) => (phases.ofKey(key)?.prefix ?? prefix) === prefix);
     }
     for (const [prefix, { rule, zones: own }] of wanted) {
-      const one = isOpen || running.has(prefix) ? undefined : open(rule, zones);
-      if (one === undefined) continue;
+      if (isOpen || running.has(prefix) || !hasConsul(context)) continue;
+      const one = open(context.consul, rule, zones);
       running.set(prefix, one);
       zonesOf.set(one, own);
     }

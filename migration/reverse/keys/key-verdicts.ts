@@ -4,7 +4,6 @@ import type { Row } from '../../../src/state/store.ts';
 import { decodeKv } from '../../../src/state/values.ts';
 import type { Zones } from '../../../src/state/zones/zones.ts';
 import type { KvEntry } from '../../consul/read/consul-reader.ts';
-import { readKey } from '../../consul/read/read-key.ts';
 import { uncopiedKey } from '../../consul/rules/uncopied-keys.ts';
 import {
   judge,
@@ -21,7 +20,7 @@ export class Unnameable extends Trouble {}
 
 export interface KeyVerdictsOptions extends Pick<
   SourceContinuityOptions,
-  'gateway' | 'rule' | 'source' | 'token' | 'store'
+  'gateway' | 'rule' | 'consul' | 'store'
 > {
   readonly continuity: SourceContinuity;
   /** See `SourceLocks.explains`. */
@@ -92,8 +91,8 @@ export class KeyVerdicts {
 
   /** Null: Consul has no such key. */
   async readThere(key: string): Promise<KvEntry | null> {
-    const { source, token } = this.#options;
-    const reading = await readKey(source, token, key);
+    const { consul } = this.#options;
+    const reading = await consul.readKey(key);
     if (reading.kind === 'trouble' && reading.unnameable === true) throw new Unnameable(reading.why);
     if (reading.kind === 'trouble') throw new Trouble(reading.why);
     return reading.kind === 'absent' ? null : reading.entry;

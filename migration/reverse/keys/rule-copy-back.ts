@@ -1,12 +1,10 @@
 import { backoffMs } from '../../../src/kernel/backoff.ts';
-import { batchesOf } from '../../../src/kernel/batches.ts';
 import { errorText } from '../../../src/kernel/error-text.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { PhaseRule } from '../../../src/state/migration/phases.ts';
 import { decodeKv } from '../../../src/state/values.ts';
 import type { Zones } from '../../../src/state/zones/zones.ts';
 import type { KvEntry } from '../../consul/read/consul-reader.ts';
-import { readKey } from '../../consul/read/read-key.ts';
 import type { IndexCheck } from '../../consul/write/consul-txn.ts';
 import { isPathSafe } from '../../consul/rules/key-rules.ts';
 import { countUncopied, type UncopiedKeys } from '../../consul/rules/uncopied-keys.ts';
@@ -20,13 +18,12 @@ import {
   type Change,
 } from './copy-back-store.ts';
 import { KeyQueue } from './key-queue.ts';
-import { contentOf, KeyVerdicts, Unnameable } from './key-verdicts.ts';
+import { contentOf, KeyVerdicts } from './key-verdicts.ts';
 import { resolveInDoubt } from './resolve-in-doubt.ts';
 import { SourceLocks, type SourceLocksOptions } from '../../locks/source-locks.ts';
 import { sweepKeys, type SweepResult } from './sweep-keys.ts';
 import { SourceContinuity, Trouble, type SourceContinuityOptions } from './source-continuity.ts';
 import {
-  progressKey,
   transactionsOf,
   txnValueBytesMax,
   writeLarge,
@@ -34,10 +31,11 @@ import {
   type Write,
   type WriteOutcome,
 } from './source-writes.ts';
+import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
+import { must } from '../../../src/kernel/assert.ts';
 
 /** About one transaction. */
 const keysPerBatch = 60;
-const readsAtOnce = 8;
 const backoff = { firstMs: 200, ceilingMs: 5000 };
 /** How often Consul is searched for writes past the gateways. Guess. */
 const sweepEveryMs = 30_000;
@@ -213,10 +211,8 @@ export class RuleCopyBack {
 
   /** An operator decides that a contested key is overwritten at Consul. */
   async keepHere(key: string): Promise<void> {
-    const { source, token, store } = this.#options;
-    const reading = await readKey(source, token, key);
-    if (reading.kind === 'trouble') throw new Error(reading.why);
-    const index = reading.kind === 'entry' ? reading.entry.modifyIndex : 0;
+    const { consul, store } = this.#options;
+    const { index } = await consul.readText(key);
     await store.write(keepWritten(key, index), dropContested(key));
     this.touched(key);
   }
@@ -265,10 +261,7 @@ export class RuleCopyBack {
   /** Brings some locks at Consul nearer to their goal. */
   async #moveLocks(termCheck: IndexCheck): Promise<void> {
     const { store } = this.#options;
-    const read: (readonly [string, KvEntry | null])[] = [];
-    for (const some of batchesOf(await this.locks.take(keysPerBatch), readsAtOnce)) {
-      read.push(...(await Promise.all(some.map(async (key) => [key, await this.#readThere(key)] as const))));
-    }
+    const read = await this.#readThere(await this.locks.take(keysPerBatch));
     const writes: Write[] = [];
     for (const [key, there] of read) {
       const verdict = this.#verdicts.of(key, there);
@@ -289,20 +282,20 @@ export class RuleCopyBack {
 
   /** A transaction that was under way when this gateway stopped, or whose answer was lost. */
   async #resolveBatch(): Promise<void> {
-    const { store, rule, source, token, gateway } = this.#options;
+    const { store, rule, consul, gateway } = this.#options;
     const { prefix } = rule;
     const batch = store.batch(prefix);
     if (batch === undefined) return;
     await this.#continuity.assertUnbroken();
-    const progress = { key: progressKey(gateway.nodeName, prefix), index: store.progress(prefix) };
-    await store.write(...(await resolveInDoubt(source, token, prefix, progress, batch)), dropBatch(prefix));
+    const progress = { key: gatewayKey.progress(gateway.nodeName, prefix), index: store.progress(prefix) };
+    await store.write(...(await resolveInDoubt(consul, prefix, progress, batch)), dropBatch(prefix));
     for (const key of batch.keys) this.touched(key);
   }
 
   /** Whether anybody else wrote below the prefix since the last look. Its index tells, which costs less than a sweep. */
   async #othersWrote(): Promise<boolean> {
-    const { reader, rule, gateway } = this.#options;
-    const answer = await reader.keys(rule.prefix, '/');
+    const { consul, rule, gateway } = this.#options;
+    const answer = await consul.reader.keys(rule.prefix, '/');
     const index = answer.kind === 'keys' ? answer.meta.index : null;
     this.#sweptMs = gateway.monoMs();
     const known = Math.max(this.#seenIndex, this.#ownIndex);
@@ -360,36 +353,35 @@ export class RuleCopyBack {
       if (index === undefined || (content === null && !this.#swept)) unwritten.push(key);
       else if (content !== null || index > 0) writes.push({ key, content, index });
     }
-    for (let at = 0; at < unwritten.length; at += readsAtOnce) {
-      const some = unwritten.slice(at, at + readsAtOnce);
-      const contents = await Promise.all(some.map((key) => this.#readThere(key)));
-      for (const [i, key] of some.entries()) {
-        if (this.#unnameable.has(key)) continue;
-        const there = contents[i] ?? null;
-        this.locks.saw(key, there ?? undefined);
-        const verdict = this.#verdicts.of(key, there);
-        if (verdict.kind === 'contested') {
-          await this.#continuity.assertUnbroken();
-          changes.push(this.#verdicts.contested(key, verdict.why, there));
-        } else if (verdict.kind === 'same') changes.push(keepWritten(key, verdict.index));
-        else if (verdict.kind !== 'uncopied') {
-          const content = contentOf(gateway.view.get(Kind.kv, key));
-          writes.push({ key, content, index: verdict.index });
-        }
+    for (const [key, there] of await this.#readThere(unwritten)) {
+      if (this.#unnameable.has(key)) continue;
+      this.locks.saw(key, there ?? undefined);
+      const verdict = this.#verdicts.of(key, there);
+      if (verdict.kind === 'contested') {
+        await this.#continuity.assertUnbroken();
+        changes.push(this.#verdicts.contested(key, verdict.why, there));
+      } else if (verdict.kind === 'same') changes.push(keepWritten(key, verdict.index));
+      else if (verdict.kind !== 'uncopied') {
+        const content = contentOf(gateway.view.get(Kind.kv, key));
+        writes.push({ key, content, index: verdict.index });
       }
     }
     await store.write(...changes);
     return writes.filter(({ key, content }) => content !== null || !this.locks.keeps(key));
   }
 
-  async #readThere(key: string): Promise<KvEntry | null> {
-    try {
-      return await this.#verdicts.readThere(key);
-    } catch (error) {
-      if (!(error instanceof Unnameable)) throw error;
-      this.#leaveOut(key);
-      return null;
+  /** The entries of these keys at Consul; null for a key that is missing, or that no request may name. */
+  async #readThere(keys: readonly string[]): Promise<ReadonlyMap<string, KvEntry | null>> {
+    const entries = new Map<string, KvEntry | null>();
+    for (const [at, reading] of (await this.#options.consul.readKeys(keys)).entries()) {
+      const key = must(keys[at]);
+      if (reading.kind === 'trouble') {
+        if (reading.unnameable !== true) throw new Trouble(reading.why);
+        this.#leaveOut(key);
+      }
+      entries.set(key, reading.kind === 'entry' ? reading.entry : null);
     }
+    return entries;
   }
 
   #leaveOut(key: string): void {
@@ -407,17 +399,21 @@ export class RuleCopyBack {
   }
 
   async #write(termCheck: IndexCheck, writes: readonly Write[]): Promise<boolean> {
-    const { source, token, gateway, store, rule } = this.#options;
+    const { consul, gateway, store, rule } = this.#options;
     const { prefix, term } = rule;
     const [first] = writes;
     if (first?.content && first.ops === undefined && first.content.value.length > txnValueBytesMax) {
       const write = { ...first, content: first.content };
-      return this.#finish(writes, await writeLarge(source, token, termCheck, write));
+      return this.#finish(writes, await writeLarge(consul, termCheck, write));
     }
     const id = `${gateway.nodeId}:${term}:${Math.floor(gateway.clock.now())}:${this.#nextBatch++}`;
     await store.write(keepBatch(prefix, { id, keys: writes.map(({ key }) => key) }));
-    const progress = { key: progressKey(gateway.nodeName, prefix), index: store.progress(prefix), id };
-    return this.#finish(writes, await writeTogether(source, token, termCheck, progress, writes));
+    const progress = {
+      key: gatewayKey.progress(gateway.nodeName, prefix),
+      index: store.progress(prefix),
+      id,
+    };
+    return this.#finish(writes, await writeTogether(consul, termCheck, progress, writes));
   }
 
   /** @throws Trouble where nothing was written: the keys go back into the queue */

@@ -8,12 +8,8 @@ import {
   serverIds,
 } from '../../consul/cluster/same-cluster.ts';
 import { ConnectionError } from '../../consul/http/connection.ts';
-import type { SourceAsker } from '../../consul/proxy/source-proxy.ts';
-import type { ConsulReader } from '../../consul/read/consul-reader.ts';
-import { readKey } from '../../consul/read/read-key.ts';
-import { gatewayKeys } from '../../consul/rules/gateway-keys.ts';
 import type { IndexCheck } from '../../consul/write/consul-txn.ts';
-import { termKey, type TermKeys } from '../../consul/write/term-keys.ts';
+import type { TermKeys } from '../../consul/write/term-keys.ts';
 import { readMarks } from './contested-marks.ts';
 import {
   dropContested,
@@ -25,7 +21,8 @@ import {
   type CopyBackStore,
 } from './copy-back-store.ts';
 import { stopEarlierOwners } from './earlier-owners.ts';
-import { progressKey } from './source-writes.ts';
+import type { Consul } from '../../consul/consul.ts';
+import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
 
 /** Thrown where a round cannot go on. The next round begins from what is known then. */
 export class Trouble extends Error {}
@@ -33,9 +30,7 @@ export class Trouble extends Error {}
 export interface SourceContinuityOptions {
   readonly gateway: GatewayPort;
   readonly rule: PhaseRule;
-  readonly source: SourceAsker;
-  readonly token: string;
-  readonly reader: ConsulReader;
+  readonly consul: Consul;
   readonly termKeys: TermKeys;
   readonly store: CopyBackStore;
   /** Whether this rule decides a key, and this gateway owns it. */
@@ -81,10 +76,10 @@ export class SourceContinuity {
   /** @throws Trouble before copying back has begun */
   get baseline(): Baseline {
     const { store, rule } = this.#options;
-    const held = store.baseline(rule.prefix);
-    if (held?.term !== rule.term || held.ballot !== this.#ballot)
+    const baseline = store.baseline(rule.prefix);
+    if (baseline?.term !== rule.term || baseline.ballot !== this.#ballot)
       throw new Trouble('reverse replication has not started yet');
-    return held;
+    return baseline;
   }
 
   /**
@@ -102,14 +97,14 @@ export class SourceContinuity {
       throw new Trouble(`Consul knows term ${outcome.term}, this gateway ${term}: a later step was made`);
     }
     const { check } = outcome;
-    const held = store.baseline(prefix);
+    const baseline = store.baseline(prefix);
     const known = store.source(prefix);
     const now = {
       termKeyIndex: check.index,
       sourceId: agreed()?.id ?? '',
       servers: servers === undefined || servers.length === 0 ? (known?.servers ?? []) : servers,
     };
-    const goesOn = held?.term === term && !held.over && held.ballot === this.#ballot;
+    const goesOn = baseline?.term === term && !baseline.over && baseline.ballot === this.#ballot;
     const isSame = known === undefined || known.termKeyIndex === check.index;
     if (goesOn && isSame && this.#broken === undefined) {
       if (servers !== undefined) await store.write(keepSource(prefix, now));
@@ -126,11 +121,11 @@ export class SourceContinuity {
     now: Parameters<typeof keepSource>[1],
     why: string | undefined,
   ): Promise<void> {
-    const { gateway, rule, store, isOwn, isMadeHere, onRestored, source, token } = this.#options;
+    const { gateway, rule, store, isOwn, isMadeHere, onRestored, consul } = this.#options;
     const { prefix, term } = rule;
     // The gateway that made the step has copied back from its start. Others take what is at Consul now for what it left.
     const isFirst = isMadeHere && store.baseline(prefix)?.term !== term;
-    await stopEarlierOwners(gateway, source, token, prefix);
+    await stopEarlierOwners(gateway, consul, prefix);
     const index = isFirst ? termKeyIndex : await this.#currentIndex();
     if (this.#ballot > 0)
       await this.#takeContested(why === undefined && (store.baseline(prefix)?.ballot ?? 0) > 0);
@@ -162,7 +157,7 @@ export class SourceContinuity {
     const known = store.source(prefix);
     const progress = store.progress(prefix);
     if (known === undefined) return;
-    const termKeyIndex = await this.#indexOf(termKey(prefix));
+    const termKeyIndex = await this.#indexOf(gatewayKey.term(prefix));
     const now = await this.#progress();
     if (termKeyIndex < known.termKeyIndex || now < progress) this.#break();
     // It was a transaction whose answer was not kept, or the next owner of a zone (`stopEarlierOwners`).
@@ -173,8 +168,8 @@ export class SourceContinuity {
 
   /** Takes over the keys that earlier leaders found contested. `isOutdated`: an operator may have decided about those known here. */
   async #takeContested(isOutdated: boolean): Promise<void> {
-    const { source, token, store, rule, isOwn } = this.#options;
-    const marked = (await readMarks(source, token)).filter(({ key }) => isOwn(key));
+    const { consul, store, rule, isOwn } = this.#options;
+    const marked = (await readMarks(consul)).filter(({ key }) => isOwn(key));
     const markedKeys = new Set(marked.map(({ key }) => key));
     const unmarked = [...store.contested(rule.prefix)].filter(
       ({ key }) => isOwn(key) && !markedKeys.has(key),
@@ -215,8 +210,8 @@ export class SourceContinuity {
 
   /** @throws Trouble where they are another cluster's, which the fleet has not agreed on */
   async #servers(): Promise<readonly string[]> {
-    const { reader, store, rule, agreed, isNamed } = this.#options;
-    const servers = await reader.servers().then(serverIds, (error: unknown): readonly string[] => {
+    const { consul, store, rule, agreed, isNamed } = this.#options;
+    const servers = await consul.reader.servers().then(serverIds, (error: unknown): readonly string[] => {
       // The token may not see them. Then they tell nothing.
       if (error instanceof ConnectionError && error.kind === 'denied') return [];
       throw error;
@@ -235,23 +230,17 @@ export class SourceContinuity {
 
   #progress(): Promise<number> {
     const { gateway, rule } = this.#options;
-    return this.#indexOf(progressKey(gateway.nodeName, rule.prefix));
+    return this.#indexOf(gatewayKey.progress(gateway.nodeName, rule.prefix));
   }
 
   /** 0: the key is missing. */
   async #indexOf(key: string): Promise<number> {
-    const { source, token } = this.#options;
-    const reading = await readKey(source, token, key);
-    if (reading.kind === 'trouble') throw new Trouble(reading.why);
-    return reading.kind === 'absent' ? 0 : reading.entry.modifyIndex;
+    return (await this.#options.consul.readText(key)).index;
   }
 
-  /** The index of all keys, with which Consul answers for a missing one. */
   async #currentIndex(): Promise<number> {
-    const { source, token, gateway } = this.#options;
-    // A new name each time: where a gateway is Consul, a missing key keeps the index of its first answer.
-    const reading = await readKey(source, token, `${gatewayKeys}absent-${Math.round(gateway.monoMs())}`);
-    if (reading.kind !== 'absent') throw new Trouble('no index of Consul could be read');
-    return reading.index;
+    const index = await this.#options.consul.index();
+    if (!index.ok) throw new Trouble(index.error);
+    return index.value;
   }
 }

@@ -1,14 +1,13 @@
 import { renderJsonString } from '../../../compat/wire/go-json.ts';
 import { base64 } from '../../../compat/wire/kv-json.ts';
-import type { SourceAnswer, SourceAsker, NoAnswer } from '../../consul/proxy/source-proxy.ts';
-import { readKey } from '../../consul/read/read-key.ts';
+import type { SourceAnswer, NoAnswer } from '../../consul/proxy/source-proxy.ts';
 import { isNameRefusal } from '../../consul/read/url-names.ts';
-import { gatewayKeys } from '../../consul/rules/gateway-keys.ts';
 import { encodeKeyPath } from '../../../compat/wire/key-path.ts';
 import { isPathSafe } from '../../consul/rules/key-rules.ts';
-import { entryOf, isDenied, readTxnAnswer, txnBody, type IndexCheck } from '../../consul/write/consul-txn.ts';
+import { entryOf, isDenied, txnBody, type IndexCheck } from '../../consul/write/consul-txn.ts';
 import type { LockOp } from '../../locks/rules/lock-ops.ts';
 import type { Content } from '../rules/verdict.ts';
+import type { Consul } from '../../consul/consul.ts';
 
 /** A write that Consul refuses unless the key still has this index there (0: is missing). */
 export interface Write {
@@ -70,14 +69,9 @@ export function transactionsOf(writes: readonly Write[]): readonly (readonly Wri
   return all;
 }
 
-export function progressKey(nodeName: string, prefix: string): string {
-  return `${gatewayKeys}progress/${nodeName}/${prefix}`;
-}
-
 /** Writes all keys in one transaction, or none. */
 export async function writeTogether(
-  source: SourceAsker,
-  token: string,
+  consul: Consul,
   termCheck: IndexCheck,
   progress: ProgressWrite,
   writes: readonly Write[],
@@ -87,10 +81,10 @@ export async function writeTogether(
     opsOf(write).map((text, i) => ({ key: write.key, text, checksIndex: i === 0 })),
   );
   const body = txnBody([termCheck], [...ops.map(({ text }) => text), progressOp], []);
-  const answer = await source.ask({ method: 'PUT', path: '/v1/txn', token, body });
+  const answer = await consul.txn(body);
   if (answer.kind !== 'answer') return unanswered(answer);
-  const said = readTxnAnswer(answer.status, answer.body.toString());
-  if (isNameRefusal(answer.status, answer.body.toString())) return { kind: 'unnameable' };
+  const { said } = answer;
+  if (isNameRefusal(answer.status, answer.text)) return { kind: 'unnameable' };
   if (said.kind === 'other') return refused(answer);
   if (said.kind === 'failed') {
     const { errors } = said;
@@ -123,39 +117,23 @@ export async function writeTogether(
   return { kind: 'done', indexes, progress: progressIndex };
 }
 
-/** Writes the progress key alone. Resolves to its new index, or to undefined where it had another one than `index`. */
-export async function writeProgress(
-  source: SourceAsker,
-  token: string,
-  { key, index, id }: ProgressWrite,
-  flags = 0n,
-): Promise<number | undefined> {
-  const body = txnBody([], [opOf({ key, content: { ...textContent(id), flags }, index })], []);
-  const answer = await source.ask({ method: 'PUT', path: '/v1/txn', token, body });
-  if (answer.kind !== 'answer') throw new Error(answer.why);
-  const said = readTxnAnswer(answer.status, answer.body.toString());
-  if (said.kind === 'other') throw new Error(shown(answer));
-  return said.kind === 'done' ? entryOf(said.results[0], nothing)?.modifyIndex : undefined;
-}
-
 /** Writes a value that is too large for a transaction. The term key is read just before. */
 export async function writeLarge(
-  source: SourceAsker,
-  token: string,
+  consul: Consul,
   termCheck: IndexCheck,
   { key, content, index }: Write & { readonly content: Content },
 ): Promise<WriteOutcome> {
   if (!isPathSafe(key))
     return { kind: 'trouble', why: 'its key fits in no URL, and its value in no transaction' };
-  const held = await readKey(source, token, termCheck.key);
-  if (held.kind === 'trouble') return { kind: 'trouble', why: held.why };
-  if (held.kind === 'absent' || held.entry.modifyIndex !== termCheck.index) return { kind: 'term-changed' };
+  const term = await consul.readKey(termCheck.key);
+  if (term.kind === 'trouble') return { kind: 'trouble', why: term.why };
+  if (term.kind === 'absent' || term.entry.modifyIndex !== termCheck.index) return { kind: 'term-changed' };
   const path = `/v1/kv/${encodeKeyPath(key)}?cas=${index}&flags=${content.flags}`;
-  const answer = await source.ask({ method: 'PUT', path, token, body: content.value });
+  const answer = await consul.ask({ method: 'PUT', path, body: content.value });
   if (answer.kind !== 'answer') return unanswered(answer);
   if (answer.status !== 200) return refused(answer);
   if (answer.body.toString().trim() === 'false') return { kind: 'changed', keys: [key] };
-  const written = await readKey(source, token, key);
+  const written = await consul.readKey(key);
   if (written.kind !== 'entry') return { kind: 'unknown', why: 'it could not be read after it was written' };
   return { kind: 'done', indexes: new Map([[key, written.entry.modifyIndex]]), progress: 0 };
 }

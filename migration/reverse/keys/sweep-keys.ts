@@ -12,7 +12,7 @@ import type { SourceLocks } from '../../locks/source-locks.ts';
 
 export interface SweepOptions extends Pick<
   SourceContinuityOptions,
-  'gateway' | 'rule' | 'reader' | 'store' | 'isOwn'
+  'gateway' | 'rule' | 'consul' | 'store' | 'isOwn'
 > {
   readonly verdicts: KeyVerdicts;
   readonly baseline: Baseline;
@@ -34,13 +34,13 @@ export interface SweepResult {
 
 /** Compares all keys of a rule on both sides. */
 export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
-  const { reader, gateway, rule, isOwn, store, verdicts, baseline, isQueued, signal } = options;
+  const { consul, gateway, rule, isOwn, store, verdicts, baseline, isQueued, signal } = options;
   const { onDiffering, locks } = options;
   let compared = 0;
   let differing = 0;
   let bypassed = 0;
   const uncopied: (UncopiedKey | undefined)[] = [];
-  for await (const pairs of keyPairs(reader, gateway.view, rule.prefix)) {
+  for await (const pairs of keyPairs(consul.reader, gateway.view, rule.prefix)) {
     const changes: Change[] = [];
     for (const { key, there, index } of pairs) {
       if (signal.aborted) throw new Trouble('stopped');

@@ -12,6 +12,7 @@ import { txnRoutes } from '../../../compat/routes/txn/txn.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 import { HttpFixture } from '../http/http-fixture.ts';
 import { contents, gist, policyTexts, reads, writes } from './rights-requests.ts';
+import { consulOver } from '../../support/live-gateway.ts';
 
 jest.setTimeout(180_000);
 
@@ -57,7 +58,7 @@ describeRealConsul('what a token shows and changes', () => {
       },
     };
     const tokens = new TokenCache({
-      store: new SourceTokens(asker, management),
+      store: new SourceTokens(consulOver(asker, management)),
       datacenter: 'dc1',
       defaultPolicy: 'deny',
       keyListPolicy: false,

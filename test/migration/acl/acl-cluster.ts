@@ -7,12 +7,12 @@ import { SourceAccess } from '../../../migration/acl/source-access.ts';
 import { VerdictCheck } from '../../../migration/acl/verdict-check.ts';
 import { judgeVerdicts } from '../../../migration/acl/verdicts-gate.ts';
 import type { GateFinding } from '../../../migration/gates/gates.ts';
-import type { PartContext } from '../../../migration/ports/parts.ts';
 import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
 import type { SourceAcl } from '../../../src/state/migration/phases.ts';
 import { startAgent, type AgentProcess } from '../../support/agent-process.ts';
 import { FakePhases, LiveGateway, partContext, ruleOf, sourceSettings } from '../../support/live-gateway.ts';
 import { consulBinary, startRealConsul, withoutGrpc } from '../../support/real-consul.ts';
+import type { ConsulContext } from '../../../migration/ports/parts.ts';
 
 export const root = '11111111-aaaa-4bbb-8ccc-222222222222';
 export const anonymousId = '00000000-0000-0000-0000-000000000002';
@@ -85,8 +85,8 @@ export class AclCluster {
     const phases = Object.assign(new FakePhases(ruleOf('kv', '', 'local-reads')), {
       source: { id: 'prod-0123456789abcdef', timeline: 0, ...(stored && { acl: stored }) },
     });
-    const context = { ...partContext(gateway, phases, settings), proxy };
-    serveAcl(gateway, aclOfSource(proxy, token));
+    const context = partContext(gateway, phases, settings, {}, proxy);
+    serveAcl(gateway, aclOfSource(context.consul));
     const peers = gateway.gateways().map((member) => ({
       member,
       facts: {
@@ -99,7 +99,8 @@ export class AclCluster {
       },
       problem: undefined,
     }));
-    const origin = viaPeer === true ? aclOfPeers(gateway, { list: () => peers }) : aclOfSource(proxy, token);
+    const origin =
+      viaPeer === true ? aclOfPeers(gateway, { list: () => peers }) : aclOfSource(context.consul);
     const access = new SourceAccess({
       gateway,
       phases,
@@ -138,7 +139,7 @@ interface GatewayOptions {
 }
 
 export interface AclGateway {
-  readonly context: PartContext;
+  readonly context: ConsulContext;
   readonly proxy: SourceProxy;
   readonly access: SourceAccess;
   rights(secret: string): Promise<Authorizer>;

@@ -43,7 +43,7 @@ describeRealConsul('servers that deny by default and have enable_key_list_policy
       '{"Key_Prefix":{"service":{"policy":"deny"},"":{"policy":"write"}},"operator":"read"}',
     ])('are found to deny when the anonymous token has the rules %j', async (rules) => {
       await cluster.grantAnonymous(rules);
-      expect(await readSourceAcl(cluster.gateway(agent).proxy, root)).toBe('deny');
+      expect(await readSourceAcl(cluster.gateway(agent).context.consul)).toBe('deny');
     });
   });
 
@@ -200,7 +200,7 @@ describeRealConsul('servers that allow by default', () => {
       'the default through a %s, when the anonymous token has the rules %j, is taken for %s',
       async (agent, rules, expected) => {
         await cluster.grantAnonymous(rules);
-        expect(await readSourceAcl(cluster.gateway(agent).proxy, root)).toBe(expected);
+        expect(await readSourceAcl(cluster.gateway(agent).context.consul)).toBe(expected);
       },
     );
 

@@ -8,7 +8,7 @@ import type { Peer } from '../../../migration/fleet/peers.ts';
 import type { Phases } from '../../../migration/ports/parts.ts';
 import type { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
 import type { MigrationSource, Phase, PhaseRule } from '../../../src/state/migration/phases.ts';
-import { FakePhases, LiveGateway, ruleOf } from '../../support/live-gateway.ts';
+import { consulOver, FakePhases, LiveGateway, ruleOf } from '../../support/live-gateway.ts';
 
 /** A source that denies: it knows no token, and answers with ACLs on. */
 const denying = {
@@ -38,7 +38,7 @@ async function resolved(
   const access = new SourceAccess({
     gateway: { datacenter: 'dc1', monoMs: () => 0, clock: { now: () => 0, sleep: () => Promise.resolve() } },
     phases: { known, rules, source: { id: 'dc1:test', timeline: 0, ...acl } } as unknown as Phases,
-    origin: proxy === undefined ? aclOfPeers({ call }, peers) : aclOfSource(proxy, ''),
+    origin: proxy === undefined ? aclOfPeers({ call }, peers) : aclOfSource(consulOver(proxy)),
     hasSource: () => proxy !== undefined || someoneHasSource(peers),
     acl: { ...defaultAclSettings, recoveryToken: 'recover' },
   });
@@ -66,7 +66,7 @@ test('a wrong address of the source is reported as that', async () => {
   const access = new SourceAccess({
     gateway: new LiveGateway(),
     phases: new FakePhases(...inPhase('passthrough')),
-    origin: aclOfSource(silent, '', ['http://consul:8300']),
+    origin: aclOfSource(consulOver(silent), ['http://consul:8300']),
     hasSource: () => true,
     acl: defaultAclSettings,
   });

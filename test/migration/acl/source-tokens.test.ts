@@ -4,6 +4,7 @@ import { TokenCache } from '../../../compat/acl/token-cache.ts';
 import type { SourceAsker } from '../../../migration/consul/proxy/source-proxy.ts';
 import { SourceTokens } from '../../../migration/acl/source-tokens.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
+import { consulOver } from '../../support/live-gateway.ts';
 
 jest.setTimeout(120_000);
 
@@ -27,7 +28,7 @@ describeRealConsul('tokens of a real Consul with ACLs', () => {
   const rightsWith = (ownToken: string, secret: string): Promise<Resolution> =>
     Promise.resolve(
       new TokenCache({
-        store: new SourceTokens(asker, ownToken),
+        store: new SourceTokens(consulOver(asker, ownToken)),
         datacenter: 'dc1',
         defaultPolicy: 'deny',
         keyListPolicy: false,

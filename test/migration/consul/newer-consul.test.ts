@@ -4,7 +4,14 @@ import { catalogSide } from '../../../migration/report/compare/entries.ts';
 import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
 import type { ConsulReader } from '../../../migration/consul/read/consul-reader.ts';
 import { TermKeys } from '../../../migration/consul/write/term-keys.ts';
-import { FakePhases, LiveGateway, partContext, ruleOf, sourceSettings } from '../../support/live-gateway.ts';
+import {
+  consulOver,
+  FakePhases,
+  LiveGateway,
+  partContext,
+  ruleOf,
+  sourceSettings,
+} from '../../support/live-gateway.ts';
 import { NewerConsul, type NewerRules } from '../../support/newer-consul.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 import { TailFixture, until } from '../replication/fixture.ts';
@@ -94,7 +101,7 @@ describeRealConsul('a newer Consul', () => {
     const phases = new FakePhases(ruleOf('kv', '', 'cutover', { term: 1, byNode: 'another' }));
     const settings = sourceSettings(newer.url);
     const proxy = new SourceProxy(gateway, settings);
-    await new TermKeys(proxy, () => '').check({ prefix: '', term: 1 });
+    await new TermKeys(consulOver(proxy)).check({ prefix: '', term: 1 });
     const part = openKeyCopyBack({ ...partContext(gateway, phases, settings), proxy });
     const put = (key: string): Promise<unknown> =>
       gateway.propose({

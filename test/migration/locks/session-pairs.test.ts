@@ -62,7 +62,7 @@ describeRealConsul('sessions beside a real Consul', () => {
     });
     const settings = sourceSettings(consul.url);
     proxy = new SourceProxy(gateway, settings);
-    pairs = openSessionPairs(partContext(gateway, phases, settings), proxy);
+    pairs = openSessionPairs(partContext(gateway, phases, settings, {}, proxy));
     pairs.start();
   });
   afterEach(async () => {
@@ -215,7 +215,7 @@ describeRealConsul('sessions beside a real Consul', () => {
     await gateway.propose({ kind: 'session-create', session: { ...must(twin(living)), node: 'left' } });
     await gateway.propose({ kind: 'catalog-deregister', node: 'left', serviceId: '', checkId: '' });
     phases.set(ruleOf('kv', '', 'final'));
-    pairs = openSessionPairs(partContext(gateway, phases, sourceSettings(consul.url)), proxy);
+    pairs = openSessionPairs(partContext(gateway, phases, sourceSettings(consul.url), {}, proxy));
     pairs.start();
     // It ends its first round before it stops.
     await pairs.stop();

@@ -2,8 +2,13 @@ import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { planMigration, type Plan, type PlanProgress } from '../../../migration/operators/plan.ts';
 import { missingRights } from '../../../migration/reverse/rights.ts';
 import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
-import { sharedReader } from '../../../migration/consul/read/shared-reader.ts';
-import { FakePhases, LiveGateway, partContext, sourceSettings } from '../../support/live-gateway.ts';
+import {
+  consulOver,
+  FakePhases,
+  LiveGateway,
+  partContext,
+  sourceSettings,
+} from '../../support/live-gateway.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 import { putByTxn } from '../support.ts';
 
@@ -37,9 +42,9 @@ describeRealConsul('a plan of a migration', () => {
     const gateway = new LiveGateway();
     const settings = sourceSettings(consul.url, { token });
     const proxy = new SourceProxy(gateway, settings);
-    const context = { ...partContext(gateway, new FakePhases(), settings), proxy };
+    const context = partContext(gateway, new FakePhases(), settings, {}, proxy);
     try {
-      return await planMigration(context, sharedReader(proxy, token), {}, onProgress);
+      return await planMigration(context, {}, onProgress);
     } finally {
       proxy.close();
     }
@@ -74,11 +79,11 @@ describeRealConsul('a plan of a migration', () => {
     expect(rules).not.toContain('node_prefix');
     expect(rules).not.toContain('"app/"');
     const proxy = new SourceProxy(new LiveGateway(), sourceSettings(consul.url));
-    expect(await missingRights(proxy, token, 'kv', 'app/')).toEqual([]);
-    expect(await missingRights(proxy, token, 'kv', 'other/')).toEqual([
+    expect(await missingRights(consulOver(proxy, token), 'kv', 'app/')).toEqual([]);
+    expect(await missingRights(consulOver(proxy, token), 'kv', 'other/')).toEqual([
       'key_prefix "other/" { policy = "write" }',
     ]);
-    expect(await missingRights(proxy, 'no-token', 'kv', 'app/')).toEqual([
+    expect(await missingRights(consulOver(proxy, 'no-token'), 'kv', 'app/')).toEqual([
       'key_prefix "_gw/" { policy = "write" }',
       'key_prefix "app/" { policy = "write" }',
       'session_prefix "" { policy = "write" }',
@@ -89,7 +94,7 @@ describeRealConsul('a plan of a migration', () => {
   test('asks for no rights where the source has no ACLs', async () => {
     const open = await startRealConsul();
     const proxy = new SourceProxy(new LiveGateway(), sourceSettings(open.url));
-    expect(await missingRights(proxy, '', 'catalog', '')).toEqual([]);
+    expect(await missingRights(consulOver(proxy), 'catalog', '')).toEqual([]);
     proxy.close();
     await open.stop();
   });

@@ -2,7 +2,7 @@ import { defaultAclSettings } from '../../../compat/acl/acl-settings.ts';
 import { systemClock } from '../../../migration/ports/clock.ts';
 import { ReplicaPhases, ruleAt } from '../../../migration/fleet/replica-phases.ts';
 import type { GatewayMember, GatewayPort, SourceSettings } from '../../../migration/ports/gateway-port.ts';
-import type { MigrationSettings, PartContext } from '../../../migration/ports/parts.ts';
+import type { MigrationSettings, PartContext, ConsulContext } from '../../../migration/ports/parts.ts';
 import { openTail, type Tail } from '../../../migration/replication/tail.ts';
 import type { TailLimits } from '../../../migration/replication/limits.ts';
 import type { TailReader } from '../../../migration/replication/reader/tail-reader.ts';
@@ -13,6 +13,7 @@ import { migrationSource, phaseRules } from '../../../src/state/migration/rules.
 import type { MigrationKind, Phase } from '../../../src/state/migration/phases.ts';
 import { decodeKv } from '../../../src/state/values.ts';
 import { StateFixture } from '../../support/state.ts';
+import { openConsul } from '../../../migration/consul/consul.ts';
 
 export const fastLimits: Partial<TailLimits> = {
   hotMinMs: 1,
@@ -83,7 +84,7 @@ export class TailFixture {
     const gateway = this.#gateway();
     const context: Partial<PartContext> = {
       gateway,
-      proxy: reader === undefined ? new SourceProxy(gateway, source) : undefined,
+      consul: openConsul(gateway, new SourceProxy(gateway, source), source),
       phases: this.phases,
       settings,
       copier: {
@@ -103,10 +104,10 @@ export class TailFixture {
         mark: (what, detail) => this.marks.push(`${what}: ${detail}`),
       },
     };
-    this.tail = openTail(context as PartContext, {
+    this.tail = openTail(context as ConsulContext, {
       isOpen: (key) => this.isOpen(key),
       limits: { ...fastLimits, ...options.limits },
-      ...(reader === undefined ? {} : { openReader: () => reader }),
+      ...(reader === undefined ? {} : { reader }),
     });
   }
 

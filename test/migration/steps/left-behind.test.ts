@@ -8,15 +8,15 @@ import {
 } from '../../../migration/steps/left-behind.ts';
 import { federationVerdict, readFederation } from '../../../migration/steps/federation.ts';
 import type { GateFinding } from '../../../migration/gates/gates.ts';
-import type { PartContext } from '../../../migration/ports/parts.ts';
 import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
 import { FakePhases, LiveGateway, partContext, sourceSettings } from '../../support/live-gateway.ts';
 import { describeRealConsul, startRealConsul } from '../../support/real-consul.ts';
+import type { ConsulContext } from '../../../migration/ports/parts.ts';
 
-async function readAt<T>(url: string, read: (context: PartContext) => Promise<T>): Promise<T> {
+async function readAt<T>(url: string, read: (context: ConsulContext) => Promise<T>): Promise<T> {
   const [gateway, settings] = [new LiveGateway(), sourceSettings(url)];
   const proxy = new SourceProxy(gateway, settings);
-  return read({ ...partContext(gateway, new FakePhases(), settings), proxy }).finally(() => proxy.close());
+  return read(partContext(gateway, new FakePhases(), settings, {}, proxy)).finally(() => proxy.close());
 }
 
 const datacentersAt = async (url: string): Promise<GateFinding> =>

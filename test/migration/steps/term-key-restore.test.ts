@@ -2,7 +2,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { claimCutover, restoreTermKey } from '../../../migration/steps/term-key-restore.ts';
 import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
 import { TermKeys } from '../../../migration/consul/write/term-keys.ts';
-import { LiveGateway, sourceSettings } from '../../support/live-gateway.ts';
+import { consulOver, LiveGateway, sourceSettings } from '../../support/live-gateway.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 
 describeRealConsul('a term key that was raised for a cutover that never came', () => {
@@ -17,8 +17,8 @@ describeRealConsul('a term key that was raised for a cutover that never came', (
   const termAtSource = async (): Promise<string> =>
     (await fetch(`${consul.url}/v1/kv/_gw/term/${prefix}?raw`)).text();
   const begin = async (zoneTerm: number, ballot = 0): Promise<void> => {
-    await claimCutover(proxy, '', { prefix, zoneTerm, ballot });
-    await new TermKeys(proxy, () => '').set({ prefix, term: rule.term + 1 });
+    await claimCutover(consulOver(proxy), { prefix, zoneTerm, ballot });
+    await new TermKeys(consulOver(proxy)).set({ prefix, term: rule.term + 1 });
   };
 
   beforeAll(async () => {
@@ -31,16 +31,16 @@ describeRealConsul('a term key that was raised for a cutover that never came', (
   });
   beforeEach(async () => {
     prefix = `run${++run}/`;
-    await new TermKeys(proxy, () => '').set({ prefix, term: rule.term });
+    await new TermKeys(consulOver(proxy)).set({ prefix, term: rule.term });
   });
 
   test('is set back by the gateway that raised it, and by one that took its zone over', async () => {
     for (const owner of [earlier, later]) {
       await begin(earlier);
       expect(await termAtSource()).toBe('6');
-      expect(await restoreTermKey(proxy, '', { prefix, ...rule }, { zoneTerm: owner, ballot: 0 })).toBe(
-        'restored',
-      );
+      expect(
+        await restoreTermKey(consulOver(proxy), { prefix, ...rule }, { zoneTerm: owner, ballot: 0 }),
+      ).toBe('restored');
       expect(await termAtSource()).toBe('5');
     }
   });
@@ -48,16 +48,21 @@ describeRealConsul('a term key that was raised for a cutover that never came', (
   test('is left alone by an earlier owner of the zone, which cannot begin a cutover either', async () => {
     await begin(earlier);
     await begin(later);
-    expect(await restoreTermKey(proxy, '', { prefix, ...rule }, { zoneTerm: earlier, ballot: 0 })).toBe(
-      'as-it-was',
-    );
+    expect(
+      await restoreTermKey(consulOver(proxy), { prefix, ...rule }, { zoneTerm: earlier, ballot: 0 }),
+    ).toBe('as-it-was');
     expect(await termAtSource()).toBe('6');
     await expect(begin(earlier)).rejects.toThrow('another gateway has taken the zone over');
   });
 
   test('is left alone by a deposed leader of the same group, and by a leader whose step may still come', async () => {
     const restore = (ballot: number, isCalledOff: boolean): Promise<string> =>
-      restoreTermKey(proxy, '', { prefix, ...rule }, { zoneTerm: earlier, ballot }, async () => isCalledOff);
+      restoreTermKey(
+        consulOver(proxy),
+        { prefix, ...rule },
+        { zoneTerm: earlier, ballot },
+        async () => isCalledOff,
+      );
     await begin(earlier, 9);
     await begin(earlier, 10);
     await expect(begin(earlier, 9)).rejects.toThrow('another gateway has taken the zone over');
@@ -70,9 +75,9 @@ describeRealConsul('a term key that was raised for a cutover that never came', (
   });
 
   test('is as it was where no cutover had begun', async () => {
-    expect(await restoreTermKey(proxy, '', { prefix, ...rule }, { zoneTerm: earlier, ballot: 0 })).toBe(
-      'as-it-was',
-    );
+    expect(
+      await restoreTermKey(consulOver(proxy), { prefix, ...rule }, { zoneTerm: earlier, ballot: 0 }),
+    ).toBe('as-it-was');
     expect(await termAtSource()).toBe('5');
   });
 });

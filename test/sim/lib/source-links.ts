@@ -2,7 +2,6 @@ import { EventEmitter } from 'node:events';
 import http from 'node:http';
 import { Readable } from 'node:stream';
 import type { Method } from '../../../compat/wire/http.ts';
-import { Connection, ConnectionError, type WireAnswer } from '../../../migration/consul/http/connection.ts';
 import type { EventQueue } from './event-queue.ts';
 import type { SimGateway } from './gateway.ts';
 import type { Rng } from './rng.ts';
@@ -90,38 +89,11 @@ export class SourceLinks {
   /** Lets the requests of the program to such addresses go over these links. Answers how to end that. */
   install(): () => void {
     const { request } = http;
-    const viaConnection = Connection.prototype.request;
     const { ask } = this;
     http.request = ((options: http.RequestOptions) =>
       new SimRequest(options, ask)) as unknown as typeof http.request;
-    Connection.prototype.request = function ({ method, path, body, bytesMax, signal, blocksMs = 0 }) {
-      const { address } = this;
-      return new Promise<WireAnswer>((resolve, reject) => {
-        const end = (why: 'aborted' | 'unreachable'): void => {
-          leave();
-          reject(new ConnectionError(why, `${address}: ${path}: no answer`));
-        };
-        const timer = setTimeout(() => end('unreachable'), blocksMs + 10_000);
-        const bytes = body === undefined ? undefined : new TextEncoder().encode(body);
-        const leave = ask(
-          new URL(address).hostname.slice(0, -domain.length),
-          { method, path, body: bytes },
-          (answer) => {
-            clearTimeout(timer);
-            if (answer.body.length > bytesMax) resolve({ kind: 'too-large' });
-            else {
-              const header = (name: string): string | undefined => answer.headers[name];
-              resolve({ kind: 'answer', status: answer.status, header, body: Buffer.from(answer.body) });
-            }
-          },
-        );
-        if (signal?.aborted === true) end('aborted');
-        signal?.addEventListener('abort', () => end('aborted'), { once: true });
-      });
-    };
     return () => {
       http.request = request;
-      Connection.prototype.request = viaConnection;
     };
   }
 }

@@ -1,8 +1,6 @@
 import { unrestricted, type Caller } from '../../../../compat/acl/access-control.ts';
 import type { NodeNames } from '../../../consul/rules/gateway-nodes.ts';
 import { scheduler } from '../../../../src/runtime/scheduler.ts';
-import { gatewayKeys } from '../../../consul/rules/gateway-keys.ts';
-import type { SourceAsker } from '../../../consul/proxy/source-proxy.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import type { Evidence } from '../../evidence/evidence.ts';
 import type { CellKey, MismatchKind } from '../../evidence/snapshot.ts';
@@ -13,12 +11,15 @@ import { compareAnswers, differs, type Difference, type AnswerComparison } from 
 import type { GatewayReader } from './gateway-reader.ts';
 import { normalizeAnswer, type NormalizedAnswer, type SideAnswer } from './normalize.ts';
 import type { Question } from './question.ts';
-import { readSource } from './source-reader.ts';
+import type { Consul, ConsulQuestion } from '../../../consul/consul.ts';
+import { unpackedBytesMax } from '../limits.ts';
+import { tooLarge } from '../../../../compat/proxy/bodies.ts';
+import { metaOf } from '../../../consul/read/consul-requests.ts';
 
 export interface BothSidesOptions {
   readonly evidence: Evidence;
   readonly queue: BackgroundQueue;
-  readonly source: SourceAsker;
+  readonly consul: Consul;
   readonly gatewayReader: GatewayReader;
   readonly gatewayVersions: GatewayVersions;
   readonly sourceVersions: SourceVersions;
@@ -27,8 +28,6 @@ export interface BothSidesOptions {
   readonly monoMs: () => number;
   /** What a token allows by now. */
   readonly callerOf: (token: string) => Caller | Promise<Caller>;
-  /** For what this gateway asks on its own behalf. */
-  readonly ownToken: string;
 }
 
 /** One comparison of both sides: source, gateway, and Consul again where they differ. */
@@ -53,14 +52,10 @@ export class BothSides {
   }
 
   async readSource(question: Question, at: CellKey): Promise<NormalizedAnswer | undefined> {
-    const { queue, source, evidence, clock, monoMs, sourceVersions } = this.#options;
-    await queue.untilAllowed();
-    const startMs = monoMs();
-    const answer = await readSource(source, {
-      path: question.path,
-      token: question.token,
-      signal: queue.signal,
-    });
+    const { queue, consul, evidence, clock, monoMs, sourceVersions } = this.#options;
+    let startMs = monoMs();
+    const { path, token } = question;
+    const answer = await readSource(consul, { path, token, onSend: () => (startMs = monoMs()) });
     const endMs = monoMs();
     if (answer === 'too-large') return this.#drop(at);
     const normalized = answer && (await this.#normalizedThere(question, answer));
@@ -113,9 +108,7 @@ export class BothSides {
 
   /** What Consul has, whatever the client may see of it. */
   async #allAtSource(question: Question): Promise<NormalizedAnswer | undefined> {
-    const { queue, source, ownToken } = this.#options;
-    await queue.untilAllowed();
-    const answer = await readSource(source, { path: question.path, token: ownToken, signal: queue.signal });
+    const answer = await readSource(this.#options.consul, { path: question.path });
     if (answer === 'too-large') return undefined;
     return answer && this.#normalizedThere(question, answer);
   }
@@ -136,7 +129,7 @@ export class BothSides {
     if (verdict.kind !== 'differs') return verdict;
     const kinds = new Set([...verdict.entries.values()].map(({ kind }) => kind));
     const mayHideHere = kinds.has('missing') && caller.shares !== '';
-    const mayHideThere = kinds.has('extra') && question.token !== this.#options.ownToken;
+    const mayHideThere = kinds.has('extra') && question.token !== this.#options.consul.token;
     if (!mayHideHere && !mayHideThere) return verdict;
     const here = mayHideHere ? await this.#allHere(question) : undefined;
     const there = mayHideThere ? await this.#allAtSource(question) : undefined;
@@ -193,12 +186,10 @@ export class BothSides {
 
   /** Notes the newest index of all keys at Consul, by which later writes are dated. */
   async noteSourceIndex(): Promise<void> {
-    const { queue, source, monoMs, ownToken } = this.#options;
-    await queue.untilAllowed();
+    const { consul, monoMs } = this.#options;
     const startMs = monoMs();
-    const path = `/v1/kv/${gatewayKeys}absent?consistent`;
-    const answer = await readSource(source, { path, token: ownToken, signal: queue.signal });
-    if (answer !== 'too-large' && answer?.status === 404) this.#noteSourceIndex(answer.index, startMs);
+    const index = await consul.index();
+    if (index.ok) this.#noteSourceIndex(index.value, startMs);
   }
 
   #noteSourceIndex(index: number, startMs: number): void {
@@ -211,6 +202,18 @@ export class BothSides {
     const current = shown.status === 404 ? this.#options.gatewayVersions.current(key) : undefined;
     return current?.deleted === true ? current.version : undefined;
   }
+}
+
+/** Undefined: Consul did not respond, failed, or refused the request for its rate. */
+async function readSource(
+  consul: Consul,
+  question: Pick<ConsulQuestion, 'path' | 'token' | 'onSend'>,
+): Promise<SideAnswer | 'too-large' | undefined> {
+  const answer = await consul.ask({ method: 'GET', bytesMax: unpackedBytesMax, ...question });
+  if (answer.kind !== 'answer') return answer.why === tooLarge ? 'too-large' : undefined;
+  const { status, body, header } = answer;
+  if (status >= 500 || status === 429) return undefined;
+  return { status, index: metaOf(answer).index ?? 0, body, contentType: header('content-type') };
 }
 
 /** Whether a comparison found anything but equal answers. */

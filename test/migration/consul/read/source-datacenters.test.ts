@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { SourceProxy } from '../../../../migration/consul/proxy/source-proxy.ts';
 import { SourceDatacenters } from '../../../../migration/consul/read/source-datacenters.ts';
 import { FleetClient } from '../../../support/fleet-client.ts';
-import { LiveGateway, sourceSettings } from '../../../support/live-gateway.ts';
+import { consulOver, LiveGateway, sourceSettings } from '../../../support/live-gateway.ts';
 import { describeRealConsul, startRealConsul } from '../../../support/real-consul.ts';
 
 describeRealConsul('the datacenters of a federated Consul', () => {
@@ -17,7 +17,7 @@ describeRealConsul('the datacenters of a federated Consul', () => {
     try {
       await client.put(`/v1/agent/join/127.0.0.1:${other.ports.serfWan}?wan=1`);
       await client.untilAnswer('/v1/catalog/nodes?dc=dc2', ({ status }) => status === 200);
-      const datacenters = new SourceDatacenters(gateway, proxy, '');
+      const datacenters = new SourceDatacenters(gateway, consulOver(proxy));
       const nodesOf = async (name: string): Promise<string> =>
         Buffer.from((await datacenters.catalogOf(name, '')('/v1/catalog/nodes')).body).toString();
       expect(await nodesOf('dc2')).toContain(other.nodeName);

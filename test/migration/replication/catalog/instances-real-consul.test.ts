@@ -1,13 +1,11 @@
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { Instances } from '../../../../migration/replication/catalog/instances.ts';
-import { limitsOf } from '../../../../migration/replication/limits.ts';
-import { openReader } from '../../../../migration/replication/reader/open-reader.ts';
 import type { TailReader } from '../../../../migration/replication/reader/tail-reader.ts';
-import { Throttles } from '../../../../migration/replication/throttles.ts';
 import { SourceProxy } from '../../../../migration/consul/proxy/source-proxy.ts';
-import { LiveGateway, sourceSettings } from '../../../support/live-gateway.ts';
+import { consulOver, LiveGateway, sourceSettings } from '../../../support/live-gateway.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../../support/real-consul.ts';
 import { deregister, register } from '../../support.ts';
+import { HttpTailReader } from '../../../../migration/replication/reader/http-tail-reader.ts';
 
 // A real process on a busy machine.
 jest.setTimeout(60_000);
@@ -24,19 +22,12 @@ describeRealConsul('the instances of a real Consul', () => {
   beforeAll(async () => {
     consul = await startRealConsul();
     const [settings, gateway] = [sourceSettings(consul.url), new LiveGateway()];
-    reader = openReader(
-      settings,
-      new SourceProxy(gateway, settings).health,
-      gateway,
-      limitsOf(settings),
-      new Throttles(gateway.monoMs),
-    );
+    reader = new HttpTailReader(consulOver(new SourceProxy(gateway, settings), settings.token));
     instances = new Instances(reader);
     for (let at = 0; at < 24; at++) for (const node of [`host-${at}`, 'Shared']) await put(node, `s${at}`);
     await instances.read(signal);
   });
   afterAll(() => {
-    reader.close();
     return consul.stop();
   });
 

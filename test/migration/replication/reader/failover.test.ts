@@ -1,12 +1,11 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import { defaultTailLimits } from '../../../../migration/replication/limits.ts';
-import { openReader } from '../../../../migration/replication/reader/open-reader.ts';
-import { Throttles } from '../../../../migration/replication/throttles.ts';
 import type { TailReader } from '../../../../migration/replication/reader/tail-reader.ts';
 import { SourceProxy } from '../../../../migration/consul/proxy/source-proxy.ts';
 import { LiveGateway, sourceSettings } from '../../../support/live-gateway.ts';
 import { openTcpGate, type TcpGate } from '../../../support/tcp-gates.ts';
 import { FakeSource } from '../../fake-source.ts';
+import { HttpTailReader } from '../../../../migration/replication/reader/http-tail-reader.ts';
+import { openConsul } from '../../../../migration/consul/consul.ts';
 
 jest.setTimeout(60_000);
 
@@ -26,13 +25,11 @@ beforeEach(async () => {
   const addresses = gates.map((gate) => `127.0.0.1:${gate.port}`);
   const settings = sourceSettings(source.address, { addresses, timeoutMs, noticeMs: 100 });
   const gateway = new LiveGateway();
-  const limits = { ...defaultTailLimits, timeoutMs };
   proxy = new SourceProxy(gateway, settings);
-  reader = openReader(settings, proxy.health, gateway, limits, new Throttles(gateway.monoMs));
+  reader = new HttpTailReader(openConsul(gateway, proxy, settings).with({ staysAtAddress: true }));
   source.set('a', 'one');
 });
 afterEach(async () => {
-  reader.close();
   proxy.close();
   await Promise.all(gates.map((gate) => gate.close()));
   await source.close();

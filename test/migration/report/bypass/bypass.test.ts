@@ -5,7 +5,13 @@ import { kvAbsence, kvRecord } from '../../../../migration/consul/rules/kv-recor
 import type { GatewayPort } from '../../../../migration/ports/gateway-port.ts';
 import type { OriginId } from '../../../../src/crdt/log-entry.ts';
 import type { MirrorRecord } from '../../../../src/state/migration/mirror.ts';
-import { FakePhases, partContext, ruleOf, sourceSettings } from '../../../support/live-gateway.ts';
+import {
+  consulOver,
+  FakePhases,
+  partContext,
+  ruleOf,
+  sourceSettings,
+} from '../../../support/live-gateway.ts';
 import { MigratingGateway } from '../../migrating-gateway.ts';
 import { FakeSource } from '../../fake-source.ts';
 
@@ -74,6 +80,7 @@ beforeEach(async () => {
         {
           ...context,
           proxy: migrating.proxy,
+          consul: migrating.proxy && consulOver(migrating.proxy),
           copier: { isHere, nodeName: isHere ? names[at] : 'a', onChange: () => () => {} },
           evidence: { ...context.evidence, mark: (_what, detail) => void marks.push(detail) },
         },

@@ -25,6 +25,7 @@ import { apiRequest } from '../../../support/state.ts';
 import { FakeTime } from './fake-time.ts';
 import { SourceDouble } from './source-double.ts';
 import { keepBody } from '../../../support/keep-body.ts';
+import { openConsul } from '../../../../migration/consul/consul.ts';
 
 export const rigRoutes = [...kvRoutes, ...catalogRoutes, ...healthRoutes, ...txnRoutes];
 
@@ -92,7 +93,7 @@ export class NamedGateway implements GatewayPort {
   untilSeen = (origin: string, seq: number): Promise<void> => this.base.untilSeen(origin, seq);
 }
 
-export interface RigOptions extends Partial<Omit<ShadowOptions, 'source'>> {
+export interface RigOptions extends Partial<ShadowOptions> {
   readonly source?: SourceDouble;
   readonly phases?: FakePhases;
   readonly fleet?: FakeFleet;
@@ -115,7 +116,7 @@ export class Rig {
   readonly shadow: Shadow;
 
   constructor(options: RigOptions = {}) {
-    const { name = 'gateway', region = 'here', disk, settings, ask, callerOf, ...given } = options;
+    const { name = 'gateway', region = 'here', disk, settings, ask, source: _, callerOf, ...given } = options;
     this.time = options.time ?? new FakeTime();
     this.source = options.source ?? new SourceDouble();
     this.phases = options.phases ?? new FakePhases(ruleOf('kv', '', 'local-reads'));
@@ -124,17 +125,20 @@ export class Rig {
       shadowRequestsPerSecondMax: 1e9,
       ...settings,
     });
-    this.shadow = openShadow(callerOf === undefined ? context : { ...context, callerOf }, {
-      routes: rigRoutes,
-      routeContext: () => this.gateway.base.state.context,
-      store: disk,
-      noisePercent: 0,
-      linearizablePercent: 0,
-      agreementPercent: 0,
-      load: () => 0,
-      ...given,
-      source: ask ?? this.source,
-    });
+    const consul = openConsul(this.gateway, ask ?? this.source, { token: '', requestsPerSecondMax: 1e9 });
+    this.shadow = openShadow(
+      { ...context, consul, ...(callerOf && { callerOf }) },
+      {
+        routes: rigRoutes,
+        routeContext: () => this.gateway.base.state.context,
+        store: disk,
+        noisePercent: 0,
+        linearizablePercent: 0,
+        agreementPercent: 0,
+        load: () => 0,
+        ...given,
+      },
+    );
   }
 
   async start(): Promise<this> {

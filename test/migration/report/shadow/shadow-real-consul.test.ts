@@ -10,6 +10,7 @@ import { parseReport } from '../../../../migration/report/parse.ts';
 import { sumCells, type CellSum } from '../../../../migration/report/evidence/sums.ts';
 import type { MirrorRecord } from '../../../../src/state/migration/mirror.ts';
 import {
+  consulOver,
   FakePhases,
   LiveGateway,
   partContext,
@@ -109,7 +110,7 @@ describeRealConsul('shadow reads beside a real Consul', () => {
     );
     const nodes = JSON.parse(await ask('GET', '/v1/catalog/nodes')) as readonly { readonly Node: string }[];
     for (const { Node } of nodes.filter((each) => each.Node !== 'grapevine-gateway')) {
-      const found = await readSourceNode(proxy, '', Node);
+      const found = await readSourceNode(consulOver(proxy), Node);
       if (found !== undefined) await apply(recordsOf(Node, found, { gatewayNodes: new Set(['gateway']) }));
     }
   };

@@ -56,6 +56,7 @@ export class SourceDouble implements SourceAsker {
     const headers: Readonly<Record<string, string>> = {
       'content-type': answer.contentType,
       'x-consul-index': answer.index === 0 ? '' : String(answer.index),
+      'x-consul-knownleader': 'true',
       ...answer.headers,
     };
     return {

@@ -15,6 +15,7 @@ import { putCatalog } from './put-catalog.ts';
 import { until } from '../../replication/fixture.ts';
 import { FleetClient } from '../../../support/fleet-client.ts';
 import {
+  consulOver,
   FakePhases,
   LiveGateway,
   partContext,
@@ -41,7 +42,10 @@ describeRealConsul('the export of the catalog to a real Consul', () => {
     const settings = sourceSettings(consul.url);
     proxy = new SourceProxy(gateway, settings);
     const context = partContext(gateway, phases, settings);
-    exported = openCatalogExport(context, proxy, { isDecidedHere: (row) => row.term > 0 });
+    exported = openCatalogExport(
+      { ...context, consul: consulOver(proxy, settings.token) },
+      { isDecidedHere: (row) => row.term > 0 },
+    );
   });
   afterEach(async () => {
     await exported.stop();
@@ -362,7 +366,10 @@ describeRealConsul('the export of the catalog to a Consul that refuses some of i
     const settings = sourceSettings(consul.url, { token: token.SecretID });
     proxy = new SourceProxy(gateway, settings);
     const context = partContext(gateway, new FakePhases(ruleOf('catalog', '', 'passthrough')), settings);
-    exported = openCatalogExport(context, proxy, { isDecidedHere: (row) => row.term > 0 });
+    exported = openCatalogExport(
+      { ...context, consul: consulOver(proxy, settings.token) },
+      { isDecidedHere: (row) => row.term > 0 },
+    );
     exported.start();
     const register = (Service: object): Promise<unknown> =>
       putCatalog(gateway, '/v1/catalog/register', { Node: 'gateway', Address: '127.0.0.1', Service });

@@ -5,12 +5,12 @@ import { encodeKv } from '../../../../src/state/values.ts';
 import { openKeyCopyBack, type KeyCopyBack } from '../../../../migration/reverse/keys/key-copy-back.ts';
 import { mismatchOf } from '../../../../migration/report/compare/entries.ts';
 import { SideReader } from '../../../../migration/report/compare/side-reader.ts';
-import { sharedReader } from '../../../../migration/consul/read/shared-reader.ts';
 import { SourceProxy } from '../../../../migration/consul/proxy/source-proxy.ts';
 import { keeperName } from '../../../../migration/consul/rules/keeper.ts';
 import { TermKeys } from '../../../../migration/consul/write/term-keys.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../../support/real-consul.ts';
 import {
+  consulOver,
   FakePhases,
   LiveGateway,
   partContext,
@@ -41,7 +41,7 @@ describeRealConsul('after a cutover', () => {
     const context = partContext(gateway, phases, sourceSettings(consul.url));
     return openKeyCopyBack({
       ...context,
-      proxy,
+      consul: consulOver(proxy),
       openGateways: {
         names: () => openNames,
         onChange: (listener) => {
@@ -96,7 +96,7 @@ describeRealConsul('after a cutover', () => {
     await put('gone', 'before');
     await remove('gone');
     // As at a cutover: the term key is set after all earlier writes.
-    await new TermKeys(proxy, () => '').check({ prefix, term: 1 });
+    await new TermKeys(consulOver(proxy)).check({ prefix, term: 1 });
     part = open();
   });
   afterEach(async () => {
@@ -149,7 +149,7 @@ describeRealConsul('after a cutover', () => {
 
   test('a key that the gateways never had is contested, and is deleted only when an operator says so', async () => {
     await putThere('missed', 'before');
-    await new TermKeys(proxy, () => '').check({ prefix, term: 2 });
+    await new TermKeys(consulOver(proxy)).check({ prefix, term: 2 });
     phases.set(ruleOf('kv', prefix, 'cutover', { term: 2, byNode: gateway.nodeId }));
     part.start();
     expect(await part.drained(prefix, 10_000)).toBe(true);
@@ -255,7 +255,7 @@ describeRealConsul('after a cutover', () => {
         ],
       });
       await putThere('copied', 'copied');
-      await new TermKeys(proxy, () => '').check({ prefix, term: 1 });
+      await new TermKeys(consulOver(proxy)).check({ prefix, term: 1 });
       part.start();
       expect(await part.drained(prefix, 10_000)).toBe(true);
       for (const key of ['a', 'b', 'late']) await put(key, 'first');
@@ -300,7 +300,7 @@ describeRealConsul('after a cutover', () => {
   test('nothing is written once the source has a later term', async () => {
     part.start();
     expect(await part.drained(prefix, 10_000)).toBe(true);
-    await new TermKeys(proxy, () => '').check({ prefix, term: 2 });
+    await new TermKeys(consulOver(proxy)).check({ prefix, term: 2 });
     await put('a', 'too late');
     await until(() => part.state(prefix)?.problem?.includes('term 2') === true);
     expect(await part.drained(prefix, 1000)).toBe(false);
@@ -375,7 +375,7 @@ describeRealConsul('after a cutover', () => {
       await lock('leader', await session(), true);
       part.start();
       expect(await part.drained(prefix, 10_000)).toBe(true);
-      const reader = new SideReader({ reader: sharedReader(proxy, ''), skipServers: true, reveal: false });
+      const reader = new SideReader({ reader: consulOver(proxy).reader, skipServers: true, reveal: false });
       const kept = must(await reader.key(`${prefix}leader`));
       const here = { ...kept, session: 'the holder' };
       expect([here, undefined, { ...here, flags: 8n }].map((each) => mismatchOf(kept, each))).toEqual([

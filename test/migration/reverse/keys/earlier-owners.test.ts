@@ -1,15 +1,12 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { openKeyCopyBack } from '../../../../migration/reverse/keys/key-copy-back.ts';
-import {
-  progressKey,
-  writeProgress,
-  writeTogether,
-} from '../../../../migration/reverse/keys/source-writes.ts';
+import { writeTogether } from '../../../../migration/reverse/keys/source-writes.ts';
 import { SourceProxy } from '../../../../migration/consul/proxy/source-proxy.ts';
-import { termKey, TermKeys } from '../../../../migration/consul/write/term-keys.ts';
+import { TermKeys } from '../../../../migration/consul/write/term-keys.ts';
 import { must } from '../../../../src/kernel/assert.ts';
 import { put } from '../../../node/machine.ts';
 import {
+  consulOver,
   FakePhases,
   LiveGateway,
   partContext,
@@ -17,6 +14,7 @@ import {
   sourceSettings,
 } from '../../../support/live-gateway.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../../support/real-consul.ts';
+import { gatewayKey } from '../../../../migration/consul/rules/gateway-keys.ts';
 
 describeRealConsul('a new owner of a zone that is copied back', () => {
   let consul: RealConsul;
@@ -34,11 +32,12 @@ describeRealConsul('a new owner of a zone that is copied back', () => {
       const gateway = new LiveGateway();
       const settings = sourceSettings(consul.url);
       const proxy = new SourceProxy(gateway, settings);
-      const termKeys = new TermKeys(proxy, () => '');
+      const termKeys = new TermKeys(consulOver(proxy));
       await termKeys.check({ prefix, term: 1 });
-      const check = { key: termKey(prefix), index: must(termKeys.indexOf({ prefix, term: 1 })) };
-      const progress = { key: progressKey('earlier', prefix), index: 0, id: 'one' };
-      const index = which === 'first' ? 0 : must(await writeProgress(proxy, '', progress));
+      const check = { key: gatewayKey.term(prefix), index: must(termKeys.indexOf({ prefix, term: 1 })) };
+      const progress = { key: gatewayKey.progress('earlier', prefix), index: 0, id: 'one' };
+      const index =
+        which === 'first' ? 0 : must(await consulOver(proxy).setText({ ...progress, value: progress.id }));
 
       const node = { id, node: 'earlier', address: '127.0.0.1', taggedAddresses: null, meta: null };
       await gateway.propose({ kind: 'catalog-register', node, skipNodeUpdate: false, checks: [] });
@@ -50,7 +49,7 @@ describeRealConsul('a new owner of a zone that is copied back', () => {
       try {
         expect(await part.drained(prefix, 10_000)).toBe(true);
         const late = { key, content: { value: Buffer.from('late'), flags: 0n }, index: 0 };
-        await writeTogether(proxy, '', check, { ...progress, index, id: 'two' }, [late]);
+        await writeTogether(consulOver(proxy), check, { ...progress, index, id: 'two' }, [late]);
         await gateway.propose(put(key, 'new'));
         expect(await part.drained(prefix, 10_000)).toBe(true);
         expect(part.contested(prefix, '', 10)).toEqual([]);

@@ -1,0 +1,73 @@
+import { TokenBucket } from '../../src/kernel/token-bucket.ts';
+import type { Clock } from '../ports/clock.ts';
+
+/**
+ * - `step`: a step of the migration waits for the request, possibly while writes are paused;
+ * - `replication`: any other short request;
+ * - `background`: blocking queries, and comparisons for the report.
+ */
+export type BudgetQueue = 'step' | 'replication' | 'background';
+
+/** Unused requests are saved for this long, which makes up for timers that fire late. */
+const savedSeconds = 0.05;
+const burstMin = 2;
+
+/**
+ * Enforces `migration.limits.requests_per_second`. Requests of steps go first. The other two queues take turns, so that neither
+ * starves the other.
+ */
+export class RequestBudget {
+  readonly perSecond: number;
+  readonly #clock: Clock;
+  readonly #monoMs: () => number;
+  readonly #bucket: TokenBucket;
+  readonly #queues: Readonly<Record<BudgetQueue, Set<() => void>>> = {
+    step: new Set(),
+    replication: new Set(),
+    background: new Set(),
+  };
+  #turn: readonly BudgetQueue[] = ['replication', 'background'];
+  #isServing = false;
+
+  constructor(
+    { clock, monoMs }: { readonly clock: Clock; readonly monoMs: () => number },
+    perSecond: number,
+  ) {
+    this.perSecond = perSecond;
+    this.#clock = clock;
+    this.#monoMs = monoMs;
+    this.#bucket = new TokenBucket(perSecond, Math.max(burstMin, perSecond * savedSeconds), monoMs());
+  }
+
+  /** Resolves when one request may be sent, or when the signal aborts. Undefined: it may be sent now. */
+  take(queue: BudgetQueue, signal: AbortSignal | undefined): Promise<void> | undefined {
+    if (signal?.aborted === true) return undefined;
+    if (!this.#isServing && this.#bucket.tryTake(1, this.#monoMs())) return undefined;
+    return new Promise((resolve) => {
+      const end = (): void => {
+        this.#queues[queue].delete(end);
+        signal?.removeEventListener('abort', end);
+        resolve();
+      };
+      signal?.addEventListener('abort', end, { once: true });
+      this.#queues[queue].add(end);
+      if (!this.#isServing) void this.#serve();
+    });
+  }
+
+  async #serve(): Promise<void> {
+    this.#isServing = true;
+    for (;;) {
+      const queue = (['step', ...this.#turn] as const).find((name) => this.#queues[name].size > 0);
+      if (queue === undefined) break;
+      if (!this.#bucket.tryTake(1, this.#monoMs())) {
+        await this.#clock.sleep(this.#bucket.waitMs(this.#monoMs()));
+        continue;
+      }
+      if (queue === this.#turn[0]) this.#turn = this.#turn.toReversed();
+      const [next] = this.#queues[queue];
+      next?.();
+    }
+    this.#isServing = false;
+  }
+}
