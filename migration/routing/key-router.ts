@@ -6,6 +6,8 @@ import {
   type Reply,
   type RouteResult,
 } from '../../compat/wire/http.ts';
+import { must } from '../../src/kernel/assert.ts';
+import type { Command } from '../../src/state/command.ts';
 import { authorityOf, isDual, readerOf, type PhaseRule } from '../../src/state/migration/phases.ts';
 import { getSession } from '../../src/state/sessions/sessions.ts';
 import { isReadOnly, type TxnOp } from '../../src/state/kv/txn.ts';
@@ -18,7 +20,14 @@ import { isGatewayKey } from '../consul/rules/gateway-keys.ts';
 import { changesOf } from '../dual-write/client-txn.ts';
 import type { DualWriter } from '../dual-write/dual-writer.ts';
 import { isGuarded } from '../dual-write/missed-step.ts';
-import { catalogTarget, keyTarget, treeTarget } from '../dual-write/write-target.ts';
+import {
+  catalogTarget,
+  isTree as isTreeTarget,
+  keyTarget,
+  pathOf,
+  treeTarget,
+  type WriteTarget,
+} from '../dual-write/write-target.ts';
 import { answerHere, type Asked } from '../../compat/routes/answer-here.ts';
 import { hasKnownRights, isBlocking, type Routed } from './asked.ts';
 import {
@@ -29,6 +38,7 @@ import {
   type StepCheck,
 } from './consistent-read.ts';
 import { isOfGatewayNode } from './gateway-node-requests.ts';
+import { GroupPeers } from './group-peers.ts';
 import { joinRoutings, routingBelow, routingOfKey, type KeyRouting } from './key-routing.ts';
 import { LentLockDelays } from '../locks/lent-lock-delays.ts';
 import { delayRefusal, wantedLocks } from '../locks/lock-refusal.ts';
@@ -57,6 +67,7 @@ export interface KeyRouterParts {
 export class KeyRouter {
   readonly #context: PartContext;
   readonly #parts: KeyRouterParts;
+  readonly #peers: GroupPeers;
   readonly #locked: LockedKeys;
   readonly #lockDelays: LentLockDelays;
   readonly #afterCutover: LocksAfterCutover;
@@ -65,6 +76,7 @@ export class KeyRouter {
   constructor(context: PartContext, parts: KeyRouterParts) {
     this.#context = context;
     this.#parts = parts;
+    this.#peers = new GroupPeers(context);
     this.#locked = new LockedKeys(context.gateway);
     this.#lockDelays = new LentLockDelays(context.gateway);
     this.#afterCutover = new LocksAfterCutover(context);
@@ -235,7 +247,7 @@ export class KeyRouter {
    */
   #isNewerAtSource(key: string, below: boolean): boolean {
     const isLocked = below ? this.#locked.below(key) : this.#locked.has(key);
-    return isLocked || this.#parts.dual?.isUnstored(key, below) === true;
+    return isLocked || this.#peers.isAwaited(key, below) || this.#parts.dual?.isUnstored(key, below) === true;
   }
 
   /** A list of which each side answers for some keys. */
@@ -284,9 +296,31 @@ export class KeyRouter {
     // What this gateway would refuse Consul refuses in its own words, or takes: then the live tail finds it.
     if (parsed.kind !== 'write') return undefined;
     const reply = rules.some(({ phase }) => isDual(phase))
-      ? dual.write(request, parsed.command, rules)
+      ? this.#writeDual(dual, asked, parsed.command, rules)
       : dual.writeThere(request, parsed.command, guarded);
     return reply && { kind: 'deferred', reply };
+  }
+
+  /** Undefined: the command is no write of keys. */
+  #writeDual(
+    dual: DualWriter,
+    asked: Asked,
+    command: Command,
+    rules: readonly PhaseRule[],
+  ): Promise<Reply> | undefined {
+    const written =
+      this.#peers.withConsulIndexes(asked.request, command)?.then((request) => {
+        const parsed = answerHere({ ...asked, request });
+        return must(dual.write(request, parsed.kind === 'write' ? parsed.command : command, rules));
+      }) ?? dual.write(asked.request, command, rules);
+    if (!rules.some(({ phase }) => readerOf(phase) === 'here')) return written;
+    return written?.then(async (reply) => {
+      const targets = reply.status === 200 ? targetsOf(command) : [];
+      const isStored = !targets.some((target) => dual.isUnstored(pathOf(target), isTreeTarget(target)));
+      // Also after `false`: the client reads the key next, and must find the version that made its condition fail.
+      if (targets.length > 0) await this.#peers.announce(targets, isStored);
+      return reply;
+    });
   }
 
   /** A write that this fleet decides. It may take a lock with a session that only Consul has yet. */
@@ -316,6 +350,12 @@ export class KeyRouter {
 /** Whether a read is of a kind that Consul does not have: a part of a list, or a stream of changes. */
 function needsOneSide(request: ApiRequest): boolean {
   return isListing(request) && ['limit', 'after', 'at', 'stream'].some((name) => request.query.has(name));
+}
+
+function targetsOf(command: Command): readonly WriteTarget[] {
+  if (command.kind === 'kv-put' || command.kind === 'kv-delete') return [keyTarget(command.key)];
+  if (command.kind === 'kv-delete-tree') return [treeTarget(command.prefix)];
+  return command.kind === 'txn' ? changesOf(command.ops).targets : [];
 }
 
 function notYet(prefix: string): string {
