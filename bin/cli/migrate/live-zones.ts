@@ -71,7 +71,5 @@ async function apply(api: Api, { zones, isComplete, notes }: UsageSummary): Prom
     });
     done.push(delegated);
   }
-  const hint =
-    'Migrate each zone as a prefix of its own: a cutover does not span the zones of several owners.';
-  return [...done, hint].join('\n');
+  return done.join('\n');
 }

@@ -1,5 +1,7 @@
 import { z } from 'zod';
 import type { Caller } from '../../../compat/acl/access-control.ts';
+import { readGroups } from '../../../src/state/groups.ts';
+import { rehearsalPrefix } from '../../../src/state/migration/phases.ts';
 import { externalNodes, readZones } from '../../../src/state/zones/zones.ts';
 import { firstSegment } from '../rules/redactor.ts';
 import { summarizeUsage, type GatewayUsage } from '../usage/summarize.ts';
@@ -44,17 +46,23 @@ export function openFleetUsage(context: PartContext, counts: UsageCounts): Fleet
           notes.push(`The clients of gateway ${nodeName} are missing: it is down, or of an earlier release.`);
       }),
     );
-    const names = new Map(members.map(({ nodeId, nodeName }) => [nodeId, nodeName]));
+    const groups = [...readGroups(gateway.view).values()].filter(({ heirId }) => heirId === undefined);
+    const names = new Map([
+      ...members.map(({ nodeId, nodeName }) => [nodeId, nodeName] as const),
+      ...groups.map(({ id, name }) => [id, name] as const),
+    ]);
     const zones = readZones(gateway.view)
-      .filter(({ prefix }) => prefix !== externalNodes)
+      .filter(({ prefix }) => prefix !== externalNodes && prefix !== rehearsalPrefix)
       .map(({ prefix, ownerId }) => ({ prefix, owner: names.get(ownerId) ?? ownerId }));
-    const regions = new Map(
-      members.filter(({ alive }) => alive).map(({ nodeName, region }) => [nodeName, region]),
-    );
+    const regions = new Map([
+      ...members.filter(({ alive }) => alive).map(({ nodeName, region }) => [nodeName, region] as const),
+      ...groups.map(({ name, region }) => [name, region] as const),
+    ]);
     const summary = summarizeUsage(
       told.toSorted((a, b) => (a.gateway < b.gateway ? -1 : 1)),
       zones,
       regions,
+      new Map(groups.map(({ name, seats }) => [name, seats.map((seat) => seat.name)])),
     );
     return shown(context, caller, form !== 'redacted', {
       ...summary,

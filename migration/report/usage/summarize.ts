@@ -14,11 +14,12 @@ type Row = UsageRow & { readonly gateway: string; readonly region: string };
 
 const listedMax = 200;
 
-/** `regions`: by the name of a gateway. */
+/** `regions`: by the name of a gateway or group. `servers`: the names of each group's servers. */
 export function summarizeUsage(
   told: readonly GatewayUsage[],
   present: readonly Ownership[],
   regions: ReadonlyMap<string, string>,
+  servers: ReadonlyMap<string, readonly string[]> = new Map(),
 ): UsageSummary {
   const regionOf = (gateway: string | undefined): string => regions.get(gateway ?? '') ?? '';
   const rows = told.flatMap(({ gateway, rows: own }) =>
@@ -30,7 +31,7 @@ export function summarizeUsage(
     [...new Set(written.map(({ prefix }) => prefix))],
   );
   const writes = written.map(({ prefix, gateway, uses }) => ({ prefix, gateway, writes: uses.writes }));
-  const zones = suggestZones({ writes, groups, zones: present, regions });
+  const zones = suggestZones({ writes, groups, zones: present, regions, preferred: [...servers.keys()] });
   const suggested = [...present, ...zones];
   const all = writesOf(written);
   const localShare = (layout: readonly Ownership[]): number =>
@@ -59,7 +60,12 @@ export function summarizeUsage(
     ),
     affected: listed(
       'affected clients',
-      affectedOf(rows, (prefix) => regionOf(ownerOf(suggested, prefix))),
+      affectedOf(
+        rows,
+        (prefix) => regionOf(ownerOf(suggested, prefix)),
+        (prefix, a, b) =>
+          a === b || [a, b].every((name) => servers.get(ownerOf(suggested, prefix) ?? '')?.includes(name)),
+      ),
     ),
     clients: listed('pairs of client and prefix', clientsOf(rows)),
     isComplete,
@@ -105,8 +111,12 @@ function clientsOf(rows: readonly Row[]): UsageSummary['clients'] {
     .toSorted((a, b) => b.uses.reads + b.uses.writes - a.uses.reads - a.uses.writes);
 }
 
-/** `ownerRegion`: where the keys under a prefix are owned in the suggested layout. */
-function affectedOf(rows: readonly Row[], ownerRegion: (prefix: string) => string): UsageSummary['affected'] {
+/** `ownerRegion`: where the keys under a prefix are owned in the suggested layout. `readsOwnWrites`: whether a write at one gateway shows at once at another. */
+function affectedOf(
+  rows: readonly Row[],
+  ownerRegion: (prefix: string) => string,
+  readsOwnWrites: (prefix: string, writer: string, reader: string) => boolean,
+): UsageSummary['affected'] {
   return groupBy(rows, ({ accessor, address }) => `${accessor} ${address}`).flatMap((own) => {
     const readers = groupBy(
       own.filter(({ uses }) => uses.reads > uses.consistent),
@@ -115,7 +125,9 @@ function affectedOf(rows: readonly Row[], ownerRegion: (prefix: string) => strin
     const readersOf = new Map(readers.map((same) => [same[0]?.prefix, same]));
     return own.flatMap(({ accessor, address, prefix, gateway, region, uses }) => {
       const reader =
-        uses.writes > 0 ? readersOf.get(prefix)?.find((each) => each.gateway !== gateway) : undefined;
+        uses.writes > 0
+          ? readersOf.get(prefix)?.find((each) => !readsOwnWrites(prefix, gateway, each.gateway))
+          : undefined;
       const owner = uses.consistent + uses.locks > 0 ? ownerRegion(prefix) : region;
       const found = [
         reader !== undefined && {

@@ -9,7 +9,7 @@ export interface Writes {
 
 export interface Ownership {
   readonly prefix: string;
-  /** The name of a gateway. */
+  /** The name of a gateway or group. */
   readonly owner: string;
 }
 
@@ -19,8 +19,10 @@ export interface LayoutInput {
   readonly groups: readonly (readonly string[])[];
   /** The zones as they are. The root zone is among them, and stays where it is. */
   readonly zones: readonly Ownership[];
-  /** By the name of a gateway. */
+  /** By the name of a gateway or group. */
   readonly regions: ReadonlyMap<string, string>;
+  /** The names of groups. A region's group gets the region's zones, because it survives the loss of a server. */
+  readonly preferred?: readonly string[];
 }
 
 /** A zone must save more writes from crossing regions than this: a number, and a share of those that it keeps local. */
@@ -113,9 +115,9 @@ function priceOf({ prefix, below }: Node, region: string): number {
   return savedMin + savedShareMin * local + 0.1 * foreignShare + 1e-6 * prefix.length;
 }
 
-/** One gateway for each region: one that owns a zone already, or else the one that takes the most writes. */
+/** One owner for each region: its group, a gateway that owns a zone already, or else the gateway that takes the most writes. */
 function candidatesOf(
-  { writes, zones, regions }: LayoutInput,
+  { writes, zones, regions, preferred = [] }: LayoutInput,
   rootOwner: string,
 ): ReadonlyMap<string, string> {
   const taken = new Map<string, number>();
@@ -124,7 +126,7 @@ function candidatesOf(
     .toSorted((a, b) => b[1] - a[1] || (a[0] < b[0] ? -1 : 1))
     .map(([gateway]) => gateway);
   const candidates = new Map<string, string>();
-  for (const gateway of [rootOwner, ...zones.map(({ owner }) => owner), ...busiest]) {
+  for (const gateway of [rootOwner, ...preferred, ...zones.map(({ owner }) => owner), ...busiest]) {
     const region = regions.get(gateway);
     if (region !== undefined && !candidates.has(region)) candidates.set(region, gateway);
   }
