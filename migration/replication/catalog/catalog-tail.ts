@@ -96,6 +96,14 @@ export class CatalogTail {
 
   /** Why the copy may differ from Consul although Consul answers. Undefined: it does not. */
   get uncertainty(): string | undefined {
+    const { unreadable } = this.#instances;
+    if (unreadable.length > 0) {
+      const names = unreadable.slice(0, 5).map((name) => JSON.stringify(name));
+      return (
+        `${plural(unreadable.length, 'service')} cannot be copied, because Consul refuses the name in a URL: ` +
+        `${names.join(', ')}. Rename or deregister these services at Consul. All other services are copied`
+      );
+    }
     if (this.withheld === 0) return this.#isFiltered ? filteredText : this.#queries.uncertainty;
     return (
       `${plural(this.withheld, 'entry', 'entries')} of the catalog are no longer in Consul's responses, and not ` +

@@ -1,6 +1,7 @@
 import { forEach, type Steps } from '../../../src/kernel/steps.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { ReadMeta } from '../../consul/read/consul-reader.ts';
+import { isPathSafe } from '../../consul/rules/key-rules.ts';
 import { absenceIndex } from '../rules/catalog-decision.ts';
 import type { InstanceVersion, TailReader } from '../reader/tail-reader.ts';
 import { entriesOf, type CatalogEntry } from './catalog-entries.ts';
@@ -20,6 +21,8 @@ type Service = ReadonlyMap<string, CatalogEntry>;
 export class Instances {
   readonly #reader: TailReader;
   #kept: ReadonlyMap<string, Service> = new Map();
+  /** The services of the last reading that no request can name. Their instances are left out. */
+  unreadable: readonly string[] = [];
 
   constructor(reader: TailReader) {
     this.#reader = reader;
@@ -35,7 +38,8 @@ export class Instances {
     const before = this.#kept;
     // The names come first. An instance of a service that is registered after them is missing here, but is newer than their index.
     const { names, meta } = await this.#reader.serviceNames({ signal });
-    const wanted = names.filter((name) => name !== 'consul');
+    this.unreadable = names.filter((name) => !fitsInPath(name));
+    const wanted = names.filter((name) => name !== 'consul' && fitsInPath(name));
     const services = await this.#unchanged(before, meta, signal);
     const changed = wanted.filter((name) => !services.has(name));
     let { filtered, knownLeader } = meta;
@@ -74,6 +78,11 @@ export class Instances {
     if (now === undefined || index === null || index < (names.index ?? Infinity)) return new Map();
     return scheduler.run('replicating the catalog', unchangedServices(kept, now.versions));
   }
+}
+
+/** Consul accepts any name in a registration, but refuses or redirects a URL with a control character, `..` or `//`. */
+function fitsInPath(name: string): boolean {
+  return isPathSafe(name) && !/[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u.test(name);
 }
 
 function* unchangedServices(
