@@ -78,7 +78,9 @@ export async function inspect(sides: Sides, self: Self | undefined): Promise<Ins
   const findings = [
     ...userFindings(config),
     ...ofGateways,
-    ...(ofGateways.some(({ level }) => level === 'blocks') ? [] : consulFindings(facts)),
+    ...(ofGateways.some(({ level }) => level === 'blocks')
+      ? []
+      : consulFindings(facts, await sides.gateways.holders(agent.tokens))),
     ...unmovableFindings(files, host),
     ...runningFindings(self, running, host, files),
     ...checkFindings(running.results, probed),

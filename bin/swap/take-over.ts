@@ -98,7 +98,11 @@ async function untilPublished(
     if (!awaitsConsul) return undefined;
     const facts = await gateways.hostFacts(nodeToken(tokens));
     if (!facts.ok) return facts.error;
-    const [session] = isForced || !facts.value ? [] : sessionFindings(facts.value);
+    const sessions =
+      isForced || !facts.value
+        ? []
+        : sessionFindings(facts.value, await gateways.holders(options.agent.tokens));
+    const session = sessions.find(({ level }) => level === 'loses');
     return session?.text ?? unshown(light, publication.blocked, facts.value);
   };
 

@@ -7,7 +7,6 @@ import type {
 import { deniedText, readsCatalog, readsEverything } from '../../compat/routes/rights.ts';
 import type { UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
 import type { Overview } from '../gates/gate-overview.ts';
-import type { HostFacts } from '../operators/host-facts.ts';
 import type { HostCounts } from '../operators/hosts.ts';
 import type { Plan, PlanProgress } from '../operators/plan.ts';
 import type { Verification } from '../report/fleet/verification.ts';
@@ -57,13 +56,6 @@ const forms: Partial<Record<MigrationQuestion | MigrationOrder, (body: never, ca
       ways: rule.ways.map((way) => ({ ...way, gates: gatesShown(way.gates, caller) })),
     })),
   }),
-  host: ({ consul, ...body }: HostFacts, { rights }) => ({
-    ...body,
-    consul: consul && {
-      ...consul,
-      sessions: consul.sessions.map((name) => (rights.allows('session', body.node, 'read') ? name : hidden)),
-    },
-  }),
   step: (body: StepReport, caller) => ({ ...body, gates: gatesShown(body.gates, caller) }),
   plan: (body: Plan | PlanProgress | null, caller) =>
     body === null || !('prefixes' in body) ? body : planShown(body, caller),
@@ -78,6 +70,8 @@ const forms: Partial<Record<MigrationQuestion | MigrationOrder, (body: never, ca
     },
   }),
 };
+
+const namesServices = (text: string): boolean => text.includes('refuses the name in a URL');
 
 function withoutNames(text: string): string {
   return text.replaceAll(/"(?:[^"\\]|\\.)*"/g, hidden);
@@ -101,6 +95,7 @@ function planShown(plan: Plan, caller: Caller): Plan {
 /** Of a rule's replication in either direction. */
 interface Replication {
   readonly uncopied?: UncopiedKeys | null;
+  readonly problem?: string | null;
 }
 
 /** The parts of a status that name keys: writes that bypassed the gateways, and keys that cannot be copied. */
@@ -122,8 +117,13 @@ function statusShown(gateway: GatewayStatus, caller: Caller): GatewayStatus {
   const { parts, rules } = gateway.status;
   const seen = <T extends { readonly key: string }>(some: readonly T[]): readonly T[] =>
     some.filter(({ key }) => sees(caller, key));
-  const shown = (side: Replication): Replication =>
-    side.uncopied ? { ...side, uncopied: { ...side.uncopied, some: seen(side.uncopied.some) } } : side;
+  const shown = (side: Replication): Replication => ({
+    ...side,
+    ...(side.uncopied && { uncopied: { ...side.uncopied, some: seen(side.uncopied.some) } }),
+    ...(side.problem &&
+      namesServices(side.problem) &&
+      !readsCatalog(caller) && { problem: withoutNames(side.problem) }),
+  });
   const status = {
     ...gateway.status,
     ...(parts?.bypass?.some && {
@@ -147,7 +147,9 @@ function gatesShown(gates: readonly Gate[], caller: Caller): readonly Gate[] {
       .filter((key) => !sees(caller, key))
       .reduce(
         (text, key) => text.replaceAll(JSON.stringify(key), hidden),
-        namesCatalog && !readsCatalog(caller) ? withoutNames(gate.detail) : gate.detail,
+        (namesCatalog || namesServices(gate.detail)) && !readsCatalog(caller)
+          ? withoutNames(gate.detail)
+          : gate.detail,
       ),
   }));
 }

@@ -7,7 +7,7 @@ type Compared = Extract<VerdictsFact, { kind: 'compared' }>;
 const shownMax = 5;
 
 /** For a Consul server that has `acl.tokens.default`. */
-const defaultTokenAdvice =
+export const defaultTokenAdvice =
   "The gateways do not use the default token of Consul's server (acl.tokens.default). Clients that sent DNS queries, or requests " +
   'without a token, to that server get only what the anonymous token allows. Give these clients a token, and set acl.tokens.dns. ' +
   'If you copy the default token to the gateways, every client gets it, also those that their Consul agent denies today';

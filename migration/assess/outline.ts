@@ -1,3 +1,4 @@
+import { swapOrderText } from '../swap/swap-order.ts';
 import { msText } from '../report/number-text.ts';
 import { bytes, count, duration, plural, shellWord } from '../../compat/cli/terminal/format.ts';
 import { commitMs, siteMs } from './distances.ts';
@@ -130,7 +131,7 @@ function locks({ locks: { count: held, some } }: Assessment): Section {
   return {
     id: 'locks',
     title: 'Held locks',
-    lines: held === 0 ? ['None was seen.'] : [],
+    lines: [held === 0 ? 'None was seen.' : swapOrderText],
     table: {
       columns: ['Key', 'Node', 'Session', 'TTL'].map((head) => ({ head })),
       rows: some.map(({ key, node, sessionName, ttl }) => [

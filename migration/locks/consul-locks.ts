@@ -21,7 +21,8 @@ interface ListedSession {
 /**
  * `/v1/grapevine/locks` while sessions are Consul's: its list of sessions, each with the keys that this gateway's copy shows
  * as locked by it. Consul itself names locked keys only in a list of all keys and values. Keys in `passthrough` have no copy,
- * which `KeysComplete: false` says. Returns undefined once sessions are the gateways'.
+ * which `KeysComplete: false` says. `KeyCount` includes the keys that the token may not read.
+ * Returns undefined once sessions are the gateways'.
  */
 export function consulLocks(
   { request }: Asked,
@@ -48,10 +49,11 @@ async function withKeys(
   );
   const holders = [];
   for (const { ID, Name, Node, TTL, Behavior } of listed ?? []) {
-    const Keys = [...gateway.view.byIndex(Kind.kv, ID)]
-      .filter(({ key, value }) => value !== null && isCopied(key) && visible.sees('key', key))
-      .map(({ key }) => key);
-    holders.push({ Session: ID, Name, Node, TTL, Behavior, Keys, KeysComplete });
+    const locked = [...gateway.view.byIndex(Kind.kv, ID)].filter(
+      ({ key, value }) => value !== null && isCopied(key),
+    );
+    const Keys = locked.map(({ key }) => key).filter((key) => visible.sees('key', key));
+    holders.push({ Session: ID, Name, Node, TTL, Behavior, Keys, KeysComplete, KeyCount: locked.length });
     await scheduler.pause();
   }
   return json(holders, request.query.has('pretty'));

@@ -6,6 +6,7 @@ import type { Results } from './host.ts';
 import type { Running, Self } from './running-agent.ts';
 
 // What speaks against a swap. These functions only compare; `inspect.ts` gathers what they need.
+import { nodeNameText } from './swap-order.ts';
 
 export interface Finding {
   /** `blocks`: a swap cannot work. `loses`: it works and something is lost, so it takes `-force`. */
@@ -143,7 +144,10 @@ export function checkFindings(atConsul: Results, here: Results): readonly Findin
 }
 
 /** `facts`: undefined if the gateways migrate nothing. */
-export function consulFindings(facts: HostFacts | undefined): readonly Finding[] {
+export function consulFindings(
+  facts: HostFacts | undefined,
+  holders: readonly Holder[] = [],
+): readonly Finding[] {
   if (facts === undefined)
     return [loses("no gateway has a migration.source, so Consul's clients would no longer see this host")];
   const { phase, consul } = facts;
@@ -157,7 +161,8 @@ export function consulFindings(facts: HostFacts | undefined): readonly Finding[]
   }
   const missing = phase === 'final' ? [] : consul.missingRights;
   return [
-    ...sessionFindings(facts),
+    ...sessionFindings(facts, holders),
+    ...(phase === 'final' ? [] : [note(nodeNameText(facts.node))]),
     ...missing.map((rule) =>
       loses(`Consul's clients would lose this host's services: the migration token lacks ${rule}`),
     ),
@@ -167,12 +172,35 @@ export function consulFindings(facts: HostFacts | undefined): readonly Finding[]
   ];
 }
 
-export function sessionFindings({ consul }: HostFacts): readonly Finding[] {
-  return (consul?.sessions ?? []).map((name) =>
-    loses(
-      `session ${quoted(name)} ends with Consul's node, and its locks are released: move its holder to another host first`,
-    ),
-  );
+/** A session in `/v1/grapevine/locks`. Gateways of release 0.3 do not count its keys. */
+export interface Holder {
+  readonly Name: string;
+  readonly Node: string;
+  readonly Keys: readonly string[];
+  readonly KeysComplete?: boolean;
+  readonly KeyCount?: number;
+}
+
+/** Every session on the host ends with Consul's agent. That is a loss only if the session holds a lock, or may hold one. */
+export function sessionFindings({ consul }: HostFacts, holders: readonly Holder[]): readonly Finding[] {
+  return [...new Set(consul?.sessions)].map((name) => {
+    const ends = `session ${quoted(name)} ends with Consul's agent`;
+    const named = holders.filter(({ Name }) => Name === name);
+    if (named.some(({ KeyCount = 0, Keys }) => KeyCount + Keys.length > 0)) {
+      const keys =
+        named.flatMap(({ Keys }) => Keys.map(quoted)).join(', ') || 'a key that the token may not read';
+      return loses(
+        `${ends}, and its lock on ${keys} is released: swap the standbys first, make a switchover, and then swap this host`,
+      );
+    }
+    return named.length > 0 &&
+      named.every(({ KeysComplete, KeyCount }) => KeysComplete === true && KeyCount === 0)
+      ? note(`${ends}. It holds no lock, and its client must create a new session`)
+      : loses(
+          `${ends}, and may hold a lock. To find out, the swap needs a token with session:read on this node, and all keys ` +
+            'must be in phase mirror or later',
+        );
+  });
 }
 
 /** Whether these findings stop a swap. */

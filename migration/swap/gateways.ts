@@ -1,3 +1,4 @@
+import type { Holder } from './findings.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import type { HostFacts } from '../operators/host-facts.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
@@ -47,6 +48,18 @@ export class Gateways {
       : err(`${this.#gateway}: ${status} ${text.slice(0, 300)}`);
   }
 
+  /** The sessions on this host with their locks, by the first token that may see them. Empty: no token may. */
+  async holders(tokens: readonly string[]): Promise<readonly Holder[]> {
+    for (const token of tokens) {
+      const answer = await this.#ask('GET', '/v1/grapevine/locks', token);
+      const all =
+        answer.ok && answer.value.status === 200 ? (JSON.parse(answer.value.text) as readonly Holder[]) : [];
+      const own = all.filter(({ Node }) => Node.toLowerCase() === this.#config.nodeName.toLowerCase());
+      if (own.length > 0) return own;
+    }
+    return [];
+  }
+
   /** Those that the token may not write. */
   async denied(token: string, writes: readonly Write[]): Promise<Result<readonly Write[], string>> {
     const denied: Write[] = [];
@@ -67,10 +80,10 @@ export class Gateways {
   }
 
   async #ask(
-    method: 'PUT' | 'POST',
+    method: 'GET' | 'PUT' | 'POST',
     path: string,
     token: string,
-    content: object,
+    content?: object,
   ): Promise<Result<{ readonly status: number; readonly text: string }, string>> {
     if (this.#gateway === undefined) await this.choose();
     const gateway = this.#gateway;
@@ -81,7 +94,7 @@ export class Gateways {
       method,
       path,
       headers,
-      body: Buffer.from(JSON.stringify(content)),
+      body: content && Buffer.from(JSON.stringify(content)),
       blocksMs: undefined,
     };
     const answer = await this.#client.ask(gateway, request, answerMsMax, 'once');

@@ -150,6 +150,11 @@ export class RunningAgent {
     return refusal;
   }
 
+  /** The operator's token first, then the agent's own. */
+  get tokens(): readonly string[] {
+    return this.#tokens;
+  }
+
   async #ask(
     method: string,
     path: string,

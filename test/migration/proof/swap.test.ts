@@ -175,7 +175,7 @@ describeRealConsul("the swap of Consul's agents for light agents", () => {
     });
     const { code, stderr } = await host.run();
     expect(stderr).toContain('Loss: service "app-mesh-sidecar-proxy" is left behind');
-    expect(stderr).toMatch(/Loss: session .* ends with Consul's node/);
+    expect(stderr).toMatch(/Loss: session "leader" ends with Consul's agent, and may hold a lock/);
     expect([code, readdirSync(host.consul.dataDir)]).toEqual([3, files]);
 
     await ask(host, `session/destroy/${ID}`, {});
@@ -183,7 +183,7 @@ describeRealConsul("the swap of Consul's agents for light agents", () => {
     expect(await host.run('-dry-run')).toEqual({
       code: 0,
       stdout: 'h-passthrough can be swapped, with 2 services and 2 checks.\n',
-      stderr: '',
+      stderr: expect.stringMatching(/^Warning: .* NXDOMAIN for h-passthrough\.node\.consul.*\n$/),
     });
   });
 
