@@ -36,7 +36,7 @@ export async function copyFromConsul(options: CopyOptions): Promise<CopySummary>
     throw new ConnectionError(
       'refused',
       `the gateway already mirrors ${others}, and this source is ${options.sourceId}. ` +
-        `If it is the same cluster with other servers, say --source-id ${state.otherSources[0] ?? ''}`,
+        `If it is the same cluster with other servers, give "grapevine migrate copy" -source-id ${state.otherSources[0] ?? ''}`,
     );
   }
   const run = new CopyRun(options, state, decodeCursor(state.cursors[cursorName]));

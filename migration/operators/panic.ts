@@ -4,6 +4,7 @@ import { authorityOf, type PhaseRule } from '../../src/state/migration/phases.ts
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { PanickedRules } from '../fleet/panicked-rules.ts';
 import { ruleAt, type ReplicaPhases } from '../fleet/replica-phases.ts';
+import { indexFallsText } from '../steps/phase-order.ts';
 
 const answerMsMax = 5000;
 
@@ -31,6 +32,7 @@ export async function panic(
   const here = phases.rules.filter(
     (rule) => rule.prefix.startsWith(prefix) && authorityOf(rule.phase) === 'here',
   );
+  const fall = rules.some(({ phase }) => phase === 'local-reads') ? `. Note: ${indexFallsText}` : '';
   return {
     status: 200,
     body: {
@@ -39,8 +41,8 @@ export async function panic(
       stillHere: here.map((rule) => ({ kind: rule.of, prefix: rule.prefix, phase: rule.phase })),
       message:
         here.length === 0
-          ? 'everything below the prefix goes to Consul'
-          : `prefixes that the gateways own need a rollback first: "grapevine migrate phase PREFIX ${wayBack(here)}", then panic again`,
+          ? `everything below the prefix goes to Consul${fall}`
+          : `prefixes that the gateways own need a rollback first: "grapevine migrate phase PREFIX ${wayBack(here)}", then panic again${fall}`,
     },
   };
 }

@@ -38,6 +38,28 @@ export function subjectsOf(
 }
 
 /**
+ * Adds the zones below the subjects that have another owner than the zone around them. Only its owner can make the step of a
+ * zone, so such a zone gets a rule of its own. It goes first, and the step of the prefix around it then leaves it alone.
+ */
+export function withZones(
+  subjects: readonly Subject[],
+  zones: readonly { readonly prefix: string; readonly owner: string }[],
+): readonly Subject[] {
+  const innerFirst = zones.toSorted((a, b) => b.prefix.length - a.prefix.length);
+  const foreign = innerFirst.filter(({ prefix, owner }) => {
+    const around = innerFirst.find((zone) => zone.prefix !== prefix && prefix.startsWith(zone.prefix));
+    const isBelow = subjects.some(
+      (each) => each.kind === 'kv' && each.prefix !== prefix && prefix.startsWith(each.prefix),
+    );
+    return isBelow && around?.owner !== owner;
+  });
+  const others = subjects.filter(
+    (each) => each.kind !== 'kv' || foreign.every(({ prefix }) => prefix !== each.prefix),
+  );
+  return [...foreign.map(({ prefix }) => ({ kind: 'kv', prefix }) as const), ...others];
+}
+
+/**
  * The next step toward a phase; undefined: all subjects are there. The one that is farthest away moves first, so that no
  * cutover happens before everything has reached `local-reads`.
  */
@@ -90,4 +112,19 @@ export function remedyOf({ name, state }: Gate): 'rehearse' | 'verify' | 'wait' 
   if (name === 'rollback-rehearsed' || name === 'report-rehearsed') return 'rehearse';
   if (name === 'report-sweep') return 'verify';
   return state === 'unknown' || passing.has(name) ? 'wait' : 'operator';
+}
+
+export interface FinishedFacts {
+  readonly rules: readonly Record<keyof RuleAt, string>[];
+  readonly source?: { readonly acl?: string } | null;
+  readonly ownAcls?: boolean;
+}
+
+/** Whether a status shows a migration that needs Consul no more: everything is `final`, and the ACLs are imported. */
+export function isFinishedStatus({ rules, source, ownAcls }: FinishedFacts): boolean {
+  return (
+    rules.some(({ kind }) => kind === 'catalog') &&
+    rules.every(({ prefix, phase }) => phase === 'final' || prefix === rehearsalPrefix) &&
+    (ownAcls === true || source?.acl === 'off')
+  );
 }

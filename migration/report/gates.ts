@@ -386,20 +386,25 @@ function completeGate(report: Report): Gate {
 }
 
 function rehearsedGate(report: Report, { rehearsed }: GateLimits): Gate {
-  return gate('rehearsed', 'Rehearsed rollback', rehearsed ? 'in this term, each rule' : null, () => {
-    const { phases: rules } = report.run;
-    const rehearsals = report.operations?.rehearsals;
-    if (rules === undefined || rehearsals === null || rehearsals === undefined)
-      return { state: 'unknown', observed: 'not known' };
-    if (rules.length === 0) return { state: 'unknown', observed: 'no rule' };
-    const missing = rules.filter(
-      (rule) => !rehearsals.some((each) => isSameRule(each, rule) && each.term === rule.term),
-    );
-    if (missing.length === 0)
-      return { state: 'green', observed: `${count(rules.length)} of ${count(rules.length)}` };
-    const why = '`grapevine migrate rehearse` does it.';
-    return { state: 'red', observed: `not for ${missing.map(ruleName).join(', ')}`, why };
-  });
+  return gate(
+    'rehearsed',
+    'Rehearsed rollback',
+    rehearsed ? 'a rehearsal since the last cutover or rollback' : null,
+    () => {
+      const { phases: rules } = report.run;
+      const rehearsals = report.operations?.rehearsals;
+      if (rules === undefined || rehearsals === null || rehearsals === undefined)
+        return { state: 'unknown', observed: 'not known' };
+      if (rules.length === 0) return { state: 'unknown', observed: 'no rule' };
+      const missing = rules.filter(
+        (rule) => !rehearsals.some((each) => isSameRule(each, rule) && each.term === rule.term),
+      );
+      if (missing.length === 0)
+        return { state: 'green', observed: `${count(rules.length)} of ${count(rules.length)}` };
+      const why = '`grapevine migrate rehearse` does it.';
+      return { state: 'red', observed: `not for ${missing.map(ruleName).join(', ')}`, why };
+    },
+  );
 }
 
 function sameTermGate(report: Report, { sameTerm }: GateLimits): Gate {

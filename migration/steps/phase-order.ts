@@ -18,6 +18,11 @@ export function orderProblem(what: string, { phase: from, rule }: RuleBefore, to
   return `phases change one step at a time: ${what} is in phase ${from}, and can go to ${ways.join(' or ')}`;
 }
 
+/** For every step back from `local-reads`. */
+export const indexFallsText =
+  "indexes fall back to Consul's. Blocking queries return at once and continue. Clients that store the highest index, such as " +
+  'consul-replicate, skip all later changes until you reset their stored index';
+
 /** What a step does, in words. */
 export function actionsOf(of: MigrationKind, from: Phase, to: Phase): readonly string[] {
   const actions: string[] = [];
@@ -50,6 +55,7 @@ export function actionsOf(of: MigrationKind, from: Phase, to: Phase): readonly s
     actions.push("sampled reads are compared with the gateways' results");
   if (to === 'local-reads' && from === 'shadow') actions.push('the gateways serve reads');
   if (to === 'shadow' && from === 'local-reads') actions.push('Consul serves reads');
+  if (from === 'local-reads' && authorityOf(to) === 'source') actions.push(indexFallsText);
   if (to === 'passthrough') actions.push('everything goes to Consul; replication ends');
   if (to === 'final')
     actions.push('reverse replication ends: a rollback is no longer possible without a new copy');

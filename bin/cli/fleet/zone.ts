@@ -196,6 +196,9 @@ export function ownerName({ Owner, OwnerID }: Pick<ZoneRow, 'Owner' | 'OwnerID'>
 }
 
 export function causeText({ Cause, By, Reason }: ZoneRow): string {
+  const step = Reason.startsWith('migration: ') ? printable(Reason.slice('migration: '.length)) : undefined;
+  if (step !== undefined && Cause === 'taken-back') return `migrated from Consul (${step})`;
+  if (step !== undefined && Cause === 'lent') return `Consul is authoritative (since the step to ${step})`;
   const by = By === '' ? '' : ` by ${By}`;
   return `${Cause}${by}${Reason === '' ? '' : `: ${printable(Reason)}`}`;
 }

@@ -60,6 +60,9 @@ export function registerFinish(migrate: Command): void {
       .addOption(boolFlag('yes', 'Do not ask.'))
       .addOption(boolFlag('json', 'Print the steps that were made as JSON, and the progress on stderr.'))
       .addOption(listFlag('skip', 'gate', 'Continue although this gate is not green. Needs -reason.'))
+      .addOption(
+        listFlag('without', 'gateway', 'Do not wait for this gateway, which is down. Needs -reason.'),
+      )
       .addOption(textFlag('reason', 'text', 'Why. Kept with each rule.')),
   )
     .addHelpText(
@@ -101,6 +104,12 @@ async function finish(runner: StepRunner, flags: FinishFlags): Promise<void> {
     throw new CommandFailure(
       `The gateways no longer need Consul, but you skipped ${[...skipped].join(', ')}. What these gates named is lost when ` +
         'Consul stops: "grapevine migrate plan" lists it',
+    );
+  }
+  if (before.source?.acl === 'allow' || before.source?.acl === 'deny') {
+    runner.say(
+      'Delete the migration token now: it was imported with all other tokens, and may still write everything. ' +
+        '"grapevine acl token list" shows its accessor, and "grapevine acl token delete -accessor-id ID" deletes it.',
     );
   }
   // A secondary's Consul asks its primary about tokens.

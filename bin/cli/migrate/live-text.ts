@@ -1,3 +1,7 @@
+import { isFinishedStatus } from '../../../migration/operators/run-steps.ts';
+import { defaultTokenAdvice } from '../../../migration/acl/verdicts-gate.ts';
+import { nodeNameText, swapOrderText } from '../../../migration/swap/swap-order.ts';
+import { indexFallsText } from '../../../migration/steps/phase-order.ts';
 import type { HostCounts } from '../../../migration/operators/hosts.ts';
 import type { Plan } from '../../../migration/operators/plan.ts';
 import type { RehearsalReport } from '../../../migration/operators/rehearse.ts';
@@ -92,6 +96,9 @@ export function renderStep(report: StepReport): string {
       return `  ${warns ? '!  ' : gateMark(state)} ${name}: ${detail}${passed}`;
     }),
     ...(report.dryRun ? ['would:', ...report.actions.map((each) => `  - ${each}`)] : []),
+    ...(report.result === 'done' && report.actions.includes(indexFallsText)
+      ? [`  note: ${indexFallsText}`]
+      : []),
     ...report.waitingFor.map(({ gateway, why }) => `  waiting for ${gateway}: ${why}`),
     ...(report.heldMs === null ? [] : [`  writes were paused for ${report.heldMs} ms`]),
     report.message,
@@ -134,8 +141,11 @@ function gateMark(state: string): string {
 export function renderStatus(body: StatusBody, nowMs: number): string {
   if (body.rules.length === 0) return 'Nothing is migrated: no rules.';
   const head = [
-    `Consul: ${body.source === null ? 'not identified yet' : `${body.source.id}, timeline ${body.source.timeline}`}`,
-    `Copier: ${body.runner ?? 'none: no gateway that lives has Consul configured'}`,
+    ...(isFinishedStatus(body)
+      ? ['The migration is finished. The gateways do not use Consul, and there is no rollback.']
+      : []),
+    `Consul: ${body.source === null ? 'not identified yet' : body.source.id + (body.source.timeline === 0 ? '' : `, restored or replaced ${count(body.source.timeline, 'time')}`)}`,
+    `Copier: ${body.runner ?? 'none: no gateway that is alive has migration.source'}`,
     `Rehearsed: ${rehearsed(body.rehearsal, nowMs)}`,
     ...hostLines(body.hosts),
     ...rightsLines(body),
@@ -290,6 +300,12 @@ function progressOf({ name, tail, repairs, reverse, phase }: RuleStatus & { read
   return parts.length === 0 ? '' : `${name}: ${parts.join(', ')}`;
 }
 
+/** For remarks whose names do not explain themselves. */
+const remarkTexts: Readonly<Record<string, string>> = {
+  'refused-by-1.21.5': 'keys with characters that Consul 1.21.5 refuses in URLs (the gateways accept them)',
+  'outer-space': 'keys that begin or end with a space',
+};
+
 export function renderPlan(plan: Plan): string {
   const { source, sample } = plan;
   return [
@@ -316,12 +332,20 @@ export function renderPlan(plan: Plan): string {
       : ['Who uses what:', ...usageLines(plan.usage, 5).map((line) => `  ${printable(line)}`)]),
     'Biggest prefixes:',
     ...plan.prefixes.map(({ prefix, keys }) => `  ${String(keys).padStart(9)}  ${printable(prefix)}`),
+    ...(plan.sessions === 0
+      ? []
+      : [`Locks: ${swapOrderText} "grapevine assess" lists the locks with their hosts.`]),
+    `Names: ${nodeNameText('NAME')}.`,
+    ...(plan.access.some((line) => line.startsWith('Consul has ACLs'))
+      ? [`Default token: ${defaultTokenAdvice}.`]
+      : []),
     ...(plan.remarks.length === 0
       ? []
       : [
           'Needs attention:',
           ...plan.remarks.map(
-            ({ what, count: n, some }) => `  ${what}: ${n}, ${some.map(printable).join(', ')}`,
+            ({ what, count: n, some }) =>
+              `  ${remarkTexts[what] ?? what}: ${n}, ${some.map(printable).join(', ')}`,
           ),
         ]),
     ...(Object.keys(plan.refusedEndpoints).length === 0

@@ -1,8 +1,14 @@
 import type { Command } from 'commander';
-import { subjectsOf } from '../../../migration/operators/run-steps.ts';
+import {
+  isFinishedStatus,
+  subjectsOf,
+  type FinishedFacts,
+  type RuleAt,
+} from '../../../migration/operators/run-steps.ts';
+import { finishedText } from '../../../src/state/migration/commands.ts';
 import { phases } from '../../../src/state/migration/phases.ts';
 import { addClientFlags } from '../../../compat/cli/shared/client-flags.ts';
-import { Misuse } from '../../../compat/cli/shared/failure.ts';
+import { CommandFailure, Misuse } from '../../../compat/cli/shared/failure.ts';
 import { boolFlag, durationFlag, listFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
 import { runSteps, type StepRunner, type StepFlags } from './step-runner.ts';
 
@@ -33,6 +39,9 @@ export function registerRun(migrate: Command): void {
         ),
       )
       .addOption(listFlag('skip', 'gate', 'Continue although this gate is not green. Needs -reason.'))
+      .addOption(
+        listFlag('without', 'gateway', 'Do not wait for this gateway, which is down. Needs -reason.'),
+      )
       .addOption(textFlag('reason', 'text', 'Why. Kept with each rule.'))
       .addOption(
         textFlag(
@@ -66,5 +75,10 @@ async function runCommand(run: StepRunner, prefixes: readonly string[], flags: R
   const kind = (['kv', 'catalog'] as const).find((each) => each === flags.kind);
   if (kind !== flags.kind) throw new Misuse('-kind must be kv or catalog');
   if (kind === 'catalog' && prefixes.length > 0) throw new Misuse('the catalog has no prefixes');
-  await run.all(subjectsOf(await run.rules(), prefixes, kind), to);
+  const status = await run.ask<Omit<FinishedFacts, 'rules'> & { readonly rules: readonly RuleAt[] }>(
+    'GET',
+    'status',
+  );
+  if (isFinishedStatus(status) && to !== 'final') throw new CommandFailure(`Refused: ${finishedText}`);
+  await run.all(subjectsOf(status.rules, prefixes, kind), to);
 }

@@ -4,12 +4,15 @@ import {
   nextStep,
   remedyOf,
   subjectText,
+  withZones,
   type RuleAt,
   type Subject,
 } from '../../../migration/operators/run-steps.ts';
 import { isEqual, type Verification } from '../../../migration/report/fleet/verification.ts';
 import type { Gate } from '../../../migration/gates/gates.ts';
 import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
+import { indexFallsText } from '../../../migration/steps/phase-order.ts';
+import type { ZoneRow } from '../../../compat/fleet/fleet-json.ts';
 import { systemClock } from '../../../migration/ports/clock.ts';
 import { duration, terminalText } from '../../../compat/cli/terminal/format.ts';
 import { phases, type Phase } from '../../../src/state/migration/phases.ts';
@@ -21,6 +24,7 @@ import { renderRehearsal, renderVerification } from './live-text.ts';
 export interface StepFlags extends ClientFlags {
   readonly yes?: boolean;
   readonly skip?: readonly string[];
+  readonly without?: readonly string[];
   readonly reason?: string;
   readonly hold?: string;
   readonly evidence?: string;
@@ -30,8 +34,13 @@ export interface StepFlags extends ClientFlags {
 
 const pollMs = 1000;
 const patienceMsDefault = 120_000;
-/** While a run waits, it says so at most this often. */
-const tellEveryMs = 10_000;
+/** While a run waits for the same gates, it repeats them with their progress: first after this time, then ever more rarely. */
+const [retellMsFirst, retellMsMax] = [30_000, 3_600_000];
+
+/** What a gateway, or the connection to it, says while a server restarts or a group elects its leader. */
+const passingTrouble =
+  /no leader|No cluster leader|leader of the zone|leadership|taken over this task|cannot be reached|a step is being made|in phase \S+ already|not as it was|no answer in time|connection (refused|reset)|ECONN|socket hang up|EOF|no live gateway|try again/i;
+
 /** A cutover that is called off changes nothing, and the cause is often gone a moment later. */
 const attemptsMax = 3;
 
@@ -43,6 +52,7 @@ export class StepRunner {
   readonly #flags: StepFlags;
   readonly #confirmed = new Set<Phase>();
   readonly #warned = new Set<string>();
+  #hasReachedGateway = false;
 
   constructor(flags: StepFlags) {
     this.#api = new Api(flags);
@@ -59,29 +69,70 @@ export class StepRunner {
   }
 
   async all(subjects: readonly Subject[], to: Phase): Promise<void> {
-    for (;;) {
-      const next = nextStep(await this.rules(), subjects, to);
-      if (!next.ok) throw new CommandFailure(next.error);
-      if (next.value === undefined) break;
-      const { from } = await this.untilGreen(next.value);
-      if (phases.indexOf(from) < phases.indexOf(to)) await this.confirm(next.value.phase, subjects);
-      await this.#make(next.value);
-    }
+    while (await this.#despiteElections(() => this.#next(subjects, to)));
     this.say(`Done. In phase ${to}: ${subjects.map(subjectText).join(', ')}.`);
+  }
+
+  /** Repeats work that a restart or an election has interrupted. The work must begin by reading the present state. */
+  async #despiteElections<T>(work: () => Promise<T>): Promise<T> {
+    const patienceMs = this.#flags.patience ?? patienceMsDefault;
+    let first: number | undefined;
+    for (let said = ''; ; await systemClock.sleep(pollMs)) {
+      try {
+        return await work();
+      } catch (error) {
+        if (!(error instanceof CommandFailure) || error instanceof Stopped) throw error;
+        const leftMs = (first ??= performance.now()) + patienceMs - performance.now();
+        if (!this.#hasReachedGateway || !passingTrouble.test(error.message) || leftMs <= 0) throw error;
+        if (error.message !== said)
+          this.say(
+            `Waiting for up to ${duration(leftMs)}: ${error.message.replace('Error migrating: ', '')}`,
+          );
+        said = error.message;
+      }
+    }
+  }
+
+  /** Makes the next step. False: there is none. */
+  async #next(subjects: readonly Subject[], to: Phase): Promise<boolean> {
+    const zones = (await this.ask<readonly ZoneRow[]>('GET', '/v1/grapevine/zones'))
+      .filter(({ ExternalNodes }) => !ExternalNodes)
+      .map(({ Prefix, OwnerID }) => ({ prefix: Prefix, owner: OwnerID }));
+    const next = nextStep(await this.rules(), withZones(subjects, zones), to);
+    if (!next.ok) throw new Stopped(next.error);
+    if (next.value === undefined) {
+      await this.#untilLastApplied();
+      return false;
+    }
+    const { from } = await this.untilGreen(next.value);
+    if (phases.indexOf(from) < phases.indexOf(to)) await this.confirm(next.value.phase, subjects);
+    await this.#make(next.value);
+    return true;
+  }
+
+  /** A later step has a gate for this. The last step asks that gate in a dry run of its reverse. */
+  async #untilLastApplied(): Promise<void> {
+    const last = this.steps.at(-1);
+    if (last?.result !== 'waiting') return;
+    const { gates } = await this.#step({ ...last, phase: last.from }, true);
+    const late = gates.find(({ name, state }) => name === 'gateways-act-on-this-step' && state !== 'green');
+    if (late !== undefined) throw new CommandFailure(`${last.message}. Then try again`);
   }
 
   async #make(step: RuleAt): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
       const report = await this.#step(step, false);
-      const { result, from, to, heldMs, message } = report;
-      if (result === 'done') {
+      const { result, from, to, heldMs, message, actions } = report;
+      if (result === 'done' || result === 'waiting') {
         this.steps.push(report);
         this.say(
           `${subjectText(step)}: ${from} -> ${to}${heldMs === null ? '' : `, writes paused for ${heldMs} ms`}`,
         );
+        if (actions.includes(indexFallsText)) this.#warnOnce(indexFallsText);
         return;
       }
-      if (result === 'waiting' || attempt === attemptsMax) throw new CommandFailure(message);
+      if (passingTrouble.test(message) && !heldMs) throw new CommandFailure(message);
+      if (attempt === attemptsMax) throw new Stopped(message);
       this.say(`${subjectText(step)}: ${message}. Trying again`);
       await this.untilGreen(step);
     }
@@ -90,7 +141,8 @@ export class StepRunner {
   /** @throws CommandFailure at a gate that needs an operator, or when nothing changes any more */
   async untilGreen(step: RuleAt): Promise<StepReport> {
     const tried = new Set<string>();
-    let last = { text: '', sinceMs: 0, toldMs: -Infinity };
+    let last = { text: '', sinceMs: 0 };
+    let told = { names: '', atMs: 0, againMs: 0 };
     for (;;) {
       const report = await this.#step(step, true);
       const blocking = report.gates.filter(
@@ -112,13 +164,18 @@ export class StepRunner {
         continue;
       }
       const [text, nowMs] = [blocking.map(gateLine).join('\n'), performance.now()];
-      if (text !== last.text) last = { ...last, text, sinceMs: nowMs };
+      if (text !== last.text) last = { text, sinceMs: nowMs };
       const patienceMs = this.#flags.patience ?? patienceMsDefault;
       if (nowMs - last.sinceMs > patienceMs)
         throw stopped(step, blocking, `Nothing has changed for ${duration(patienceMs)}. Fix that`);
-      if (nowMs - last.toldMs >= tellEveryMs) {
-        last.toldMs = nowMs;
-        this.say(`${subjectText(step)}: waiting before ${step.phase}\n${text}`);
+      const names = blocking.map(({ name }) => name).join();
+      if (names !== told.names || nowMs - told.atMs >= told.againMs) {
+        const againMs = names === told.names ? Math.min(2 * told.againMs, retellMsMax) : retellMsFirst;
+        told = { names, atMs: nowMs, againMs };
+        const left = duration(patienceMs - (nowMs - last.sinceMs));
+        this.say(
+          `${subjectText(step)}: waiting before ${step.phase}; stops in ${left} unless there is progress\n${text}`,
+        );
       }
       await systemClock.sleep(pollMs);
     }
@@ -134,14 +191,16 @@ export class StepRunner {
     this.say(`Comparing ${subjectText(subject)} with Consul`);
     const { kind, prefix } = subject;
     const found = await this.ask<Verification>('PUT', 'verify', kind === 'kv' ? { kind, prefix } : { kind });
-    if (!isEqual(found)) throw new CommandFailure(renderVerification(found));
+    if (!isEqual(found)) throw new Stopped(renderVerification(found));
   }
 
   #warn(gates: readonly Gate[]): void {
-    for (const { detail, warns } of gates) {
-      if (warns === true && !this.#warned.has(detail)) this.say(`Warning: ${detail}`);
-      this.#warned.add(detail);
-    }
+    for (const { detail, warns } of gates) if (warns === true) this.#warnOnce(detail);
+  }
+
+  #warnOnce(text: string): void {
+    if (!this.#warned.has(text)) this.say(`Warning: ${text}`);
+    this.#warned.add(text);
   }
 
   /** Asks once for each of the two phases that are hard to undo. */
@@ -160,16 +219,31 @@ export class StepRunner {
   }
 
   #step({ kind, prefix, phase }: RuleAt, dryRun: boolean): Promise<StepReport> {
-    const { skip, reason, hold, evidence } = this.#flags;
-    return this.ask<StepReport>('PUT', 'step', { kind, prefix, phase, dryRun, skip, reason, hold, evidence });
+    const { skip, without, reason, hold, evidence } = this.#flags;
+    return this.ask<StepReport>('PUT', 'step', {
+      kind,
+      prefix,
+      phase,
+      dryRun,
+      skip,
+      without,
+      reason,
+      hold,
+      evidence,
+    });
   }
 
   /** `what`: a path below `/v1/grapevine/migration/`, or one that starts with a slash. */
-  ask<T>(method: string, what: string, body?: object): Promise<T> {
+  async ask<T>(method: string, what: string, body?: object): Promise<T> {
     const path = what.startsWith('/') ? what : `/v1/grapevine/migration/${what}`;
-    return during('Error migrating', this.#api.own<T>(method, path, body));
+    const answer = await during('Error migrating', this.#api.own<T>(method, path, body));
+    this.#hasReachedGateway = true;
+    return answer;
   }
 }
+
+/** Waiting does not help: the operator has to act. */
+class Stopped extends CommandFailure {}
 
 function gateLine({ name, detail }: Gate): string {
   return `  ${name}: ${detail}`;
@@ -177,7 +251,7 @@ function gateLine({ name, detail }: Gate): string {
 
 function stopped(step: RuleAt, gates: readonly Gate[], advice: string): CommandFailure {
   const next = `${advice} and run this command again, or accept a gate's risk with "-skip GATE -reason TEXT".`;
-  return new CommandFailure(
+  return new Stopped(
     terminalText(
       [`Stopped: ${subjectText(step)} cannot go to ${step.phase}.`, ...gates.map(gateLine), next].join('\n'),
     ),

@@ -35,7 +35,10 @@ export const declarations: Readonly<Record<string, Declaration>> = {
   'GET status': read('gateways, groups, prefixes of zones, and counters'),
   'GET members': read('names and addresses of gateways'),
   'GET why/kv/': read('the writer, owner and version of one key', 'key:read'),
-  'GET locks': { requires: 'token', reveals: 'sessions, and the keys that they hold' },
+  'GET locks': {
+    requires: 'token',
+    reveals: 'sessions, the keys that they hold, and the number of those keys',
+  },
   'GET snapshot': {
     requires: ['acl:write'],
     reveals: 'all data and all secrets, whatever else the token may read',

@@ -1,4 +1,5 @@
 import { isCatalog, Kind } from '../../../src/state/kinds.ts';
+import { rehearsalPrefix } from '../../../src/state/migration/phases.ts';
 import type { Caller } from '../../acl/access-control.ts';
 import { externalNodes } from '../../../src/state/zones/zones.ts';
 import type { FleetOutcome, FleetPort, ReplayResult } from '../../fleet/fleet-port.ts';
@@ -22,8 +23,12 @@ function listRoute({ query }: ApiRequest, { agent }: RouteContext): RouteResult 
   return json(sortedZones(agent.fleet).map(zoneRow), query.has('pretty'));
 }
 
+/** Without the zone of a migration's rehearsal: a zone cannot be removed, and no client uses that one. */
 export function sortedZones(fleet: FleetPort): ReturnType<FleetPort['zones']> {
-  return fleet.zones().toSorted((a, b) => (a.prefix < b.prefix ? -1 : 1));
+  return fleet
+    .zones()
+    .filter(({ prefix }) => prefix !== rehearsalPrefix)
+    .toSorted((a, b) => (a.prefix < b.prefix ? -1 : 1));
 }
 
 /** The prefix of the zone in a body: `Prefix`, or the zone of external nodes with `"ExternalNodes": true`. */

@@ -1,8 +1,10 @@
 import type { OriginId } from '../../crdt/log-entry.ts';
+import { getAcl } from '../acl/values.ts';
 import { Kind } from '../kinds.ts';
 import { migrationSource, phaseRules, PhaseTable, ruleKey, sourceKey } from './rules.ts';
 import {
   authorityOf,
+  clientRules,
   isRehearsalRule,
   phases,
   type MigrationCommand,
@@ -58,6 +60,7 @@ function makeStep(scope: WriteScope, context: MigrationContext, command: Migrati
   const before = held ?? (of === 'kv' && !isRehearsalRule(command) ? table.enclosing(prefix) : undefined);
   const problem =
     stale(command, held) ??
+    finishedProblem(scope, table, command) ??
     orderProblem(command, held, before?.phase) ??
     fenceProblem(scope, context, command, before?.phase);
   if (problem !== undefined) return problem;
@@ -94,6 +97,23 @@ function stale(
     `${ruleText(of, prefix)} is not as it was when this was asked for (step ${expectStep}): ${now}`,
     409,
   );
+}
+
+export const finishedText =
+  'the migration is finished, and cannot be rolled back: Consul has had no writes, sessions or ACL changes since. Nothing was changed';
+
+function finishedProblem(
+  { view }: WriteScope,
+  { rules, catalog }: PhaseTable,
+  command: MigrationStep,
+): Refusal | undefined {
+  const isFinished =
+    catalog !== undefined &&
+    clientRules(rules).every(({ phase }) => phase === 'final') &&
+    (migrationSource(view)?.acl === 'off' || getAcl(view, 'bootstrap', '') !== undefined);
+  return isFinished && command.phase !== 'final' && !isRehearsalRule(command)
+    ? refused(finishedText, 409)
+    : undefined;
 }
 
 /** `before`: the present phase of the prefix; undefined when no migration covers it. */
@@ -174,7 +194,7 @@ function planGrants(
   const name = JSON.stringify(foreign.zone.value.prefix);
   return refused(
     `the zone ${name} lies below ${JSON.stringify(prefix)} and belongs to another gateway ` +
-      `(${foreign.zone.value.ownerId}): delegate it to this one, or give it a rule of its own first`,
+      'or group, so it needs a step of its own first: "grapevine migrate run" makes the steps of all zones',
     409,
   );
 }

@@ -50,7 +50,7 @@ describeRealConsul('a copy from a real Consul with ACLs', () => {
   });
 
   test('with a token that cannot see the servers, the user must name the cluster', async () => {
-    await expect(copy(limited, new MemoryTarget())).rejects.toThrow('--source-id');
+    await expect(copy(limited, new MemoryTarget())).rejects.toThrow(' -source-id');
   });
 
   test('keys that the token may read and the source deleted are deleted', async () => {

@@ -103,7 +103,7 @@ describe('the guards of a copy', () => {
         otherSources: ['dc1-old'],
       }),
     });
-    await expect(copy(source, other)).rejects.toThrow('--source-id dc1-old');
+    await expect(copy(source, other)).rejects.toThrow(' -source-id dc1-old');
   });
 
   test('an interrupted copy commits what is done', async () => {

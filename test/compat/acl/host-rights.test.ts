@@ -1,0 +1,60 @@
+import { expect, test } from '@jest/globals';
+import fc from 'fast-check';
+import { callerWith } from '../../../compat/acl/access-control.ts';
+import { authorizerOf, describedAuthorizer, type Authorizer } from '../../../compat/acl/authorizer.ts';
+import { parseRules } from '../../../compat/acl/rules.ts';
+import { hostAuthorizer, hostRights } from '../../../compat/light/host-rights.ts';
+import { must } from '../../../src/kernel/assert.ts';
+
+function rightsOf(text: string, defaultPolicy: 'allow' | 'deny' = 'allow'): Authorizer {
+  const rules = parseRules(text);
+  if (!rules.ok) throw new Error(rules.error);
+  return authorizerOf([rules.value], defaultPolicy);
+}
+
+const host = { node: 'h', needsNames: false };
+
+test('a rule for half a UTF-8 character covers every name that begins with that byte', () => {
+  const rights = rightsOf(String.raw`key_prefix "a\xc3" { policy = "deny" }`);
+  expect(['aé', 'aü/x', 'ab', 'a€'].map((key) => rights.allows('key', key, 'read'))).toEqual([
+    false,
+    false,
+    true,
+    true,
+  ]);
+  expect(rights.allowsKeyTree('a')).toBe(false);
+});
+
+test('a light agent gets the verdicts of the gateway, and an unattached agent of release 0.3 never more', () => {
+  const name = fc.constantFrom('', 'a', 'ab', 'abc', 'é', 'éa', 'b');
+  const rule = fc.tuple(
+    fc.constantFrom('service', 'service_prefix'),
+    name,
+    fc.constantFrom('deny', 'read', 'write'),
+  );
+  const property = fc.property(
+    fc.array(rule),
+    fc.constantFrom('allow', 'deny'),
+    name,
+    (rules, policy, asked) => {
+      const rights = rightsOf(
+        rules.map(([block, of, level]) => `${block} "${of}" { policy = "${level}" }`).join('\n'),
+        policy,
+      );
+      const told = hostRights(callerWith(rights, 'accessor'), host, 0);
+      const isAllowed = rights.allows('service', asked, 'write');
+      expect(must(hostAuthorizer(told)).allows('service', asked, 'write')).toBe(isAllowed);
+      expect(
+        describedAuthorizer(must(told.rights ?? undefined)).allows('service', asked, 'write') && !isAllowed,
+      ).toBe(false);
+    },
+  );
+  fc.assert(property, { seed: 47 });
+});
+
+test('the response names no key or service of the rules, and tells when the token expires', () => {
+  const rights = rightsOf('key "payroll" { policy = "deny" } service "payroll" { policy = "deny" }');
+  const told = hostRights(callerWith(rights, 'accessor', 5000), host, 1000);
+  expect(JSON.stringify(told)).not.toContain('payroll');
+  expect(told.expiresInMs).toBe(4000);
+});
