@@ -16,6 +16,7 @@ import { consulVersion, startRealConsul, type RealConsul } from '../test/support
 import { until } from '../test/support/until.ts';
 import { residentMib } from './memory.ts';
 import { fill } from './migration/keys.ts';
+import { GatewayList } from '../compat/light/gateway-list.ts';
 
 // What a light agent costs its host, beside a real Consul client agent, and what many of them cost one gateway.
 
@@ -212,7 +213,7 @@ async function loadFigures(gateway: AgentProcess): Promise<void> {
     const state = hostState(n);
     let generation = 0;
     return new GatewayLink({
-      gateways: [gateway.url],
+      gateways: new GatewayList({ seeds: () => [gateway.url] }),
       datacenter: 'dc1',
       calls: new GatewayClient(undefined),
       state: () => state,

@@ -98,7 +98,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'grapevine.mass_failure_percent': [
     'If more than this share of the light agents of a gateway, and at least 10, fall silent at once, they keep their last ' +
       'state for up to 5 minutes. `100` turns this off.',
-    '`30`',
+    '`90`',
   ],
   'grapevine.auto_group': [
     'Whether the servers that found a datacenter with a `bootstrap_expect` of 3 or more become a group. Without it one of them owns all keys, and needs no majority.',

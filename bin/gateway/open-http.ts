@@ -20,6 +20,13 @@ import { openUi } from './open-ui.ts';
 import { otherDatacenter } from '../../compat/fleet/other-datacenter.ts';
 import { logDefect } from './log-defect.ts';
 import type { Sharing } from '../../compat/sharing/open-sharing.ts';
+import type { DispatcherOptions, ForwardRequest } from '../../compat/http/dispatcher-options.ts';
+import {
+  hostBytesMax,
+  parseSettings,
+  settingsHeader,
+  type HostSettings,
+} from '../../compat/light/host-settings.ts';
 
 export interface HttpParts {
   readonly config: AgentConfig;
@@ -37,6 +44,9 @@ export interface HttpParts {
   readonly requestLimits: () => RequestLimitsConfig;
 }
 
+/** The hosts of a fleet have few different settings. */
+const knownSettingsMax = 64;
+
 /** The HTTP API; it listens nowhere yet. */
 export function openHttp(parts: HttpParts): HttpServer {
   const { config, context, live, agent, replica, log, logging, fleet, interceptor, access, holds } = parts;
@@ -53,6 +63,41 @@ export function openHttp(parts: HttpParts): HttpServer {
   const { reads, rights } = parts.sharing;
   let hasPeers = fleet.members('lan').length > 1;
   fleet.onMembersChanged(() => (hasPeers = fleet.members('lan').length > 1));
+  const forwarder =
+    (translates: boolean) =>
+    (datacenter: string): ForwardRequest | undefined => {
+      const forward = otherDatacenter(fleet, datacenter);
+      return (
+        forward &&
+        (async (request) => forOwnClients(await forward(rights.requestAbroad(request)), request, translates))
+      );
+    };
+  const hostOptions = (host: HostSettings, isAttached: boolean): Partial<DispatcherOptions> => {
+    const { translateWanAddrs } = host;
+    const limit = (name: 'kvValueBytesMax' | 'txnBytesMax'): number =>
+      Math.min(host[name], Math.max(context.limits[name], isAttached ? hostBytesMax : 0));
+    const sizes = { kvValueBytesMax: limit('kvValueBytesMax'), txnBytesMax: limit('txnBytesMax') };
+    return {
+      context: { ...context, limits: { ...context.limits, ...sizes }, translateWanAddrs },
+      datacenterForwarder: forwarder(translateWanAddrs),
+      responseHeaders: translateWanAddrs ? { [translationHeader]: 'true' } : {},
+      ...(isAttached && { blockEndpoints: [], mayWrite: () => true }),
+    };
+  };
+  const knownSettings = new Map<string, Partial<DispatcherOptions> | undefined>();
+  const ofHost: DispatcherOptions['ofHost'] = ({ headers }) => {
+    const given = headers[settingsHeader];
+    if (typeof given !== 'string' || given.length > 200) return undefined;
+    const [text = '', attachment = ''] = given.split(';');
+    const isAttached = context.lightAgents?.attachments.has(attachment) === true;
+    const key = `${isAttached} ${text}`;
+    if (!knownSettings.has(key)) {
+      if (knownSettings.size >= knownSettingsMax) knownSettings.clear();
+      const host = parseSettings(text);
+      knownSettings.set(key, host && hostOptions(host, isAttached));
+    }
+    return knownSettings.get(key);
+  };
   const dispatcher = new Dispatcher({
     routes: routeTable,
     context,
@@ -67,14 +112,8 @@ export function openHttp(parts: HttpParts): HttpServer {
     confirm: (scope) => reads.confirm(scope),
     catchUp: (scopes) => fleet.catchUp(scopes),
     fromCopy: (asked, options) => reads.answer(asked, options),
-    datacenterForwarder: (datacenter) => {
-      const forward = otherDatacenter(fleet, datacenter);
-      return (
-        forward &&
-        (async (request) =>
-          forOwnClients(await forward(rights.requestAbroad(request)), request, config.translateWanAddrs))
-      );
-    },
+    datacenterForwarder: forwarder(config.translateWanAddrs),
+    ofHost,
     access,
     random: Math.random,
     responseHeaders: {

@@ -15,6 +15,7 @@ import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import { coordinateOrigin } from '../../src/state/catalog/coordinates.ts';
 import type { ReadView } from '../../src/state/store.ts';
+import { fleetProbes, knownGateways, regionPeers } from '../../compat/light/gateway-facts.ts';
 
 export interface LightAgentParts {
   readonly config: AgentConfig;
@@ -56,7 +57,9 @@ export function openLightAgents(parts: LightAgentParts): LightAgents {
     problem: () => problemOf(fleet),
     coordinate: () => (config.gossip.disableCoordinates ? undefined : ownCoordinate(fleet)),
     eventsAtSource: () => interceptor.proxiesUnknownPath?.('/v1/event/list') === true,
-    liveGateways: () => new Set(fleet.members('lan').flatMap((each) => (isLive(each) ? each.facts.id : []))),
+    gateways: () => knownGateways(fleet),
+    peers: () => regionPeers(fleet),
+    ...fleetProbes(replica, loop, fleet),
     ownsCatalog: () => fleet.ownsCatalog(),
     massFailureShare: config.massFailurePercent / 100,
     criticalMsMax: config.join.reconnectMsMax,

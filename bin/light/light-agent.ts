@@ -26,7 +26,7 @@ import { listen, tlsOnReload } from '../gateway/listeners.ts';
 import { logDefect } from '../gateway/log-defect.ts';
 import { ownApi } from '../gateway/own-api.ts';
 import { gatewayAccess } from '../../compat/light/host/gateway-access.ts';
-import { GatewayClient } from '../../compat/light/host/gateway-client.ts';
+import { GatewayClient, resolveSeed, seedNames } from '../../compat/light/host/gateway-client.ts';
 import { GatewayProxy, type OwnAnswer } from '../../compat/light/host/gateway-proxy.ts';
 import { HostStore } from '../../compat/light/host/host-store.ts';
 import { openLightDns } from './light-dns.ts';
@@ -34,6 +34,7 @@ import { openLightHttp } from './light-http.ts';
 import { openLightMetrics } from '../../compat/light/host/light-metrics.ts';
 import { lightCluster, lightSelf } from '../../compat/light/host/light-self.ts';
 import { remoteAliases } from '../../compat/light/host/remote-aliases.ts';
+import { GatewayList } from '../../compat/light/gateway-list.ts';
 
 /** A light agent whose checks run. It publishes nothing before `attach`, and opens no port before `listen`. */
 export interface LightAgent extends RunningAgent {
@@ -68,8 +69,8 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
   const tokens = agentTokens(options.config);
   let config: AgentConfig = { ...options.config, acl: tokens.inSettings(options.config.acl) };
   const log = logging.log.child({ name: 'agent' });
-  const client = new GatewayClient(config.gatewayTls);
-  const store = new HostStore(config);
+  const client = new GatewayClient(config.gatewayTls, seedNames(config.gateways));
+  const store = new HostStore(config, log);
   const { plaintextProblem } = config;
   if (plaintextProblem !== undefined) {
     // Release 0.3 ignored the setting. A host that has attached before must not fail at its upgrade.
@@ -81,7 +82,12 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
   }
   const gateway = gatewayFacts(() => config, store.nodeId, options.version);
   const link: GatewayLink = new GatewayLink({
-    gateways: config.gateways,
+    gateways: new GatewayList({
+      seeds: () => config.gateways,
+      resolve: resolveSeed,
+      kept: store.kept('gateways'),
+    }),
+    secret: store.kept('secret'),
     datacenter: config.datacenter,
     calls: client,
     state: () => hostState(local.published(), (name) => tokens.get(name)),
@@ -100,6 +106,7 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
     client,
     link,
     nodeName: config.nodeName,
+    settings: { ...config.limits, translateWanAddrs: config.translateWanAddrs },
     usesCache: config.http.useCache,
     responseHeaders: config.http.responseHeaders,
   });
@@ -158,13 +165,13 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
     };
     const loaded = await loadAgentConfig(config.loadOptions);
     if (!loaded.ok) return failed(renderProblems(loaded.error.problems));
-    const next = reloaded(before, loaded.value);
+    const next = { ...reloaded(before, loaded.value), given: loaded.value.given };
     if (plaintextProblem === undefined && loaded.value.plaintextProblem !== undefined)
       return failed(loaded.value.plaintextProblem);
     const tls = await tlsOnReload(next);
     if (!tls.ok) return failed(tls.error);
     try {
-      client.renewTls(next.gatewayTls);
+      client.renewTls(next.gatewayTls, seedNames(next.gateways));
     } catch (error) {
       return failed((error as Error).message);
     }
@@ -172,6 +179,7 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
     const outcome = await local.reload(next);
     if (outcome.kind === 'refused') return failed(outcome.message);
     tokens.reload(loaded.value);
+    if (next.gateways.join() !== before.gateways.join()) link.rechoose();
     // Tokens may be all that has changed.
     await link.changed();
     logging.level = next.log.level;
@@ -202,7 +210,13 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
     logs: logging,
     metrics,
     host: hostFacts(config.dataDir ?? '/'),
-    self: lightSelf(() => config, gateway, local, link),
+    self: lightSelf(
+      () => config,
+      gateway,
+      local,
+      link,
+      () => store.unsaved,
+    ),
   };
   let isAttaching = false;
   const stop = async (leaving: boolean): Promise<void> => {
@@ -255,7 +269,13 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
       });
       try {
         await listen(http, config, log);
-        const dns = await openLightDns(config, view, proxy, log);
+        const dns = await openLightDns(
+          config,
+          view,
+          proxy,
+          log,
+          () => config.given.dns_config?.use_cache === true,
+        );
         serving = { http, dns, watches: new Watches(ownApi(http.serveForwarded), log) };
       } catch (error) {
         await http.close(0);

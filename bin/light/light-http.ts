@@ -19,6 +19,7 @@ import type { ReadView } from '../../src/state/store.ts';
 import { logDefect } from '../gateway/log-defect.ts';
 import type { GatewayProxy } from '../../compat/light/host/gateway-proxy.ts';
 import { forwarding, lightRoutes } from '../../compat/light/host/light-routes.ts';
+import { translationHeader } from '../../compat/fleet/wan-answers.ts';
 
 export interface LightHttpParts {
   readonly config: AgentConfig;
@@ -53,7 +54,10 @@ export function openLightHttp(parts: LightHttpParts): HttpServer {
     freshness: () => ({ knownLeader: link.gateway !== undefined, lastContactMs: 0 }),
     access,
     random: Math.random,
-    responseHeaders: config.http.responseHeaders,
+    responseHeaders: {
+      ...config.http.responseHeaders,
+      ...(config.translateWanAddrs && { [translationHeader]: 'true' }),
+    },
     blockEndpoints: config.http.blockEndpoints,
     mayWrite: writeAccess(config.http.allowWriteHttpFrom),
     onDefect: (error, path) => logDefect(log, 'in a route', error, { path: shownUrl(path) }),

@@ -79,7 +79,7 @@ export async function undo(
 async function openStore(config: AgentConfig, waitMs: number): Promise<HostStore> {
   for (const dueMs = performance.now() + waitMs; ; await delay(retryMs)) {
     try {
-      return new HostStore(config);
+      return new HostStore(config, { debug: ignore, info: ignore, warn: ignore, error: ignore });
     } catch (error) {
       if (!(error instanceof UnusableDatabaseError)) throw error;
       if (performance.now() >= dueMs) throw new StartupError(error.message);
@@ -105,3 +105,6 @@ function registrationsIn({ view }: HostStore, config: AgentConfig, ofNode: strin
     })),
   };
 }
+
+/** An undo only reads the agent's database. */
+function ignore(): void {}

@@ -40,6 +40,7 @@ export const reloadableKeys: readonly string[] = [
   'verify_outgoing',
   'verify_server_hostname',
   'enable_agent_tls_for_checks',
+  'grapevine.gateways',
   'grapevine.gateway_tls_server_name',
 ];
 
@@ -84,7 +85,9 @@ export function reloaded(running: AgentConfig, read: AgentConfig): AgentConfig {
     checks: { ...running.checks, discardOutput: read.checks.discardOutput, agentTls: read.checks.agentTls },
     dns: { ...read.dns, domain: running.dns.domain, altDomain: running.dns.altDomain },
     httpsTls: read.httpsTls,
-    gatewayTls: running.gatewayTls && (read.gatewayTls ?? running.gatewayTls),
+    // Only a restart turns a gateway into a light agent, or back.
+    gateways: running.gateways.length > 0 && read.gateways.length > 0 ? read.gateways : running.gateways,
+    gatewayTls: read.gatewayTls ?? running.gatewayTls,
     log: { ...running.log, level: read.log.level },
     limits: {
       ...running.limits,

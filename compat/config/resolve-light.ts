@@ -17,7 +17,7 @@ export function resolveLight(settings: Settings, isServer: boolean): Light {
   const {
     gateways: given = [],
     gateway_tls_server_name: serverName,
-    mass_failure_percent: percent = 30,
+    mass_failure_percent: percent = 90,
   } = set.grapevine ?? {};
   const key = 'grapevine.gateways';
   if (percent < 1 || percent > 100) {

@@ -9,6 +9,7 @@ import { serverTags } from '../agent/server-tags.ts';
 import type { AgentConfig } from '../config/agent-config.ts';
 import type { GatewayFacts } from '../routes/context.ts';
 import { followsOf } from '../../src/state/sharing/settings.ts';
+import { agentTags } from '../light/gateway-facts.ts';
 
 /** What this gateway tells the other members about itself. */
 export function selfFacts(
@@ -27,6 +28,7 @@ export function selfFacts(
     region: config.region,
     tags: {
       ...serverTags({ gateway, bootstrap, acls, ...wanPort }),
+      ...agentTags(config),
       ...(acls ? { [serverTag]: config.server ? '1' : '0' } : {}),
       ...(config.server || config.devMode ? {} : { [seatTag]: noSeat }),
     },

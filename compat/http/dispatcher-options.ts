@@ -1,3 +1,4 @@
+import type { IncomingMessage } from 'node:http';
 import type { RouteContext } from '../routes/context.ts';
 import type { Route } from '../routes/route.ts';
 import type { ApiRequest, Read, Reply } from '../wire/http.ts';
@@ -23,6 +24,8 @@ export interface DispatcherOptions extends ResultSenderOptions {
   readonly mayWrite: (remoteAddress: string) => boolean;
   /** limits.request_limits: counts a request, and returns its refusal if it is over the limit. */
   readonly overLimit?: (request: ApiRequest) => Reply | undefined;
+  /** The options that replace these for a request of a light agent. Equal settings give the same object. */
+  readonly ofHost?: ((req: IncomingMessage) => Partial<DispatcherOptions> | undefined) | undefined;
   /** migration.page_hosts: names under which browsers may open this gateway's own pages. */
   readonly pageHosts?: readonly string[];
   readonly onRequest?: (route: Route | undefined, method: string) => void;

@@ -56,9 +56,11 @@ export class Dispatcher {
   readonly #options: DispatcherOptions;
   readonly #router: Router;
   readonly #sender: ResultSender;
-  readonly #parsing = new ParsingLimits();
+  readonly #parsing: ParsingLimits;
+  readonly #forHosts = new WeakMap<object, Dispatcher>();
 
-  constructor(options: DispatcherOptions) {
+  constructor(options: DispatcherOptions, parsing = new ParsingLimits()) {
+    this.#parsing = parsing;
     this.#options = options;
     this.#router = new Router(options.routes);
     this.#sender = new ResultSender(options);
@@ -123,7 +125,15 @@ export class Dispatcher {
   }
 
   /** Answers a request for an endpoint. */
-  serve(exchange: Exchange, { route, path, rest, rawQuery }: Endpoint): void {
+  serve(exchange: Exchange, endpoint: Endpoint): void {
+    const own = this.#options.ofHost?.(exchange.req);
+    if (own === undefined) return this.#serve(exchange, endpoint);
+    const dispatcher = this.#forHosts.get(own) ?? new Dispatcher({ ...this.#options, ...own }, this.#parsing);
+    this.#forHosts.set(own, dispatcher);
+    return dispatcher.#serve(exchange, endpoint);
+  }
+
+  #serve(exchange: Exchange, { route, path, rest, rawQuery }: Endpoint): void {
     const { req } = exchange;
     const { context, blockEndpoints } = this.#options;
     const method = req.method ?? '';

@@ -8,12 +8,12 @@ import {
   type AttachedNodeCommand,
   type HostEntries,
 } from '../../src/state/catalog/attached-nodes.ts';
-import { checkValue } from '../../src/state/catalog/catalog.ts';
+import { checkValue, getNodeById, nodeValue } from '../../src/state/catalog/catalog.ts';
 import type { Coordinate } from '../../src/state/catalog/coordinates.ts';
 import { catalogKey } from '../../src/state/catalog/key.ts';
 import type { CommandOutcome, Propose } from '../../src/state/command.ts';
 import type { Row, RowView } from '../../src/state/store.ts';
-import { aliveHealth, deadHealth } from '../agent/own-catalog-entries.ts';
+import { aliveHealth } from '../agent/own-catalog-entries.ts';
 import type { RunnerPorts } from '../checks/runner-ports.ts';
 import type { UserEvent } from '../events/user-event.ts';
 import {
@@ -29,9 +29,14 @@ import {
   type AttachRequest,
   type HeartbeatRequest,
   type HostState,
+  type Peers,
 } from './protocol.ts';
 import { RecentEvents } from './recent-events.ts';
+import { failedHealth } from './stranded-hosts.ts';
 import { massFailureMsMax, SilentHosts } from './silent-hosts.ts';
+import type { Fitness } from './fitness.ts';
+import { isSecretOf, publishedEntries, secretDigest } from './host-secret.ts';
+import { generationOf } from '../../src/state/catalog/own-node-version.ts';
 
 export interface AttachmentsOptions {
   readonly view: RowView;
@@ -45,6 +50,7 @@ export interface AttachmentsOptions {
   /** This gateway's, which its hosts borrow. Undefined: coordinates are disabled. */
   readonly coordinate: () => Coordinate | undefined;
   readonly eventsAtSource: () => boolean;
+  readonly peers: () => Peers;
   /** See `SilentHosts`. */
   readonly massFailureShare: number;
   /** An id that nobody can guess. */
@@ -70,6 +76,11 @@ interface Attachment {
   /** A comparison with the catalog is queued. */
   isComparing: boolean;
   eventsSent: number;
+  peersSent?: Peers;
+  readonly digest: string | undefined;
+  /** Why the token lacked `node:write` when it was last checked. */
+  tokenProblem: string | undefined;
+  isCheckingToken: boolean;
 }
 
 /** A host could otherwise use up the generations of its name with one request. */
@@ -82,6 +93,10 @@ const roundTripMs = 600;
 /** So many attachments are written at once: enough to share commits, and too few to hold up the writes of clients. */
 const attachingMax = 128;
 const turnMsMax = answerMsMax / 2;
+
+/** A host with its secret waits this long for its token to be resolved. */
+const resolveMsMax = 500;
+const unresolved = Symbol('unresolved');
 
 const busy: Answer = {
   kind: 'refused',
@@ -99,8 +114,15 @@ export class Attachments {
   readonly #turns = new Slots(attachingMax);
   readonly #events = new RecentEvents();
 
-  constructor(options: AttachmentsOptions) {
+  readonly #fitness: Fitness;
+  /** The hosts whose failure is being written. */
+  readonly #failing = new Set<string>();
+  #peers: Peers;
+
+  constructor(options: AttachmentsOptions, fitness: Fitness) {
     this.#options = options;
+    this.#fitness = fitness;
+    this.#peers = options.peers();
     this.#silent = new SilentHosts(options.massFailureShare);
   }
 
@@ -151,18 +173,34 @@ export class Attachments {
     const problem =
       this.#options.problem() ??
       (datacenter === this.#options.datacenter
-        ? tokenProblem(writeProblem(await resolve(token), [['node', node]]))
+        ? undefined
         : `this gateway is in datacenter ${JSON.stringify(this.#options.datacenter)}, the agent in ` +
           `${JSON.stringify(datacenter)}: correct datacenter or grapevine.gateways`);
     if (problem !== undefined) return { kind: 'refused', problem };
+    const isProved = isSecretOf(view, node, request.secret);
+    const resolution = await (isProved ? this.#inTime(resolve(token)) : resolve(token));
+    const why =
+      resolution === unresolved
+        ? 'the permissions of the token are not known yet'
+        : tokenProblem(writeProblem(resolution, [['node', node]]));
+    const isPending = resolution === unresolved || resolution.kind === 'unavailable';
+    const kept = why !== undefined && isProved ? publishedEntries(view, node) : undefined;
+    if (why !== undefined && (kept === undefined || !isSameHost(state, kept)))
+      return { kind: 'refused', problem: why };
     const next = (): number => highestGeneration(rowsOfNode(view, node)) + 1;
     if (generation > Math.min(next() + generationStepMax, generationMax))
       return { kind: 'generation', next: next() };
-    const admitted = await admittedEntries(view, state, resolve);
+    const admitted: Admitted =
+      kept === undefined || why === undefined
+        ? await admittedEntries(view, state, resolve)
+        : { entries: withCheckStates(kept, state), blocked: [{ what: 'node', id: node, why }], isPending };
     const { entries } = admitted;
+    const secret = isProved || request.secret === undefined ? request.secret : newId();
+    const standing = { digest: secret && secretDigest(secret), tokenProblem: isPending ? undefined : why };
+    const sameId = getNodeById(view, state.node.id);
     const borrowed = coordinate();
     const outcome = await this.#propose({
-      ...publishing('attach', generation, entries),
+      ...publishing('attach', generation, entries, standing),
       ...(borrowed && { coordinate: borrowed }),
     });
     if (outcome.kind === 'refused') {
@@ -181,6 +219,8 @@ export class Attachments {
       entries,
       received: 0,
       isComparing: false,
+      isCheckingToken: false,
+      ...standing,
       eventsSent,
     };
     this.#drop(this.#byNode.get(key));
@@ -189,7 +229,60 @@ export class Attachments {
     this.#silent.heard(key);
     // Writes of the previous gateway may have been merged in the same commit.
     this.#compare(attachment);
-    return this.#answer(attachment, admitted);
+    if (sameId !== undefined && sameId.key !== key) void this.#removeOldName(nodeValue(sameId).node, request);
+    return { ...this.#answer(attachment, admitted), secret };
+  }
+
+  #inTime<T>(work: T | Promise<T>): Promise<T | typeof unresolved> {
+    return new Promise((resolve, reject) => {
+      const cancel = this.#options.ports.setTimer(resolveMsMax, () => resolve(unresolved));
+      Promise.resolve(work).then(resolve, reject).finally(cancel);
+    });
+  }
+
+  /** Removes the critical node of a host that was renamed. Its id is no proof, so it needs that node's secret or `node:write`. */
+  async #removeOldName(node: string, { secret, token }: AttachRequest): Promise<void> {
+    const { view, resolve } = this.#options;
+    const generation = highestGeneration(rowsOfNode(view, node));
+    if (attachedHealth(view, node) === undefined) return;
+    if (isSecretOf(view, node, secret) || writeProblem(await resolve(token), [['node', node]]) === undefined)
+      await this.#propose({ kind: 'attached-node', op: 'remove', node, generation });
+  }
+
+  /** Ends the secret of a live host, and with it the attachment, at whichever gateway. With a valid token the host attaches again. */
+  async revoke(node: string): Promise<void> {
+    const health = attachedHealth(this.#options.view, node);
+    if (health === undefined) return;
+    const { secretDigest: digest, ...rest } = checkValue(health);
+    if (digest === undefined) return;
+    this.#drop(this.#byNode.get(catalogKey(node)));
+    await this.#propose({
+      kind: 'attached-node',
+      op: 'fail',
+      generation: generationOf(health),
+      health: rest,
+    });
+  }
+
+  isAttached(key: string): boolean {
+    return this.#byNode.has(key);
+  }
+
+  /** Whether this is the id of a present attachment. */
+  has(id: string): boolean {
+    return this.#byId.has(id);
+  }
+
+  /** Finds a deleted or narrowed token before the host needs it. */
+  async #checkToken(attachment: Attachment): Promise<void> {
+    if (attachment.isCheckingToken) return;
+    attachment.isCheckingToken = true;
+    const refusal = await this.#nodeRefusal(attachment).finally(() => (attachment.isCheckingToken = false));
+    const why = refusal?.blocked[0]?.why;
+    if (refusal?.isPending === true || why === attachment.tokenProblem || !this.#byId.has(attachment.id))
+      return;
+    attachment.tokenProblem = why;
+    this.#compare(attachment);
   }
 
   /** How long ago a host first attached; 0 for a new host. Events from before that are not replayed to it. */
@@ -204,6 +297,7 @@ export class Attachments {
     if (attachment === undefined) return detached;
     if (state !== undefined && !isSameHost(state, attachment.entries)) return detached;
     this.#silent.heard(attachment.key);
+    void this.#checkToken(attachment);
     if (state === undefined) return this.#answer(attachment, unchanged);
     return new Promise<Omit<Admitted, 'entries'>>((resolve, reject) => {
       const cancel = this.#options.ports.setTimer(answerMsMax - roundTripMs, () =>
@@ -247,13 +341,23 @@ export class Attachments {
   tick(): void {
     const { view, ports, log } = this.#options;
     const wasMassFailure = this.inMassFailure > 0;
-    for (const key of this.#silent.tick(ports.nowMs())) {
+    const peers = this.#options.peers();
+    if (peers.urls.join() !== this.#peers.urls.join()) this.#peers = peers;
+    for (const key of this.#silent.tick(ports.nowMs(), this.#fitness.isCutOff)) {
+      if (this.#failing.has(key)) continue;
       this.#drop(this.#byNode.get(key));
       const health = attachedHealth(view, key);
-      if (health === undefined) continue;
-      const { node } = checkValue(health);
-      log.warn({ node }, 'A light agent sends no heartbeats: its node is critical');
-      void this.#propose({ kind: 'attached-node', op: 'fail', health: deadHealth(node) });
+      if (health === undefined) {
+        this.#silent.forget(key);
+        continue;
+      }
+      log.warn({ node: checkValue(health).node }, 'A light agent sends no heartbeats: its node is critical');
+      this.#failing.add(key);
+      // The host is forgotten only once the catalog shows it as critical, so a refused write is repeated.
+      void this.#propose({ kind: 'attached-node', op: 'fail', health: failedHealth(health) }).then(() => {
+        this.#failing.delete(key);
+        this.nodeChanged(key);
+      });
     }
     if (wasMassFailure === this.inMassFailure > 0) return;
     if (wasMassFailure) return log.info({}, 'The mass failure of light agents is over');
@@ -315,7 +419,10 @@ export class Attachments {
   /** Gives the attachment up if a later one has written to the node. */
   async #publish(attachment: Attachment, retagged: readonly string[]): Promise<void> {
     const { generation, entries, key, id } = attachment;
-    const outcome = await this.#propose({ ...publishing('update', generation, entries), retagged });
+    const outcome = await this.#propose({
+      ...publishing('update', generation, entries, attachment),
+      retagged,
+    });
     if (outcome.kind === 'catalog' || !this.#byId.has(id)) return;
     this.#drop(attachment);
     this.nodeChanged(key);
@@ -327,11 +434,17 @@ export class Attachments {
     this.#byNode.delete(attachment.key);
   }
 
-  #answer(attachment: Attachment, { blocked, isPending }: Omit<Admitted, 'entries'>): Answer {
+  #answer(
+    attachment: Attachment,
+    { blocked, isPending }: Omit<Admitted, 'entries'>,
+  ): Extract<Answer, { kind: 'attached' }> {
     const events = this.#events.from(attachment.eventsSent);
     attachment.eventsSent = this.#events.end;
     const eventsAtSource = this.#options.eventsAtSource();
-    return { kind: 'attached', id: attachment.id, blocked, isPending, events, eventsAtSource };
+    const peers = attachment.peersSent === this.#peers ? undefined : this.#peers;
+    attachment.peersSent = this.#peers;
+    const news = { peers, hindrance: this.#fitness.hindrance, tokenProblem: attachment.tokenProblem };
+    return { kind: 'attached', id: attachment.id, blocked, isPending, events, eventsAtSource, ...news };
   }
 
   #propose(command: AttachedNodeCommand): Promise<CommandOutcome> {
@@ -339,8 +452,17 @@ export class Attachments {
   }
 }
 
-function publishing(op: 'attach' | 'update', generation: number, entries: HostEntries) {
-  const health = aliveHealth(entries.node.node);
+function publishing(
+  op: 'attach' | 'update',
+  generation: number,
+  entries: HostEntries,
+  standing: Pick<Attachment, 'digest' | 'tokenProblem'>,
+) {
+  const health = {
+    ...aliveHealth(entries.node.node),
+    ...(standing.digest !== undefined && { secretDigest: standing.digest }),
+    ...(standing.tokenProblem !== undefined && { lacksToken: true as const }),
+  };
   return { kind: 'attached-node', op, generation, entries, health, retagged: [] } as const;
 }
 

@@ -81,6 +81,7 @@ const attach = z.object({
   token: text,
   state,
   missedMs: count,
+  secret: z.optional(text),
   readsDigests: z.optional(z.boolean()),
   violatesTls: z.optional(z.boolean()),
 });

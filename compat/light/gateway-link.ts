@@ -10,18 +10,12 @@ import {
   type HostState,
   type SentEvent,
 } from './protocol.ts';
-
-/** `responds`: the gateway serves clients, though it takes no agents. */
-export interface Trouble {
-  readonly kind: 'trouble';
-  readonly problem: string;
-  readonly responds: boolean;
-}
+import { GatewayChoice, type Choice, type Ready, type Trouble } from './gateway-choice.ts';
+import type { GatewayList } from './gateway-list.ts';
 
 /** The requests of the protocol. Each resolves within `answerMsMax`. */
 export interface GatewayCalls {
-  /** Undefined: the gateway takes agents. */
-  ready(gateway: string): Promise<Trouble | undefined>;
+  readiness(gateway: string): Promise<Ready | Trouble>;
   attach(gateway: string, request: AttachRequest): Promise<Answer | Trouble>;
   heartbeat(gateway: string, request: HeartbeatRequest): Promise<Answer | Trouble>;
   /** Resolves with whether the node was removed. */
@@ -29,7 +23,9 @@ export interface GatewayCalls {
 }
 
 export interface GatewayLinkOptions {
-  readonly gateways: readonly string[];
+  readonly gateways: GatewayList;
+  /** See `AttachRequest.secret`. It is kept over restarts. */
+  readonly secret?: { get(): string | undefined; set(secret: string): void };
   readonly datacenter: string;
   readonly calls: GatewayCalls;
   readonly state: () => HostState;
@@ -55,13 +51,10 @@ type Waiter = (publication: Publication) => void;
 
 /** A gateway that restarts expects its hosts within 10 s. */
 const retries = { firstMs: 100, ceilingMs: 3000 };
-/** Gateways whose round trips differ by less than this share the hosts among them. */
-const equallyNearMs = 10;
-/** The gateway that has just failed is asked this much later than the others. */
-const penaltyMs = 500;
-/** How often an agent looks for a nearer gateway, and how much nearer that has to be. A move wakes the watchers of its services. */
-const rechooseMs = 300_000;
-const nearerMs = 50;
+/** An agent looks for a nearer or emptier gateway after one to two times this. A move wakes the watchers of its services. */
+const rechooseMs = 60_000;
+/** The pauses between searches for a refuge while no gateway is sound. */
+const searches = { firstMs: 400, ceilingMs: 8000 };
 
 const blockedChanges = {
   node: 'Node info update',
@@ -74,7 +67,11 @@ const stopped: Publication = { kind: 'failed', problem: 'the agent is stopping' 
 /** A light agent's side of the protocol: it attaches to the nearest gateway, publishes the host's node there, and moves on. */
 export class GatewayLink {
   readonly #options: GatewayLinkOptions;
+  readonly #choice: GatewayChoice;
   #gateway: string | undefined;
+  /** The gateway to move to. `isEscape`: the present one cannot serve. */
+  #next: { readonly gateway: string | undefined; readonly isEscape: boolean } | undefined;
+  #isSearching = false;
   /** Set during an attempt to attach, unless the one before has failed. */
   #choosing: Promise<unknown> | undefined;
   #attached: Attached | undefined;
@@ -91,6 +88,11 @@ export class GatewayLink {
 
   constructor(options: GatewayLinkOptions) {
     this.#options = options;
+    this.#choice = new GatewayChoice(
+      options.gateways,
+      (gateway) => options.calls.readiness(gateway),
+      options.ports,
+    );
     this.#eventsUpToMs = options.ports.nowMs();
   }
 
@@ -106,6 +108,26 @@ export class GatewayLink {
   /** Why the last attempt to attach has failed; undefined after a success, and before the first. */
   get problem(): string | undefined {
     return this.#problem;
+  }
+
+  /** The id of the present attachment. */
+  get attachment(): string | undefined {
+    return this.#attached?.id;
+  }
+
+  /** Why the host's token may no longer write its node. */
+  get tokenProblem(): string | undefined {
+    return this.#attached?.tokenProblem;
+  }
+
+  get knownGateways(): number {
+    return this.#options.gateways.all.length;
+  }
+
+  /** Chooses a gateway anew, because the seeds have changed. */
+  rechoose(): void {
+    this.#next = { gateway: undefined, isEscape: false };
+    this.#wake();
   }
 
   get eventsAtSource(): boolean {
@@ -194,37 +216,40 @@ export class GatewayLink {
 
   /** Without a gateway that takes agents, requests go to one that responds. */
   async #choose(failed: string | undefined): Promise<Choice> {
-    const choice = await this.#nearest((gateway) => (gateway === failed ? penaltyMs : 0));
+    const next = this.#next;
+    this.#next = undefined;
+    const refreshed = this.#options.gateways.refresh();
+    if (this.#gateway === undefined && next === undefined) await refreshed;
+    const choice = next?.gateway
+      ? { gateway: next.gateway }
+      : await this.#choice.nearest(this.#gateway, failed);
     const from = this.#gateway;
     this.#gateway = choice.gateway;
     if (from !== undefined && from !== choice.gateway) this.#options.onMoved?.(from, from === failed);
     return choice;
   }
 
-  /** Asks all gateways at once, so that silent ones cost no time. The first that is ready wins. */
-  #nearest(delayMs: (gateway: string) => number): Promise<Choice> {
-    const { gateways, calls, ports } = this.#options;
-    const troubles = new Map<string, Trouble>();
-    return new Promise((resolve) => {
-      const ask = async (gateway: string): Promise<void> => {
-        const trouble = await calls.ready(gateway);
-        if (trouble !== undefined) troubles.set(gateway, trouble);
-        if (trouble !== undefined && troubles.size < gateways.length) return;
-        for (const cancel of cancels) cancel();
-        resolve(trouble === undefined ? { gateway } : this.#withoutReady(troubles));
-      };
-      const cancels = gateways.map((gateway) => {
-        const afterMs = gateways.length === 1 ? 0 : delayMs(gateway) + ports.random() * equallyNearMs;
-        return ports.setTimer(afterMs, () => void ask(gateway));
-      });
-    });
+  /** Looks for a sound gateway for as long as the present one is hindered. If there is none, the agent stays. */
+  async #escape(gateway: string, why: string): Promise<void> {
+    const { ports, log } = this.#options;
+    const isHindered = (): boolean =>
+      this.#gateway === gateway && this.#attached?.hindrance !== undefined && !this.#isStopping;
+    this.#isSearching = true;
+    log.warn({ gateway, error: why }, 'The gateway cannot serve this host: looking for another');
+    for (let tries = 0; isHindered() && this.#next === undefined; tries++) {
+      const refuge = await this.#choice.refuge(gateway);
+      if (refuge !== undefined && isHindered()) this.#moveTo(refuge, true);
+      else
+        await new Promise<void>((resolve) =>
+          ports.setTimer(backoffMs(tries, searches, ports.random()), resolve),
+        );
+    }
+    this.#isSearching = false;
   }
 
-  #withoutReady(troubles: ReadonlyMap<string, Trouble>): Choice {
-    const responding = [...troubles].flatMap(([gateway, { responds }]) => (responds ? gateway : []));
-    const problems = this.#options.gateways.map((gateway) => `${gateway}: ${troubles.get(gateway)?.problem}`);
-    const gateway = responding.find((each) => each === this.#gateway) ?? responding[0];
-    return { gateway, problem: `no gateway takes this agent: ${problems.join('; ')}` };
+  #moveTo(gateway: string, isEscape: boolean): void {
+    this.#next = { gateway, isEscape };
+    this.#wake();
   }
 
   /** Returns why it has failed. */
@@ -242,6 +267,7 @@ export class GatewayLink {
         token: token(),
         state: state(),
         missedMs,
+        secret: this.#options.secret && (this.#options.secret.get() ?? ''),
         readsDigests: true,
         violatesTls: this.#options.violatesTls,
       });
@@ -255,17 +281,17 @@ export class GatewayLink {
   async #stay(gateway: string): Promise<boolean> {
     const { calls, state, token, ports, log } = this.#options;
     let rechooseAtMs = ports.nowMs() + rechooseMs * (1 + ports.random());
-    let isFar = false;
     for (let sentMs = ports.nowMs(); this.#attached !== undefined;) {
       const { id, isPending } = this.#attached;
-      if (!this.#isChanged && this.#waiting.length === 0)
+      if (!this.#isChanged && this.#waiting.length === 0 && this.#next === undefined)
         await this.#sleep(sentMs + heartbeatMs - ports.nowMs());
       if (this.#isStopping) return true;
-      if (isFar) break;
+      if (this.#next !== undefined) break;
       if (ports.nowMs() >= rechooseAtMs) {
-        rechooseAtMs += rechooseMs;
-        void this.#nearest((each) => (each === gateway ? 0 : nearerMs)).then((nearest) => {
-          isFar = nearest.problem === undefined && nearest.gateway !== gateway;
+        rechooseAtMs = ports.nowMs() + rechooseMs * (1 + ports.random());
+        void this.#choice.better(gateway).then((better) => {
+          if (better !== undefined && this.#gateway === gateway && this.isAttached)
+            this.#moveTo(better, false);
         });
       }
       const hasState = this.#isChanged || isPending;
@@ -285,7 +311,7 @@ export class GatewayLink {
       return false;
     }
     this.#attached = undefined;
-    return true;
+    return this.#next?.isEscape !== true;
   }
 
   /** The request that follows has all changes so far. Returns the time. */
@@ -297,8 +323,19 @@ export class GatewayLink {
 
   /** `eventsUpToMs`: events up to then had surely reached this gateway. */
   #accept(gateway: string, answer: Attached, hadState: boolean, eventsUpToMs: number): void {
-    const { onEvent, log } = this.#options;
+    const { onEvent, gateways, secret, log } = this.#options;
+    const { tokenProblem } = this;
     this.#attached = answer;
+    if (answer.secret !== undefined && answer.secret !== secret?.get()) secret?.set(answer.secret);
+    if (answer.peers !== undefined) gateways.learn(gateway, answer.peers);
+    if (answer.hindrance !== undefined && !this.#isSearching) void this.#escape(gateway, answer.hindrance);
+    if (answer.tokenProblem !== undefined && answer.tokenProblem !== tokenProblem)
+      log.warn(
+        { error: answer.tokenProblem },
+        'This host keeps its node, but can publish only the states of its checks',
+      );
+    // What was held back can be published now.
+    if (answer.tokenProblem === undefined && tokenProblem !== undefined) this.#isChanged = true;
     this.#eventsUpToMs = Math.max(this.#eventsUpToMs, eventsUpToMs);
     for (const event of answer.events) onEvent(event);
     if (hadState) {
@@ -331,7 +368,3 @@ export class GatewayLink {
     });
   }
 }
-
-type Choice =
-  | { readonly gateway: string; readonly problem?: undefined }
-  | { readonly gateway: string | undefined; readonly problem: string };

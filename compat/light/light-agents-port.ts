@@ -1,6 +1,6 @@
 import type { Caller } from '../acl/access-control.ts';
 import type { MemberInfo } from '../agent/agent-port.ts';
-import type { Answer, AttachRequest, HeartbeatRequest } from './protocol.ts';
+import type { Answer, AttachRequest, HeartbeatRequest, Readiness } from './protocol.ts';
 
 export type FoundName = { readonly Node: string; readonly Service?: string };
 
@@ -17,7 +17,11 @@ export type NameSearch = (
 export interface LightAgentsPort {
   /** Why this gateway takes no agents now; undefined if it does. */
   readonly problem: string | undefined;
+  readonly readiness: Readiness;
+  /** The hosts of the datacenter whose token has lost `node:write`. */
+  readonly lackingToken: readonly string[];
   readonly attachments: {
+    has(id: string): boolean;
     /** During a mass failure, the number of silent hosts that keep their last state; else 0. */
     readonly inMassFailure: number;
     /** The nodes of the agents that have `verify_outgoing` and use plain HTTP. */

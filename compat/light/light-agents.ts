@@ -1,8 +1,8 @@
 import type { Scheduler } from '../../src/kernel/scheduler.ts';
 import type { Steps } from '../../src/kernel/steps.ts';
-import { attachedNodes, isAttachedNode } from '../../src/state/catalog/attached-nodes.ts';
+import { attachedHealth, attachedNodes, isAttachedNode } from '../../src/state/catalog/attached-nodes.ts';
 import { serfHealth } from '../../src/state/catalog/find-check.ts';
-import { keySeparator } from '../../src/state/catalog/key.ts';
+import { catalogKey, keySeparator } from '../../src/state/catalog/key.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
@@ -12,8 +12,14 @@ import { Attachments, type AttachmentsOptions } from './attachments.ts';
 import type { LightAgentsPort, NameSearch } from './light-agents-port.ts';
 import { tickMs } from './silent-hosts.ts';
 import { StrandedHosts, type StrandedHostsOptions } from './stranded-hosts.ts';
+import { RecentValues } from '../../src/kernel/recent-values.ts';
+import { checkValue } from '../../src/state/catalog/catalog.ts';
+import { isGatewayVersion } from '../../src/state/catalog/own-node-version.ts';
+import { Fitness, type FitnessOptions } from './fitness.ts';
+import type { Readiness } from './protocol.ts';
 
-export interface LightAgentsOptions extends AttachmentsOptions, Omit<StrandedHostsOptions, 'monoMs'> {
+export interface LightAgentsOptions
+  extends AttachmentsOptions, Omit<FitnessOptions, 'ports'>, Omit<StrandedHostsOptions, 'monoMs'> {
   readonly view: ReadView;
   readonly onCommit: (listener: (touched: ReadonlySet<string>) => void) => () => void;
   readonly scheduler: Pick<Scheduler, 'run'>;
@@ -22,12 +28,21 @@ export interface LightAgentsOptions extends AttachmentsOptions, Omit<StrandedHos
 
 const nodeTopic = topic.node('');
 
+/** The health of so many hosts is derived again at each tick, so that it depends on no single event. */
+const reviewedPerTick = 50;
+/** For the names of hosts that have left. */
+const leftBytesMax = 4 * 1024 * 1024;
+
 /** A gateway's side of light agents: those attached to it, and the nodes of all others. Time and commits come through its options. */
 export class LightAgents implements LightAgentsPort {
   readonly attachments: Attachments;
   readonly searchNames: NameSearch;
   readonly #options: LightAgentsOptions;
   readonly #stranded: StrandedHosts;
+  readonly #fitness: Fitness;
+  readonly #lackingToken = new Map<string, string>();
+  readonly #left = new RecentValues<true>(leftBytesMax);
+  #toReview: string[] = [];
   #stopHearing = (): void => undefined;
   #cancelTick = (): void => undefined;
   #isStopped = false;
@@ -35,13 +50,22 @@ export class LightAgents implements LightAgentsPort {
   constructor(options: LightAgentsOptions) {
     this.#options = options;
     this.searchNames = options.searchNames;
-    this.attachments = new Attachments(options);
+    this.#fitness = new Fitness(options);
+    this.attachments = new Attachments(options, this.#fitness);
     this.#stranded = new StrandedHosts({ ...options, monoMs: () => options.ports.nowMs() });
   }
 
   /** The number of light agents in the datacenter, failed ones included. */
   get size(): number {
     return this.#stranded.size;
+  }
+
+  get readiness(): Readiness {
+    return { multiplexes: true, hosts: this.attachments.size, isSound: this.#fitness.isSound };
+  }
+
+  get lackingToken(): readonly string[] {
+    return [...this.#lackingToken.values()];
   }
 
   get problem(): string | undefined {
@@ -74,12 +98,23 @@ export class LightAgents implements LightAgentsPort {
   }
 
   forceLeave(node: string): Promise<void> | undefined {
-    return isAttachedNode(this.#options.view, node) ? this.#stranded.forceLeave(node) : undefined;
+    if (isAttachedNode(this.#options.view, node))
+      return this.#stranded.forceLeave(node) ?? this.attachments.revoke(node);
+    // As in Consul, a host that has left is still known. A gateway may have taken its name.
+    const isMember = this.#options.view.get(Kind.memberHealth, catalogKey(node, 'serfHealth'))?.value;
+    return this.#left.get(catalogKey(node)) && !isMember ? Promise.resolve() : undefined;
   }
 
   #changed(key: string): void {
     this.attachments.nodeChanged(key);
     this.#stranded.nodeChanged(key);
+    const { view } = this.#options;
+    const health = attachedHealth(view, key);
+    const { node = '', lacksToken = false } = health === undefined ? {} : checkValue(health);
+    if (lacksToken) this.#lackingToken.set(key, node);
+    else this.#lackingToken.delete(key);
+    const row = health ?? view.get(Kind.check, catalogKey(key, 'serfHealth'));
+    if (row?.value === null && isGatewayVersion(row)) this.#left.set(key, true, 100 + 2 * key.length);
   }
 
   /** Visits each node that has a service or a check. It skips from node to node, and keeps no cursor open while it pauses. */
@@ -99,8 +134,12 @@ export class LightAgents implements LightAgentsPort {
   #armTick(): void {
     this.#cancelTick = this.#options.ports.setTimer(tickMs, () => {
       this.#armTick();
+      this.#fitness.tick(this.size > 0);
       this.attachments.tick();
-      this.#stranded.tick();
+      this.#stranded.tick(this.#fitness.isCutOff);
+      if (this.#toReview.length === 0) this.#toReview = [...this.#stranded.keys];
+      for (const key of this.#toReview.splice(-reviewedPerTick))
+        if (!this.attachments.isAttached(key)) this.#changed(key);
     });
   }
 }

@@ -39,7 +39,24 @@ export interface HostState {
   readonly checks: readonly WithToken<CheckValue>[];
 }
 
+/** The response to `ready`. A gateway of release 0.3 sends `true`. */
+export interface Readiness {
+  readonly multiplexes?: true;
+  /** How many agents are attached. */
+  readonly hosts?: number;
+  /** See `Fitness`. */
+  readonly isSound?: boolean;
+}
+
+/** The APIs of a region's gateways. */
+export interface Peers {
+  readonly region: string;
+  readonly urls: readonly string[];
+}
+
 export interface AttachRequest {
+  /** From the last attachment, or ''. Agents of release 0.3 leave it out, and get none. */
+  readonly secret?: string | undefined;
   readonly datacenter: string;
   readonly generation: number;
   /** Needs `node:write`. */
@@ -82,6 +99,14 @@ export type Answer =
       readonly events: readonly SentEvent[];
       /** During a migration Consul has the events, and the agent forwards requests for their list. */
       readonly eventsAtSource: boolean;
+      /** Sent at the attachment. */
+      readonly secret?: string | undefined;
+      /** Sent at the attachment, and after a change. */
+      readonly peers?: Peers | undefined;
+      /** Why the agent should look for another gateway. */
+      readonly hindrance?: string | undefined;
+      /** Why the host's token may no longer write its node. */
+      readonly tokenProblem?: string | undefined;
     }
   /** The gateway does not have this attachment, or no longer. */
   | { readonly kind: 'detached' }

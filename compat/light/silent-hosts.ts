@@ -53,9 +53,9 @@ export class SilentHosts {
     this.#hosts.delete(node);
   }
 
-  /** Returns the hosts that have failed now, and forgets them. */
-  tick(nowMs: number): readonly string[] {
-    this.#runningMs += Math.min(nowMs - (this.#lastTickMs ?? nowMs), 2 * tickMs);
+  /** Returns the hosts that have failed, at every tick until they are forgotten. While `isPaused` silence does not count. */
+  tick(nowMs: number, isPaused: boolean): readonly string[] {
+    if (!isPaused) this.#runningMs += Math.min(nowMs - (this.#lastTickMs ?? nowMs), 2 * tickMs);
     this.#lastTickMs = nowMs;
     let [heard, silent] = [0, 0];
     for (const { heardMs, wasHeard } of this.#hosts.values()) {
@@ -72,7 +72,6 @@ export class SilentHosts {
       const limitMs = isHolding && wasHeard ? massFailureMsMax - tickMs : silenceMsMax + tickMs;
       if (this.#runningMs - heardMs >= limitMs) failed.push(node);
     }
-    for (const node of failed) this.#hosts.delete(node);
     return failed;
   }
 }

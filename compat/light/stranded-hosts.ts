@@ -2,20 +2,27 @@ import type { Logger } from '../../src/kernel/logger.ts';
 import { attachedHealth, highestGeneration, rowsOfNode } from '../../src/state/catalog/attached-nodes.ts';
 import { checkValue, getNode } from '../../src/state/catalog/catalog.ts';
 import { catalogKey } from '../../src/state/catalog/key.ts';
-import { isGatewayVersion } from '../../src/state/catalog/own-node-version.ts';
+import { generationOf, isGatewayVersion } from '../../src/state/catalog/own-node-version.ts';
 import type { Propose } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { Row, RowView } from '../../src/state/store.ts';
 import { deadHealth } from '../agent/own-catalog-entries.ts';
 import { silenceMsMax } from './protocol.ts';
+import type { CheckValue } from '../../src/state/values.ts';
+
+export interface KnownGateway {
+  readonly isLive: boolean;
+  /** Changes with each start. Undefined for a gateway of release 0.3. */
+  readonly process: string | undefined;
+}
 
 export interface StrandedHostsOptions {
   readonly view: RowView;
   readonly propose: Propose;
   /** Node id of the gateway that logged a row. */
   readonly writerOf: (row: Row) => string | undefined;
-  /** Node ids of the gateways that are alive, this one included. */
-  readonly liveGateways: () => ReadonlySet<string>;
+  /** By node id, this one included. */
+  readonly gateways: () => ReadonlyMap<string, KnownGateway>;
   /** Whether this gateway owns the zone of external nodes. */
   readonly ownsCatalog: () => boolean;
   /** `reconnect_timeout`. */
@@ -40,7 +47,9 @@ export class StrandedHosts {
   readonly #gatewayOf = new Map<string, string>();
   readonly #downSinceMs = new Map<string, number>();
   /** Gateways that have been down for long enough. */
-  readonly #failed = new Set<string>();
+  readonly #failed = new Map<string, { process: string | undefined; generations: Map<string, number> }>();
+  /** Hosts whose failed gateway has returned as a new process, with the generation of the attachment that ended with the old one. */
+  readonly #detached = new Map<string, number>();
   /** Nodes that are gone and still have rows, with the number of sweeps that found them so. */
   readonly #orphans = new Map<string, number>();
   #sweptMs: number;
@@ -53,6 +62,10 @@ export class StrandedHosts {
   /** The number of light agents in the datacenter. */
   get size(): number {
     return this.#gatewayOf.size;
+  }
+
+  get keys(): readonly string[] {
+    return [...this.#gatewayOf.keys()];
   }
 
   /** To be called after each commit that changed rows of a node, and at the start for each node that has rows. */
@@ -74,20 +87,28 @@ export class StrandedHosts {
     else if (!this.#orphans.has(key)) this.#orphans.set(key, 0);
   }
 
-  /** To be called every `tickMs`. */
-  tick(): void {
+  /** To be called every `tickMs`. A gateway that `isCutOff` takes no other gateway for failed. */
+  tick(isCutOff: boolean): void {
     const nowMs = this.#options.monoMs();
-    const live = this.#hosts.size === 0 ? undefined : this.#options.liveGateways();
+    const known = this.#hosts.size === 0 ? undefined : this.#options.gateways();
     for (const [gateway, keys] of this.#hosts) {
-      if (keys.size === 0 || live?.has(gateway) === true) {
+      const { isLive = false, process } = known?.get(gateway) ?? {};
+      if (keys.size === 0 || isLive) {
         if (!this.#downSinceMs.delete(gateway) && keys.size > 0) continue;
+        const failed = this.#failed.get(gateway);
+        if (failed?.process !== undefined && failed.process !== process)
+          for (const [key, generation] of failed.generations)
+            if (keys.has(key)) this.#detached.set(key, generation);
         this.#failed.delete(gateway);
         if (keys.size === 0) this.#hosts.delete(gateway);
       } else {
-        const sinceMs = this.#downSinceMs.get(gateway) ?? nowMs;
+        const sinceMs = isCutOff ? nowMs : (this.#downSinceMs.get(gateway) ?? nowMs);
         this.#downSinceMs.set(gateway, sinceMs);
         if (nowMs - sinceMs < silenceMsMax || this.#failed.has(gateway)) continue;
-        this.#failed.add(gateway);
+        const generations = new Map(
+          [...keys].map((key) => [key, highestGeneration(rowsOfNode(this.#options.view, key))]),
+        );
+        this.#failed.set(gateway, { process, generations });
         this.#options.log.warn(
           { gateway, nodes: keys.size },
           'The light agents of a failed gateway are critical',
@@ -100,25 +121,34 @@ export class StrandedHosts {
     if (this.#options.ownsCatalog()) this.#sweep();
   }
 
-  /** Removes a node that is critical. Like a live member of Consul's pool, a live host ignores this. */
-  forceLeave(node: string): Promise<void> {
+  /** Removes a node that is critical. Undefined: the host is alive. */
+  forceLeave(node: string): Promise<void> | undefined {
     const key = catalogKey(node);
-    return criticalHealth(this.#options.view, key) === undefined ? Promise.resolve() : this.#remove(key);
+    return criticalHealth(this.#options.view, key) && this.#remove(key);
   }
 
   #show(key: string, gateway: string): void {
-    const { view, propose, liveGateways } = this.#options;
+    const { view, propose, gateways } = this.#options;
     const health = attachedHealth(view, key);
     const shown = view.get(Kind.memberHealth, catalogKey(key, 'serfHealth'));
     if (health === undefined) return;
     const { node } = checkValue(health);
+    const generation = generationOf(health);
+    if (this.#detached.get(key) === generation && checkValue(health).status !== 'critical') {
+      // A living host would have attached again. Without this the node would pass until its gateway has waited for it.
+      return propose(
+        { kind: 'attached-node', op: 'fail', generation, health: failedHealth(health) },
+        () => {},
+      );
+    }
+    this.#detached.delete(key);
     if (!shown?.value) {
       if (this.#failed.has(gateway))
         propose({ kind: 'member-health', node, check: deadHealth(node) }, () => {});
     } else if (
       checkValue(shown).status === 'critical' &&
       !this.#failed.has(gateway) &&
-      liveGateways().has(gateway)
+      gateways().get(gateway)?.isLive === true
     ) {
       propose({ kind: 'member-health', node, check: undefined }, () => {});
     }
@@ -148,6 +178,12 @@ export class StrandedHosts {
       propose({ kind: 'attached-node', op: 'remove', node, generation }, () => resolve()),
     );
   }
+}
+
+/** The critical form of a host's serfHealth. The host keeps its secret. */
+export function failedHealth(health: Row): CheckValue {
+  const { node, secretDigest } = checkValue(health);
+  return { ...deadHealth(node), ...(secretDigest !== undefined && { secretDigest }) };
 }
 
 /** The serfHealth that clients see, if it is critical. */

@@ -57,6 +57,8 @@ export interface Execution {
   readonly near: string;
   /** What `_agent` stands for. Default: this gateway's node. */
   readonly agentNode?: string;
+  /** Default: the gateway's setting. */
+  readonly translateWanAddrs?: boolean | undefined;
   /** The address of the client, for queries that sort by `_ip`. */
   readonly clientIp: string;
   /** 0: all instances. */
@@ -176,9 +178,9 @@ export class PreparedQueries {
   async #failOver(
     nothing: Extract<Executed, { kind: 'done' }>,
     order: readonly string[],
-    { token, limit, consistency }: Execution,
+    { token, limit, consistency, translateWanAddrs = this.#ports.translateWanAddrs }: Execution,
   ): Promise<Executed> {
-    const { askOther, translateWanAddrs, random, after } = this.#ports;
+    const { askOther, random, after } = this.#ports;
     const { query } = nothing;
     const mode = consistency === 'default' ? '' : `?${consistency}`;
     // As in Consul, an answer without instances names the datacenter that answered last.

@@ -80,6 +80,8 @@ export interface RouteContext {
   readonly lightAgents?: LightAgentsPort;
   readonly migration?: MigrationPort;
   readonly sharing?: SharingPort;
+  /** Set for a request of a light agent: its `translate_wan_addrs`, which counts in place of the gateway's. */
+  readonly translateWanAddrs?: boolean;
   /** Set while a read of a service is answered from the copy of this other datacenter. */
   readonly servicesOf?: string;
   /** Undefined: ACLs are off. */

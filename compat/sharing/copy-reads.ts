@@ -71,7 +71,8 @@ export class CopyReads {
 
   /** Undefined: the request is answered or forwarded as if there were no copy. */
   answer({ request, route, context }: Asked, options: ReadOptions): Read | Reply | undefined {
-    const { view, states, rights, translateWanAddrs } = this.#options;
+    const { view, states, rights } = this.#options;
+    const { translateWanAddrs = this.#options.translateWanAddrs } = context;
     if (followsOf(view).length === 0 || request.method !== 'GET') return undefined;
     const ofKey = route.path === '/v1/kv/' ? followOfKey(view, request.rest) : undefined;
     if (!isOtherDatacenter(request, context)) {
@@ -98,7 +99,7 @@ export class CopyReads {
       const whole = wholeAnswer(result.evaluate(...given));
       return { ...whole, body: forOwnClients({ ...whole, kind: 'reply' }, request, true).body };
     };
-    return { ...read, key: `copy ${home} ${result.key}`, evaluate };
+    return { ...read, key: `copy ${home} ${translateWanAddrs} ${result.key}`, evaluate };
   }
 
   /** For DNS and prepared queries. Undefined: no copy can answer this token. */

@@ -157,6 +157,9 @@ export interface CheckValue {
   /** How often an agent runs the check, and how long it may take, as Go writes durations. Left out: not known. */
   readonly interval?: string;
   readonly timeout?: string;
+  /** In the serfHealth of a light agent: the digest of its secret, and whether its token has lost `node:write`. */
+  readonly secretDigest?: string;
+  readonly lacksToken?: true;
   /** The port at which a proxy exposes the check, as a client registered it. */
   readonly exposedPort?: number;
   /** See `SourceDigest`. */

@@ -41,7 +41,7 @@ export const lightAgentFaults: readonly PlantedFault[] = [
   {
     name: 'light agents: the nodes of a failed gateway stay passing',
     file: 'compat/light/stranded-hosts.ts',
-    change: ['this.#failed.add(gateway);', ''],
+    change: ['this.#failed.set(gateway, { process, generations });', ''],
     caughtBy,
   },
 ];

@@ -1,11 +1,15 @@
 import http from 'node:http';
 import https from 'node:https';
-import type { Socket } from 'node:net';
+import { lookup } from 'node:dns/promises';
+import { isIP, type Socket } from 'node:net';
+import { setTimeout as delay } from 'node:timers/promises';
+import { checkServerIdentity } from 'node:tls';
 import { Readable } from 'node:stream';
 import type { AgentConfig } from '../../config/agent-config.ts';
 import { readTlsFiles } from '../../config/tls-files.ts';
-import type { GatewayCalls, Trouble } from '../gateway-link.ts';
-import { agentsPath, answerMsMax, type Answer } from '../protocol.ts';
+import type { Ready, Trouble } from '../gateway-choice.ts';
+import type { GatewayCalls } from '../gateway-link.ts';
+import { agentsPath, answerMsMax, type Answer, type Readiness } from '../protocol.ts';
 import { bodyOf, MultiplexClient, type Call, type Sent, type WholeRequest } from '../../multiplex/client.ts';
 import { connectTarget, requestBytesMax, type Lane } from '../../multiplex/frames.ts';
 import { ReceivedVersions } from '../../multiplex/versions.ts';
@@ -37,16 +41,25 @@ export class GatewayClient implements GatewayCalls {
   readonly #carriers = new Map<Socket | http.ClientRequest, string>();
 
   /** @throws StartupError if the certificates cannot be read */
-  constructor(tls: AgentConfig['gatewayTls']) {
-    this.renewTls(tls);
+  constructor(tls: AgentConfig['gatewayTls'], names: readonly string[] = []) {
+    this.renewTls(tls, names);
   }
 
-  /** Reads the certificates again, for new connections. @throws StartupError */
-  renewTls(tls: AgentConfig['gatewayTls']): void {
+  /**
+   * Reads the certificates again, for new connections. Learned gateways have only an IP address, so without a configured server
+   * name their certificate may have one of `names` instead. @throws StartupError
+   */
+  renewTls(tls: AgentConfig['gatewayTls'], names: readonly string[]): void {
     if (tls === undefined) return;
     const files = readTlsFiles(tls, 'grapevine.gateways');
     if (files.ca === undefined) trustMachineAuthorities();
-    this.#tls = { ...files, ...(tls.serverName !== undefined && { servername: tls.serverName }) };
+    const checkIdentity: typeof checkServerIdentity = (host, certificate) =>
+      isIP(host) !== 0 && names.some((name) => checkServerIdentity(name, certificate) === undefined)
+        ? undefined
+        : checkServerIdentity(host, certificate);
+    const identity =
+      tls.serverName === undefined ? { checkServerIdentity: checkIdentity } : { servername: tls.serverName };
+    this.#tls = { ...files, ...identity };
   }
 
   close(): void {
@@ -138,14 +151,20 @@ export class GatewayClient implements GatewayCalls {
     return { sent, cancel };
   }
 
-  /** On a new connection: a gateway then keeps none for the hosts of other gateways. */
+  /** Undefined: the gateway takes agents. */
   async ready(gateway: string): Promise<Trouble | undefined> {
+    const answer = await this.readiness(gateway);
+    return answer.kind === 'trouble' ? answer : undefined;
+  }
+
+  /** On a new connection: a gateway then keeps none for the hosts of other gateways. */
+  async readiness(gateway: string): Promise<Ready | Trouble> {
     const answer = await this.#call(gateway, 'ready', undefined);
     if (answer.kind === 'trouble') return answer;
     // A gateway of version 0.3 responds with `true`.
     if (answer.value === true) this.#multiplexed.delete(gateway);
     else if (!this.#multiplexed.has(gateway)) this.#multiplexed.set(gateway, {});
-    return undefined;
+    return { ...(answer.value as Readiness), kind: 'ready' };
   }
 
   readonly attach: GatewayCalls['attach'] = (gateway, request) => this.#ask(gateway, 'attach', request);
@@ -210,6 +229,27 @@ export class GatewayClient implements GatewayCalls {
       clearTimeout(timer);
     }
   }
+}
+
+/** The DNS names among the seeds. */
+export function seedNames(seeds: readonly string[]): readonly string[] {
+  return seeds
+    .map((seed) => new URL(seed).hostname)
+    .filter((name) => isIP(name) === 0 && !name.startsWith('['));
+}
+
+/** The resolver may be this agent itself, which may have no gateway yet. */
+const lookupMsMax = 1000;
+
+/** See `GatewayListOptions.resolve`. */
+export async function resolveSeed(seed: string): Promise<readonly string[]> {
+  const [name] = seedNames([seed]);
+  if (name === undefined) return [];
+  const found = lookup(name, { all: true }).catch(() => []);
+  const addresses = await Promise.race([found, delay(lookupMsMax, [], { ref: false })]);
+  return addresses.map(({ address, family }) =>
+    seed.replace(`//${name}`, `//${family === 6 ? `[${address}]` : address}`),
+  );
 }
 
 const isTls = (gateway: string): boolean => gateway.startsWith('https:');

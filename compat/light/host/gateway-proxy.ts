@@ -10,11 +10,13 @@ import { upstreamRequest, type UpstreamRequest } from '../../proxy/upstream-requ
 import { anonymousSecret } from '../../../src/state/acl/values.ts';
 import { CachedAnswers } from './cached-answers.ts';
 import type { GatewayClient } from './gateway-client.ts';
+import { settingsHeader, settingsText, type HostSettings } from '../host-settings.ts';
 
 export interface GatewayProxyOptions {
   readonly client: GatewayClient;
   readonly link: GatewayLink;
   readonly nodeName: string;
+  readonly settings: HostSettings;
   /** `http_config.use_cache`. */
   readonly usesCache: boolean;
   /** `http_config.response_headers`, in place of the gateway's of the same names. */
@@ -160,13 +162,17 @@ export class GatewayProxy {
   }
 
   /** Returns the text of the error if there is no response. A write is sent again only if no gateway can have seen it. */
-  async #send(request: UpstreamRequest, journey: Journey): Promise<GatewayReply | string> {
+  async #send(
+    request: UpstreamRequest & { readonly headers: Record<string, string> },
+    journey: Journey,
+  ): Promise<GatewayReply | string> {
     const { client, link } = this.#options;
     const waiting = this.#waiting[request.blocksMs === undefined ? 'short' : 'blocking'];
     journey.isRead = request.method === 'GET';
     for (let attempt = 1; ; attempt++) {
       const gateway = link.isAttached ? link.gateway : await link.chosen();
       if (gateway === undefined || journey.isCancelled) return noServers;
+      request.headers[settingsHeader] = settingsText(this.#options.settings, link.attachment ?? '');
       journey.call = client.forward(gateway, request);
       waiting.add(journey);
       this.#slowTimer ??= setTimeout(this.#lookForSlowRequests, slowMs).unref();

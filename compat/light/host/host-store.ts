@@ -4,22 +4,35 @@ import type { AgentConfig } from '../../config/agent-config.ts';
 import { instant } from '../../../src/io/host/clock.ts';
 import { agentDatabaseFile, databaseFile, ensureDataDir, loadNodeId } from '../../../src/io/host/data-dir.ts';
 import { SqliteStore } from '../../../src/io/store/sqlite/store.ts';
+import type { Logger } from '../../../src/kernel/logger.ts';
+import { errorText } from '../../../src/kernel/error-text.ts';
 import { StartupError } from '../../../src/kernel/startup-error.ts';
 import { collectTombstones } from '../../../src/state/collect-tombstones.ts';
 import { applyLocal, type LocalCommand, type LocalOutcome } from '../../../src/state/local-registers.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import { WriteScope } from '../../../src/state/write-scope.ts';
 
+const metaNames = ['node-id', 'generation', 'secret', 'gateways'] as const;
+/** How often saving is tried again after it has failed. */
+const retryMs = 5000;
+
 /**
  * The database of a light agent: what was registered at it, and its own node as a catalog, from which checks continue after a
- * restart. Nothing in it is replicated, and nothing comes from other hosts.
+ * restart. The agent works in memory and saves each change to a file, so a full disk stops neither its DNS nor its API.
  */
 export class HostStore {
   readonly nodeId: string;
-  readonly #store: SqliteStore;
+  readonly #store = new SqliteStore({ file: ':memory:' });
+  readonly #open: (() => SqliteStore) | undefined;
+  readonly #log: Logger;
+  #file: SqliteStore | undefined;
+  #retry: NodeJS.Timeout | undefined;
+  /** Why the file lacks some changes; undefined while it has all. */
+  unsaved: string | undefined;
 
   /** @throws StartupError if the data directory is a gateway's */
-  constructor({ dataDir, stateInMemory, nodeId }: AgentConfig) {
+  constructor({ dataDir, stateInMemory, nodeId }: AgentConfig, log: Logger) {
+    this.#log = log;
     const directory = stateInMemory ? undefined : dataDir;
     if (directory !== undefined && existsSync(join(directory, databaseFile))) {
       throw new StartupError(
@@ -28,27 +41,78 @@ export class HostStore {
       );
     }
     if (directory !== undefined) ensureDataDir(directory);
-    this.#store = new SqliteStore({
-      file: directory === undefined ? ':memory:' : join(directory, agentDatabaseFile),
-      // Keeps the data directory below 1 MiB.
-      checkpointPages: 32,
-    });
+    // Few pages between checkpoints keep the data directory below 1 MiB.
+    this.#open =
+      directory === undefined
+        ? undefined
+        : () => new SqliteStore({ file: join(directory, agentDatabaseFile), checkpointPages: 32 });
+    this.#file = this.#open?.();
+    if (this.#file !== undefined) copyChanges(this.#file, this.#store);
     this.nodeId = loadNodeId(this.#store, directory, nodeId);
+    this.#save();
   }
 
   get view(): ReadView {
     return this.#store;
   }
 
+  /** A text that is kept over restarts. */
+  kept(name: (typeof metaNames)[number]): { get(): string | undefined; set(text: string): void } {
+    return {
+      get: () => this.#store.getMeta(name),
+      set: (text) => {
+        this.#store.transact(() => this.#store.setMeta(name, text));
+        this.#save();
+      },
+    };
+  }
+
   /** See `GatewayLinkOptions.generation`. */
   readonly generation = {
-    get: (): number => Number(this.#store.getMeta('generation') ?? 0),
-    set: (generation: number): void =>
-      this.#store.transact(() => this.#store.setMeta('generation', String(generation))),
+    get: (): number => Number(this.kept('generation').get() ?? 0),
+    set: (generation: number): void => this.kept('generation').set(String(generation)),
   };
 
-  /** The change is on disk when this returns. @throws errors of the disk */
+  /** The change is on disk when this returns, unless `unsaved` is set. */
   apply(command: LocalCommand): LocalOutcome {
+    const outcome = this.#applyInMemory(command);
+    this.#save();
+    return outcome;
+  }
+
+  #save(): void {
+    if (this.#open === undefined || this.#retry !== undefined) return;
+    try {
+      copyChanges(this.#store, (this.#file ??= this.#open()));
+      if (this.unsaved !== undefined)
+        this.#log.info({}, 'All registrations and check states are saved again');
+      this.unsaved = undefined;
+    } catch (error) {
+      const isNew = this.unsaved === undefined;
+      this.unsaved = `changes of registrations and check states are not saved, and a restart would lose them: ${errorText(error)}`;
+      if (isNew) this.#log.error({ error: this.unsaved }, 'data_dir cannot be written; the agent goes on');
+      this.#retry = setTimeout(() => this.#saveAgain(), retryMs).unref();
+    }
+  }
+
+  #saveAgain(): void {
+    clearTimeout(this.#retry);
+    this.#retry = undefined;
+    // After a failed flush a database takes no writes until it is opened again.
+    this.#closeFile();
+    this.#save();
+  }
+
+  #closeFile(): void {
+    try {
+      this.#file?.close();
+    } catch {
+      // The last checkpoint needs room. SQLite's log keeps what it could not move.
+    }
+    this.#file = undefined;
+  }
+
+  #applyInMemory(command: LocalCommand): LocalOutcome {
     const store = this.#store;
     return store.transact(() => {
       const now = instant();
@@ -75,6 +139,27 @@ export class HostStore {
   }
 
   close(): void {
+    if (this.unsaved !== undefined) this.#saveAgain();
+    clearTimeout(this.#retry);
+    this.#closeFile();
     this.#store.close();
   }
+}
+
+/** Makes `to` equal to `from`, and writes only what differs. */
+function copyChanges(from: SqliteStore, to: SqliteStore): void {
+  to.transact(() => {
+    for (const kind of new Set([...from.kinds(), ...to.kinds()])) {
+      const held = new Map(Array.from(to.range(kind, '', undefined), (row) => [row.key, row.modifyIndex]));
+      for (const row of from.range(kind, '', undefined)) {
+        if (held.get(row.key) !== row.modifyIndex) to.put(row);
+        held.delete(row.key);
+      }
+      for (const key of held.keys()) to.remove(kind, key);
+    }
+    for (const name of metaNames) {
+      const text = from.getMeta(name);
+      if (text !== undefined && text !== to.getMeta(name)) to.setMeta(name, text);
+    }
+  });
 }

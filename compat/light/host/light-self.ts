@@ -13,6 +13,7 @@ export function lightSelf(
   gateway: GatewayFacts,
   local: LocalAgent,
   link: GatewayLink,
+  unsaved: () => string | undefined,
 ): SelfPort {
   return {
     isClient: true,
@@ -21,7 +22,7 @@ export function lightSelf(
       ...processStats(gateway, local.counts()),
       consul: {
         acl: config().fleetAcl.enabled ? 'enabled' : 'disabled',
-        known_servers: link.gateway === undefined ? '0' : String(config().gateways.length),
+        known_servers: link.gateway === undefined ? '0' : String(link.knownGateways),
         server: 'false',
       },
       grapevine: {
@@ -30,7 +31,7 @@ export function lightSelf(
         attached: String(link.isAttached),
         blocked_by_acls: String(link.blocked.length),
         problem: link.problem ?? '',
-        warning: config().plaintextProblem ?? '',
+        warning: [link.tokenProblem, unsaved(), config().plaintextProblem].filter(Boolean).join('; '),
       },
     }),
   };

@@ -63,6 +63,9 @@ function statusRoute({ query, caller }: ApiRequest, context: RouteContext): Rout
     PlaintextHosts: (context.lightAgents?.attachments.violatingTls ?? []).map((node) =>
       caller.rights.allows('node', node, 'read') ? node : '<hidden>',
     ),
+    HostsLackingToken: (context.lightAgents?.lackingToken ?? []).map((node) =>
+      caller.rights.allows('node', node, 'read') ? node : '<hidden>',
+    ),
     PolicyWarnings: (context.acl?.policyWarnings() ?? []).map(({ text, isInvalid }) => ({
       Text: caller.rights.allowsPlain('acl', 'read')
         ? text

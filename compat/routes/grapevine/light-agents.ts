@@ -28,8 +28,8 @@ function answered(answer: Answer | boolean | Promise<Answer | boolean>): RouteRe
 
 const invalid = (problem: string): Reply => failure(400, `Request decode failed: ${problem}`);
 
-const ready = withAgents((_, { problem }) =>
-  problem === undefined ? plainJson({ multiplexes: true }) : failure(503, problem),
+const ready = withAgents((_, { problem, readiness }) =>
+  problem === undefined ? plainJson(readiness) : failure(503, problem),
 );
 
 const attach = withAgents(({ body }, { attachments }) => {

@@ -34,6 +34,7 @@ export interface StatusView {
   readonly Copies?: readonly CopyRow[];
   readonly MassFailureHosts?: number;
   readonly PlaintextHosts?: readonly string[];
+  readonly HostsLackingToken?: readonly string[];
   readonly PolicyWarnings?: readonly { readonly Text: string; readonly Invalid: boolean }[];
 }
 
@@ -56,6 +57,7 @@ export function statusProblems(status: StatusView, nowMs: number): readonly stri
     ...problemsOf(status, nowMs),
     ...massFailure(status),
     ...plaintextHosts(status),
+    ...hostsLackingToken(status),
     ...policyWarnings(status, true),
     ...copyProblems(status.Copies ?? []),
   ];
@@ -101,6 +103,14 @@ function massFailure({ MassFailureHosts: hosts = 0 }: StatusView): readonly stri
   if (hosts === 0) return [];
   return [
     `${hosts} light agents fell silent at once, and keep their last state for 5 minutes: check firewalls and routes to this gateway`,
+  ];
+}
+
+function hostsLackingToken({ HostsLackingToken: hosts = [] }: StatusView): readonly string[] {
+  if (hosts.length === 0) return [];
+  const names = hosts.slice(0, 20).join(', ') + (hosts.length > 20 ? ` and ${hosts.length - 20} more` : '');
+  return [
+    `the agent token of these hosts was deleted or lacks node:write, so they publish only the states of their checks: ${names}. Set acl.tokens.agent there`,
   ];
 }
 

@@ -34,6 +34,7 @@ export function executeRoute(request: ApiRequest, context: RouteContext, idOrNam
       consistency,
       near: query.get('near'),
       agentNode: askingNode(request, context),
+      translateWanAddrs: context.translateWanAddrs,
       clientIp: clientIpOf(request),
       limit: Number(query.get('limit')),
     });

@@ -49,6 +49,8 @@ interface Publish {
 interface Fail {
   readonly kind: 'attached-node';
   readonly op: 'fail';
+  /** Set to replace the serfHealth of this generation, whichever gateway wrote it. */
+  readonly generation?: number;
   readonly health: CheckValue;
 }
 
@@ -111,7 +113,12 @@ export function applyAttachedNode(scope: WriteScope, command: AttachedNodeComman
       return publish(scope, command);
     case 'fail': {
       const held = attachedHealth(scope.view, command.health.node);
-      if (held === undefined || !scope.isOwn(held)) return done;
+      const { generation } = command;
+      if (
+        held === undefined ||
+        (generation === undefined ? !scope.isOwn(held) : generationOf(held) !== generation)
+      )
+        return done;
       write(scope, held.timeline, { ...held, value: encodeValue(command.health) });
       return done;
     }

@@ -29,7 +29,7 @@ const propose = (gateway: SimGateway, command: Command): void =>
   gateway.process.loop.propose(command, () => {});
 
 test('a firewall before most hosts raises an alert, and fails none that returns in time', async () => {
-  const world = await worldWith(1, 30);
+  const world = await worldWith(1, 21);
   const [dead, ...cut] = world.hosts.slice(0, 20);
   must(dead).die();
   for (const host of cut) host.cutFrom.add(world.gateway(0));
@@ -67,7 +67,8 @@ test('after a mass death the hosts keep their state for five minutes at most', a
 });
 
 test.each([
-  [12, 40],
+  [14, 40],
+  [20, 40],
   [9, 9],
 ])('%i dead hosts of %i are no mass failure, and are critical within 12 s', async (count, all) => {
   const world = await worldWith(1, all);
@@ -215,4 +216,14 @@ test("what clients write to a host's node is undone, except for tags that it let
   propose(other, { kind: 'catalog-deregister', node: host.name, serviceId: '', checkId: '' });
   await world.pass(1000);
   expect(liveRows(other, host)).toEqual(before);
+});
+
+test('hosts return to a restarted gateway over time', async () => {
+  const world = await worldWith(2, 20);
+  world.gateway(1).crash('simulated');
+  await world.pass(10_000);
+  world.restart(world.gateway(1));
+  await world.pass(250_000);
+  expect(world.hosts.filter((host) => host.gateway === world.gateway(1)).length).toBeGreaterThanOrEqual(8);
+  expect(statuses(world, world.hosts)).toEqual(only('passing'));
 });

@@ -1,7 +1,7 @@
 import { noAccessControl } from '../../../compat/acl/access-control.ts';
 import type { RunnerPorts } from '../../../compat/checks/runner-ports.ts';
 import { isLive } from '../../../compat/fleet/member-status.ts';
-import { GatewayLink, type GatewayCalls, type Trouble } from '../../../compat/light/gateway-link.ts';
+import { GatewayLink, type GatewayCalls } from '../../../compat/light/gateway-link.ts';
 import { LightAgents } from '../../../compat/light/light-agents.ts';
 import { answerMsMax, type HostState } from '../../../compat/light/protocol.ts';
 import { must } from '../../../src/kernel/assert.ts';
@@ -14,6 +14,9 @@ import type { SimGateway } from '../lib/gateway.ts';
 import { planOf } from '../lib/plan.ts';
 import { Rng } from '../lib/rng.ts';
 import { afterPromises } from '../lib/run-seed.ts';
+import type { Trouble } from '../../../compat/light/gateway-choice.ts';
+import { fleetProbes } from '../../../compat/light/gateway-facts.ts';
+import { GatewayList } from '../../../compat/light/gateway-list.ts';
 
 export interface WorldOptions {
   readonly seed: string;
@@ -119,9 +122,17 @@ export class World {
       problem: () => port.waiting || undefined,
       coordinate: () => undefined,
       eventsAtSource: () => false,
-      liveGateways: () => new Set(port.members('lan').flatMap((each) => (isLive(each) ? each.facts.id : []))),
+      gateways: () =>
+        new Map(
+          port.members('lan').map((each) => {
+            const process = String(this.fleet.gateways.find(({ nodeId }) => nodeId === each.facts.id)?.run);
+            return [each.facts.id, { isLive: isLive(each), process }];
+          }),
+        ),
+      peers: () => ({ region: '', urls: [] }),
+      ...fleetProbes(machine.replica, loop, port),
       ownsCatalog: () => port.ownsCatalog(),
-      massFailureShare: 0.3,
+      massFailureShare: 0.9,
       criticalMsMax: this.#options.criticalMsMax ?? Infinity,
       newId: () => this.rng.hex(32),
       wallMs: () => gateway.now.wallUs / 1000,
@@ -195,9 +206,9 @@ export class SimHost {
       },
     };
     const calls: GatewayCalls = {
-      ready: (to) =>
-        this.#ask(ports, to, ({ problem }) =>
-          problem ? { ...trouble(problem), responds: true } : undefined,
+      readiness: (to) =>
+        this.#ask(ports, to, ({ problem, readiness }) =>
+          problem ? { ...trouble(problem), responds: true } : { ...readiness, kind: 'ready' as const },
         ),
       attach: (to, request) => this.#ask(ports, to, ({ attachments }) => attachments.attach(request)),
       heartbeat: (to, request) => this.#ask(ports, to, ({ attachments }) => attachments.heartbeat(request)),
@@ -205,7 +216,7 @@ export class SimHost {
         (await this.#ask(ports, to, ({ attachments }) => attachments.leave(id))) === true,
     };
     this.link = new GatewayLink({
-      gateways: [...this.#gateways.keys()],
+      gateways: new GatewayList({ seeds: () => [...this.#gateways.keys()] }),
       datacenter: 'dc1',
       calls,
       state: () => this.state(),

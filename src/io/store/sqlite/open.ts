@@ -245,6 +245,8 @@ function expectWhole(db: Database.Database, file: string): void {
 }
 
 function migrate(db: Database.Database, version: number): void {
+  // A light agent must be able to start on a full disk.
+  if (version === schemaVersion) return;
   db.transaction(() => {
     for (const sql of migrations.slice(version)) db.exec(sql);
     db.pragma(`application_id = ${applicationId}`);

@@ -1,0 +1,66 @@
+import type { RunnerPorts } from '../checks/runner-ports.ts';
+
+/** A gateway is hindered if its last good probe began longer ago than this. An election takes less. */
+const hinderedMs = 2000;
+/** Hosts move only to a gateway whose last good probe began within this time, so that they stay when all are slow. */
+const soundMs = 1200;
+/** Without a good probe for so long, the gateway's view of other machines is not to be trusted. */
+const cutOffMs = 5000;
+const openProbesMax = 20;
+
+export interface FitnessOptions {
+  /** Resolves with whether a write could succeed now: the disk responds, and so does a majority of the region's group. */
+  readonly probe: () => Promise<boolean>;
+  /** What else keeps this gateway from serving writes; undefined if nothing does. */
+  readonly obstacle: () => string | undefined;
+  readonly ports: Pick<RunnerPorts, 'nowMs'>;
+}
+
+/** Finds out whether this gateway can serve its hosts, by trying again and again. */
+export class Fitness {
+  readonly #options: FitnessOptions;
+  /** When the last good probe began and ended. Undefined while nothing is probed. */
+  #good: { readonly beganMs: number; readonly endedMs: number } | undefined;
+  #open = 0;
+  #obstacle: string | undefined;
+
+  constructor(options: FitnessOptions) {
+    this.#options = options;
+  }
+
+  /** Why hosts should look for another gateway; undefined if they should stay. */
+  get hindrance(): string | undefined {
+    const isLate = this.#since('beganMs') > hinderedMs;
+    return isLate
+      ? 'it cannot write: it reaches no majority of its group, or its disk hangs'
+      : this.#obstacle;
+  }
+
+  get isSound(): boolean {
+    return this.#since('beganMs') <= soundMs && this.#obstacle === undefined;
+  }
+
+  /** Silent hosts may then be alive at a gateway that this one does not hear from. */
+  get isCutOff(): boolean {
+    return this.#since('endedMs') > cutOffMs;
+  }
+
+  /** To be called every `tickMs`. A datacenter without light agents needs no probes. */
+  tick(isNeeded: boolean): void {
+    const { probe, obstacle, ports } = this.#options;
+    const beganMs = ports.nowMs();
+    this.#good = isNeeded ? (this.#good ?? { beganMs, endedMs: beganMs }) : undefined;
+    this.#obstacle = isNeeded ? obstacle() : undefined;
+    if (!isNeeded || this.#open >= openProbesMax) return;
+    this.#open += 1;
+    void probe().then((isGood) => {
+      this.#open -= 1;
+      if (isGood && this.#good !== undefined)
+        this.#good = { beganMs: Math.max(beganMs, this.#good.beganMs), endedMs: ports.nowMs() };
+    });
+  }
+
+  #since(moment: 'beganMs' | 'endedMs'): number {
+    return this.#good === undefined ? 0 : this.#options.ports.nowMs() - this.#good[moment];
+  }
+}

@@ -1,0 +1,101 @@
+import { randomUUID } from 'node:crypto';
+import { isIPv6 } from 'node:net';
+import type { AgentConfig } from '../config/agent-config.ts';
+import type { FleetPort, GroupView } from '../fleet/fleet-port.ts';
+import type { Replica } from '../../src/node/replica/replica.ts';
+import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
+import { isLive } from '../fleet/member-status.ts';
+import type { FitnessOptions } from './fitness.ts';
+import type { Peers } from './protocol.ts';
+import type { KnownGateway } from './stranded-hosts.ts';
+
+// What the gateway's side of light agents reads from the fleet.
+
+/** Agents ask all of them whenever they choose a gateway. */
+const peersMax = 16;
+
+/** Member tags: where hosts reach this gateway's API, and an id of its process. */
+export function agentTags(config: AgentConfig): Readonly<Record<string, string>> {
+  const tags: Record<string, string> = { process: randomUUID().slice(0, 8) };
+  for (const scheme of ['http', 'https'] as const) {
+    const listeners = config[`${scheme}Listeners`]
+      .filter((each) => each.kind === 'tcp')
+      .map(({ host, port }) => ({
+        host: host === '0.0.0.0' || host === '::' ? config.advertiseAddr : host,
+        port,
+      }));
+    const { host, port } =
+      listeners.find((each) => each.host === config.advertiseAddr) ??
+      listeners.find((each) => !/^(127\.|::1$)/.test(each.host)) ??
+      listeners[0] ??
+      {};
+    if (host !== undefined) tags[`${scheme}_addr`] = `${isIPv6(host) ? `[${host}]` : host}:${port}`;
+  }
+  return tags;
+}
+
+/** Failed gateways are included, because a gateway that is cut off takes all others for failed. */
+export function regionPeers(fleet: Pick<FleetPort, 'members' | 'self'>): Peers {
+  const { region } = fleet.self('lan').facts;
+  const urls = fleet
+    .members('lan')
+    .filter(({ facts, state }) => facts.region === region && state !== 'left')
+    .toSorted((a, b) => Number(isLive(b)) - Number(isLive(a)))
+    .slice(0, peersMax)
+    .flatMap(({ facts: { tags } }) =>
+      ['http', 'https'].flatMap((scheme) =>
+        tags[`${scheme}_addr`] ? `${scheme}://${tags[`${scheme}_addr`]}` : [],
+      ),
+    );
+  return { region, urls: urls.toSorted() };
+}
+
+export function knownGateways(fleet: Pick<FleetPort, 'members'>): ReadonlyMap<string, KnownGateway> {
+  return new Map(
+    fleet
+      .members('lan')
+      .map((each) => [each.facts.id, { isLive: isLive(each), process: each.facts.tags['process'] }]),
+  );
+}
+
+/** In a region with a group, a probe is the round of a consistent read. In any other region the zones' owners must be reachable. */
+export function fleetProbes(
+  replica: Replica,
+  loop: DriveLoop,
+  port: FleetPort,
+): Omit<FitnessOptions, 'ports'> {
+  const groups = (): readonly string[] => {
+    const { region } = port.self('lan').facts;
+    const owners = new Set(replica.zones.map(({ ownerId }) => ownerId));
+    // A group without zones or a majority has been given up.
+    const isUsed = ({ id, tolerates }: GroupView): boolean => owners.has(id) || tolerates >= 0;
+    return port.groups.list().flatMap((group) => (group.region === region && isUsed(group) ? group.id : []));
+  };
+  const confirm = (id: string): Promise<void> =>
+    new Promise((resolve, reject) =>
+      loop.ask({ kind: 'confirm', scope: { kind: 'group', id } }, (answer) =>
+        answer.kind === 'confirmed' && answer.confirmation.kind === 'confirmed'
+          ? resolve()
+          : reject(unconfirmed),
+      ),
+    );
+  return {
+    probe: async () => {
+      await loop.flushed();
+      const ids = groups();
+      return (
+        ids.length === 0 ||
+        Promise.any(ids.map(confirm)).then(
+          () => true,
+          () => false,
+        )
+      );
+    },
+    obstacle: () => {
+      const lost = groups().length === 0 ? port.zones().find(({ reachable }) => !reachable) : undefined;
+      return lost && `it does not reach ${lost.owner || 'the owner of a zone'}`;
+    },
+  };
+}
+
+const unconfirmed = new Error('the group has not confirmed');

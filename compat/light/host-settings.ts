@@ -1,0 +1,27 @@
+// As in Consul, the settings of the agent that a client asks decide its response. A light agent names them in each request.
+
+export const settingsHeader = 'x-grapevine-settings';
+
+export interface HostSettings {
+  readonly translateWanAddrs: boolean;
+  readonly kvValueBytesMax: number;
+  readonly txnBytesMax: number;
+}
+
+/** A host can raise a gateway's limits up to this size. */
+export const hostBytesMax = 8 * 1024 * 1024;
+
+/** `attachment`: the id of the host's attachment, or ''. Only with it do the gateway's own restrictions give way. */
+export function settingsText(
+  { translateWanAddrs, kvValueBytesMax, txnBytesMax }: HostSettings,
+  attachment: string,
+): string {
+  return `${Number(translateWanAddrs)} ${kvValueBytesMax} ${txnBytesMax};${attachment}`;
+}
+
+/** Reads the part before the semicolon. */
+export function parseSettings(text: string): HostSettings | undefined {
+  const [, translates, value, txn] = /^([01]) (\d{1,15}) (\d{1,15})$/.exec(text) ?? [];
+  if (translates === undefined) return undefined;
+  return { translateWanAddrs: translates === '1', kvValueBytesMax: Number(value), txnBytesMax: Number(txn) };
+}
