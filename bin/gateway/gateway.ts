@@ -52,6 +52,7 @@ import { logDefect } from './log-defect.ts';
 import { SessionRenewals } from '../../compat/fleet/session-renewals.ts';
 import { openSharing } from '../../compat/sharing/open-sharing.ts';
 import { addSharingMetrics } from '../../compat/sharing/sharing-metrics.ts';
+import type { ForwardedRequests } from '../../compat/http/forwarded-requests.ts';
 
 export interface GatewayOptions {
   readonly config: AgentConfig;
@@ -405,11 +406,16 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     store.close();
     throw error;
   }
+  let forwarded: Promise<ForwardedRequests> | undefined;
   fleet.serve({
     onEvent: (event) => events.receive(event),
     renewSession: (id) => sessionRenewals.renewForPeer(id),
-    http: async (body) =>
-      (await import('../../compat/http/datacenter-forwarding.ts')).serveForwarded(body, http.serveForwarded),
+    http: async (body) => {
+      forwarded ??= import('../../compat/http/forwarded-requests.ts').then(
+        ({ ForwardedRequests }) => new ForwardedRequests(http.serveForwarded, () => lightAgents.cutOffText()),
+      );
+      return (await forwarded).answer(body);
+    },
     sealingKey: acl.sealingKey,
     share: sharing.serve,
     migration: (body, from) => migration.serve(body, from),

@@ -69,7 +69,8 @@ export function openHttp(parts: HttpParts): HttpServer {
       const forward = otherDatacenter(fleet, datacenter);
       return (
         forward &&
-        (async (request) => forOwnClients(await forward(rights.requestAbroad(request)), request, translates))
+        (async (request, clientLeft) =>
+          forOwnClients(await forward(rights.requestAbroad(request), clientLeft), request, translates))
       );
     };
   const hostOptions = (host: HostSettings, isAttached: boolean): Partial<DispatcherOptions> => {

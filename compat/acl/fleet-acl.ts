@@ -194,7 +194,7 @@ export function openAcl(parts: AclParts): Acl {
       if (!isEncrypted && server !== undefined) return Promise.reject(new Error(plaintextProblem));
       return server === undefined
         ? Promise.reject(new Error(noServerProblem))
-        : handOn(fleet, 'lan', server, request);
+        : handOn(fleet, 'lan', otherServers(fleet), request);
     },
     propose: async (command) => {
       const outcome = await (sealing?.propose(command) ?? propose(command));

@@ -1,10 +1,14 @@
+import { randomUUID } from 'node:crypto';
+import { errorText } from '../../src/kernel/error-text.ts';
+import { Slots } from '../../src/kernel/slots.ts';
 import { unrestricted } from '../acl/access-control.ts';
 import type { MemberView, Pool } from './fleet-port.ts';
 import type { GossipFleet } from './gossip-fleet.ts';
 import { isLive } from './member-status.ts';
 import { parseGoDuration } from '../wire/go-duration.ts';
-import type { ApiRequest, Reply } from '../wire/http.ts';
+import { failure, type ApiRequest, type Reply } from '../wire/http.ts';
 import { Query } from '../wire/query.ts';
+import { watchedCalls } from './watched-calls.ts';
 
 /** What a request takes there beside its wait, and the way there and back. */
 const answerMsDefault = 10_000;
@@ -12,36 +16,105 @@ const answerMsDefault = 10_000;
 const waitMsMax = 640_000;
 const waitMsDefault = 320_000;
 
-/** How to hand a request to a datacenter that this gateway met in the WAN pool: to its nearest gateway that lives. */
+/** Blocking queries leave room for other calls, of which a pool allows 10,000 in all. */
+const blockingQueries = new Slots(9000);
+const partBytes = 512 * 1024;
+/** Parts under way. Watchers have their own, so that they never delay a short request. */
+const parts = { short: new Slots(8), blocking: new Slots(8) };
+
+/** `signal`: the client has left. */
+type Forward = (request: ApiRequest, signal?: AbortSignal) => Promise<Reply>;
+
+/** The live gateways of a datacenter in the WAN pool. */
+export function gatewaysIn(fleet: Pick<GossipFleet, 'members'>, datacenter: string): readonly MemberView[] {
+  return fleet.members('wan').filter((view) => view.facts.datacenter === datacenter && isLive(view));
+}
+
+/** How to forward a request to a datacenter that this gateway met in the WAN pool. */
 export function otherDatacenter(
   fleet: GossipFleet,
   datacenter: string,
   answerMsMax = answerMsDefault,
-): ((request: ApiRequest) => Promise<Reply>) | undefined {
-  const there = fleet.members('wan').filter((view) => view.facts.datacenter === datacenter && isLive(view));
-  const nearest = there.toSorted((a, b) => (a.rttMs ?? Infinity) - (b.rttMs ?? Infinity))[0];
-  if (nearest === undefined) return undefined;
-  return (request) => handOn(fleet, 'wan', nearest, request, answerMsMax);
+): Forward | undefined {
+  const there = gatewaysIn(fleet, datacenter);
+  if (there.length === 0) return undefined;
+  return (request, signal) => handOn(fleet, 'wan', there, request, answerMsMax, signal);
 }
 
-/** Has another gateway answer a request. */
+/**
+ * Has the nearest of these gateways that responds answer a request. If it fails, a read goes to the next one. A write is sent only
+ * once, and only to a gateway that has just answered a ping.
+ */
 export async function handOn(
   fleet: GossipFleet,
   pool: Pool,
-  { facts }: MemberView,
+  members: readonly MemberView[],
   request: ApiRequest,
   answerMsMax = answerMsDefault,
+  signal?: AbortSignal,
 ): Promise<Reply> {
   const { packRequest, unpackReply } = await import('../http/datacenter-forwarding.ts');
-  const result = await fleet.call(
-    facts.id,
-    'http',
-    packRequest(request),
-    answerMsMax + waitOf(request),
-    pool,
-  );
-  if (!result.ok) throw new Error(`${facts.name}: ${result.error}`);
-  return unpackReply(result.body);
+  const calls = watchedCalls(fleet, pool);
+  const [isRepeatable, blocksMs] = [request.method === 'GET', waitOf(request)];
+  const dueMs = performance.now() + answerMsMax + blocksMs;
+  let problem = 'the client has left';
+  for (let untried = members; untried.length > 0 && signal?.aborted !== true && performance.now() < dueMs;) {
+    const [member, ...others] = calls.ordered(untried) as [MemberView, ...MemberView[]];
+    untried = others;
+    if (!isRepeatable && others.length > 0 && !(await calls.responds(member))) continue;
+    const onEnd = blocksMs > 0 ? blockingQueries.tryTake() : () => undefined;
+    if (onEnd === undefined)
+      return failure(
+        429,
+        'Too many blocking queries to other datacenters: the limit is 9,000 for each gateway',
+      );
+    const id = randomUUID();
+    const cancel = (): void => calls.cancel(member, id);
+    if (isRepeatable) signal?.addEventListener('abort', cancel);
+    try {
+      const call = { service: 'http', isRepeatable, others } as const;
+      const waitMs = Math.ceil(dueMs - performance.now());
+      const result = await calls.call(member, { ...call, body: packRequest(request, id), waitMs, onEnd });
+      if (!result.ok) throw new Error(result.error);
+      const { bytes, ...reply } = unpackReply(result.body);
+      if (bytes === undefined) return reply;
+      const fetchPart = async (from: number): Promise<Uint8Array> => {
+        const body = Buffer.from(JSON.stringify({ partOf: id, from, to: from + partBytes }));
+        const part = await calls.call(member, { ...call, body, waitMs: answerMsDefault });
+        if (!part.ok) throw new Error(part.error);
+        return part.body;
+      };
+      const body = await inParts(bytes, parts[blocksMs > 0 ? 'blocking' : 'short'], fetchPart);
+      cancel();
+      return { ...reply, body };
+    } catch (error) {
+      if (isRepeatable) cancel();
+      problem = `${member.facts.name}: ${errorText(error)}`;
+      if (!isRepeatable) break;
+    } finally {
+      signal?.removeEventListener('abort', cancel);
+    }
+  }
+  throw new Error(problem);
+}
+
+/** Fetches four parts at a time. */
+async function inParts(
+  bytes: number,
+  slots: Slots,
+  fetchPart: (from: number) => Promise<Uint8Array>,
+): Promise<Uint8Array> {
+  const whole = Buffer.alloc(bytes);
+  let next = 0;
+  const work = async (): Promise<void> => {
+    while (next < bytes) {
+      const from = next;
+      next += partBytes;
+      await slots.run(async () => whole.set(await fetchPart(from), from));
+    }
+  };
+  await Promise.all([work(), work(), work(), work()]);
+  return whole;
 }
 
 /** How long a blocking query may wait; none where it does not block. */

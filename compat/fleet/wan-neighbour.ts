@@ -19,6 +19,7 @@ import {
 } from '../../src/wire/schema.ts';
 import { text, toBytes, uint, union } from '../../src/wire/schema.ts';
 import type { FleetPort, MemberView, Pool } from './fleet-port.ts';
+import { watchedCalls } from './watched-calls.ts';
 
 // A gateway with `ports.serf_wan = -1` reaches other datacenters through a *neighbour*: a gateway of its own datacenter that is in
 // the WAN pool. It keeps a blocking call open there for the members of the other datacenters, and has its calls relayed.
@@ -119,7 +120,18 @@ export class WanNeighbour {
       return { ok: false, error: 'no gateway of this datacenter that is in the WAN pool is reachable' };
     }
     const request = toBytes(requestSchema, { kind: 'call', to, service, body, waitMs: Math.ceil(waitMs) });
-    return this.#fleet.call(neighbour.facts.id, 'wan-relay', request, waitMs + hopMsMax);
+    const calls = watchedCalls(this.#fleet, 'lan');
+    const [nearest = neighbour, ...others] = calls.ordered(this.#candidates());
+    const relay = calls.isDown(neighbour) ? nearest : neighbour;
+    const rest = [nearest, ...others].filter(({ facts }) => facts.id !== relay.facts.id);
+    // The caller knows whether its call may be repeated.
+    return calls.call(relay, {
+      service: 'wan-relay',
+      body: request,
+      waitMs: waitMs + hopMsMax,
+      isRepeatable: true,
+      others: rest,
+    });
   }
 
   /** Suspected gateways count only if there is no other. */

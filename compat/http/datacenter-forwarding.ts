@@ -1,27 +1,17 @@
-import type { RequestListener } from 'node:http';
-import { inject } from 'light-my-request';
 import { z } from 'zod';
 import { textType, type ApiRequest, type Reply } from '../wire/http.ts';
 
 // Requests with `?dc=` of another datacenter are sent unchanged to one of its gateways, whose answer goes to the
 // client. So, as in Consul, the indexes in the answer are those of that datacenter.
 
-/** A forwarded request: what routes may look at, without the connection. */
-const requestForm = z.object({
-  method: z.enum(['GET', 'PUT', 'POST', 'DELETE']),
-  url: z
-    .string()
-    .max(64 * 1024)
-    .startsWith('/v1/'),
-  headers: z.record(z.string().max(128), z.string().max(64 * 1024)),
-  /** Base64. */
-  body: z.string(),
-});
+export const responseBytesMax = 64 * 1024 * 1024;
 
 const replyForm = z.object({
   status: z.number().int().min(100).max(599),
   headers: z.record(z.string().max(128), z.string().max(64 * 1024)),
   body: z.string(),
+  /** Set if the body has this length, and is to be fetched in parts. */
+  bytes: z.int().min(0).max(responseBytesMax).optional(),
 });
 
 /** Request headers that are forwarded. */
@@ -43,7 +33,7 @@ const ownHeaders: ReadonlySet<string> = new Set([
   'x-consul-default-acl-policy',
 ]);
 
-export function packRequest(request: ApiRequest): Uint8Array {
+export function packRequest(request: ApiRequest, id?: string): Uint8Array {
   const headers: Record<string, string> = {};
   for (const name of passedOn) {
     const value = request.header(name);
@@ -54,34 +44,18 @@ export function packRequest(request: ApiRequest): Uint8Array {
   const { raw } = request.query;
   const url = encodeURI(request.path).replace(/[?#]/g, encodeURIComponent) + (raw === '' ? '' : `?${raw}`);
   const body = Buffer.from(request.body).toString('base64');
-  return Buffer.from(JSON.stringify({ method: request.method, url, headers, body }));
-}
-
-/** Answers a request that another datacenter forwarded, as if it had come over HTTP. */
-export async function serveForwarded(raw: Uint8Array, listener: RequestListener): Promise<Uint8Array> {
-  const { method, url, headers, body } = requestForm.parse(JSON.parse(Buffer.from(raw).toString('utf8')));
-  const response = await inject(listener, {
-    method,
-    url,
-    headers,
-    ...(method === 'GET' ? {} : { payload: Buffer.from(body, 'base64') }),
-  });
-  const answered: Record<string, string> = {};
-  for (const [name, value] of Object.entries(response.headers)) {
-    if (value !== undefined) answered[name] = Array.isArray(value) ? value.join(', ') : String(value);
-  }
-  const { statusCode: status, rawPayload } = response;
-  return Buffer.from(JSON.stringify({ status, headers: answered, body: rawPayload.toString('base64') }));
+  return Buffer.from(JSON.stringify({ id, method: request.method, url, headers, body }));
 }
 
 /** @throws when it is malformed */
-export function unpackReply(raw: Uint8Array): Reply {
-  const { status, headers, body } = replyForm.parse(JSON.parse(Buffer.from(raw).toString('utf8')));
+export function unpackReply(raw: Uint8Array): Reply & { readonly bytes?: number } {
+  const { status, headers, body, bytes } = replyForm.parse(JSON.parse(Buffer.from(raw).toString('utf8')));
   const contentType = headers['content-type'];
   const passed = Object.entries(headers).filter(([name]) => !ownHeaders.has(name));
   return {
     kind: 'reply',
     status,
+    ...(bytes !== undefined && { bytes }),
     body: Buffer.from(body, 'base64'),
     contentType: contentType ?? (body === '' ? undefined : textType),
     headers: Object.fromEntries(passed.map(([name, value]) => [canonicalName(name), value])),

@@ -7,7 +7,7 @@ import type { ResultSenderOptions } from './result-sender.ts';
 import type { Asked } from '../routes/answer-here.ts';
 import type { ReadOptions } from '../wire/read-options.ts';
 
-export type ForwardRequest = (request: ApiRequest) => Promise<Reply>;
+export type ForwardRequest = (request: ApiRequest, clientLeft: AbortSignal) => Promise<Reply>;
 
 export interface DispatcherOptions extends ResultSenderOptions {
   readonly routes: readonly Route[];

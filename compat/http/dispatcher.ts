@@ -324,7 +324,9 @@ export class Dispatcher {
 
   #forward(exchange: Exchange, request: ApiRequest, forward: ForwardRequest): void {
     limitWaitOnHalfClose(exchange, request);
-    forward(request).then(
+    const left = new AbortController();
+    exchange.res.once('close', () => exchange.res.writableFinished || left.abort('the client has left'));
+    forward(request, left.signal).then(
       (reply) => this.#sender.reply(exchange, reply),
       (error: unknown) => {
         const why = error instanceof Error ? error.message : String(error);

@@ -42,6 +42,7 @@ export class LightAgents implements LightAgentsPort {
   readonly #fitness: Fitness;
   readonly #lackingToken = new Map<string, string>();
   readonly #left = new RecentValues<true>(leftBytesMax);
+  #askedMs = -Infinity;
   #toReview: string[] = [];
   #stopHearing = (): void => undefined;
   #cancelTick = (): void => undefined;
@@ -62,6 +63,12 @@ export class LightAgents implements LightAgentsPort {
 
   get readiness(): Readiness {
     return { multiplexes: true, hosts: this.attachments.size, isSound: this.#fitness.isSound };
+  }
+
+  /** Why other datacenters should avoid this gateway; undefined if they need not. Asking keeps the probes going for a minute. */
+  cutOffText(): string | undefined {
+    this.#askedMs = this.#options.ports.nowMs();
+    return this.#fitness.isCutOff ? this.#fitness.hindrance : undefined;
   }
 
   get lackingToken(): readonly string[] {
@@ -134,7 +141,7 @@ export class LightAgents implements LightAgentsPort {
   #armTick(): void {
     this.#cancelTick = this.#options.ports.setTimer(tickMs, () => {
       this.#armTick();
-      this.#fitness.tick(this.size > 0);
+      this.#fitness.tick(this.size > 0 || this.#options.ports.nowMs() - this.#askedMs < 60_000);
       this.attachments.tick();
       this.#stranded.tick(this.#fitness.isCutOff);
       if (this.#toReview.length === 0) this.#toReview = [...this.#stranded.keys];

@@ -1,12 +1,14 @@
 import { EventEmitter } from 'node:events';
+import type { Socket } from 'node:net';
 import type { StoredBody } from '../wire/http.ts';
 import { Frame, windowBytes, type Frames } from './frames.ts';
 import { versionBytesMax, versionBytesMin, type SentVersions } from './versions.ts';
 
 /** The connection, as a response sees it. */
 export interface ResponseChannel {
-  readonly frames: Frames;
-  readonly versions: SentVersions;
+  readonly frames: Pick<Frames, 'send'>;
+  /** Left out: no differences are sent. */
+  readonly versions?: SentVersions;
 }
 
 /** An agent closes the connection of a client that reads nothing for a minute. This limit is for agents that do not. */
@@ -39,10 +41,17 @@ export class MultiplexedResponse extends EventEmitter {
   /** Sends the body as a difference. Returns false, and does nothing, if the body is to be sent as it is. */
   sendDifference(status: number, headers: readonly string[], body: Uint8Array | StoredBody): boolean {
     const bytes = body instanceof Uint8Array ? body.length : body.bytes;
-    if (this.#base === undefined || bytes < versionBytesMin || bytes > versionBytesMax) return false;
+    const { versions } = this.#channel;
+    if (
+      versions === undefined ||
+      this.#base === undefined ||
+      bytes < versionBytesMin ||
+      bytes > versionBytesMax
+    )
+      return false;
     if (this.destroyed || this.headersSent) return true;
     this.headersSent = true;
-    this.#channel.versions.encode(body, this.#base).then(
+    versions.encode(body, this.#base).then(
       (version) => {
         this.#head = [status, headers, version.tag];
         this.end(version.bytes);
@@ -132,4 +141,35 @@ export class MultiplexedResponse extends EventEmitter {
     this.emit('finish');
     this.emit('close');
   }
+}
+
+type Addressed = Pick<Socket, 'remoteAddress' | 'remotePort'>;
+
+/** What the dispatcher asks of a request's socket. A request here is never half closed: it is cancelled. */
+export class RequestSocket {
+  readonly #socket: Addressed;
+  readonly #response: MultiplexedResponse;
+
+  constructor(socket: Addressed, response: MultiplexedResponse) {
+    this.#socket = socket;
+    this.#response = response;
+  }
+
+  get remoteAddress(): string | undefined {
+    return this.#socket.remoteAddress;
+  }
+
+  get remotePort(): number | undefined {
+    return this.#socket.remotePort;
+  }
+
+  get destroyed(): boolean {
+    return this.#response.destroyed;
+  }
+
+  readonly readableEnded = false;
+
+  once(): void {}
+
+  off(): void {}
 }

@@ -2,7 +2,7 @@ import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http
 import type { Socket } from 'node:net';
 import { PlainRequest } from '../http/plain-request.ts';
 import { connectTarget, Frame, Frames, lanes, parseHead, type RequestHead } from './frames.ts';
-import { MultiplexedResponse, type ResponseChannel } from './response.ts';
+import { MultiplexedResponse, RequestSocket, type ResponseChannel } from './response.ts';
 import { SentVersions } from './versions.ts';
 
 /** The open requests of one address may take this much memory in each lane: about 15,000 blocking queries. */
@@ -80,35 +80,6 @@ export class MultiplexServer {
     else this.#openBytes.set(client, sum);
     return true;
   }
-}
-
-/** What the dispatcher asks of a request's socket. A request here is never half closed: it is cancelled. */
-class RequestSocket {
-  readonly #socket: Socket;
-  readonly #response: MultiplexedResponse;
-
-  constructor(socket: Socket, response: MultiplexedResponse) {
-    this.#socket = socket;
-    this.#response = response;
-  }
-
-  get remoteAddress(): string | undefined {
-    return this.#socket.remoteAddress;
-  }
-
-  get remotePort(): number | undefined {
-    return this.#socket.remotePort;
-  }
-
-  get destroyed(): boolean {
-    return this.#response.destroyed;
-  }
-
-  readonly readableEnded = false;
-
-  once(): void {}
-
-  off(): void {}
 }
 
 function refuse(response: MultiplexedResponse): void {

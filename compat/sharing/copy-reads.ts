@@ -7,6 +7,7 @@ import {
   followOfKey,
   followOfServices,
   followsOf,
+  progressOf,
 } from '../../src/state/sharing/settings.ts';
 import type { StoredFollow } from '../../src/state/sharing/settings.ts';
 import type { ReadView } from '../../src/state/store.ts';
@@ -23,6 +24,7 @@ import type { ReadScope } from '../wire/read-scope.ts';
 import { wholeAnswer } from '../wire/take-answer.ts';
 import type { CopyStates } from './copy-states.ts';
 import type { HomeRights } from './home-rights.ts';
+import { silentText } from '../fleet/watched-calls.ts';
 
 export interface CopyReadsOptions {
   readonly view: ReadView;
@@ -33,6 +35,8 @@ export interface CopyReadsOptions {
   /** Resolves once this gateway has all that the copy's home had before the call, or with the reason why it has not. */
   readonly catchUp: (follow: StoredFollow) => Promise<string | undefined>;
   readonly translateWanAddrs: boolean;
+  /** Whether a gateway of this datacenter is taken to respond. */
+  readonly reaches: (datacenter: string) => boolean;
 }
 
 /** Instances that are kept decoded for DNS and prepared queries. Guess. */
@@ -87,6 +91,7 @@ export class CopyReads {
     if (follow?.home !== home || options.consistency !== 'stale' || request.caller.refusal) return undefined;
     const before = states.freshness(follow);
     if (before === undefined || before.lastContactMs > (options.maxStaleMs || Infinity)) return undefined;
+    if (!this.#mayServe(follow, before)) return undefined;
     const caller = rights.callerAt(follow, request.token);
     if (caller === undefined) return undefined;
     const asHome = { ...context, gateway: { ...context.gateway, datacenter: home }, servicesOf: home };
@@ -106,7 +111,10 @@ export class CopyReads {
   service(home: string, service: string, token: string): CopiedService | undefined {
     const follow = this.#followOfService(home, service);
     const freshness = follow && this.#options.states.freshness(follow);
-    const caller = follow && freshness && this.#options.rights.callerAt(follow, token);
+    const caller =
+      follow && freshness && this.#mayServe(follow, freshness)
+        ? this.#options.rights.callerAt(follow, token)
+        : undefined;
     if (freshness === undefined || caller === undefined) return undefined;
     const visible = (all: readonly CheckedInstance[]): readonly CheckedInstance[] =>
       all.filter(
@@ -126,6 +134,14 @@ export class CopyReads {
         return all instanceof Promise ? all.then(visible) : visible(all);
       },
     };
+  }
+
+  /** A copy that is incomplete or no longer updated serves only while its home is unreachable. */
+  #mayServe({ id, home }: StoredFollow, { knownLeader }: Freshness): boolean {
+    const { view, reaches } = this.#options;
+    return (
+      knownLeader || !reaches(home) || progressOf(view).copies[id]?.problem.endsWith(silentText) === true
+    );
   }
 
   #followOfService(home: string, service: string): StoredFollow | undefined {

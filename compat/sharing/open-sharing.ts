@@ -9,11 +9,12 @@ import { Follower } from '../../src/sharing/follower.ts';
 import { Home } from '../../src/sharing/home.ts';
 import { preview } from '../../src/sharing/preview.ts';
 import { followOfAcls, type Feed, type StoredFollow } from '../../src/state/sharing/settings.ts';
-import { isLive } from '../../src/swim/member.ts';
+import { watchedCalls } from '../fleet/watched-calls.ts';
+import type { MemberView } from '../fleet/fleet-port.ts';
 import type { Acl, AclHome } from '../acl/fleet-acl.ts';
 import type { Pool } from '../fleet/fleet-port.ts';
 import type { RunningFleet } from '../fleet/gossip-fleet.ts';
-import { otherDatacenter } from '../fleet/other-datacenter.ts';
+import { gatewaysIn, otherDatacenter } from '../fleet/other-datacenter.ts';
 import type { SharingPort } from '../routes/grapevine/sharing-port.ts';
 import { withQuery } from '../wire/http.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
@@ -62,6 +63,9 @@ export function openSharing(parts: SharingParts): Sharing {
   const { replica } = machine;
   const { view } = replica;
   const nowMs = (): number => Date.now();
+  const calls = watchedCalls(fleet, 'wan');
+  const sharers = (datacenter: string): readonly MemberView[] =>
+    calls.ordered(gatewaysIn(fleet, datacenter).filter(({ facts }) => facts.protocolMax >= sharingProtocol));
   const ports: CopyPorts = {
     view,
     scheduler,
@@ -70,16 +74,13 @@ export function openSharing(parts: SharingParts): Sharing {
     after: (ms, run) => nodeTimers.after(ms, run),
     valueBytesMax: parts.valueBytesMax,
     propose: (command) => new Promise((resolve) => parts.propose(command, resolve)),
-    gatewaysOf: (datacenter) =>
-      fleet
-        .members('wan')
-        .filter(
-          (each) =>
-            each.facts.datacenter === datacenter && each.facts.protocolMax >= sharingProtocol && isLive(each),
-        )
-        .toSorted((a, b) => (a.rttMs ?? 1e6) - (b.rttMs ?? 1e6))
-        .map(({ facts }) => facts),
-    call: (id, body, waitMs) => fleet.call(id, 'share', body, waitMs, 'wan'),
+    gatewaysOf: (datacenter) => sharers(datacenter).map(({ facts }) => facts),
+    call: (id, body, waitMs) => {
+      const member = fleet.members('wan').find(({ facts }) => facts.id === id);
+      if (member === undefined) return Promise.resolve({ ok: false, error: 'not a member now' });
+      const others = sharers(member.facts.datacenter).filter(({ facts }) => facts.id !== id);
+      return calls.call(member, { service: 'share', body, waitMs, isRepeatable: true, others });
+    },
   };
   const confirm = async (scopes: readonly ReadScope[]): Promise<string | undefined> => {
     if (!fleet.isComplete) return 'it does not have the data of its datacenter yet';
@@ -125,7 +126,18 @@ export function openSharing(parts: SharingParts): Sharing {
   const states = new CopyStates({ view, fleet, nowMs, seenOf: (origin) => replica.writer(origin)?.seen });
   const rights = new HomeRights({ view, acls, nowMs });
   const { translateWanAddrs } = parts;
-  const reads = new CopyReads({ view, scheduler, fleet, states, rights, catchUp, translateWanAddrs });
+  const reaches = (datacenter: string): boolean =>
+    gatewaysIn(fleet, datacenter).some((each) => !calls.isDown(each));
+  const reads = new CopyReads({
+    view,
+    scheduler,
+    fleet,
+    states,
+    rights,
+    catchUp,
+    translateWanAddrs,
+    reaches,
+  });
   const stopHearing = loop.onCommit((touched) => {
     for (const part of [home, follower, rights, reads]) part.touch(touched);
   });

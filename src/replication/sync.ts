@@ -208,7 +208,8 @@ export class Sync {
       if (ranges.length > 0) missing.push({ origin, ranges });
     }
     session.peerLacks ||= this.#vectorDiff.hasOriginsUnknownTo(message);
-    const isNewcomer = countItems(missing) > Math.max(newcomerEntries, 4 * seenHere);
+    const isNewcomer =
+      !this.#options.isComplete() && countItems(missing) > Math.max(newcomerEntries, 4 * seenHere);
     if (missing.length > 0 && (isBehind || isNewcomer)) {
       session.stage = 'transferring';
       session.transfer = new StateTransfer(log, this.#vectorDiff.seenByPeer(message), message.seenStampS);
@@ -230,6 +231,9 @@ export class Sync {
     if (session === undefined || pull === undefined) return;
     session.pulls.delete(message.id);
     session.pace.learn(message);
+    // The other pulls have only waited behind this one.
+    const dueMs = now.monoMs + this.#answerTimeoutMs(session.peerId);
+    for (const other of session.pulls.values()) other.dueMs = Math.max(other.dueMs, dueMs);
     const { log, applier, origins, stats } = this.#options;
     const isFew = message.whole && session.fetched === 0 && countItems(pull.items) <= fewEntries;
     let fresh = 0;

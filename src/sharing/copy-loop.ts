@@ -163,7 +163,9 @@ export class CopyLoop {
     if (before !== null)
       await this.#putFacts({ ...facts, services: common(before.services, facts.services) });
     const writer = this.#writer;
-    for (const queue = [...comparison.differing]; queue.length > 0 && !this.#isStopped;) {
+    const { changes, differing } = comparison;
+    if (changes !== null) await writer.take(changes, facts);
+    for (const queue = changes === null ? [...differing] : []; queue.length > 0 && !this.#isStopped;) {
       const rowsMax = writer.exceeded === undefined ? fetchRowsMax : 0;
       const fetched = await this.#link.fetch(comparison, queue, rowsMax);
       await writer.take(fetched, facts);

@@ -14,6 +14,8 @@ const modulus = 2 ** 52;
 /** A comparison has a power of two of buckets, up to this one. */
 export const bucketsMax = 2048;
 const rowsPerBucket = 50;
+/** So many changes are remembered, and up to as many more. */
+const recentMax = 100;
 
 export function digestOfRow(key: string, value: Uint8Array): Digest {
   const sha = createHash('sha256').update(`${key.length}:${key}`).update(value).digest();
@@ -44,6 +46,8 @@ interface Leaf {
 /** The digests of a set of rows. They are kept in `bucketsMax` leaves; bucket `b` of `n` is all leaves with `leaf % n = b`. */
 export class Digests implements Size {
   readonly #leaves = new Map<number, Leaf>();
+  /** The last changes, each with the digests before it. */
+  readonly #recent: { readonly sum: number; readonly rows: number; readonly key: string }[] = [];
   sum = 0;
   rows = 0;
   bytes = 0;
@@ -62,10 +66,18 @@ export class Digests implements Size {
     if (leaf.rows.size === 0) this.#leaves.delete(at);
     else this.#leaves.set(at, leaf);
     const change = ((digest?.hash ?? 0) - (before?.hash ?? 0) + modulus) % modulus;
+    if (change !== 0 && this.#recent.push({ sum: this.sum, rows: this.rows, key }) > 2 * recentMax)
+      this.#recent.splice(0, recentMax);
     leaf.sum = (leaf.sum + change) % modulus;
     this.sum = (this.sum + change) % modulus;
     this.rows += Number(digest !== undefined) - Number(before !== undefined);
     this.bytes += (digest?.bytes ?? 0) - (before?.bytes ?? 0);
+  }
+
+  /** The keys that have changed since these were the digests. Undefined: they never were, or long ago. */
+  changedSince(sum: number, rows: number): ReadonlySet<string> | undefined {
+    const at = this.#recent.findLastIndex((each) => each.sum === sum && each.rows === rows);
+    return at < 0 ? undefined : new Set(this.#recent.slice(at).map(({ key }) => key));
   }
 
   sums(buckets: number): readonly number[] {

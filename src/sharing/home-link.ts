@@ -27,6 +27,8 @@ export interface Comparison {
   readonly asOfMs: number;
   readonly buckets: number;
   readonly differing: readonly number[];
+  /** Set if the reply had all rows that differ, so that nothing has to be fetched. */
+  readonly changes: Fetched | null;
 }
 
 /** Time limits, beside the wait: for a watch at rest, and for a call that may have to read or send much. Guesses. */
@@ -86,7 +88,21 @@ export class HomeLink {
     if (facts === undefined || !isBucketCount(buckets)) throw failure(gateway, 'its reply is malformed');
     const own = sums.length === 0 ? [] : this.#digests.sums(buckets);
     const differing = sums.flatMap((each, bucket) => (each === own[bucket] ? [] : bucket));
-    return { gateway, cluster, run, facts, buckets, differing, asOfMs: Math.min(sentMs + freshMs, monoMs()) };
+    const sent = this.#digests.sum === sum ? reply.changes : null;
+    const changes = sent && {
+      ...sent,
+      gone: sent.gone.filter((key) => this.#digests.get(key) !== undefined),
+    };
+    return {
+      gateway,
+      cluster,
+      run,
+      facts,
+      buckets,
+      differing,
+      changes,
+      asOfMs: Math.min(sentMs + freshMs, monoMs()),
+    };
   }
 
   /** Call it before anything of a comparison is written. Any other gateway or run must then read consistently first. */

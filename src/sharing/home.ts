@@ -91,6 +91,7 @@ export class Home {
           facts: served.run === run ? null : served.facts,
           freshMs,
           sums,
+          changes: isEqual ? null : changesOf(index, digests.changedSince(sum, rows)),
         };
       }
       if (!index.isStale) await changed.sleep(dueMs - monoMs());
@@ -141,6 +142,23 @@ export class Home {
     this.#served.set(name, served);
     return served;
   }
+}
+
+/** Every waiting follower makes the home read these rows without a pause. */
+const changesBytesMax = 128 * 1024;
+
+function changesOf({ source }: FeedIndex, keys: ReadonlySet<string> | undefined): Fetched | null {
+  if (keys === undefined) return null;
+  const [rows, gone] = [[] as FeedRow[], [] as string[]];
+  let bytesLeft = changesBytesMax;
+  for (const key of keys) {
+    const value = source.read(key);
+    if (value === undefined) gone.push(key);
+    else rows.push({ key, value });
+    bytesLeft -= key.length + (value?.length ?? 0);
+    if (bytesLeft < 0) return null;
+  }
+  return { rows, gone, leftOut: 0, unfinished: [] };
 }
 
 function* differences({ digests, source }: FeedIndex, request: Fetch): Steps<Fetched> {

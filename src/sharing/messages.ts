@@ -1,7 +1,19 @@
 import { feedSchema } from '../node/requests/sharing-schema.ts';
 import { sharedMax } from '../state/sharing/commands.ts';
 import type { Feed, HomeFacts } from '../state/sharing/settings.ts';
-import { bytes, finite, flag, list, nullable, oneOf, struct, text, uint, union } from '../wire/schema.ts';
+import {
+  bytes,
+  finite,
+  flag,
+  list,
+  nullable,
+  oneOf,
+  optional,
+  struct,
+  text,
+  uint,
+  union,
+} from '../wire/schema.ts';
 import { bucketsMax } from './digests.ts';
 
 // The two calls of a follower to a gateway at home. The home keeps no cursor and no queue for it.
@@ -34,6 +46,8 @@ export interface Watched {
   readonly freshMs: number;
   /** Empty if the digests are equal. */
   readonly sums: readonly number[];
+  /** All rows that differ, if the home had the follower's digest lately and they are few. No fetch is needed then. */
+  readonly changes: Fetched | null;
 }
 
 export interface HeldBucket {
@@ -103,6 +117,13 @@ export const requestSchema = union<Watch | Fetch>({
   ],
 });
 
+export const fetchedSchema = struct<Fetched>({
+  rows: list(struct<FeedRow>({ key, value: bytes(16 * 1024 * 1024) }), fetchRowsMax),
+  gone: list(key, keysMax),
+  leftOut: uint(),
+  unfinished: list(bucket, bucketsMax),
+});
+
 export const watchedSchema = struct<Watched>({
   cluster: id,
   run: id,
@@ -116,11 +137,5 @@ export const watchedSchema = struct<Watched>({
   ),
   freshMs: finite,
   sums: list(uint(), bucketsMax),
-});
-
-export const fetchedSchema = struct<Fetched>({
-  rows: list(struct<FeedRow>({ key, value: bytes(16 * 1024 * 1024) }), fetchRowsMax),
-  gone: list(key, keysMax),
-  leftOut: uint(),
-  unfinished: list(bucket, bucketsMax),
+  changes: optional(nullable(fetchedSchema), null),
 });
