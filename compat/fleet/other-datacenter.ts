@@ -58,7 +58,8 @@ export async function handOn(
   const [isRepeatable, blocksMs] = [request.method === 'GET', waitOf(request)];
   const dueMs = performance.now() + answerMsMax + blocksMs;
   let problem = 'the client has left';
-  for (let untried = members; untried.length > 0 && signal?.aborted !== true && performance.now() < dueMs;) {
+  for (let untried = members; untried.length > 0 && performance.now() < dueMs;) {
+    if (signal?.aborted === true) break;
     const [member, ...others] = calls.ordered(untried) as [MemberView, ...MemberView[]];
     untried = others;
     if (!isRepeatable && others.length > 0 && !(await calls.responds(member))) continue;

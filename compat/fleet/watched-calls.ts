@@ -74,7 +74,10 @@ export class WatchedCalls {
     const watched = this.#watch(member);
     if (watched.heardMs === undefined && !watched.isDown) {
       await new Promise<void>((resolve) => {
-        const once = (): void => void (watched.listeners.delete(once) && resolve());
+        const once = (): void => {
+          watched.listeners.delete(once);
+          resolve();
+        };
         watched.listeners.add(once);
       });
     }

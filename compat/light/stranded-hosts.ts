@@ -50,6 +50,8 @@ export class StrandedHosts {
   readonly #failed = new Map<string, { process: string | undefined; generations: Map<string, number> }>();
   /** Hosts whose failed gateway has returned as a new process, with the generation of the attachment that ended with the old one. */
   readonly #detached = new Map<string, number>();
+  /** Hosts that have attached to a gateway which counts as failed, with the time at which that was seen. */
+  readonly #newcomers = new Map<string, number>();
   /** Nodes that are gone and still have rows, with the number of sweeps that found them so. */
   readonly #orphans = new Map<string, number>();
   #sweptMs: number;
@@ -116,6 +118,10 @@ export class StrandedHosts {
       }
       for (const key of keys) this.#show(key, gateway);
     }
+    for (const key of this.#newcomers.keys()) {
+      if (this.#gatewayOf.has(key)) this.nodeChanged(key);
+      else this.#newcomers.delete(key);
+    }
     if (nowMs - this.#sweptMs < sweepMs) return;
     this.#sweptMs = nowMs;
     if (this.#options.ownsCatalog()) this.#sweep();
@@ -143,7 +149,7 @@ export class StrandedHosts {
     }
     this.#detached.delete(key);
     if (!shown?.value) {
-      if (this.#failed.has(gateway))
+      if (this.#isStranded(key, gateway, generation))
         propose({ kind: 'member-health', node, check: deadHealth(node) }, () => {});
     } else if (
       checkValue(shown).status === 'critical' &&
@@ -152,6 +158,18 @@ export class StrandedHosts {
     ) {
       propose({ kind: 'member-health', node, check: undefined }, () => {});
     }
+  }
+
+  /** A host can reach a restarted gateway before membership does, so a new attachment gets the usual time. */
+  #isStranded(key: string, gateway: string, generation: number): boolean {
+    const failed = this.#failed.get(gateway);
+    const nowMs = this.#options.monoMs();
+    const sinceMs = this.#newcomers.get(key) ?? nowMs;
+    const isNew =
+      failed !== undefined && failed.generations.get(key) !== generation && nowMs - sinceMs < silenceMsMax;
+    if (isNew) this.#newcomers.set(key, sinceMs);
+    else this.#newcomers.delete(key);
+    return failed !== undefined && !isNew;
   }
 
   #sweep(): void {

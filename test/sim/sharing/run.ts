@@ -268,7 +268,9 @@ export async function runBadHome(
     });
   }
   await world.run(seconds * 1000 + 1000);
-  const { rows = 0, skipped = 0 } = primary.progress(bad, keysOf(prefixOf(bad))) ?? {};
+  const { skipped = 0 } = primary.progress(bad, keysOf(prefixOf(bad))) ?? {};
+  // The progress also counts rows that were fetched and still wait for the budget.
+  const rows = [...primary.view.range(Kind.kv, prefixOf(bad), `${prefixOf(bad)}~`)].length;
   const [copy, original] = primary.bothSides(world.datacenter(2), keysOf('dc2/'));
   const foreign =
     [...primary.view.range(Kind.kv, 'foreign/', 'foreign0')].length +

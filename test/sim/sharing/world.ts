@@ -3,7 +3,7 @@ import type { CallResult } from '../../../src/node/requests/calls.ts';
 import { defaultBudgets, type BudgetSettings } from '../../../src/sharing/budgets.ts';
 import { Follower } from '../../../src/sharing/follower.ts';
 import { Home } from '../../../src/sharing/home.ts';
-import { fetchedSchema, requestSchema, type Fetched } from '../../../src/sharing/messages.ts';
+import { fetchedSchema, requestSchema, watchedSchema, type Fetched } from '../../../src/sharing/messages.ts';
 import { copiedRows, sharedRows, type RowSource } from '../../../src/sharing/row-sources.ts';
 import type { Command, CommandOutcome } from '../../../src/state/command.ts';
 import { copyAgeMs, copyId, progressOf, sharesOf } from '../../../src/state/sharing/settings.ts';
@@ -134,7 +134,7 @@ export class Datacenter {
   gateways: readonly SimGateway[] = [];
   /** How far its clocks are wrong. */
   clockMs = 0;
-  /** Changes the replies to fetches on their way. */
+  /** Changes the rows in replies on their way. */
   tamper: ((reply: Fetched) => Fetched) | undefined;
   #isGossipDue = false;
 
@@ -306,9 +306,13 @@ export class World {
   }
 
   #carried({ tamper }: Datacenter, request: Uint8Array, reply: Uint8Array): Uint8Array {
-    if (fromBytes(requestSchema, request, 'request').kind !== 'fetch') return reply;
-    const fetched = fromBytes(fetchedSchema, reply, 'reply');
-    for (const { key } of fetched.rows) this.sent.push(key);
-    return tamper === undefined ? reply : toBytes(fetchedSchema, tamper(fetched));
+    const carry = (fetched: Fetched): Fetched => {
+      for (const { key } of fetched.rows) this.sent.push(key);
+      return tamper?.(fetched) ?? fetched;
+    };
+    if (fromBytes(requestSchema, request, 'request').kind === 'fetch')
+      return toBytes(fetchedSchema, carry(fromBytes(fetchedSchema, reply, 'reply')));
+    const watched = fromBytes(watchedSchema, reply, 'reply');
+    return toBytes(watchedSchema, { ...watched, changes: watched.changes && carry(watched.changes) });
   }
 }
