@@ -62,12 +62,15 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
   const { config, gateway, store, replica, log } = parts;
   const keyring = openKeyring(config, log);
   let late: Services | undefined;
+  let onServed: (all: Services) => void = () => undefined;
+  const served = new Promise<Services>((resolve) => (onServed = resolve));
   let relay: ReturnType<typeof wanRelay> | undefined;
   const services = new PeerServices({
     nodeName: gateway.nodeName,
     keyring,
-    onEvent: (event) => late?.onEvent(event),
-    renewSession: (id) => late?.renewSession(id) ?? false,
+    onEvent: (event) => void served.then((all) => all.onEvent(event)),
+    // It waits for the start to end: "not found" would make the client give up its locks.
+    renewSession: (id) => late?.renewSession(id) ?? served.then((all) => all.renewSession(id)),
     sealingKey: (body, from) => late?.sealingKey?.(body, from),
     share: (body, pool) => late?.share?.(body, pool) ?? Promise.reject(new Error('not ready yet')),
     wanRelay: (body) => relay?.(body),
@@ -127,6 +130,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     random: Math.random,
     now: instant(),
     holdMs: config.rpcHoldMs,
+    groups: config.groups,
     postponesLarge: true,
     ttlMsOf: sessionTtlMs,
     newOrigin: () => randomBytes(16).toString('hex') as OriginId,
@@ -150,10 +154,10 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
         if (effect.change.event !== 'suspect') port.membersChanged(effect.change.member.facts.id);
         return;
       case 'called': {
-        const { pool, to, id } = effect;
+        const { pool, to, id, service } = effect;
         void services
           .answer(effect)
-          .then((result) => loop?.input({ kind: 'call-answer', pool, to, id, result }));
+          .then((result) => loop?.input({ kind: 'call-answer', pool, to, id, service, result }));
         return;
       }
       case 'cluster':
@@ -189,6 +193,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
       wan?.flush();
       port.committed();
     },
+    onSentEarly: () => lan?.flush(),
     onFatal: parts.onFatal,
     onDefect: parts.onDefect,
     holds: parts.holds,
@@ -212,6 +217,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     transports,
     serve: (given) => {
       late = given;
+      onServed(given);
     },
     close: async () => {
       await Promise.all([lan?.close(), wan?.close()]);

@@ -25,6 +25,7 @@ const nameOf: Readonly<Record<Command['kind'], string>> = {
   'zone-place': 'grapevine.zone.apply',
   'group-create': 'grapevine.group.apply',
   'group-dissolve': 'grapevine.group.apply',
+  'group-resize': 'grapevine.group.apply',
   'zone-takeover': 'grapevine.zone.apply',
   'conflict-replay': 'grapevine.conflict.apply',
   'conflict-mark': 'grapevine.conflict.apply',

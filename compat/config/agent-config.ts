@@ -1,3 +1,4 @@
+import type { GroupSettings } from '../../src/node/groups/group-forming.ts';
 import type { AclSettings, FleetAclSettings } from '../acl/acl-settings.ts';
 import type { WatchConfig } from './resolve-watches.ts';
 import type { LogLevel } from '../../src/kernel/log-line.ts';
@@ -297,6 +298,8 @@ export interface AgentConfig {
   };
   /** Longest time that a request waits for an owner that cannot be reached (`performance.rpc_hold_timeout`). */
   readonly rpcHoldMs: number;
+  /** From `performance.raft_multiplier` and `autopilot`. */
+  readonly groups: GroupSettings;
 
   /** As in the files, with snake_case names. Includes `service` and `check`. */
   readonly services: readonly JsonObject[];

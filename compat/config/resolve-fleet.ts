@@ -1,3 +1,4 @@
+import { defaultGroupSettings } from '../../src/node/groups/group-forming.ts';
 import { lanProfile, wanProfile, type SwimProfile } from '../../src/swim/profile.ts';
 import type { ZoneRule } from '../fleet/zone-placement.ts';
 import { fillAddressTemplate } from './address-template/fill.ts';
@@ -9,7 +10,7 @@ import { showValue } from './problems.ts';
 import { regionBytesMax } from './resolve-identity.ts';
 import type { Settings } from './settings.ts';
 
-type Fleet = Pick<AgentConfig, 'join' | 'gossip' | 'autoGroup' | 'zones' | 'leave' | 'rpcHoldMs'>;
+type Fleet = Pick<AgentConfig, 'join' | 'gossip' | 'autoGroup' | 'zones' | 'leave' | 'rpcHoldMs' | 'groups'>;
 
 const hourMs = 3_600_000;
 const retryMsMin = 100;
@@ -45,6 +46,27 @@ export function resolveFleet(
       drainMs: settings.durationMs('performance.leave_drain_time', drain, 5000),
     },
     rpcHoldMs: settings.durationMs('performance.rpc_hold_timeout', hold, 7000),
+    groups: resolveGroups(settings),
+  };
+}
+
+function resolveGroups(settings: Settings): Fleet['groups'] {
+  const { performance, autopilot } = settings.set;
+  const { multiplier, replacesFailed, stableMs } = defaultGroupSettings;
+  const given = performance?.raft_multiplier ?? multiplier;
+  if (given < 1 || given > 10)
+    settings.reject(
+      'performance.raft_multiplier',
+      `performance.raft_multiplier cannot be ${given}. Must be between 1 and 10`,
+    );
+  return {
+    multiplier: given,
+    replacesFailed: autopilot?.cleanup_dead_servers ?? replacesFailed,
+    stableMs: settings.durationMs(
+      'autopilot.server_stabilization_time',
+      autopilot?.server_stabilization_time,
+      stableMs,
+    ),
   };
 }
 

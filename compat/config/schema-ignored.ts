@@ -13,7 +13,6 @@ import {
   text,
   textMap,
   texts,
-  uint,
 } from './schema-kinds.ts';
 
 /**
@@ -26,16 +25,6 @@ export const ignoredKeys = {
   audit: ignored(opaqueMap()),
   auto_config: ignored(opaqueMap()),
   auto_encrypt: ignoredBlock({ tls: flag(), dns_san: texts(), ip_san: texts(), allow_tls: flag() }),
-  autopilot: ignoredBlock({
-    cleanup_dead_servers: flag(),
-    last_contact_threshold: duration(),
-    max_trailing_logs: uint(),
-    min_quorum: uint(),
-    server_stabilization_time: duration(),
-    disable_upgrade_migration: flag(),
-    redundancy_zone_tag: text(),
-    upgrade_version_tag: text(),
-  }),
   build_date: ignored(text()),
   cache: ignoredBlock({ entry_fetch_max_burst: int(), entry_fetch_rate: decimal() }),
   check_deregister_interval_min: ignored(duration()),

@@ -94,11 +94,11 @@ export class GossipFleet implements FleetPort {
     this.#options = options;
     const { machine } = options;
     this.#startedMs = wallMs(options);
-    this.#leaderCatchUp = new LeaderCatchUp(machine, options.loop);
+    this.#leaderCatchUp = new LeaderCatchUp(machine, options.loop, () => options.now().monoMs);
     this.wanNeighbour = machine.wan === undefined ? new WanNeighbour(this) : undefined;
     this.#freshness = new ZoneFreshness({
       nodeId: machine.nodeId,
-      leads: (ownerId) => machine.groups.leadership(ownerId) !== undefined,
+      leads: (ownerId) => machine.groups.surelyLeads(ownerId, options.now().monoMs),
       nowMs: () => options.now().monoMs,
       zones: () => machine.replica.zones,
       live: () => this.#liveIds(),
@@ -108,7 +108,7 @@ export class GossipFleet implements FleetPort {
         return ageMs === undefined ? undefined : now.monoMs - ageMs;
       },
       isAhead: () => options.loop.isFlushing,
-      reachable: (nodeId) => machine.isReachable(nodeId),
+      reachable: (id) => machine.isReachable(id) && !this.#isOutOfTouch(id),
     });
     this.zone = {
       delegate: (prefix, gateway) => this.#delegate(prefix, gateway),
@@ -123,7 +123,16 @@ export class GossipFleet implements FleetPort {
   }
 
   now(): Instant {
-    return this.#options.now();
+    const { machine, now } = this.#options;
+    return machine.clock.read(now());
+  }
+
+  /** Whether this server may have missed that a group has gone on without it. */
+  #isOutOfTouch(ownerId: string): boolean {
+    const { machine, loop, now } = this.#options;
+    const { groups } = machine;
+    if (groups.leadership(ownerId) !== undefined) return !groups.surelyLeads(ownerId, now().monoMs);
+    return loop.isStalled || groups.isLeaving;
   }
 
   get clusterId(): string {
@@ -133,7 +142,7 @@ export class GossipFleet implements FleetPort {
   get isComplete(): boolean {
     const { machine, loop } = this.#options;
     // The last rows may be in a commit that readers do not see yet.
-    this.#isComplete ||= machine.isComplete && !loop.isFlushing;
+    this.#isComplete ||= machine.isComplete && !machine.groups.mayHaveLostMerge && !loop.isFlushing;
     return this.#isComplete;
   }
 

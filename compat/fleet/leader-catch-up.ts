@@ -7,26 +7,32 @@ import { isOfEveryGateway, zonesInScope } from './zones-in-scope.ts';
 interface Questions {
   present: Promise<boolean> | undefined;
   next: Promise<boolean> | undefined;
+  /** Ends the present question without an answer. */
+  giveUp?: () => void;
 }
 
 /**
  * Lets a standby of a group serve default reads as its leader would, so that behind a load balancer any server will do. It asks
- * the leader how far the group's log goes, and waits until that is here.
+ * the leader how far the group's log goes, and waits until that is here. A leader that has not heard from a majority for a moment
+ * asks too, since it may have been replaced. Nobody waits for a disk that has stalled.
  */
 export class LeaderCatchUp {
   readonly #machine: GatewayMachine;
   readonly #loop: DriveLoop;
+  readonly #nowMs: () => number;
   readonly #questions = new Map<string, Questions>();
 
-  constructor(machine: GatewayMachine, loop: DriveLoop) {
+  constructor(machine: GatewayMachine, loop: DriveLoop, nowMs: () => number) {
     this.#machine = machine;
     this.#loop = loop;
+    this.#nowMs = nowMs;
+    loop.onStall(() => this.#questions.forEach(({ giveUp }) => giveUp?.()));
   }
 
   /** Undefined: there is nothing to wait for. Resolves with whether leaders have vouched for all that the scopes cover. */
   of(scopes: readonly ReadScope[]): Promise<boolean> | undefined {
     const { groups, replica } = this.#machine;
-    const followed = groups.followed();
+    const followed = groups.followed(this.#nowMs());
     if (followed.length === 0) return undefined;
     const owners = scopes.flatMap((scope) =>
       zonesInScope(replica.zones, scope).map(({ ownerId }) => ownerId),
@@ -43,12 +49,18 @@ export class LeaderCatchUp {
     this.#questions.set(groupId, questions);
     const begin = (): Promise<boolean> => {
       questions.next = undefined;
-      return (questions.present = new Promise((resolve) => {
-        this.#loop.ask({ kind: 'confirm', scope: { kind: 'leader', id: groupId } }, (answer) => {
-          questions.present = undefined;
-          resolve(answer.kind === 'confirmed' && answer.confirmation.kind === 'confirmed');
-        });
-      }));
+      if (this.#loop.isStalled) return Promise.resolve(false);
+      const present = new Promise<boolean>((resolve) => {
+        const end = (isConfirmed: boolean): void => {
+          if (questions.present === present) questions.present = undefined;
+          resolve(isConfirmed);
+        };
+        questions.giveUp = () => end(false);
+        this.#loop.ask({ kind: 'confirm', scope: { kind: 'leader', id: groupId } }, (answer) =>
+          end(answer.kind === 'confirmed' && answer.confirmation.kind === 'confirmed'),
+        );
+      });
+      return (questions.present = present);
     };
     if (questions.next === undefined && questions.present === undefined) return begin();
     return (questions.next ??= Promise.resolve(questions.present).then(begin));

@@ -196,7 +196,7 @@ export class SessionRenewals {
     // Gateways of earlier releases cannot read a question that names the session. A fleet with groups has none of them.
     const session = this.#fleet.machine.replica.groups.size > 0 ? id : undefined;
     const scopes: ConfirmScope[] = keys.map((key) => ({ kind: 'key', key }));
-    if (groupId !== undefined) scopes.push({ kind: 'group', id: groupId });
+    if (groupId !== undefined) scopes.push({ kind: 'ballot', id: groupId });
     const confirmations = await Promise.all(scopes.map((scope) => this.#ask(scope, session)));
     const refusal = confirmations.find((each) => each.kind === 'unconfirmed');
     if (refusal !== undefined) return { problem: notOwnedText({ ...refusal, kind: 'not-owned' }) };

@@ -1,4 +1,4 @@
-import type { Offer } from './messages.ts';
+import type { Held, Offer } from './messages.ts';
 import type { Server } from './server.ts';
 import { isOlder, type Seat, type Slot } from './slot.ts';
 
@@ -11,6 +11,8 @@ export class Follower {
   #kept: Slot | undefined;
   #chosen = 0;
   #round = 0;
+  /** The newest slot among the offers that wait for this server's disk. */
+  #overheard = 0;
 
   constructor(server: Server, leader: Seat) {
     this.#server = server;
@@ -20,13 +22,20 @@ export class Follower {
   offered({ round, chosen, acknowledged, slot }: Offer): void {
     const server = this.#server;
     if (acknowledged > this.#taken) return server.port.lostSlot();
+    // An offer that repeats a round only tells what is chosen.
+    const isAsked = round > this.#round || slot !== null;
     this.#round = Math.max(this.#round, round);
     this.#chosen = Math.max(this.#chosen, chosen);
     this.#mergeIfChosen();
     // Rule 3: a late offer must not replace a newer slot.
     if (slot !== null && isOlder(this.#kept ?? server.slot, slot)) this.#kept = slot;
-    this.#takeKept();
-    this.#answer();
+    if (this.#takeKept() || isAsked) this.#answer();
+  }
+
+  /** Answers an offer that has to wait for this server's disk. The answer confirms the ballot, and claims no slot. */
+  overhear({ round, slot }: Offer): void {
+    this.#overheard = Math.max(this.#overheard, slot?.number ?? 0);
+    if (round > this.#round) this.#server.send(this.leader, { ...this.#held, round, taken: 0 }, true);
   }
 
   advance(): void {
@@ -54,12 +63,19 @@ export class Follower {
   }
 
   #answer(): void {
-    this.#server.send(this.leader, {
+    this.#server.send(this.leader, this.#held);
+  }
+
+  get #held(): Held {
+    const { port, diskMs } = this.#server;
+    const received = Math.max(this.#kept?.number ?? this.#taken, this.#overheard);
+    return {
       kind: 'held',
       round: this.#round,
       taken: this.#taken,
-      received: this.#kept?.number ?? this.#taken,
-      mayLead: this.#server.port.mayLead(),
-    });
+      received,
+      mayLead: port.mayLead(),
+      diskMs,
+    };
   }
 }

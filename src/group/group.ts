@@ -5,7 +5,8 @@ import { Leader, type Standby } from './leader.ts';
 import type { GroupMessage, Offer } from './messages.ts';
 import { Server, type GroupOptions } from './server.ts';
 import { hasMajority, isOlder, isSeated, seatsOf, type Seat, type Slot, type SlotId } from './slot.ts';
-import { leaderlessMsMax, patience, presentMs, silenceMsMax, silenceMsMin } from './timing.ts';
+import type { Spares } from './spares.ts';
+import { electionBackoff, leaderlessMsMax, majorityMsMax, silenceMsMax, silenceMsMin } from './timing.ts';
 
 interface Candidate {
   readonly kind: 'candidate';
@@ -31,10 +32,11 @@ interface Candidate {
  *  9. Seats change in two batches: the old and the new ones together, then the new ones.
  * 10. A seat is a random id in the database. A wiped server counts for nothing until rule 9 gives it a seat.
  *
- * The gateway keeps two more:
+ * The gateway keeps three more:
  *
  * 11. A forwarded command names its ballot and leaves a receipt, from which a later leader answers its repetition.
  * 12. A command that comes from a leader's timers, or from its view of the members, ends with its ballot.
+ * 13. Only the merge of a slot that is on this disk may go without a flush. After a restart, reads wait until it is merged again.
  */
 export class Group {
   readonly #server: Server;
@@ -47,6 +49,8 @@ export class Group {
   /** When a leader was last heard, and when this server stands unless one is: both on the listening clock. */
   #ledMs = 0;
   #standMs = 0;
+  /** By ballot, for the last two: when its leader was last heard or, if that was this server, its majority. */
+  readonly #heardMs = new Map<number, number>();
 
   constructor(options: GroupOptions) {
     this.#server = new Server(options);
@@ -71,7 +75,8 @@ export class Group {
   /** Who leads the present ballot, as far as this server knows. */
   get leader(): Seat | undefined {
     if (this.#role?.kind === 'leader') return this.#server.self;
-    return this.#role?.kind === 'follower' && this.#silentMs < silenceMsMax ? this.#role.leader : undefined;
+    const isHeard = this.#silentMs < silenceMsMax * this.#server.patience.factor;
+    return this.#role?.kind === 'follower' && isHeard ? this.#role.leader : undefined;
   }
 
   /** Whether this server leads, and has all that was ever chosen. */
@@ -95,6 +100,16 @@ export class Group {
     return this.#leading?.confirmedAtMs;
   }
 
+  /** See `Leader.openMs`; 0 unless this server leads. */
+  get openMs(): number {
+    return this.#leading?.openMs ?? 0;
+  }
+
+  /** Undefined unless this server leads. */
+  get spares(): Spares | undefined {
+    return this.#leading?.spares;
+  }
+
   /** When `advance` must be called at the latest, on the monotonic clock. */
   get nextTickMs(): number {
     const { port, clock } = this.#server;
@@ -107,6 +122,16 @@ export class Group {
 
   get #silentMs(): number {
     return this.#leading === undefined ? this.#server.clock.ms - this.#ledMs : 0;
+  }
+
+  /** See `Leader.isUnchallenged`. */
+  isUnchallenged(nowMs: number): boolean {
+    return this.#leading?.isUnchallenged(nowMs) === true;
+  }
+
+  /** See `Leader.tell`. */
+  tell(nodeId: string): void {
+    this.#leading?.tell(nodeId);
   }
 
   /** Empty unless this server leads. */
@@ -135,10 +160,37 @@ export class Group {
     server.clock.read(nowMs);
     // Rule 10: the message may be for the database that this server had before.
     if (message.group !== server.groupId || message.to !== server.self.id || !server.port.isReady()) return;
+    this.#noteSilence(message);
     if (message.ballot > server.ballot) this.#enterBallot(message.ballot, null);
     // Rule 3.
     if (message.ballot === server.ballot) this.#handle(message);
     else if (message.kind !== 'outdated') server.send(message.from, { kind: 'outdated' });
+  }
+
+  /**
+   * Looks at a message that has to wait for this server's disk, so that a slow disk is not taken for a dead server. It writes
+   * nothing, and all that it sends may leave at once. The message must still be given to `receive`.
+   */
+  overhear(message: GroupMessage, nowMs: number): void {
+    const server = this.#server;
+    server.clock.read(nowMs);
+    if (message.to !== server.self.id || message.ballot !== server.ballot || !server.port.isReady()) return;
+    this.#noteSilence(message);
+    if (message.kind === 'held') this.#leading?.overhear(message.from, message);
+    if (message.kind !== 'offer' || this.#role?.kind !== 'follower') return;
+    this.#ledMs = server.clock.ms;
+    this.#wait();
+    this.#role.overhear(message);
+  }
+
+  /** Takes the place of `advance` during a long flush. As `overhear`, it writes nothing. */
+  whileFlushing(waitedMs: number, nowMs: number): void {
+    const server = this.#server;
+    server.clock.read(nowMs);
+    server.flushHasTaken(waitedMs);
+    this.#leading?.whileFlushing(waitedMs);
+    // A candidate's requests, and a voter's answer, have not left yet.
+    if (this.#role?.kind !== 'follower') this.#wait();
   }
 
   /** Does what is due. Call it for each tick, and at the end of each transaction. */
@@ -148,7 +200,7 @@ export class Group {
     if (server.port.isReady()) {
       if (this.#role?.kind === 'follower') this.#role.advance();
       if (this.#leading === undefined && server.clock.ms >= this.#standMs) this.#stand(true);
-      if (this.#leading?.advance() === false) this.#become(undefined);
+      if (this.#leading?.advance() === false) this.#stepDown();
       if (server.isChosen && server.slot?.ballot === server.ballot) this.#elections = 0;
     }
     const head = this.#leading?.head;
@@ -170,7 +222,8 @@ export class Group {
       case 'handover':
         return this.#stand(false);
       case 'head-ask': {
-        const head = this.#leading?.head;
+        const head = this.isUnchallenged(this.#server.clock.realMs) ? this.#leading?.head : undefined;
+        this.tell(from.nodeId);
         if (head !== undefined) this.#server.send(from, { kind: 'head-tell', id: message.id, head });
         return undefined;
       }
@@ -181,6 +234,21 @@ export class Group {
       default:
         return unreachable(message);
     }
+  }
+
+  #noteSilence({ kind, ballot }: GroupMessage): void {
+    if (kind !== 'offer' && (kind !== 'held' || this.#leading !== undefined)) return;
+    const { clock, patience } = this.#server;
+    patience.silenceEnded(clock.ms - (this.#heardMs.get(ballot) ?? clock.ms));
+    this.#heardMs.set(ballot, clock.ms);
+    if (this.#heardMs.size > 2) this.#heardMs.delete(Math.min(...this.#heardMs.keys()));
+  }
+
+  #stepDown(): void {
+    const { ballot, clock, patience } = this.#server;
+    if (this.standbys().every(({ isSilent }) => isSilent))
+      this.#heardMs.set(ballot, clock.ms - majorityMsMax * patience.factor);
+    this.#become(undefined);
   }
 
   #offered(leader: Seat, offer: Offer): void {
@@ -212,7 +280,7 @@ export class Group {
     // Rule 2.
     if (isOlder(slot, server.slot)) return;
     if (isTrial) {
-      if (this.leader !== undefined && this.#silentMs < presentMs) return;
+      if (this.leader !== undefined && this.#silentMs < server.presentMs) return;
     } else {
       // Rule 1.
       if (server.votedFor !== null && server.votedFor !== candidate.id) return;
@@ -228,7 +296,7 @@ export class Group {
     role.votes.add(voter.id);
     if (!hasMajority(must(this.#server.slot).seating, (id) => role.votes.has(id))) return;
     if (isTrial) this.#stand(false);
-    else this.#become(new Leader(this.#server, patience(this.#elections)));
+    else this.#become(new Leader(this.#server, electionBackoff(this.#elections)));
   }
 
   #enterBallot(ballot: number, votedFor: string | null): void {
@@ -248,6 +316,12 @@ export class Group {
 
   #wait(): void {
     const silenceMs = silenceMsMin + (silenceMsMax - silenceMsMin) * this.#random();
-    this.#standMs = this.#server.clock.ms + silenceMs * patience(this.#elections);
+    const { clock, patience, diskMs } = this.#server;
+    // An election takes two flushes at other servers, whose disks may be as slow as this one.
+    const flushesMs = this.#role?.kind === 'follower' ? 0 : 2 * diskMs;
+    this.#standMs =
+      clock.ms +
+      Math.min(flushesMs, 5 * silenceMsMax) +
+      silenceMs * patience.factor * electionBackoff(this.#elections);
   }
 }

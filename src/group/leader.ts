@@ -2,7 +2,8 @@ import { must } from '../kernel/assert.ts';
 import type { Held } from './messages.ts';
 import type { Server } from './server.ts';
 import { endOf, hasMajority, isSeated, seatsOf, type Seat, type Seating, type Slot } from './slot.ts';
-import { heartbeatMs, idleMsMax, majorityMsMax, presentMs } from './timing.ts';
+import { Spares } from './spares.ts';
+import { heartbeatMs, idleMsMax, majorityMsMax, noticeMs, presentMs, silenceMsMin } from './timing.ts';
 
 /** What the leader knows of another server, from its answers in this ballot. */
 interface Progress {
@@ -14,12 +15,18 @@ interface Progress {
   offeredIn: number;
   heardMs: number;
   mayLead: boolean;
+  diskMs: number;
+  /** The last chosen slot that it was told of. */
+  told: number;
 }
+
+/** A leader makes way for standbys whose disks are so many times as fast as its own. */
+const fasterMin = 4;
 
 export interface Standby {
   readonly seat: Seat;
-  /** Since its last answer, or since it became a standby of this leader. */
-  readonly silentMs: number;
+  /** Whether its last answer, or the time at which it became a standby of this leader, is too long ago. */
+  readonly isSilent: boolean;
   /** Whether it has the last chosen slot, or a later one. */
   readonly holdsSlot: boolean;
 }
@@ -33,12 +40,15 @@ export interface Standby {
  *     merge 7, draft 8, offer it     -->     merge 7, take 8, flush
  *     flush, answer the clients of 7
  *
- * The leader counts itself as a holder of its slot, because it gets no answer before its own flush has ended.
+ * Without a next batch the leader answers the clients of 7 at once: a merge needs no flush, since the slot is on disk.
+ *
+ * The leader counts itself as a holder of its slot, because it counts no holders before its own flush has ended.
  */
 export class Leader {
   readonly kind = 'leader';
   readonly #server: Server;
-  readonly #patience: number;
+  readonly spares: Spares;
+  readonly #backoff: number;
   readonly #inherited: Slot;
   #others = new Map<string, Progress>();
   /** The last slot that was chosen in this ballot. */
@@ -51,10 +61,12 @@ export class Leader {
   #reads: { readonly round: number; readonly done: (isConfirmed: boolean) => void }[] = [];
   #nextRoundMs = 0;
   #draftedMs = 0;
+  #hasResigned = false;
 
-  constructor(server: Server, patience: number) {
+  constructor(server: Server, backoff: number) {
     this.#server = server;
-    this.#patience = patience;
+    this.spares = new Spares(server);
+    this.#backoff = backoff;
     // Rule 7: only a slot of this ballot can be chosen by counting its holders. That holds for one that is merged, too.
     this.#inherited = { ...must(server.slot), ballot: server.ballot };
     this.#open(this.#inherited);
@@ -69,6 +81,17 @@ export class Leader {
     return this.#confirmedAtMs;
   }
 
+  /** For how long the open slot has waited for a majority; 0 if none is open. */
+  get openMs(): number {
+    return this.#server.isChosen ? 0 : this.#server.clock.ms - this.#draftedMs;
+  }
+
+  /** Whether a majority has answered so recently that it would not vote for another server yet. Only default reads rely on this. */
+  isUnchallenged(nowMs: number): boolean {
+    const ageMs = nowMs - (this.#confirmedAtMs ?? -Infinity);
+    return !this.#hasResigned && ageMs < presentMs * this.#server.patience.multiplier;
+  }
+
   /** On the listening clock. */
   get dueMs(): number {
     return this.#nextRoundMs;
@@ -81,39 +104,46 @@ export class Leader {
   standbys(): Standby[] {
     return [...this.#others.values()]
       .filter(({ seat }) => isSeated(this.#slot.seating, seat.id))
-      .map(({ seat, heardMs, taken }) => ({
+      .map(({ seat, taken }) => ({
         seat,
-        silentMs: this.#server.clock.ms - heardMs,
+        isSilent: !this.#isPresent(seat.id),
         holdsSlot: taken >= (this.#chosen ?? this.#slot).number,
       }));
   }
 
   /** Rule 8: the round must begin after the read came. */
   confirm(done: (isConfirmed: boolean) => void): void {
+    if (this.#hasResigned) return done(false);
     this.#reads.push({ round: this.#round + 1, done });
     this.#nextRoundMs = 0;
+  }
+
+  /** Tells a standby what is chosen, ahead of a reply for which it needs that. This begins no round, and is not answered. */
+  tell(nodeId: string): void {
+    const chosen = this.#chosen?.number ?? 0;
+    for (const other of this.#others.values()) {
+      if (other.seat.nodeId !== nodeId || other.told >= chosen) continue;
+      other.told = chosen;
+      const { round, taken: acknowledged } = other;
+      this.#server.send(other.seat, { kind: 'offer', round, chosen, acknowledged, slot: null });
+    }
   }
 
   changeSeats(seats: readonly Seat[]): boolean {
     if (this.#chosen === undefined || this.#wanted !== undefined || this.#slot.seating.length > 1)
       return false;
     // Once the first step is offered, the group stands still without a majority of the new seats.
-    const answers = (id: string): boolean =>
-      this.#wasHeard(id, presentMs) && this.#others.get(id)?.round !== 0;
+    const answers = (id: string): boolean => this.#isPresent(id) && this.#others.get(id)?.round !== 0;
     if (!hasMajority([seats], (id) => answers(id) || !isSeated(this.#slot.seating, id))) return false;
     this.#wanted = seats;
     this.#nextRoundMs = 0;
     return true;
   }
 
-  held(from: Seat, { round, taken, received, mayLead }: Held): void {
-    const other = this.#others.get(from.id);
-    if (other === undefined) return;
-    other.taken = Math.max(other.taken, taken);
-    other.round = Math.max(other.round, round);
-    other.heardMs = this.#server.clock.ms;
-    other.mayLead = mayLead;
-    if (received < this.#slot.number && round >= other.offeredIn) {
+  held(from: Seat, held: Held): void {
+    const other = this.#hear(from, held);
+    if (other === undefined || this.#hasResigned) return;
+    if (held.received < this.#slot.number && held.round >= other.offeredIn) {
       // The offer was lost, or was held back while this server was silent.
       other.offeredIn = 0;
       this.#nextRoundMs = 0;
@@ -121,14 +151,43 @@ export class Leader {
     this.#count();
   }
 
+  /** As `held`, while this server waits for its disk: the answer confirms reads, and chooses no slot. */
+  overhear(from: Seat, held: Held): void {
+    if (this.#hear(from, held) !== undefined) this.#confirmRounds();
+  }
+
   /** Returns false if this server is to step down. */
   advance(): boolean {
+    if (this.#hasResigned) return false;
     const server = this.#server;
-    const waitMs = majorityMsMax * (this.#chosen === undefined ? this.#patience : 1);
-    if (!hasMajority(this.#slot.seating, (id) => this.#wasHeard(id, waitMs))) return false;
+    const waitMs = majorityMsMax * server.patience.factor * (this.#chosen === undefined ? this.#backoff : 1);
+    if (!hasMajority(this.#slot.seating, (id) => this.#wasHeard(id, waitMs))) {
+      // The standbys may still hear this server, and would wait for its silence.
+      this.#handOver(this.#successors()[0]);
+      return false;
+    }
     if (server.isChosen && !this.#afterChosen()) return false;
     if (server.clock.ms >= this.#nextRoundMs) this.#sendRound();
     return true;
+  }
+
+  /** Goes on with heartbeats during a long flush, or resigns if a majority without this server has much faster disks. */
+  whileFlushing(waitedMs: number): void {
+    if (this.#hasResigned) return;
+    const { clock, patience, self } = this.#server;
+    // They have not been asked yet.
+    for (const other of this.#others.values()) if (other.round === 0) other.heardMs = clock.ms;
+    const isFaster = ({ seat, round, diskMs }: Progress): boolean =>
+      round > 0 && this.#isPresent(seat.id) && fasterMin * diskMs < waitedMs;
+    const isOutrun =
+      waitedMs >= silenceMsMin * patience.multiplier &&
+      hasMajority(this.#slot.seating, (id) => id !== self.id && isFaster(must(this.#others.get(id))));
+    const successor = isOutrun ? this.#successors().find(isFaster) : undefined;
+    if (successor !== undefined) {
+      this.#hasResigned = true;
+      this.#handOver(successor);
+      for (const { done } of this.#reads.splice(0)) done(false);
+    } else if (clock.ms >= this.#nextRoundMs) this.#sendHeartbeats();
   }
 
   /** Called once, when this server no longer leads. */
@@ -147,7 +206,7 @@ export class Leader {
       const successor = this.#successor();
       if (successor?.taken === slot.number) {
         this.#sendRound();
-        this.#server.send(successor.seat, { kind: 'handover' });
+        this.#handOver(successor);
         return false;
       }
       if (successor !== undefined || !hasSeat) return successor !== undefined;
@@ -166,11 +225,32 @@ export class Leader {
 
   /** The most advanced standby that can lead, unless it is so far behind that writes should not wait for it. */
   #successor(): Progress | undefined {
-    const { seating, number } = this.#slot;
+    return this.#successors().find(
+      ({ seat, taken }) => this.#isPresent(seat.id) && taken >= this.#slot.number - 1,
+    );
+  }
+
+  /** The standbys that can lead, the most advanced first. */
+  #successors(): Progress[] {
     return [...this.#others.values()]
-      .filter(({ seat }) => isSeated(seating, seat.id) && this.#wasHeard(seat.id, presentMs))
-      .filter(({ mayLead, taken }) => mayLead && taken >= number - 1)
-      .toSorted((a, b) => b.taken - a.taken || b.round - a.round)[0];
+      .filter(({ seat, mayLead }) => mayLead && isSeated(this.#slot.seating, seat.id))
+      .toSorted((a, b) => b.taken - a.taken || b.round - a.round);
+  }
+
+  #handOver(successor: Progress | undefined): void {
+    if (successor !== undefined) this.#server.send(successor.seat, { kind: 'handover' }, true);
+  }
+
+  #hear(from: Seat, { round, taken, mayLead, diskMs }: Held): Progress | undefined {
+    this.spares.heard(from.id);
+    const other = this.#others.get(from.id);
+    if (other === undefined) return undefined;
+    other.taken = Math.max(other.taken, taken);
+    other.round = Math.max(other.round, round);
+    other.heardMs = this.#server.clock.ms;
+    other.mayLead = mayLead;
+    other.diskMs = diskMs;
+    return other;
   }
 
   #draft(seating: Seating): void {
@@ -184,7 +264,7 @@ export class Leader {
     const { self, clock } = this.#server;
     // Who loses its seat by this slot is offered it too, and so learns of that.
     const seats = seatsOf([...this.#slot.seating, ...slot.seating]).filter(({ id }) => id !== self.id);
-    const unheard = { taken: 0, round: 0, heardMs: clock.ms, mayLead: false };
+    const unheard = { taken: 0, round: 0, told: 0, heardMs: clock.ms, mayLead: false, diskMs: 0 };
     this.#others = new Map(
       seats.map((seat) => [seat.id, { ...(this.#others.get(seat.id) ?? unheard), seat, offeredIn: 0 }]),
     );
@@ -193,22 +273,39 @@ export class Leader {
     this.#nextRoundMs = 0;
   }
 
+  #beginRound(): number {
+    const { clock } = this.#server;
+    this.#unconfirmed.set(++this.#round, clock.realMs);
+    this.#nextRoundMs = clock.ms + heartbeatMs;
+    return this.#round;
+  }
+
+  /** A round that needs nothing of the present transaction to be on disk. */
+  #sendHeartbeats(): void {
+    const round = this.#beginRound();
+    const chosen = this.#chosen?.number ?? 0;
+    for (const { seat, taken, round: answered } of this.#others.values())
+      if (answered > 0)
+        this.#server.send(seat, { kind: 'offer', round, chosen, acknowledged: taken, slot: null }, true);
+    this.#confirmRounds();
+  }
+
   #sendRound(): void {
     const server = this.#server;
-    const round = ++this.#round;
+    const round = this.#beginRound();
     const chosen = this.#chosen?.number ?? 0;
-    this.#unconfirmed.set(round, server.clock.realMs);
-    this.#nextRoundMs = server.clock.ms + heartbeatMs;
     for (const other of this.#others.values()) {
       // Slots would pile up in the stream to a server that is frozen.
-      const isOffered = other.offeredIn === 0 && this.#wasHeard(other.seat.id, presentMs);
+      const isOffered = other.offeredIn === 0 && this.#isPresent(other.seat.id);
       if (isOffered) other.offeredIn = round;
       const slot = isOffered ? this.#slot : null;
       // An answer proves that this ballot is on the leader's disk. So after a loss of power it never leads the ballot again,
       // and no other slot gets the same number in it.
-      const isEarly = isOffered && other.round > 0;
+      const isEarly = other.round > 0;
+      other.told = chosen;
       server.send(other.seat, { kind: 'offer', round, chosen, acknowledged: other.taken, slot }, isEarly);
     }
+    this.spares.ask(round);
     // A single seat is its own majority.
     this.#count();
   }
@@ -218,14 +315,16 @@ export class Leader {
     const slot = this.#slot;
     if (!server.isChosen && this.#isMajority(({ taken }) => taken === slot.number)) {
       this.#chosen = slot;
-      this.#nextRoundMs = 0;
+      // The next offer tells the standbys, or `tell` does, or a round in a moment.
+      this.#nextRoundMs = Math.min(this.#nextRoundMs, server.clock.ms + noticeMs);
       server.mergeChosen();
       if (slot === this.#inherited) server.port.beganServing(slot);
     }
-    if (this.#chosen !== undefined) this.#confirmRounds();
+    this.#confirmRounds();
   }
 
   #confirmRounds(): void {
+    if (this.#chosen === undefined) return;
     const isConfirmed = (round: number): boolean =>
       round <= this.#round && this.#isMajority((other) => other.round >= round);
     for (const [round, sentMs] of this.#unconfirmed) {
@@ -242,6 +341,10 @@ export class Leader {
       this.#slot.seating,
       (id) => id === this.#server.self.id || agrees(must(this.#others.get(id))),
     );
+  }
+
+  #isPresent(seatId: string): boolean {
+    return this.#wasHeard(seatId, this.#server.presentMs);
   }
 
   #wasHeard(seatId: string, withinMs: number): boolean {

@@ -1,6 +1,17 @@
 import { originForm, registersPerEntryMax, type OriginId } from '../crdt/log-entry.ts';
 import { record } from '../wire/record.ts';
-import { bytes, flag, hexId, list, nullable, struct, uint, union, type Schema } from '../wire/schema.ts';
+import {
+  bytes,
+  flag,
+  hexId,
+  list,
+  nullable,
+  optional,
+  struct,
+  uint,
+  union,
+  type Schema,
+} from '../wire/schema.ts';
 import type { Batch, Seat, Slot, SlotId, Vote } from './slot.ts';
 
 // Messages between the servers of a group. They tolerate loss, duplication and reordering.
@@ -26,6 +37,8 @@ export interface Held {
   /** On disk, or kept until what it rests on has come: it need not be sent again. */
   readonly received: number;
   readonly mayLead: boolean;
+  /** See `Server.diskMs`. Earlier releases leave it out. */
+  readonly diskMs: number;
 }
 
 export type Body =
@@ -95,7 +108,14 @@ export const groupMessage: Schema<GroupMessage> = union<GroupMessage>({
   ],
   held: [
     97,
-    struct<Fields<'held'>>({ ...header, round: count, taken: count, received: count, mayLead: flag }),
+    struct<Fields<'held'>>({
+      ...header,
+      round: count,
+      taken: count,
+      received: count,
+      mayLead: flag,
+      diskMs: optional(count, 0),
+    }),
   ],
   candidacy: [
     98,

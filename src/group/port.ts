@@ -3,7 +3,7 @@ import type { Batch, Seat, Slot, SlotHeader, Vote } from './slot.ts';
 
 /**
  * What a `Group` needs of its gateway. Every call is made inside the transaction of the drive loop, which gives the group no
- * further input until that transaction is on disk.
+ * further input until that transaction is on disk, except by `Group.overhear` and `Group.whileFlushing`.
  */
 export interface GroupPort {
   saveVote(vote: Vote): void;

@@ -1,7 +1,7 @@
 import type { Body } from './messages.ts';
 import type { GroupPort } from './port.ts';
 import { noVote, type Seat, type Slot, type Vote } from './slot.ts';
-import { ListeningClock } from './timing.ts';
+import { ListeningClock, Patience, presentMs } from './timing.ts';
 
 export interface GroupOptions {
   /** The group's node id. */
@@ -13,7 +13,12 @@ export interface GroupOptions {
   readonly port: GroupPort;
   readonly random: () => number;
   readonly nowMs: number;
+  /** Multiplies all waits for other servers. Default: 1. */
+  readonly multiplier?: number;
 }
+
+/** For so long a server tells its leader of a slow flush. */
+const slowDiskMemoryMs = 5000;
 
 /** What a server has in every role. Its vote and its slot change only together with their stored copies. */
 export class Server {
@@ -21,6 +26,8 @@ export class Server {
   readonly self: Seat;
   readonly port: GroupPort;
   readonly clock: ListeningClock;
+  readonly patience: Patience;
+  #slowFlush = { ms: 0, atMs: 0 };
   #vote: Vote;
   #slot: Slot | undefined;
   #isChosen = false;
@@ -30,6 +37,7 @@ export class Server {
     this.self = options.self;
     this.port = options.port;
     this.clock = new ListeningClock(options.nowMs);
+    this.patience = new Patience(options.multiplier ?? 1, this.clock);
     this.#vote = options.vote ?? noVote;
     this.#slot = options.slot;
   }
@@ -49,6 +57,20 @@ export class Server {
   /** Whether the slot is known to be chosen. It is merged then. A restart forgets this. */
   get isChosen(): boolean {
     return this.#isChosen;
+  }
+
+  /** See `presentMs`. */
+  get presentMs(): number {
+    return presentMs * this.patience.factor;
+  }
+
+  /** How long the slowest flush of the last seconds took, or has taken so far; 0 if all were fast. */
+  get diskMs(): number {
+    return this.clock.ms - this.#slowFlush.atMs < slowDiskMemoryMs ? this.#slowFlush.ms : 0;
+  }
+
+  flushHasTaken(ms: number): void {
+    if (ms >= this.diskMs) this.#slowFlush = { ms: Math.ceil(ms), atMs: this.clock.ms };
   }
 
   vote(ballot: number, votedFor: string | null): void {

@@ -1,7 +1,9 @@
 // Timing concerns only progress. No rule of the protocol trusts a clock.
 
 export const heartbeatMs = 100;
-/** A standby stands after a silence between these two. */
+/** Standbys learn this late at most that a slot is chosen. */
+export const noticeMs = 5;
+/** A standby stands after a silence between these two. They and the next two are multiplied by `Patience.factor`. */
 export const [silenceMsMin, silenceMsMax] = [600, 1000];
 /** A server that was heard within this time counts as present. It is below `silenceMsMin`, so the first who stands can win. */
 export const presentMs = silenceMsMin - heartbeatMs;
@@ -13,8 +15,44 @@ export const idleMsMax = 3000;
 export const leaderlessMsMax = 2000;
 
 /** Waits double with each failed election: a vote costs two flushes, so slow disks would otherwise never elect. */
-export function patience(elections: number): number {
+export function electionBackoff(elections: number): number {
   return 2 ** Math.min(Math.max(elections - 1, 0), 4);
+}
+
+/** Consul's highest `raft_multiplier`. */
+const factorMax = 10;
+/** What was learned grows by this factor at most with each silence, and halves in this time. */
+const [growthMax, halfLifeMs] = [1.5, 300_000];
+
+/**
+ * How much longer than on healthy machines a server waits for the others. A server that was silent and then speaks again in the
+ * same ballot was slow, not dead, and an election because of it was needless. So waits grow towards twice such a silence.
+ */
+export class Patience {
+  readonly multiplier: number;
+  readonly #clock: ListeningClock;
+  /** What is added to the multiplier, as of `#learnedAtMs`. */
+  #learned = 0;
+  #learnedAtMs = 0;
+
+  constructor(multiplier: number, clock: ListeningClock) {
+    this.multiplier = multiplier;
+    this.#clock = clock;
+  }
+
+  get factor(): number {
+    if (this.#learned === 0) return this.multiplier;
+    return this.multiplier + this.#learned / 2 ** ((this.#clock.ms - this.#learnedAtMs) / halfLifeMs);
+  }
+
+  silenceEnded(silentMs: number): void {
+    const { factor } = this;
+    const wanted = Math.min((2 * silentMs) / silenceMsMin, growthMax * factor, factorMax);
+    // After a much longer silence the election was right.
+    if (wanted <= factor || silentMs > 4 * factor * silenceMsMax) return;
+    this.#learned = wanted - this.multiplier;
+    this.#learnedAtMs = this.#clock.ms;
+  }
 }
 
 /**

@@ -17,27 +17,31 @@ export const versionSpacing = 100;
 
 /**
  * The next reading of the hybrid clock: above `highest`, and not behind the wall clock (Kulkarni et al., 2014). Stamps
- * are even and fresh indexes (`indexFor`) odd: `?cas=` accepts both kinds, and must never take one version for another.
+ * are even and fresh indexes (`freshIndex`) odd: `?cas=` accepts both kinds, and must never take one version for another.
  */
 export function nextStamp(highest: number, nowUs: number): Stamp {
   const least = Math.max(highest + 1, nowUs);
   return (least % 2 === 0 ? least : least + 1) as Stamp;
 }
 
+/** The servers of a group have the lanes below `seatLanes`, each its own. Other gateways share the rest. */
+export const [seatLanes, lanes] = [5, 10];
+
 /**
- * The index under which a gateway shows a change: its stamp, or a fresh index where clients have already seen a higher
- * one. So the indexes that a gateway shows only rise.
+ * The index under which a gateway shows a change whose stamp it cannot show, because clients have already seen a higher index. So
+ * the indexes that a gateway shows only rise. The last digits name the gateway's lane (`index % 20 === 2 * lane + 1`), so two
+ * servers of a group never give one index to different versions of a key.
  */
-export function indexFor(stamp: number, highestShown: number, nowUs: number): GatewayIndex {
-  if (stamp > highestShown) return stamp as GatewayIndex;
+export function freshIndex(highestShown: number, nowUs: number, lane: number): GatewayIndex {
   const least = Math.max(highestShown + 1, nowUs);
-  return (least % 2 === 1 ? least : least + 1) as GatewayIndex;
+  const period = 2 * lanes;
+  return (least + ((period + 2 * lane + 1 - (least % period)) % period)) as GatewayIndex;
 }
 
 /** A time in 2005, in microseconds. Lower indexes are those of a source Consul, copied. */
-const readingMin = 2n ** 50n;
+export const readingMin = 2 ** 50;
 
-/** Whether `indexFor` made this index because the change's stamp was too low to be shown. */
+/** Whether `freshIndex` made this index. */
 export function isFreshIndex(index: bigint): boolean {
   return index > readingMin && index % 2n === 1n;
 }

@@ -1,5 +1,6 @@
 import { unreachable } from '../kernel/assert.ts';
 import type { Instant } from '../kernel/instant.ts';
+import type { ReplicationMessage } from '../replication/messages.ts';
 import type { ReplicationEffect } from '../replication/outbox.ts';
 import { Replication } from '../replication/replication.ts';
 import type { Command, CommandOutcome } from '../state/command.ts';
@@ -10,8 +11,10 @@ import type { SwimEffect } from '../swim/effects.ts';
 import { crossesClusters, type SwimMessage } from '../swim/messages.ts';
 import { Swim } from '../swim/swim.ts';
 import { sameEndpoint, type Endpoint } from '../wire/endpoint.ts';
-import type { Calls } from './requests/calls.ts';
+import { isPartOfRenewal, type Calls } from './requests/calls.ts';
 import { Completeness } from './startup/completeness.ts';
+import { FleetClock, type WrongClock } from './fleet-clock.ts';
+import { defaultGroupSettings } from './groups/group-forming.ts';
 import { noLeaderText } from './groups/group-leader.ts';
 import { GroupSessions } from './groups/group-sessions.ts';
 import { Groups } from './groups/groups.ts';
@@ -46,6 +49,7 @@ const roundsMax = 16;
  */
 export class GatewayMachine {
   readonly replica: Replica;
+  readonly clock: FleetClock;
   readonly swim: Swim;
   readonly replication: Replication;
   readonly rpc: Rpc;
@@ -66,7 +70,10 @@ export class GatewayMachine {
   #broadcastTo: number;
   /** The head of the own log when the last transaction ended. */
   #flushedSeq = 0;
+  /** By the fleet's time. */
   #now: Instant;
+  /** The last reading of this gateway's own wall clock. */
+  #wallUs: number;
   #foreign = 0;
   readonly #safeStamp: SafeStamp;
   readonly #startupCheck: StartupCheck;
@@ -77,14 +84,13 @@ export class GatewayMachine {
   readonly #logRemoval: LogRemoval;
 
   constructor(options: MachineOptions) {
-    const { replica, self, cluster, incarnation, known, profile, random, refuses, now, holdMs } = options;
+    const { replica, self, cluster, incarnation, known, profile, random, refuses, holdMs } = options;
     this.#options = options;
     this.replica = replica;
     this.#cluster = cluster;
-    this.#now = now;
     this.#broadcastTo = replica.headSeq;
     this.#startupCheck = new StartupCheck({
-      startMs: now.monoMs,
+      startMs: options.now.monoMs,
       known,
       rejoins: options.rejoins === true,
       member: (nodeId) => this.swim.memberById(nodeId),
@@ -95,6 +101,14 @@ export class GatewayMachine {
     });
     replica.followUpsPaused = !this.#startupCheck.isOver;
     this.#completeness = new Completeness(replica);
+    this.clock = new FleetClock({
+      nodeId: self.id,
+      highest: replica.highestIndex,
+      now: options.now,
+      changed: (clock) => this.#clockChanged(clock),
+    });
+    this.#wallUs = options.now.wallUs;
+    const now = (this.#now = this.#fleetTime(options.now));
     this.#safeStamp = new SafeStamp(replica, now);
     this.swim = new Swim({
       self: { ...self, origin: replica.origin },
@@ -130,6 +144,8 @@ export class GatewayMachine {
       random,
       now: () => this.#now,
       isReady: () => this.#startupCheck.mayVote && this.isComplete,
+      settings: options.groups ?? defaultGroupSettings,
+      removeMember: (name) => void this.#forceLeave(name, false),
       newSeatId: options.newOrigin,
       send: (nodeId, body, isEarly) => {
         const to = this.swim.memberById(nodeId)?.facts.endpoint;
@@ -152,6 +168,7 @@ export class GatewayMachine {
       this.large = new LargeCommands({
         replica,
         refusal: this.#refusal,
+        fleetTime: (at) => this.#fleetTime(at),
         swim: (pool) => this.#poolSwim(pool),
         marked: this.#logRemoval.marked,
       });
@@ -162,7 +179,7 @@ export class GatewayMachine {
       holdMs,
       owner: (id) => this.groups.owner(id),
       groups: this.groups,
-      firstId: now.wallUs,
+      firstId: options.now.wallUs,
       nowMs: now.monoMs,
       members: () => this.swim.members(),
       isStarting: () => this.isStarting,
@@ -173,7 +190,10 @@ export class GatewayMachine {
       postpone: (command, done) => this.large?.postpone(command, done) === true,
       send: (to, body) => {
         if (sameEndpoint(to, this.swim.self.facts.endpoint) && isToOwner(body)) this.#toSelf.push(body);
-        else this.#send(to, 'stream', { family: 'rpc', body });
+        else {
+          if (body.kind === 'forward-reply' || body.kind === 'confirm-reply') this.groups.tell(to);
+          this.#send(to, 'stream', { family: 'rpc', body });
+        }
       },
       emit: (effect) => this.#effects.push(effect),
     });
@@ -242,16 +262,16 @@ export class GatewayMachine {
   }
 
   /** Founds a cluster of this gateway alone, if it belongs to none. With a `group`, that owns the root zone. */
-  found(cluster: string, now: Instant, group?: GroupValue): void {
-    this.#now = now;
+  found(cluster: string, wall: Instant, group?: GroupValue): void {
+    const now = (this.#now = this.replica.zones.length === 0 ? this.clock.read(wall) : this.#fleetTime(wall));
     this.#completeness.update(this.replica.found(now, cluster, group) !== undefined, now);
     this.swim.found(this.replica.cluster);
     if (this.#cluster === '') this.#joinCluster(this.replica.cluster);
     this.#zonesChanged();
   }
 
-  step(input: Input, now: Instant): void {
-    this.#now = now;
+  step(input: Input, wall: Instant): void {
+    const now = this.#setTime(wall);
     switch (input.kind) {
       case 'command':
         return this.#command(input.token, input.command, input.as);
@@ -272,9 +292,7 @@ export class GatewayMachine {
       case 'leave':
         return this.swim.leave(input.token, now.monoMs);
       case 'force-leave': {
-        const result = this.swim.forceLeave(input.name, input.prune, now.monoMs);
-        // As in Consul, the member is removed from the WAN pool as well.
-        this.wan?.swim.forceLeave(`${input.name}.${this.#options.self.datacenter}`, input.prune, now.monoMs);
+        const result = this.#forceLeave(input.name, input.prune);
         this.#effects.push({ kind: 'force-left', token: input.token, result });
         return undefined;
       }
@@ -289,9 +307,45 @@ export class GatewayMachine {
     }
   }
 
+  /**
+   * Takes an input that would wait for a long flush, as far as that writes nothing: heartbeats and renewals go on while the disk is
+   * slow. The results are early effects. Returns false if the input must still be given to `step`.
+   */
+  overhear(input: Input, wall: Instant): boolean {
+    const now = this.#setTime(wall);
+    if (input.kind === 'received' && (input.pool !== 'lan' || input.cluster !== this.#cluster)) return false;
+    const isRenewal = isPartOfRenewal(input, this.rpc.calls);
+    this.#withEarlyEffects(() => {
+      if (isRenewal) this.step(input, wall);
+      else if (input.kind === 'received')
+        for (const { family, body } of input.messages)
+          if (family === 'group') this.groups.overhear(body, now);
+    });
+    return isRenewal;
+  }
+
+  /** To be called often during a long flush. The results are early effects. */
+  whileFlushing(waitedMs: number, wall: Instant): void {
+    this.#withEarlyEffects(() => this.groups.whileFlushing(waitedMs, this.#setTime(wall)));
+  }
+
+  #withEarlyEffects(work: () => void): void {
+    const held = this.#effects;
+    this.#effects = this.#early;
+    work();
+    this.#effects = held;
+  }
+
+  #forceLeave(name: string, prune: boolean): 'done' | 'unknown' {
+    const { monoMs } = this.#now;
+    // As in Consul, the member is removed from the WAN pool as well.
+    this.wan?.swim.forceLeave(`${name}.${this.#options.self.datacenter}`, prune, monoMs);
+    return this.swim.forceLeave(name, prune, monoMs);
+  }
+
   /** Completes a batch of steps, in the same transaction: lets the parts react to each other until nothing changes. */
-  endBatch(now: Instant): void {
-    this.#now = now;
+  endBatch(wall: Instant): void {
+    const now = this.#setTime(wall);
     for (let round = 0; round < roundsMax; round++) {
       let busy = this.#drainSwim();
       busy = this.wan?.drain() === true || busy;
@@ -315,6 +369,25 @@ export class GatewayMachine {
     this.#safeStamp.storeIfDue(this.replication, now);
     this.replica.flush();
     this.#flushedSeq = this.replica.headSeq;
+  }
+
+  #setTime(wall: Instant): Instant {
+    this.#wallUs = wall.wallUs;
+    return (this.#now = this.#fleetTime(wall));
+  }
+
+  #fleetTime(wall: Instant): Instant {
+    return this.clock.read(wall, this.isStarting || !this.isComplete);
+  }
+
+  #clockChanged({ nodeId, offsetMs }: WrongClock): void {
+    const gateway = this.swim.memberById(nodeId)?.facts.name ?? nodeId;
+    const text =
+      offsetMs === 0
+        ? 'the clock of a gateway is right again'
+        : 'the clock of a gateway disagrees with the majority, and is not used: correct it';
+    const facts = { gateway, offset_seconds: Math.round(offsetMs / 1000) };
+    this.#effects.push({ kind: 'notice', level: offsetMs === 0 ? 'info' : 'warn', text, facts });
   }
 
   /** Lets the groups draft and merge. Returns whether other parts have to react. */
@@ -343,6 +416,7 @@ export class GatewayMachine {
   #updateStartupCheck(): boolean {
     const result = this.#startupCheck.update(this.#now);
     if (result === undefined) return false;
+    this.replication.beginLogging(this.#now);
     if (result === 'unconfirmed') {
       this.#originRenewal.unconfirmed(this.#now);
       this.#broadcastTo = 0;
@@ -356,10 +430,10 @@ export class GatewayMachine {
 
   /** Every member that is not forgotten has seen everything up to this stamp. Undefined without other members. */
   stableStamp(now: Instant): number | undefined {
-    return this.swim.members().length > 1 ? this.replication.stableStamp(now) : undefined;
+    return this.swim.members().length > 1 ? this.replication.stableStamp(this.#fleetTime(now)) : undefined;
   }
 
-  /** A leader's offers. They alone may leave while their transaction is flushed, so that all servers flush at the same time. */
+  /** What need not wait for the flush: a leader's offers, so that all servers flush at the same time, and what `overhear` makes. */
   takeEarlyEffects(): readonly Effect[] {
     return this.#early.length === 0 ? none : this.#early.splice(0).map(this.#logRemoval.marked);
   }
@@ -458,12 +532,21 @@ export class GatewayMachine {
       case 'swim':
         return this.swim.receive(from, message.body, this.#now.monoMs);
       case 'replication':
+        this.#hearClock(message.body);
         return this.replication.receive(from, this.#logRemoval.withoutRemoved(message.body), this.#now);
       case 'rpc':
         return this.rpc.receive(from, message.body, this.#now);
       case 'group':
         return this.groups.receive(message.body, this.#now);
     }
+  }
+
+  #hearClock(body: ReplicationMessage): void {
+    if (!hasClock(body) || body.wallMs === undefined || this.swim.memberById(body.by)?.state === 'left')
+      return;
+    const wall = { wallUs: this.#wallUs, monoMs: this.#now.monoMs };
+    this.clock.heard(body.by, body.wallMs, wall);
+    this.#setTime(wall);
   }
 
   #tick(): void {
@@ -480,7 +563,15 @@ export class GatewayMachine {
   #send(to: Endpoint, lane: Lane, message: Message, bulk = false): void {
     // Others would take the head of a restored backup for all that this gateway has written.
     if (message.body.kind === 'heads' && !this.#startupCheck.isOver) return;
-    this.#effects.push({ kind: 'send', pool: 'lan', to, lane, bulk, message });
+    this.#effects.push({ kind: 'send', pool: 'lan', to, lane, bulk, message: this.#withClock(message) });
+  }
+
+  #withClock(message: Message): Message {
+    if (message.family !== 'replication' || !hasClock(message.body)) return message;
+    return {
+      family: 'replication',
+      body: { ...message.body, wallMs: Math.max(0, Math.floor(this.#wallUs / 1000)) },
+    };
   }
 
   #drainSwim(): boolean {
@@ -511,6 +602,7 @@ export class GatewayMachine {
     if (event === 'suspect' || member.facts.id === this.nodeId) return;
     this.#lostSessions.memberChanged(member, event === 'forgotten', this.#now);
     this.groups.fleetChanged();
+    if (event === 'forgotten' || member.state === 'left') this.clock.forget(member.facts.id);
     if (event === 'forgotten') this.replication.forgetPeer(member.facts.id);
     else this.#peerChanged(member);
     this.#prioritise();
@@ -581,6 +673,12 @@ export class GatewayMachine {
       new Set([...this.groups.writers(), ...this.replica.zones.map((zone) => zone.ownerId)]),
     );
   }
+}
+
+function hasClock(
+  body: ReplicationMessage,
+): body is Extract<ReplicationMessage, { kind: 'heads' | 'log-tell' }> {
+  return body.kind === 'heads' || body.kind === 'log-tell';
 }
 
 function isToOwner({ kind }: RpcMessage): boolean {

@@ -5,6 +5,7 @@ import type { JoinFailure, SwimEffect } from '../swim/effects.ts';
 import type { MemberFacts, PersistedMember } from '../swim/member.ts';
 import type { SwimProfile } from '../swim/profile.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
+import type { GroupSettings } from './groups/group-forming.ts';
 import type { CallResult } from './requests/calls.ts';
 import type { Confirmation } from './requests/confirmation.ts';
 import type { Lane } from '../wire/lane.ts';
@@ -40,6 +41,8 @@ export interface MachineOptions {
   readonly now: Instant;
   /** How long a request waits for the owner of a zone. */
   readonly holdMs: number;
+  /** Left out: `defaultGroupSettings`. */
+  readonly groups?: GroupSettings;
   /** Milliseconds of a session's TTL, such as "15s"; 0 when the text is empty. */
   readonly ttlMsOf: (ttl: string) => number;
   /** A new random origin id. Needed when the database turns out to be a restored backup. */
@@ -113,6 +116,8 @@ export type Input =
       readonly pool: Pool;
       readonly to: Endpoint;
       readonly id: number;
+      /** Of the call. */
+      readonly service?: CallService;
       readonly result: CallResult;
     };
 
@@ -125,6 +130,8 @@ export type ConfirmScope =
   | { readonly kind: 'group'; readonly id: string }
   /** The same by its leader's word alone, for a default read at one of its standbys. */
   | { readonly kind: 'leader'; readonly id: string }
+  /** No data: only that this server still leads the group, by the word of a majority. For a renewal. */
+  | { readonly kind: 'ballot'; readonly id: string }
   /** Whether one session exists: see `SessionSearch`. */
   | { readonly kind: 'session'; readonly id: string };
 

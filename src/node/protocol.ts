@@ -2,7 +2,7 @@ import type { ForwardedCommand } from './requests/command-schema.ts';
 
 /** The versions of the gossip protocol that this gateway speaks. In version 2 owners decide prepared queries. */
 export const protocolMin = 1;
-export const protocolMax = 3;
+export const protocolMax = 4;
 
 /** The first version with groups. Once a fleet has one, it refuses gateways of earlier versions. */
 export const groupsProtocol = 3;
@@ -10,8 +10,12 @@ export const groupsProtocol = 3;
 /** From this version on gateways share between datacenters, and relay calls into the WAN pool. */
 export const sharingProtocol = 3;
 
+/** From this version on a group can be resized, and an owner takes an archive from another gateway. */
+export const autopilotProtocol = 4;
+
 /** The first version in which an owner takes a command. */
 export function protocolOf(command: ForwardedCommand['kind']): number {
+  if (command === 'group-resize') return autopilotProtocol;
   if (command === 'share' || command === 'follow' || command === 'unfollow') return sharingProtocol;
   return command === 'prepared-query-put' || command === 'prepared-query-delete' ? 2 : 1;
 }

@@ -30,7 +30,7 @@ interface Deferred {
 
 const deferredBytesMax = 8 << 20;
 
-/** How often deferred entries are tried again when no zone changes. They may wait for clocks to agree. */
+/** How often deferred entries are tried again when no zone changes. Those that found no room are asked for again then. */
 const retryEveryMs = 30_000;
 
 /** What became of entries of one origin. */

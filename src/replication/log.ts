@@ -16,8 +16,7 @@ export interface OriginLog {
  * What merging an entry did.
  * - `applied`: it is seen now. Each of its records changed the state, lost against a newer version, or was set aside;
  * - `seen`: it had been seen before;
- * - `deferred`: it has the term of a zone that is not known here yet, or a stamp a day ahead of this gateway's clock.
- *   It is *not* seen. Try again once zones change, or after a while.
+ * - `deferred`: it has the term of a zone that is not known here yet. It is *not* seen. Try again once zones change.
  */
 export type MergeResult = 'applied' | 'seen' | 'deferred';
 
@@ -79,7 +78,7 @@ export interface ReplicatedLog {
    */
   merge(entry: LogEntry, now: Instant): MergeResult;
   /** Whether `merge` would defer this entry now. */
-  wouldDefer(entry: LogEntry, now: Instant): boolean;
+  wouldDefer(entry: LogEntry): boolean;
   /**
    * Whether other entries may be deferred until this one is merged. Then it is merged at once, even when it is partial.
    */

@@ -3,6 +3,7 @@ import type { SeqRange } from '../crdt/seq-ranges.ts';
 import { keyCharsMax, record, valueBytesMax } from '../wire/record.ts';
 import {
   bytes,
+  extended,
   flag,
   hexId,
   list,
@@ -126,6 +127,8 @@ export interface HeadsMessage {
   readonly echo: Echo | null;
   readonly claims: readonly RegionClaim[];
   readonly heads: readonly Head[];
+  /** The sender's wall clock: see `FleetClock`. Earlier releases leave it out. */
+  readonly wallMs?: number;
 }
 
 export type ReplicationMessage =
@@ -244,6 +247,8 @@ function splitContext<T extends WithContext>(schema: Schema<T & SplitContext>): 
   };
 }
 
+const wallMs = uint();
+
 export const replicationMessage: Schema<ReplicationMessage> = union<ReplicationMessage>({
   dots: [
     32,
@@ -263,25 +268,28 @@ export const replicationMessage: Schema<ReplicationMessage> = union<ReplicationM
   want: [34, struct<Omit<WantMessage, 'kind'>>({ by: nodeId, origin: originId, ranges, safeStampS: uint32 })],
   heads: [
     35,
-    struct<Omit<HeadsMessage, 'kind'>>({
-      by: nodeId,
-      token: struct<Token>({ life: uint16, atMs: uint() }),
-      echo: nullable(struct<Echo>({ life: uint16, atMs: uint(), heldMs: uint() })),
-      claims: list(
-        struct<RegionClaim>({
-          region: uint32,
-          digest: uint32,
-          ageMs: uint(),
-          stampS: uint32,
-          seenLagS: uint32,
-        }),
-        claimsMax,
-      ),
-      heads: list(
-        struct<Head>({ origin: originId, head: seq, stampS: uint32, seenLagS: uint32, ageMs: uint() }),
-        headsMax,
-      ),
-    }),
+    extended<Omit<HeadsMessage, 'kind'>>(
+      {
+        by: nodeId,
+        token: struct<Token>({ life: uint16, atMs: uint() }),
+        echo: nullable(struct<Echo>({ life: uint16, atMs: uint(), heldMs: uint() })),
+        claims: list(
+          struct<RegionClaim>({
+            region: uint32,
+            digest: uint32,
+            ageMs: uint(),
+            stampS: uint32,
+            seenLagS: uint32,
+          }),
+          claimsMax,
+        ),
+        heads: list(
+          struct<Head>({ origin: originId, head: seq, stampS: uint32, seenLagS: uint32, ageMs: uint() }),
+          headsMax,
+        ),
+      },
+      { wallMs },
+    ),
   ],
   'sync-open': [
     36,
@@ -381,6 +389,9 @@ export const replicationMessage: Schema<ReplicationMessage> = union<ReplicationM
   ],
   'log-tell': [
     51,
-    struct<Omit<LogTellMessage, 'kind'>>({ by: nodeId, origin: originId, head: seq, forked: flag }),
+    extended<Omit<LogTellMessage, 'kind'>>(
+      { by: nodeId, origin: originId, head: seq, forked: flag },
+      { wallMs },
+    ),
   ],
 });

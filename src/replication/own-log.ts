@@ -25,7 +25,7 @@ export class OwnLog {
   readonly #outbox: Outbox;
   readonly #startOrigin: OriginId;
   readonly #startHead: number;
-  readonly #startStamp: number;
+  #startStamp: number;
   #reportedOrigin: OriginId | undefined;
 
   /** `startStamp`: a clock reading from before the first write of this run. */
@@ -41,6 +41,11 @@ export class OwnLog {
   /** Origin, head and clock as this run began. */
   get atStart(): { readonly origin: OriginId; readonly head: number; readonly stamp: number } {
     return { origin: this.#startOrigin, head: this.#startHead, stamp: this.#startStamp };
+  }
+
+  /** A later reading that is still from before the first write of this run. */
+  beginsAt(stamp: number): void {
+    if (this.#log.origin === this.#startOrigin && this.#head === this.#startHead) this.#startStamp = stamp;
   }
 
   /** A peer knows this log up to `head`. */

@@ -208,6 +208,11 @@ export class Replication {
     this.#applied({ row, seenUpTo: this.#origins.refresh(row) }, undefined, now);
   }
 
+  /** This gateway has learned the time, and may log from now on. */
+  beginLogging(now: Instant): void {
+    this.#ownLog.beginsAt(this.#log.stampNow(now));
+  }
+
   /** Broadcasts entries that this gateway logged in the present step: the entries, oldest first, or their range. */
   committed(written: readonly LogEntry[] | SeqRange, now: Instant): void {
     const { origin } = this.#log;
@@ -226,23 +231,24 @@ export class Replication {
     this.#stability.membersChanged();
   }
 
-  /** Merges the entries of a group's chosen slot. Its leader broadcasts them, and a standby forwards them as if they had come so. */
+  /**
+   * Merges the entries of a group's chosen slot. Its leader broadcasts them, and a standby forwards them as if they had come so.
+   * `holders` is set at the leader: the servers that have the slot. Call `resolveSuperseded` afterwards.
+   */
   mergeChosen(
     origin: OriginId,
     groupId: string,
     dots: readonly EntryBody[],
-    isLeader: boolean,
+    holders: readonly string[] | undefined,
     now: Instant,
   ): void {
-    if (dots.length === 0) return;
     this.#log.introduce(origin, groupId);
     const applied = this.#applier.apply(origin, dots, [], now);
-    if (isLeader) this.#broadcast.publish(origin, dots, [], now.monoMs, groupId);
+    if (holders !== undefined) this.#broadcast.publish(origin, dots, [], now.monoMs, groupId, holders);
     // The leader serves the children of the tree's root itself.
     else if (!this.#topology.isRoot(origin, groupId))
       this.#broadcast.forward(origin, groupId, { dots: applied.fresh, context: [] }, false, now.monoMs);
     this.#applied(applied, undefined, now);
-    this.#resolveSuperseded(now);
   }
 
   /** At a group's leader: at `atMs` its log went no further than `head`, and all later entries have stamps above `stamp`. */
@@ -264,7 +270,7 @@ export class Replication {
 
   #retryDeferred(now: Instant): void {
     for (const applied of this.#applier.retryDeferred(now)) this.#applied(applied, undefined, now);
-    this.#resolveSuperseded(now);
+    this.resolveSuperseded(now);
     this.#gapRepair.retrySoon(now.monoMs);
   }
 
@@ -337,7 +343,7 @@ export class Replication {
     this.#broadcast.tick(nowMs);
     this.#gapRepair.tick(now);
     if (nowMs >= this.#applier.retryAtMs) this.#retryDeferred(now);
-    this.#resolveSuperseded(now);
+    this.resolveSuperseded(now);
     this.#partitionRecovery.tick(nowMs);
     this.#sync.tick(now);
     this.#ownHeadQuery.tick(nowMs);
@@ -484,11 +490,12 @@ export class Replication {
     const dots = isStandby ? entries : applied.fresh;
     if (dots.length > 0) this.#broadcast.forward(origin, writerId, { dots, context }, lead, now.monoMs);
     this.#applied(applied, from, now);
-    this.#resolveSuperseded(now);
+    this.resolveSuperseded(now);
     this.#gapRepair.checkContext(context, now.monoMs);
   }
 
-  #resolveSuperseded(now: Instant): void {
+  /** Merges the entries that waited for those that overwrote them. */
+  resolveSuperseded(now: Instant): void {
     for (const applied of this.#applier.resolveSuperseded(now)) this.#applied(applied, undefined, now);
   }
 

@@ -18,7 +18,7 @@ export const recordsPerStep = 128;
 export const dotsHeaderBytes = 48;
 export const headBytes = 36;
 export const claimBytes = 24;
-export const headsHeaderBytes = 48;
+export const headsHeaderBytes = 57;
 
 export function recordBytes(record: Pick<ReplicatedRecord, 'key' | 'ix' | 'value'>): number {
   return 30 + record.key.length + (record.ix?.length ?? 0) + (record.value?.length ?? 0);

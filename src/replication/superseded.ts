@@ -158,7 +158,7 @@ export class SupersededEntries {
     const ready = this.#withContext(this.#waiting);
     const newest = this.#takeNewest(ready, now);
     if (newest !== undefined) return newest;
-    const candidates = this.#withContext(ready.filter((batch) => !this.#isDeferred(batch, now)));
+    const candidates = this.#withContext(ready.filter((batch) => !this.#isDeferred(batch)));
     for (const { origin, seqs, bodies } of candidates) {
       const before = resolved.get(origin);
       resolved.set(origin, {
@@ -193,8 +193,7 @@ export class SupersededEntries {
     for (const seq of newestFirst(seqsIn(ready, origin), seqsPerStep)) {
       const body = partial.find(({ bodies }) => bodies.has(seq))?.bodies.get(seq);
       if (body !== undefined) {
-        if (records >= recordsPerStep || this.#log.wouldDefer({ origin, seq, records: body.records }, now))
-          break;
+        if (records >= recordsPerStep || this.#log.wouldDefer({ origin, seq, records: body.records })) break;
         taken.bodies.unshift(body);
         records += body.records.length;
       }
@@ -239,9 +238,9 @@ export class SupersededEntries {
   }
 
   /** Whether the log would defer one of the partial entries. */
-  #isDeferred({ origin, bodies }: WaitingBatch, now: Instant): boolean {
+  #isDeferred({ origin, bodies }: WaitingBatch): boolean {
     for (const { seq, records } of bodies.values()) {
-      if (this.#log.wouldDefer({ origin, seq, records }, now)) return true;
+      if (this.#log.wouldDefer({ origin, seq, records })) return true;
     }
     return false;
   }

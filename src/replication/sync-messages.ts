@@ -26,6 +26,8 @@ export interface LogTellMessage {
   readonly head: number;
   /** Seqs up to `head` were used twice, for different entries. */
   readonly forked: boolean;
+  /** As in `HeadsMessage`, so that a gateway knows the fleet's time before it logs anything. */
+  readonly wallMs?: number;
 }
 
 /** Opens a sync: digests of all that the asker has seen, bucket by bucket (see `OriginTable`). */

@@ -105,11 +105,15 @@ export class TreeBroadcast {
     context: readonly OriginRanges[],
     nowMs: number,
     writerId = this.#topology.self.id,
+    holders: readonly string[] = [],
   ): void {
     const { self } = this.#topology;
     const regions: string[] = [];
     for (const region of this.#topology.regions()) if (region !== self.region) regions.push(region);
-    const children = this.#topology.childrenOf(origin, writerId, self.id, true);
+    const children = this.#topology
+      .childrenOf(origin, writerId, self.id, true)
+      .filter((id) => !holders.includes(id));
+    if (regions.length + children.length === 0) return;
     for (const chunk of chunked(entries)) {
       const nodeId = (chunk.dots[0]?.seq ?? 0) <= namedUntilSeq ? writerId : null;
       const message = { kind: 'dots', tag: 0, origin, nodeId, dots: chunk.dots, context } as const;

@@ -3,8 +3,11 @@ import type { Timers } from './timers.ts';
 
 // All times are in milliseconds.
 
-/** Inputs that have waited so long for the disk are late: probes among them are answered without the machine. */
+/** Inputs that have waited so long for the disk are late: probes and heartbeats among them are answered at once. */
 const lateMs = 20;
+
+/** A disk that takes longer has stalled: this gateway's state may be out of date by now. */
+const stalledMs = 2000;
 
 /** A wait of so long is reported. */
 const reportedMs = 100;
@@ -19,6 +22,10 @@ export interface DiskWaitsOptions {
   readonly nowMs: () => number;
   /** Called when `isLate` turns true. */
   readonly onLate: () => void;
+  /** Called then, and every `lateMs` until the wait ends. */
+  readonly onWaiting: (waitedMs: number) => void;
+  /** Called when `isStalled` turns true. */
+  readonly onStalled: () => void;
   /** Called at the end of a long wait. */
   readonly onSlow?: ((ms: number) => void) | undefined;
   readonly onError: (error: unknown) => void;
@@ -28,6 +35,7 @@ export interface DiskWaitsOptions {
 export class DiskWaits {
   readonly #options: DiskWaitsOptions;
   #isLate = false;
+  #isStalled = false;
 
   constructor(options: DiskWaitsOptions) {
     this.#options = options;
@@ -38,23 +46,39 @@ export class DiskWaits {
     return this.#isLate;
   }
 
+  /** Whether it is so long that other servers may have gone on without this one. */
+  get isStalled(): boolean {
+    return this.#isStalled;
+  }
+
   /** Calls once, when a transaction may begin. */
   whenIdle(call: () => void): void {
-    const { disk, timers, nowMs, onLate, onSlow } = this.#options;
+    const { disk, timers, nowMs, onSlow } = this.#options;
     if (!disk.isBusy()) return call();
     const beganMs = nowMs();
-    let cancel = timers.after(lateMs, () => {
-      cancel = timers.after(hungMs, () => this.#block());
-      this.#isLate = true;
-      onLate();
-    });
+    const again = (): void => {
+      cancel = timers.after(lateMs, again);
+      this.#waited(nowMs() - beganMs);
+    };
+    let cancel = timers.after(lateMs, again);
     disk.whenIdle(() => {
       cancel();
-      this.#isLate = false;
+      this.#isLate = this.#isStalled = false;
       const ms = nowMs() - beganMs;
       if (ms >= reportedMs) onSlow?.(ms);
       call();
     });
+  }
+
+  #waited(ms: number): void {
+    const { onLate, onWaiting, onStalled } = this.#options;
+    const [wasLate, wasStalled] = [this.#isLate, this.#isStalled];
+    this.#isLate = true;
+    this.#isStalled = ms >= stalledMs;
+    if (!wasLate) onLate();
+    onWaiting(ms);
+    if (this.#isStalled && !wasStalled) onStalled();
+    if (ms >= hungMs) this.#block();
   }
 
   #block(): void {

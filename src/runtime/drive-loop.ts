@@ -23,6 +23,8 @@ export interface DriveMachine {
   step(input: Input, now: Instant): void;
   endBatch(now: Instant): void;
   takeEffects(): readonly Effect[];
+  overhear?(input: Input, now: Instant): boolean;
+  whileFlushing?(waitedMs: number, now: Instant): void;
   takeEarlyEffects?(): readonly Effect[];
   takeTouched(): ReadonlySet<string>;
   readonly nextTickMs: number;
@@ -45,6 +47,8 @@ export interface DriveLoopOptions {
   readonly onEffect?: (effect: AdapterEffect) => void;
   /** Called after the effects of a batch: queued packets can be sent. */
   readonly onBatch?: () => void;
+  /** Called after effects that leave before their transaction is on disk. */
+  readonly onSentEarly?: () => void;
   /** Inputs in one transaction at most: bounds how long a commit blocks the event loop. Guess. */
   readonly batchMax?: number;
   /** The store failed, and nothing of the batch was applied or answered. The process must stop. */
@@ -84,13 +88,15 @@ const tickMsMax = 60_000;
  * Only then it answers, sends and notifies: an acknowledged write is on disk, and no crash can undo what other gateways
  * were told.
  *
- * While the disk works, readers are served from the state before the commit. Inputs wait.
+ * While the disk works, readers are served from the state before the commit. Inputs wait, except for those that the
+ * machine can `overhear`.
  *
  * A large command has a transaction of its own, in slices. Readers are served between them, and probes answered. Inputs wait.
  */
 export class DriveLoop {
   readonly #options: DriveLoopOptions;
   readonly #listeners = new Set<CommitListener>();
+  readonly #stallListeners = new Set<() => void>();
   readonly #timers: Timers;
   readonly #diskWaits: DiskWaits | undefined;
   #waiting = new Map<number, (answer: Answer) => void>();
@@ -117,7 +123,14 @@ export class DriveLoop {
         disk: store.disk,
         timers: this.#timers,
         nowMs: () => now().monoMs,
-        onLate: () => this.#queue.forEach((input) => this.#answerProbes(input)),
+        onLate: () => {
+          for (const input of this.#queue.splice(0)) this.#takeLate(input);
+        },
+        onWaiting: (ms) => {
+          if (!this.#stopped) options.machine.whileFlushing?.(ms, now());
+          this.#sendEarly();
+        },
+        onStalled: () => this.#stallListeners.forEach((listener) => this.#isolated(listener)),
         onSlow: onSlowDisk,
         onError: (error) => this.#fail(error),
       });
@@ -130,6 +143,16 @@ export class DriveLoop {
   /** Whether the machine's memory is ahead of what the store shows: a commit is not on disk yet. */
   get isFlushing(): boolean {
     return this.#afterFlush !== undefined;
+  }
+
+  /** Whether a flush has taken seconds so far. */
+  get isStalled(): boolean {
+    return this.#diskWaits?.isStalled === true;
+  }
+
+  /** Calls `listener` whenever `isStalled` turns true. */
+  onStall(listener: () => void): void {
+    this.#stallListeners.add(listener);
   }
 
   /** Resolves when the store shows all that the machine knows now. */
@@ -164,9 +187,17 @@ export class DriveLoop {
   /** Queues an input without an answer. */
   input(input: Input): void {
     if (this.#stopped) return;
-    this.#queue.push(input);
-    if (this.#nextSlice !== undefined || this.#diskWaits?.isLate === true) this.#answerProbes(input);
+    if (this.#diskWaits?.isLate === true) this.#takeLate(input);
+    else this.#queue.push(input);
+    if (this.#nextSlice !== undefined) this.#answerProbes(input);
     this.#schedule();
+  }
+
+  #takeLate(input: Input): void {
+    const { machine, now } = this.#options;
+    if (machine.overhear?.(input, now()) !== true) this.#queue.push(input);
+    this.#answerProbes(input);
+    this.#sendEarly();
   }
 
   onCommit(listener: CommitListener): () => void {
@@ -239,7 +270,11 @@ export class DriveLoop {
     const { store } = this.#options;
     const { disk } = store;
     const batch: Batch = { inputs: [], touched: nothing };
-    const work = (): void => this.#step(batch);
+    const work = (): void => {
+      this.#step(batch);
+      // If the commit fails, the process stops, as if it had lost power before its flush.
+      this.#sendEarly();
+    };
     const isFlushing = this.#orFatal(() =>
       this.#timed(
         () => `committing ${batch.inputs.length} inputs, among them ${textOf(batch.inputs)}`,
@@ -252,17 +287,22 @@ export class DriveLoop {
     if (isFlushing === false) this.#committed(batch);
     if (isFlushing !== true) return;
     this.#afterFlush = [];
-    if (this.#sendEarly()) this.#options.onBatch?.();
     // Readers take the zones from the replica's memory, and would find them without the rows that came with them.
     if (batch.touched.has(topic.zones)) this.#orFatal(() => disk?.hurry());
   }
 
-  /** Returns whether there was anything to send. */
-  #sendEarly(): boolean {
-    const { machine, onEffect } = this.#options;
-    const effects = machine.takeEarlyEffects?.() ?? [];
-    for (const effect of effects) if (!isAnswer(effect)) this.#isolated(() => onEffect?.(effect));
-    return effects.length > 0;
+  #sendEarly(): void {
+    const effects = this.#options.machine.takeEarlyEffects?.() ?? [];
+    if (effects.length === 0) return;
+    this.#carryOut(effects);
+    this.#options.onSentEarly?.();
+  }
+
+  #carryOut(effects: readonly Effect[]): void {
+    for (const effect of effects) {
+      if (isAnswer(effect)) this.#answer(effect);
+      else this.#isolated(() => this.#options.onEffect?.(effect));
+    }
   }
 
   #flushed(batch: Batch, error: unknown): void {
@@ -297,12 +337,9 @@ export class DriveLoop {
   }
 
   #afterCommit(touched: ReadonlySet<string>): void {
-    const { machine, onEffect, onBatch } = this.#options;
+    const { machine, onBatch } = this.#options;
     this.#sendEarly();
-    for (const effect of machine.takeEffects()) {
-      if (isAnswer(effect)) this.#answer(effect);
-      else this.#isolated(() => onEffect?.(effect));
-    }
+    this.#carryOut(machine.takeEffects());
     // Not the same map for ever: V8 links each table that a map has outgrown to the next one, so that an old table keeps alive
     // what was in later ones, which is everything that belongs to a request.
     if (this.#waiting.size === 0) this.#waiting = new Map();

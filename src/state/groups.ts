@@ -1,4 +1,5 @@
 import type { OriginId } from '../crdt/log-entry.ts';
+import { lanes, seatLanes } from '../kernel/stamp.ts';
 import { creatorTerm, Kind } from './kinds.ts';
 import { refused, type Refusal } from './refusal.ts';
 import type { ReadView } from './store.ts';
@@ -12,6 +13,8 @@ export interface GroupSeat {
   readonly name: string;
   /** Names the server's database: see `Seat`. */
   readonly seatId: string;
+  /** See `freshIndex`. Left out: its position among the seats. */
+  readonly lane?: number;
 }
 
 /** The register of a group: servers of one region that the fleet sees as one writer. Its leader keeps the register up to date. */
@@ -27,6 +30,8 @@ export interface GroupValue {
   readonly ballot: number;
   /** Node id of that leader; empty before the first one. */
   readonly leaderId: string;
+  /** Set from the first part of a restore until its last one: the ballot in which it began. */
+  readonly restoreBallot?: number;
   /** Set once the group is dissolved: node id of the gateway that has its sessions. */
   readonly heirId?: string;
 }
@@ -44,7 +49,14 @@ export interface GroupDissolve {
   readonly toNodeId: string;
 }
 
-export type GroupCommand = GroupCreate | GroupDissolve;
+/** Sets how many seats a group has. Its leader then adds spares, or takes seats away. */
+export interface GroupResize {
+  readonly kind: 'group-resize';
+  readonly id: string;
+  readonly size: number;
+}
+
+export type GroupCommand = GroupCreate | GroupDissolve | GroupResize;
 
 /** The origin of a group's log. It never changes, since a majority knows the log's head. */
 export function groupOrigin(id: string): OriginId {
@@ -57,6 +69,23 @@ export function readGroups(view: ReadView): ReadonlyMap<string, GroupValue> {
   for (const { key, value } of view.range(Kind.group, '', undefined))
     if (value !== null) groups.set(key, decodeValue<GroupValue>(value));
   return groups;
+}
+
+/** The lane of a gateway's fresh indexes: that of its seat, or else one that follows from its id. */
+export function laneOf(groups: ReadonlyMap<string, GroupValue>, nodeId: string): number {
+  for (const { seats, heirId } of groups.values()) {
+    const at = seats.findIndex((seat) => seat.nodeId === nodeId);
+    if (at >= 0 && heirId === undefined) return seats[at]?.lane ?? at;
+  }
+  return seatLanes + ((nodeId.codePointAt(nodeId.length - 1) ?? 0) % (lanes - seatLanes));
+}
+
+/** The next seats of a group with their lanes. A server that stays keeps its lane, and a new one gets the first that is free. */
+export function withLanes(seats: readonly GroupSeat[], before: readonly GroupSeat[]): readonly GroupSeat[] {
+  const held = new Map(before.map(({ nodeId, lane }, at) => [nodeId, lane ?? at]));
+  const taken = new Set(seats.map(({ nodeId }) => held.get(nodeId)));
+  const free = Array.from({ length: seatLanes }, (_, lane) => lane).filter((lane) => !taken.has(lane));
+  return seats.map((seat) => ({ ...seat, lane: held.get(seat.nodeId) ?? free.shift() ?? 0 }));
 }
 
 /** A dissolved group stays so, whatever a leader writes that has not heard of it. */
@@ -81,6 +110,10 @@ export function applyGroupCommand(
   }
   const group = groups.get(command.id);
   if (group === undefined || group.heirId !== undefined) return refused('there is no such group', 404);
+  if (command.kind === 'group-resize') {
+    if (command.size !== group.size) putGroup(scope, { ...group, size: command.size });
+    return { kind: 'catalog' };
+  }
   const { zones } = context;
   const owned = zones.list.flatMap(
     ({ prefix, ownerId }) => (ownerId === group.id && zones.get(prefix)) || [],

@@ -76,6 +76,8 @@ export interface ReadView extends RowView {
    * calls, for as long as there is room. Undefined: the state is not retained.
    */
   snapshotAt(index: number, from: string, to: string | undefined): Snapshot | undefined;
+  /** The keys of the live rows whose secondary key is `ix`, in order. It reads no values. */
+  liveKeysByIndex(kind: Kind, ix: string): readonly string[];
   /** Notes the keys that are written from now on. */
   recordKeys(kind: Kind): KeyRecorder;
   /** Up to `limit` tombstones whose modify index is below `belowIndex`, oldest first. */
@@ -179,7 +181,7 @@ export type SlicedTransaction = (work: () => boolean) => boolean;
 export interface Disk {
   /**
    * As `Store.transact`, but returns before the transaction is on disk. Until then reads of registers show the state before it.
-   * Answers false if it wrote nothing. Else `done` is called later, with the error if the disk has failed.
+   * Answers false if it needs no flush. Else `done` is called later, with the error if the disk has failed.
    */
   transact(work: () => void, done: (error: unknown) => void): boolean;
   /** A transaction that begins while the disk is busy calls `hurry` first. */
@@ -208,6 +210,8 @@ export interface Store extends ReadView {
   attempt<T>(work: () => { readonly keep: boolean; readonly value: T }): T;
   /** As `attempt`, for a part that spans slices. Answers how to end it. */
   savepoint?(): (keep: boolean) => void;
+  /** If `work` returns true, `Disk.transact` needs no flush for its writes: they may be lost until the next flush. */
+  withoutFlush(work: () => boolean): void;
   put(row: Row): void;
   /** Removes a row without leaving a tombstone. */
   remove(kind: Kind, key: string): void;

@@ -1,11 +1,11 @@
 import { assert } from '../kernel/assert.ts';
 import { bytesEqual } from '../kernel/codec.ts';
 import type { Instant } from '../kernel/instant.ts';
-import { indexFor, nextStamp, type GatewayIndex, type Stamp } from '../kernel/stamp.ts';
+import { freshIndex, nextStamp, type GatewayIndex, type Stamp } from '../kernel/stamp.ts';
 import { atOnce, type Steps } from '../kernel/steps.ts';
 import { compareVersions, type Version } from '../crdt/version.ts';
 import { registersPerEntryMax, type ReplicatedRecord } from '../crdt/log-entry.ts';
-import { deletionsWin, isCatalog, isReplicated, ownNodeTerm, type Kind } from './kinds.ts';
+import { deletionsWin, isCatalog, isReplicated, Kind, ownNodeTerm } from './kinds.ts';
 import type { ManyKeys } from './kv/many-keys.ts';
 import type { ReadView, Row, Store } from './store.ts';
 import { touchedTopics } from './topics.ts';
@@ -35,9 +35,15 @@ export interface WriterContext {
   readonly clock?: number;
   /** Set when the scope merges records of other gateways: the greatest stamp among them. */
   readonly mergedStamp?: number;
+  /** Keys show under the stamp if that is above this index. Default: `highest`, as for all other rows. */
+  readonly keysAbove?: number;
+  /** See `freshIndex`. Default: 0. */
+  readonly lane?: number;
   readonly rights: WriteRights;
   /** Whether `WriteScope.changes` is kept. */
   readonly keepsChanges?: boolean;
+  /** See `WriteScope.isFull`. Left out: no limit. */
+  readonly room?: { readonly bytes: number; readonly records: number };
 }
 
 /** A register before and after a write. */
@@ -99,8 +105,15 @@ export class WriteScope {
   /** Number of writes that are not logged here: local registers, and records of other gateways. */
   #otherWritten = 0;
   readonly #changes: Change[] = [];
+  /** Of all values that were logged. */
+  #bytes = 0;
+  /** Ids of ended sessions whose locks were not all released, because the scope was full. */
+  readonly unreleased: string[] = [];
   readonly stamp: Stamp;
   readonly index: GatewayIndex;
+  readonly #keyIndex: GatewayIndex;
+  /** The highest index that a written row got; 0 before the first one. */
+  highestGiven = 0;
   /** The wall clock, milliseconds: for times that people read. */
   readonly nowMs: number;
   /** The monotonic clock, milliseconds: for durations. */
@@ -108,9 +121,14 @@ export class WriteScope {
 
   constructor(context: WriterContext) {
     this.#context = context;
-    const { highest, clock = highest, now, mergedStamp } = context;
+    const { highest, clock = highest, keysAbove = highest, lane = 0, now, mergedStamp } = context;
     this.stamp = (mergedStamp ?? nextStamp(Math.max(highest, clock), now.wallUs)) as Stamp;
-    this.index = indexFor(this.stamp, context.highest, now.wallUs);
+    const indexAbove = (shown: number): GatewayIndex =>
+      (this.stamp > shown
+        ? this.stamp
+        : freshIndex(Math.max(highest, this.stamp), now.wallUs, lane)) as GatewayIndex;
+    this.index = indexAbove(highest);
+    this.#keyIndex = indexAbove(keysAbove);
     this.nowMs = Math.floor(now.wallUs / 1000);
     this.monoMs = now.monoMs;
   }
@@ -130,6 +148,12 @@ export class WriteScope {
 
   get changed(): boolean {
     return this.#written + this.#otherWritten > 0;
+  }
+
+  /** Whether work that can go on in a later batch of a group should stop. */
+  get isFull(): boolean {
+    const { room } = this.#context;
+    return room !== undefined && (this.#bytes >= room.bytes || this.#written >= room.records);
   }
 
   /** Seq of the log entry that the next replicated write goes into. */
@@ -329,8 +353,9 @@ export class WriteScope {
   #undoing(): () => void {
     const [touched, own] = [[...this.#touched], [...this.#own]];
     const [written, otherWritten, ownBytes] = [this.#written, this.#otherWritten, this.#ownBytes];
-    const changes = this.#changes.length;
+    const [changes, unreleased] = [this.#changes.length, this.unreleased.length];
     return () => {
+      this.unreleased.length = unreleased;
       this.#changes.length = changes;
       this.#touched.clear();
       for (const name of touched) this.#touched.add(name);
@@ -392,6 +417,8 @@ export class WriteScope {
     const replicated = dot === undefined && isReplicated(kind);
     const { born, of: earlier } = life;
     const sameLife = earlier !== undefined && earlier.value !== null && earlier.born === born;
+    const index = kind === Kind.kv ? this.#keyIndex : this.index;
+    this.highestGiven = Math.max(this.highestGiven, index);
     let row: Row = {
       kind,
       key,
@@ -404,14 +431,15 @@ export class WriteScope {
       seq: replicated ? this.nextSeq : (dot?.seq ?? 0),
       beside: dot?.beside ?? 0,
       ix,
-      createIndex: sameLife ? earlier.createIndex : this.index,
-      modifyIndex: this.index,
+      createIndex: sameLife ? earlier.createIndex : index,
+      modifyIndex: index,
     };
     if (replicated) {
       this.#written += 1;
       this.#own.push({ kind, key, seq: row.seq });
       // Before its last row is put, while the store has the others at hand.
       this.#ownBytes += value?.length ?? 0;
+      this.#bytes += key.length + (value?.length ?? 0);
       if (this.#written % registersPerEntryMax === 0 || this.#ownBytes >= this.entryBytesMax) {
         [this.#written, this.#ownBytes] = [this.entryCount * registersPerEntryMax, 0];
         row = { ...row, beside: this.#recordSize(this.#own.splice(0)) };

@@ -99,7 +99,7 @@ const keysOf = ({ disk }: ModelServer): unknown[] => disk.log.map((write) => wri
 test('the founder leads at once, and a write is merged everywhere without gossip', () => {
   const region = Region.serving();
   region.write(0, 'a');
-  region.pass(5);
+  region.pass(10);
   expect(region.leaders).toEqual([0]);
   expect(region.servers.map(keysOf)).toEqual([['a'], ['a'], ['a']]);
 });

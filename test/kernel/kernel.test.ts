@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { bytesEqual, compareBytes, decode, encode } from '../../src/kernel/codec.ts';
-import { indexFor, nextStamp } from '../../src/kernel/stamp.ts';
+import { freshIndex, lanes, nextStamp } from '../../src/kernel/stamp.ts';
 import { compareUtf8, prefixEnd } from '../../src/kernel/utf8-order.ts';
 
 const text = fc.oneof(
@@ -72,24 +72,19 @@ describe('stamps and indexes', () => {
           const stamp = nextStamp(highest, nowUs);
           expect(stamp).toBeGreaterThan(highest);
           expect(stamp).toBeGreaterThanOrEqual(nowUs);
-          const index = indexFor(stamp, highest, nowUs);
-          expect(index).toBe(stamp);
-          expect(Number.isSafeInteger(index)).toBe(true);
-          highest = index;
+          expect(Number.isSafeInteger(stamp)).toBe(true);
+          highest = stamp;
         }
       }),
     );
   });
 
-  test('a change that arrives late is shown under an index above all shown before', () => {
+  test('a fresh index is above all shown before, and equals no stamp and no index of another lane', () => {
     fc.assert(
-      fc.property(fc.nat(), fc.nat(), fc.nat(), (stampUs, highest, nowUs) => {
-        const stamp = nextStamp(0, stampUs);
-        const index = indexFor(stamp, highest, nowUs);
+      fc.property(fc.nat(), fc.nat(), fc.nat(lanes - 1), (highest, nowUs, lane) => {
+        const index = freshIndex(highest, nowUs, lane);
         expect(index).toBeGreaterThan(highest);
-        expect(stamp <= highest || Number(index) === Number(stamp)).toBe(true);
-        // A fresh index is never equal to a stamp, now or later.
-        expect(Number(index) === Number(stamp)).toBe(Number(index) % 2 === 0);
+        expect([index % (2 * lanes), nextStamp(highest, nowUs) % 2]).toEqual([2 * lane + 1, 0]);
       }),
     );
   });

@@ -1,7 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import type { LogEntry, OriginId, ReplicatedRecord } from '../../src/crdt/log-entry.ts';
-import { aheadUsMax } from '../../src/node/replica/merging.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { topic } from '../../src/state/topics.ts';
 import { decodeKv, encodeKv } from '../../src/state/values.ts';
@@ -101,16 +100,12 @@ describe('an entry of another gateway', () => {
     expect(c.restarted().highestIndex).toBeGreaterThanOrEqual(record.stamp);
   });
 
-  test('from a clock a day ahead is deferred until the clocks agree, and does not move the clock here', () => {
+  test.each([-2, 2])('is merged although the clock here is wrong by %i days', (days) => {
     const [a, b] = pair();
-    const stamp = b.nowUs + aheadUsMax + 1_000_000;
-    const entry = { origin: a.replica.origin, seq: 2, records: [kvRecord('k', '1', { stamp })] };
-    expect(b.merge(entry, a)).toBe('deferred');
-    expect(b.replica.counts.ahead).toBe(1);
-    expect(b.replica.stampNow(b.now)).toBeLessThan(stamp);
-    expect(b.has(entry)).toBe(false);
-    b.nowUs += 2_000_000;
-    expect(b.merge(entry, a)).toBe('applied');
+    a.do(put('k', '1'));
+    b.nowUs += days * 86_400e6;
+    b.pull(a);
+    expect(b.text('k')).toBe('1');
   });
 
   test('and later writes have stamps above every clock reading told to others', () => {

@@ -106,6 +106,7 @@ class Fleet {
         leaderOf: () => undefined,
         writers: () => [],
         hasMajority: () => false,
+        hasSeat: () => false,
         forSessions: () => undefined,
         askHead: () => {},
         fellowServers: () => [],

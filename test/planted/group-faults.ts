@@ -126,8 +126,8 @@ export const groupFaults: readonly PlantedFault[] = [
   fault(
     'an offer leaves before the ballot of its leader is on disk',
     leader,
-    'isOffered && other.round > 0',
-    'isOffered',
+    'isEarly = other.round > 0',
+    'isEarly = true',
     scripted('loses power'),
   ),
   fault(
@@ -154,7 +154,7 @@ export const groupFaults: readonly PlantedFault[] = [
   fault(
     'a server that hears a leader says yes in a trial',
     group,
-    'if (this.leader !== undefined && this.#silentMs < presentMs) return;',
+    'if (this.leader !== undefined && this.#silentMs < server.presentMs) return;',
     '',
     scripted('cut off'),
   ),
@@ -218,7 +218,7 @@ export const groupFaults: readonly PlantedFault[] = [
   fault(
     'rule 8: a renewal waits for no majority',
     'compat/fleet/session-renewals.ts',
-    "if (groupId !== undefined) scopes.push({ kind: 'group', id: groupId });",
+    "if (groupId !== undefined) scopes.push({ kind: 'ballot', id: groupId });",
     '',
     ['node/group-sessions', 'cut off'],
   ),

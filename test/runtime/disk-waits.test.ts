@@ -14,11 +14,13 @@ beforeEach(() => {
       transact: () => false,
       isBusy: () => true,
       whenIdle: (call) => (idle = call),
-      hurry: () => events.push('blocked'),
+      hurry: () => events.includes('blocked') || events.push('blocked'),
     },
     timers: nodeTimers,
     nowMs: () => performance.now(),
     onLate: () => events.push('late'),
+    onWaiting: () => undefined,
+    onStalled: () => events.push('stalled'),
     onSlow: (ms) => events.push(`slow ${ms}`),
     onError: () => events.push('error'),
   });
@@ -29,7 +31,7 @@ test.each([
   [10, ['idle']],
   [50, ['late', 'idle']],
   [500, ['late', 'slow 500', 'idle']],
-  [11_000, ['late', 'blocked', 'slow 11000', 'idle']],
+  [11_000, ['late', 'stalled', 'blocked', 'slow 11000', 'idle']],
 ])('a wait of %d ms leads to %j', (ms, expected) => {
   waits.whenIdle(() => events.push('idle'));
   jest.advanceTimersByTime(ms);

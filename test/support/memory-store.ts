@@ -197,6 +197,14 @@ export class MemoryStore implements Store {
     }
   }
 
+  liveKeysByIndex(kind: Kind, ix: string): readonly string[] {
+    return [...this.byIndex(kind, ix)].flatMap(({ key, value }) => (value === null ? [] : key));
+  }
+
+  withoutFlush(work: () => boolean): void {
+    work();
+  }
+
   put(row: Row): void {
     assert(this.#undo !== undefined, 'writes need a transaction');
     this.#recorders.written(row.kind, row.key);

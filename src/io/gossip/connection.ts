@@ -30,6 +30,8 @@ const softEndMs = 1000;
 /** After reading so much from one connection, the event loop serves others. */
 const sliceBytes = 32 * 1024;
 
+const copiedBytesMax = 64 * 1024;
+
 export interface ConnectionOptions extends SealContext {
   readonly cluster: () => string;
   readonly counters: GossipCounters;
@@ -171,9 +173,10 @@ export class Connection {
     const bytes = parts.reduce((sum, part) => sum + part.length, 0);
     const length = Buffer.allocUnsafe(frameLengthBytes);
     length.writeUInt32BE(bytes);
+    // A small frame is copied, since one write costs less than several.
+    const pieces = bytes <= copiedBytesMax ? [Buffer.concat([length, ...parts])] : [length, ...parts];
     this.socket.cork();
-    this.socket.write(length);
-    for (const part of parts) this.socket.write(part);
+    for (const piece of pieces) this.socket.write(piece);
     this.socket.uncork();
     const { counts } = this.#options.counters;
     counts.framesOut++;

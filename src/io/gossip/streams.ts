@@ -34,6 +34,8 @@ export interface StreamsOptions extends ConnectionOptions {
 const greetingsMax = 256;
 const backoff = { firstMs: 100, ceilingMs: 3000 };
 const sweepMsMax = 1000;
+/** Messages wait for others to share their frame until so many bytes are queued. */
+const gatheredBytesMax = 64 * 1024;
 
 interface Peer {
   readonly to: Endpoint;
@@ -59,6 +61,8 @@ export class Streams {
   readonly #sweepMs: number;
   readonly #sweeper: NodeJS.Timeout;
   readonly #events: ConnectionEvents;
+  /** Peers whose messages wait for `flush`. */
+  readonly #due = new Set<Peer>();
   #queueBytes = 0;
   #closed = false;
 
@@ -110,7 +114,17 @@ export class Streams {
     peer.queue.push(message);
     peer.queueBytes += bytes;
     this.#queueBytes += bytes;
-    this.#pump(peer);
+    if (peer.queueBytes >= gatheredBytesMax) return this.#pump(peer);
+    if (this.#due.size === 0) queueMicrotask(() => this.flush());
+    this.#due.add(peer);
+  }
+
+  /** What was sent to one peer since the last call shares a frame: one cipher and one system call. */
+  flush(): void {
+    if (this.#due.size === 0) return;
+    const due = [...this.#due];
+    this.#due.clear();
+    if (!this.#closed) for (const peer of due) this.#pump(peer);
   }
 
   accept(server: Server): void {

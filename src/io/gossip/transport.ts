@@ -147,7 +147,10 @@ export async function openTransport(options: TransportOptions): Promise<GossipTr
       if (lane === 'packet' && packets.fits(message.length)) packets.send(to, message);
       else streams.send(to, message, bulk || message.length >= bulkBytesMin);
     },
-    flush: () => packets.flush(),
+    flush: () => {
+      streams.flush();
+      packets.flush();
+    },
     stats: () => ({
       ...counters.read(),
       streamsOpen: streams.open,

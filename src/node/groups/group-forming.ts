@@ -104,26 +104,44 @@ function seatOf(member: Member): GroupSeat[] {
   return seatId === undefined ? [] : [{ nodeId: member.facts.id, name: member.facts.name, seatId }];
 }
 
-export interface SeatsView {
-  readonly group: GroupValue;
+/** How a group replaces its servers, and how patient they are with each other. */
+export interface GroupSettings {
+  /** Consul's `raft_multiplier`. */
+  readonly multiplier: number;
+  /** Whether a spare takes the seat of a failed server. */
+  readonly replacesFailed: boolean;
+  /** For so long that spare must have answered the leader. */
+  readonly stableMs: number;
+}
+
+export const defaultGroupSettings: GroupSettings = { multiplier: 1, replacesFailed: true, stableMs: 10_000 };
+
+export interface SeatsView extends GroupSettings {
+  readonly size: number;
+  /** The present ones. */
   readonly seats: readonly Seat[];
+  readonly leaderId: string;
   readonly isSilent: (seat: Seat) => boolean;
   readonly member: (nodeId: string) => Member | undefined;
-  readonly spares: () => readonly Member[];
+  readonly spares: readonly Seat[];
+  /** See `Spares.answeringMs`. */
+  readonly answeringMs: (spare: Seat) => number | undefined;
+}
+
+/** The seats that the spare servers of a region would take. */
+export function spareSeats(view: FleetView, region: string): readonly Seat[] {
+  return spareServers(view, region)
+    .flatMap(seatOf)
+    .map(({ nodeId, seatId }) => ({ id: seatId, nodeId }));
 }
 
 /**
- * The seats that a leader should change to; undefined: the present ones. A failed server keeps its seat. One that leaves, was
- * removed or has lost its database gives it up, and a spare server of the region takes it.
+ * The seats that a leader should change to; undefined: the present ones. A server that leaves, was removed or has lost its database
+ * gives up its seat at once. A failed server keeps its seat until a spare is stable. Only spares that answer get seats.
  */
-export function nextSeats({
-  group,
-  seats,
-  isSilent,
-  member,
-  spares,
-}: SeatsView): readonly Seat[] | undefined {
-  const kept = seats.filter((seat) => {
+export function nextSeats(view: SeatsView): readonly Seat[] | undefined {
+  const { size, seats, leaderId, isSilent, member, answeringMs } = view;
+  const claimed = seats.filter((seat) => {
     const server = member(seat.nodeId);
     if (server?.facts.tags[seatTag] === noSeat) return false;
     // What the leader knows of a member may be older than its seat.
@@ -131,11 +149,16 @@ export function nextSeats({
       !isSilent(seat) || (server !== undefined && server.state !== 'left' && seatIdOf(server) === seat.id)
     );
   });
-  const added = (kept.length < group.size ? spares() : [])
-    .flatMap(seatOf)
-    .filter(({ nodeId }) => !kept.some((seat) => seat.nodeId === nodeId))
-    .slice(0, group.size - kept.length)
-    .map(({ nodeId, seatId }) => ({ id: seatId, nodeId }));
-  const isSame = kept.length === seats.length && added.length === 0;
-  return isSame || kept.length === 0 ? undefined : [...kept, ...added];
+  const need = (seat: Seat): number => (seat.nodeId === leaderId ? 2 : Number(!isSilent(seat)));
+  const surplus = claimed.toSorted((a, b) => need(b) - need(a)).slice(size);
+  const kept = claimed.filter((seat) => !surplus.includes(seat));
+  const ready = view.spares.filter(
+    (spare) => answeringMs(spare) !== undefined && !kept.some(({ nodeId }) => nodeId === spare.nodeId),
+  );
+  const added = ready.splice(0, size - kept.length);
+  const stable = ready.filter((spare) => view.replacesFailed && (answeringMs(spare) ?? 0) >= view.stableMs);
+  const hasFailed = (seat: Seat): boolean => isSilent(seat) && member(seat.nodeId)?.state === 'failed';
+  const next = [...kept.map((seat) => (hasFailed(seat) && stable.shift()) || seat), ...added];
+  const isSame = next.length === seats.length && next.every((seat) => seats.includes(seat));
+  return isSame || kept.length === 0 ? undefined : next;
 }

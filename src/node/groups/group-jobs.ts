@@ -3,6 +3,7 @@ import { decode, encode } from '../../kernel/codec.ts';
 import { atOnce } from '../../kernel/steps.ts';
 import { prefixEnd } from '../../kernel/utf8-order.ts';
 import type { Command, CommandOutcome } from '../../state/command.ts';
+import { putGroup, readGroups } from '../../state/groups.ts';
 import { Kind } from '../../state/kinds.ts';
 import { applyTxn, treeOf, type Txn, type TxnOp, type TxnOutcome } from '../../state/kv/txn.ts';
 import { refused, type Refusal } from '../../state/refusal.ts';
@@ -37,8 +38,13 @@ const rowsPerPart = 2000;
 const entryBytesMax = 256 * 1024;
 
 /** Undefined for a command that fits into a batch, and for one that the group must refuse. */
-export function jobOf(view: ReadView, command: Command, isAllowed: () => boolean): Job | undefined {
-  if (command.kind === 'restore') return isAllowed() ? restoreJob(command) : undefined;
+export function jobOf(
+  view: ReadView,
+  command: Command,
+  ballot: number,
+  isAllowed: () => boolean,
+): Job | undefined {
+  if (command.kind === 'restore') return isAllowed() ? restoreJob(command, ballot) : undefined;
   const prefixes = deletedTrees(command);
   if (prefixes.length === 0 || !isAllowed() || !haveManyKeys(view, prefixes)) return undefined;
   if (command.kind !== 'txn') return new TreeDeletion({ prefixes, from: '', kept: [] });
@@ -161,7 +167,8 @@ function readOfDeletedTree({ ops }: Txn): TxnOutcome | undefined {
 }
 
 /** Only this server has the archive, so after a failover the restore must be repeated. */
-function restoreJob(command: Restore): Job {
+function restoreJob(command: Restore, ballot: number): Job {
+  let hasParts = false;
   let current: WriteScope;
   const steps = restoreReplicated(() => current, command);
   let outcome: CommandOutcome = { kind: 'restored', written: 0, deleted: 0, unchanged: 0 };
@@ -175,15 +182,27 @@ function restoreJob(command: Restore): Job {
     next: (scope) => {
       current = scope;
       const isComplete = partOf(scope);
-      return scope.attempt(() => {
+      const isLast = scope.attempt(() => {
         let step = steps.next();
         while (step.done !== true && !isComplete()) step = steps.next();
         const refusal = tooLongKey(scope);
         outcome = refusal ?? (step.done === true ? step.value : outcome);
         return { keep: refusal === undefined, value: refusal !== undefined || step.done === true };
       });
+      if (isLast && outcome.kind === 'restored') markRestore(scope, undefined);
+      // A restore that has stopped counts as one of an earlier ballot.
+      else if (!isLast || hasParts) markRestore(scope, isLast ? 0 : ballot);
+      hasParts = true;
+      return isLast;
     },
   };
+}
+
+/** See `GroupValue.restoreBallot`. */
+function markRestore(scope: WriteScope, ballot: number | undefined): void {
+  const { restoreBallot, ...group } = must(readGroups(scope.view).get(scope.groupId ?? ''));
+  if (restoreBallot !== ballot)
+    putGroup(scope, ballot === undefined ? group : { ...group, restoreBallot: ballot });
 }
 
 /** A gateway without peers can have such a key. No standby could take a slot with it, so the group would stand still. */

@@ -4,7 +4,7 @@ import { must } from '../../kernel/assert.ts';
 import type { Instant } from '../../kernel/instant.ts';
 import { versionSpacing } from '../../kernel/stamp.ts';
 import type { Command, CommandOutcome } from '../../state/command.ts';
-import { putGroup, type GroupValue } from '../../state/groups.ts';
+import { putGroup, withLanes, type GroupValue } from '../../state/groups.ts';
 import type { WriteScope } from '../../state/write-scope.ts';
 import { bytes, fromBytes, nullable, struct, toBytes } from '../../wire/schema.ts';
 import { highestOfKeys } from '../replica/decide.ts';
@@ -205,7 +205,12 @@ export class Leadership {
   /** Decides a command, or the first part of a large one. */
   #decide(draft: Draft, command: Command): CommandOutcome {
     const { writer } = this;
-    const job = jobOf(writer.store, command, () => ownershipRefusal(writer, command) === undefined);
+    const job = jobOf(
+      writer.store,
+      command,
+      this.ballot,
+      () => ownershipRefusal(writer, command) === undefined,
+    );
     if (job === undefined) return draft.decide(command);
     const above = highestOfKeys(writer.store, command) + versionSpacing - 1;
     this.#running = { job, isDrafted: draft.write((scope) => job.next(scope), above) };
@@ -244,7 +249,9 @@ export class Leadership {
       held.ballot === this.ballot &&
       held.seats.length === seats.length &&
       held.seats.every(({ seatId, name }, i) => seats[i]?.seatId === seatId && seats[i].name === name);
-    return isSame ? undefined : { ...held, seats, ballot: this.ballot, leaderId: nodeId };
+    return isSame
+      ? undefined
+      : { ...held, seats: withLanes(seats, held.seats), ballot: this.ballot, leaderId: nodeId };
   }
 }
 

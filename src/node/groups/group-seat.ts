@@ -2,7 +2,7 @@ import { coversRanges, hasSeq, headOf, parseRanges } from '../../crdt/seq-ranges
 import { Group } from '../../group/group.ts';
 import { slotSchema, voteSchema, type GroupMessage } from '../../group/messages.ts';
 import type { GroupPort } from '../../group/port.ts';
-import type { Seat, Slot } from '../../group/slot.ts';
+import { endOf, type Seat, type Slot } from '../../group/slot.ts';
 import { heartbeatMs } from '../../group/timing.ts';
 import { must } from '../../kernel/assert.ts';
 import type { Instant } from '../../kernel/instant.ts';
@@ -23,12 +23,17 @@ export interface SeatContext extends Pick<GroupPort, 'isReady' | 'mayLead' | 'lo
   readonly replica: Replica;
   readonly replication: Replication;
   readonly holdMs: number;
+  /** See `GroupOptions`. */
+  readonly multiplier: number;
   readonly random: () => number;
   readonly now: () => Instant;
   readonly member: (nodeId: string) => Member | undefined;
   readonly send: (nodeId: string, message: GroupMessage, isEarly: boolean) => void;
   readonly leadershipChanged: (leadership: Leadership, isLeader: boolean) => void;
 }
+
+/** A leader whose open slot has waited so long for a majority cannot write, and vouches for its log no more. */
+export const openMsMax = 5000;
 
 /** This gateway's seat in one group: it connects the protocol (`Group`) to the database and to replication. */
 export class GroupSeat {
@@ -39,10 +44,12 @@ export class GroupSeat {
   readonly #context: SeatContext;
   #fetchedMs = -Infinity;
   #vouchedMs: number | undefined;
+  /** The end of the slot that was on disk at the start. */
+  readonly #storedEnd: number;
 
   /** `founding`: the slot of a seat that begins the group. It counts only where none is stored. */
   constructor(context: SeatContext, groupId: string, self: Seat, founding?: Slot) {
-    const { replica, random, now } = context;
+    const { replica, random, now, multiplier } = context;
     this.#context = context;
     this.self = self;
     const load = <T>(name: string, schema: Schema<T>): T | undefined => {
@@ -56,7 +63,8 @@ export class GroupSeat {
       saveSlot: (slot) => save('slot', slotSchema, slot),
       send: (to, message, isEarly) => context.send(to.nodeId, message, isEarly),
       isReady: context.isReady,
-      mayLead: context.mayLead,
+      // The founding slot may arrive before the group's register.
+      mayLead: () => context.mayLead() && replica.groups.has(groupId),
       lostSlot: context.lostSlot,
       hasBasis: (slot, leader) => this.#hasBasis(slot, leader),
       merge: (slot) => this.#merge(slot),
@@ -67,7 +75,16 @@ export class GroupSeat {
       stoppedServing: () => this.close(),
     };
     const [vote, slot] = [load('vote', voteSchema), load('slot', slotSchema) ?? founding];
-    this.group = new Group({ id: groupId, self, vote, slot, port, random, nowMs: now().monoMs });
+    this.group = new Group({ id: groupId, self, vote, slot, port, random, multiplier, nowMs: now().monoMs });
+    this.#storedEnd = slot === undefined || slot.entries.length === 0 ? 0 : endOf(slot);
+  }
+
+  /** Rule 13: whether the last process may have shown a slot whose merge was lost with the power. */
+  get mayHaveLostMerge(): boolean {
+    const { slot, id } = this.group;
+    // A later leader has dropped that slot, so it was never chosen.
+    const end = Math.min(this.#storedEnd, slot === undefined ? 0 : endOf(slot));
+    return !this.#context.replication.seenUpTo(groupOrigin(id), end);
   }
 
   /** Whether the database has a vote under this seat. */
@@ -81,6 +98,7 @@ export class GroupSeat {
     const { leadership } = this;
     const atMs = group.confirmedAtMs;
     if (leadership === undefined || atMs === undefined || atMs === this.#vouchedMs) return;
+    if (group.openMs >= openMsMax) return;
     this.#vouchedMs = atMs;
     const { origin, seq } = leadership.position;
     this.#context.replication.vouch(origin, { head: seq, stamp: leadership.stamp, atMs }, now);
@@ -119,9 +137,17 @@ export class GroupSeat {
   }
 
   #merge(slot: Slot): void {
-    const { replication, now } = this.#context;
+    const { replica, replication, now } = this.#context;
     const { id, leader } = this.group;
-    replication.mergeChosen(groupOrigin(id), id, entriesOf(slot), leader?.id === this.self.id, now());
+    // Standbys that answer have the slot, or get it in a moment.
+    const holders = this.group.standbys().flatMap(({ seat, isSilent }) => (isSilent ? [] : seat.nodeId));
+    const isLeader = leader?.id === this.self.id;
+    if (slot.entries.length > 0) {
+      replica.repeatably(() =>
+        replication.mergeChosen(groupOrigin(id), id, entriesOf(slot), isLeader ? holders : undefined, now()),
+      );
+      replication.resolveSuperseded(now());
+    }
     this.leadership?.merged(slot);
   }
 

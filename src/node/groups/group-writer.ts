@@ -123,8 +123,10 @@ export class GroupWriter implements Writer {
         start: this.#start,
         rights: this.#rights,
         keepsChanges: true,
+        room: { bytes: batchBytesMax, records: batchRecordsMax },
       });
       const value = work(scope);
+      this.followUps.unreleased(scope.unreleased);
       if (!scope.changed) return value;
       highest = scope.stamp;
       for (let i = scope.entryCount; i > 0; i--) entries.push([]);
@@ -147,7 +149,7 @@ export class GroupWriter implements Writer {
         const above = highestOfKeys(core.store, command) + versionSpacing - 1;
         const outcome =
           ownershipRefusal(this, command) ?? write((scope) => decide(core, scope, command, this), above);
-        draft.isFull ||= command.kind === 'group-dissolve';
+        draft.isFull ||= command.kind === 'group-dissolve' || command.kind === 'group-resize';
         return outcome;
       },
     };

@@ -1,35 +1,33 @@
 import type { GroupMessage } from '../../group/messages.ts';
 import { foundingSlot } from '../../group/slot.ts';
-import { presentMs } from '../../group/timing.ts';
 import type { Instant } from '../../kernel/instant.ts';
 import { groupOrigin, type GroupValue } from '../../state/groups.ts';
 import { isLive } from '../../swim/member.ts';
-import type { Swim } from '../../swim/swim.ts';
 import type { Endpoint } from '../../wire/endpoint.ts';
-import { nextSeats, noSeat, seatTag, spareServers } from './group-forming.ts';
+import { noSeat, seatTag } from './group-forming.ts';
 import type { Leadership } from './group-leader.ts';
-import { GroupSeat, type SeatContext } from './group-seat.ts';
-import type { Effect } from '../machine-port.ts';
+import { GroupSeat, openMsMax, type SeatContext } from './group-seat.ts';
+import { SeatUpkeep, type SeatUpkeepOptions } from './seat-upkeep.ts';
 import { ownerOf, type Owner } from '../replica/owner.ts';
 import { groupsProtocol } from '../protocol.ts';
 import type { LogPosition } from '../requests/rpc-messages.ts';
 
-export interface GroupsOptions extends Pick<
-  SeatContext,
-  'replica' | 'replication' | 'holdMs' | 'random' | 'now'
-> {
-  readonly swim: Swim;
+export interface GroupsOptions
+  extends SeatUpkeepOptions, Pick<SeatContext, 'replication' | 'holdMs' | 'random' | 'now'> {
   /** Whether the database can be trusted to vote: it is complete, and has not proved to be a restored backup. */
   readonly isReady: () => boolean;
   readonly newSeatId: () => string;
   readonly send: SeatContext['send'];
-  readonly emit: (effect: Effect) => void;
 }
 
 /** A group as this gateway sees it. */
 export interface GroupStatus extends Pick<GroupValue, 'id' | 'name' | 'region' | 'size' | 'ballot'> {
   /** Node id; undefined while no leader is known. */
   readonly leaderId: string | undefined;
+  /** Why it takes no writes now, as the end of a sentence that begins with its name; empty if it does. */
+  readonly problem: string;
+  /** Whether a change of its leader has cut a restore short, and none was completed since. */
+  readonly isHalfRestored: boolean;
   readonly isDissolved: boolean;
   /** How many more of its servers may fail; -1 without a majority. */
   readonly tolerates: number;
@@ -47,8 +45,10 @@ const seatMeta = 'seat';
 const [handoverMsMax, resignationMsMax] = [1500, 5000];
 /** How often a leader looks whether seats have to change. */
 const seatsEveryMs = 100;
-/** A leader warns of a standby whose round trip stays above `nearMsMax` for `farForMs`. */
-const [nearMsMax, farForMs, warnEveryMs] = [10, 120_000, 3_600_000];
+/** How long reads wait after a start for a merge that may have been lost. */
+const remergeMsMax = 5000;
+/** A leader's word reaches every gateway within this time, and within `perMemberMs` for each member of a large fleet. */
+const [unvouchedMsMax, perMemberMs] = [10_000, 150];
 
 /**
  * All groups of the datacenter: who acts for each of them, and this gateway's own seats. Every gateway routes by the group's
@@ -67,18 +67,22 @@ export class Groups {
   #registers: ReadonlyMap<string, GroupValue> | undefined;
   #hasFleetChanged = false;
   #seatsAtMs = 0;
-  /** By node id, for standbys that are far away now. */
-  readonly #warnAtMs = new Map<string, number>();
+  readonly #upkeep: SeatUpkeep;
+  readonly #startMs: number;
+  #mayHaveLostMerge: boolean;
   /** Who led the groups of this server's seats at the last `advance`. */
   #leaders = '';
 
   constructor(options: GroupsOptions) {
     const { replica, swim, emit } = options;
     this.#options = options;
+    this.#upkeep = new SeatUpkeep(options);
+    this.#startMs = options.now().monoMs;
     this.#seatId = replica.getMeta(seatMeta) || undefined;
     this.#takesSeats = swim.self.facts.tags[seatTag] !== noSeat;
     this.#context = {
       ...options,
+      multiplier: options.settings.multiplier,
       member: (nodeId) => swim.memberById(nodeId),
       mayLead: () => this.#mayLead,
       lostSlot: () => this.abandonSeats('it lacks a write that it had acknowledged to its group'),
@@ -88,6 +92,19 @@ export class Groups {
         emit({ kind: 'notice', level: 'info', text, facts });
       },
     };
+    this.#mayHaveLostMerge = [...replica.groups.keys()].some((id) =>
+      GroupSeat.isStored(replica, id, this.#ownSeatId),
+    );
+  }
+
+  /** Rule 13: while this is set, readers could get older keys than the last process has shown. */
+  get mayHaveLostMerge(): boolean {
+    return this.#mayHaveLostMerge;
+  }
+
+  /** Whether this server is about to leave, and has given up its seats or will. */
+  get isLeaving(): boolean {
+    return !this.#takesSeats && this.#seats.size > 0;
   }
 
   get nextTickMs(): number {
@@ -111,10 +128,18 @@ export class Groups {
     return group?.seats.some(({ seatId }) => seatId === this.#ownSeatId) === true;
   }
 
-  /** The groups of which this server is a standby. */
-  followed(): readonly string[] {
+  /** Whether this server leads a group, and a majority has just confirmed that. */
+  surelyLeads(groupId: string, nowMs: number): boolean {
+    const seat = this.#seats.get(groupId);
+    return seat?.leadership !== undefined && seat.group.isUnchallenged(nowMs);
+  }
+
+  /** The groups whose default reads this server serves only on a leader's word. */
+  followed(nowMs: number): readonly string[] {
     if (this.#seats.size === 0) return none;
-    return [...this.#seats].flatMap(([id, { leadership }]) => (!leadership && this.hasSeat(id) ? id : []));
+    return [...this.#seats.keys()].filter(
+      (id) => !this.surelyLeads(id, nowMs) && (this.isLeaving || this.hasSeat(id)),
+    );
   }
 
   /** The other live servers of a group in which this one has a seat. */
@@ -149,7 +174,8 @@ export class Groups {
     if (seat !== undefined && (seat.group.leader === undefined || seat.group.ballot !== group.ballot))
       return undefined;
     if (group.leaderId === this.#options.replica.nodeId) return seat?.leadership && group.leaderId;
-    return seat !== undefined || this.#isLive(group.leaderId) ? group.leaderId : undefined;
+    const isLed = seat !== undefined || (this.#isLive(group.leaderId) && this.#tolerates(group) >= 0);
+    return isLed ? group.leaderId : undefined;
   }
 
   /** A gateway or a group, as requests reach it. */
@@ -204,11 +230,25 @@ export class Groups {
         size,
         ballot,
         leaderId,
+        problem: this.#problemOf(group),
+        isHalfRestored: group.restoreBallot !== undefined && group.restoreBallot !== ballot,
         isDissolved: heirId !== undefined,
         tolerates,
         seats,
       };
     });
+  }
+
+  #problemOf(group: GroupValue): string {
+    const { replication, swim, now } = this.#options;
+    if (this.leaderOf(group.id) === undefined)
+      return `has no ${this.#tolerates(group) < 0 ? 'majority' : 'leader'}`;
+    const own = this.#seats.get(group.id)?.group;
+    if (own !== undefined && own.openMs >= openMsMax)
+      return `has not stored a write on a majority for ${seconds(own.openMs)}: check the disks of its servers`;
+    const ageMs = replication.freshness(group.id, now())?.ageMs ?? now().monoMs - this.#startMs;
+    if (ageMs <= unvouchedMsMax || ageMs <= perMemberMs * swim.members().length) return '';
+    return `has confirmed no write for ${seconds(ageMs)}: check the disks of its servers, and the links between them`;
   }
 
   /** Asks the leader how far it has merged the log of a group in which this server has a seat. Undefined: no leader has answered. */
@@ -241,7 +281,7 @@ export class Groups {
   get #hasWithdrawn(): boolean {
     return [...this.#seats].every(([id, { group, leadership }]) => {
       if (!this.hasSeat(id)) return leadership === undefined;
-      if (leadership !== undefined) return group.standbys().every(({ silentMs }) => silentMs >= presentMs);
+      if (leadership !== undefined) return group.standbys().every(({ isSilent }) => isSilent);
       return this.#takesSeats && this.leaderOf(id) !== undefined;
     });
   }
@@ -264,6 +304,22 @@ export class Groups {
     if (heirId === undefined) this.#seat(message.group).group.receive(message, now.monoMs);
   }
 
+  /** See `Group.overhear`. */
+  overhear(message: GroupMessage, now: Instant): void {
+    this.#seats.get(message.group)?.group.overhear(message, now.monoMs);
+  }
+
+  /** See `Group.whileFlushing`. */
+  whileFlushing(waitedMs: number, now: Instant): void {
+    for (const { group } of this.#seats.values()) group.whileFlushing(waitedMs, now.monoMs);
+  }
+
+  /** See `Leader.tell`. */
+  tell(to: Endpoint): void {
+    const nodeId = this.#seats.size === 0 ? undefined : this.#options.swim.memberAt(to)?.facts.id;
+    if (nodeId !== undefined) for (const { group } of this.#seats.values()) group.tell(nodeId);
+  }
+
   /** Members or zones have changed. */
   fleetChanged(): void {
     this.#hasFleetChanged = true;
@@ -273,16 +329,17 @@ export class Groups {
   advance(now: Instant): boolean {
     const hasChanged = this.#options.replica.groups.size + this.#seats.size > 0 && this.#advance(now);
     this.#endWithdrawals(now);
+    this.#mayHaveLostMerge &&=
+      now.monoMs < this.#startMs + remergeMsMax &&
+      [...this.#seats.values()].some((seat) => seat.mayHaveLostMerge);
     return hasChanged;
   }
 
   #advance(now: Instant): boolean {
     const { replica, replication } = this.#options;
     for (const seat of this.#seats.values()) {
-      if (now.monoMs >= this.#seatsAtMs) {
-        this.#changeSeats(seat);
-        this.#warnOfDistance(seat, now);
-      }
+      const register = now.monoMs >= this.#seatsAtMs && seat.leadership && this.#active(seat.group.id);
+      if (register) this.#upkeep.look(seat.group, register, now);
       seat.advance(now);
     }
     if (now.monoMs >= this.#seatsAtMs) this.#seatsAtMs = now.monoMs + seatsEveryMs;
@@ -344,39 +401,6 @@ export class Groups {
     }
   }
 
-  #changeSeats({ group, leadership }: GroupSeat): void {
-    const { replica, swim } = this.#options;
-    const register = this.#active(group.id);
-    const [seats, ...changing] = group.slot?.seating ?? [];
-    if (leadership === undefined || register === undefined || seats === undefined || changing.length > 0)
-      return;
-    const silent = group.standbys().filter(({ silentMs }) => silentMs >= presentMs);
-    const next = nextSeats({
-      group: register,
-      seats,
-      isSilent: ({ id }) => silent.some(({ seat }) => seat.id === id),
-      member: (nodeId) => swim.memberById(nodeId),
-      spares: () => spareServers({ members: swim.members(), groups: replica.groups }, register.region),
-    });
-    if (next !== undefined) group.changeSeats(next);
-  }
-
-  #warnOfDistance({ group }: GroupSeat, { monoMs }: Instant): void {
-    const { swim, emit } = this.#options;
-    for (const { seat } of group.standbys()) {
-      const rttMs = swim.rttMs(seat.nodeId) ?? 0;
-      if (rttMs <= nearMsMax) this.#warnAtMs.delete(seat.nodeId);
-      else if (!this.#warnAtMs.has(seat.nodeId)) this.#warnAtMs.set(seat.nodeId, monoMs + farForMs);
-      if (monoMs < (this.#warnAtMs.get(seat.nodeId) ?? Infinity)) continue;
-      this.#warnAtMs.set(seat.nodeId, monoMs + warnEveryMs);
-      const text =
-        'a server of this group is far away or overloaded, and writes may wait for it: ' +
-        'keep the servers of a group in one region, and set grapevine.region on each';
-      const server = swim.memberById(seat.nodeId)?.facts.name ?? seat.nodeId;
-      emit({ kind: 'notice', level: 'warn', text, facts: { server, round_trip_ms: Math.round(rttMs) } });
-    }
-  }
-
   /** Tells the members under which id this server takes seats, and that it cannot work with gateways that know no groups. */
   #updateFacts(now: Instant): void {
     const { swim, replica } = this.#options;
@@ -387,4 +411,8 @@ export class Groups {
       id === (facts.tags[seatTag] ?? replica.origin) ? facts.tags : { ...facts.tags, [seatTag]: id };
     swim.updateSelf({ ...facts, tags, protocolMin: groupsProtocol }, now.monoMs);
   }
+}
+
+function seconds(ms: number): string {
+  return `${Math.round(ms / 1000)} s`;
 }

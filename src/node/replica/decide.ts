@@ -87,6 +87,7 @@ export function decide(
       return applyZoneCommand(scope, grantContext(writer), command);
     case 'group-create':
     case 'group-dissolve':
+    case 'group-resize':
       return applyGroupCommand(scope, grantContext(writer), command);
     case 'migration-step':
     case 'migration-forget':

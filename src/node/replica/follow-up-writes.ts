@@ -31,13 +31,15 @@ export class FollowUpWrites {
   #conflicts: Conflict[] = [];
   #ready: Zone[] = [];
   #overtaken: Row[] = [];
+  readonly #unreleased = new Set<string>();
 
   constructor(writer: Writer) {
     this.#writer = writer;
   }
 
   get pending(): boolean {
-    return this.#changes.length + this.#conflicts.length + this.#ready.length + this.#overtaken.length > 0;
+    const others = this.#ready.length + this.#overtaken.length + this.#unreleased.size;
+    return this.#changes.length + this.#conflicts.length + others > 0;
   }
 
   /** Another writer has changed a register. For a group, that may be its leader's own gateway. */
@@ -67,6 +69,11 @@ export class FollowUpWrites {
     this.#conflicts.push(conflict);
   }
 
+  /** See `WriteScope.unreleased`. A later leader finds these locks in `#takeCharge`. */
+  unreleased(sessions: readonly string[]): void {
+    for (const id of sessions) this.#unreleased.add(id);
+  }
+
   /** A merge has replaced this row only because of its term. Not for a group: relays are in the logs of gateways. */
   overtaken(row: Row): void {
     this.#overtaken.push(row);
@@ -85,6 +92,8 @@ export class FollowUpWrites {
     this.#conflicts = [];
     this.#ready = [];
     for (const row of this.#overtaken.splice(0)) relayAgain(scope, row);
+    for (const id of this.#unreleased) releaseHoldings(scope, id);
+    this.#unreleased.clear();
     for (const change of changes) followChange(scope, change);
     this.#settleConflicts(scope, conflicts);
     for (const { value } of ready) {
@@ -111,9 +120,14 @@ export class FollowUpWrites {
       if (zone === undefined || !this.#writer.isReady(zone)) continue;
       if (term >= zone.value.term) outdone.set(zone, Math.max(term, outdone.get(zone) ?? 0));
     }
-    for (const { kind, key } of conflicts) {
+    for (const conflict of conflicts) {
+      const { kind, key } = conflict;
       const zone = this.#writer.zones.ofRegister(kind, key);
       if (zone === undefined || !this.#writer.isReady(zone) || outdone.has(zone)) continue;
+      if (scope.isFull) {
+        this.#conflicts.push(conflict);
+        continue;
+      }
       const held = scope.view.get(kind, key);
       if (held !== undefined && held.term >= zone.value.term) continue;
       if (lends(zone.value, kind)) this.#restateLent(scope, zone, kind, key, held);

@@ -20,6 +20,8 @@ export interface LargeCommandsOptions {
   readonly replica: Replica;
   /** Why the gateway cannot decide a command now, whoever owns its keys. */
   readonly refusal: (command: Command) => CommandOutcome | undefined;
+  /** See `FleetClock.read`. */
+  readonly fleetTime: (now: Instant) => Instant;
   readonly swim: (pool: Pool) => Swim | undefined;
   /** See `LogRemoval.marked`. */
   readonly marked: <T extends Effect>(effect: T) => T;
@@ -54,7 +56,8 @@ export class LargeCommands {
   }
 
   /** The machine must get no input until these steps have ended, and listeners have all keys that they answer. */
-  *decideNext(now: Instant): Steps<ManyKeys | undefined> {
+  *decideNext(wall: Instant): Steps<ManyKeys | undefined> {
+    const now = this.#options.fleetTime(wall);
     const { command, done } = must(this.#waiting.shift());
     const { replica, refusal } = this.#options;
     const refused = refusal(command);

@@ -1,6 +1,6 @@
 import type { LogEntry, OriginId, ReplicatedRecord } from '../../crdt/log-entry.ts';
 import { merge } from '../../crdt/merge.ts';
-import { hasSeq, type SeqRanges } from '../../crdt/seq-ranges.ts';
+import { contiguousHead, hasSeq, type SeqRanges } from '../../crdt/seq-ranges.ts';
 import { must } from '../../kernel/assert.ts';
 import type { Instant } from '../../kernel/instant.ts';
 import type { MergeResult, Page } from '../../replication/log.ts';
@@ -19,13 +19,6 @@ import { FollowUpWrites } from './follow-up-writes.ts';
 import { recordOf } from './log-reader.ts';
 import type { ReplicaCore } from './replica-core.ts';
 import { invalidatedRows, noteUngranted } from './invalidated-rows.ts';
-
-/**
- * How far a stamp may be ahead of this gateway's clock. Merging a later one would move the clocks of all gateways
- * forward for good. Such an entry is deferred until the clocks agree. It is not set aside, since it would then count as
- * seen, and a gateway whose own clock is a day behind would lose all writes of the others.
- */
-export const aheadUsMax = 24 * 60 * 60 * 1e6;
 
 /** The log entry that a record came in. */
 interface Place {
@@ -77,13 +70,12 @@ export class Merging {
   }
 
   /** See `ReplicatedLog.wouldDefer`. */
-  wouldDefer({ origin: id, seq, records }: LogEntry, now: Instant): boolean {
+  wouldDefer({ origin: id, seq, records }: LogEntry): boolean {
     const origin = must(this.#core.origins.get(id), 'an entry of an origin that was not introduced');
     const zones = this.#zonesWith(records);
     const writer = { origin: id, seq, nodeId: origin.nodeId };
     return records.some((record) => {
       if (recordProblem(record) !== undefined) return false;
-      if (record.stamp > now.wallUs + aheadUsMax) return true;
       return zones.judge(record.kind, record.key, record.term, writer).kind === 'unknown';
     });
   }
@@ -112,7 +104,7 @@ export class Merging {
   join(page: Page, context: ReadonlyMap<OriginId, SeqRanges>, now: Instant): number {
     const core = this.#core;
     const { conflicts = [] } = page;
-    const rows = joinableRows(core, page).filter((row) => row.stamp <= now.wallUs + aheadUsMax);
+    const rows = joinableRows(core, page);
     const missing = missingFrom(core, page, context);
     const stamp = rows.reduce((highest, row) => Math.max(highest, row.stamp), 0);
     const scope = core.mergeScope(stamp, now);
@@ -177,10 +169,6 @@ export class Merging {
     const readable = this.#withoutMalformed(origin, seq, records, now);
     if (readable.length === 0) return true;
     const stamp = readable.reduce((highest, record) => Math.max(highest, record.stamp), 0);
-    if (stamp > now.wallUs + aheadUsMax) {
-      this.counts.ahead += 1;
-      return false;
-    }
     const zones = this.#zonesWith(readable);
     const writer = { origin: origin.id, seq, nodeId: origin.nodeId };
     const verdicts: WriterStanding[] = [];
@@ -192,7 +180,7 @@ export class Merging {
       }
       verdicts.push(verdict);
     }
-    const scope = core.mergeScope(stamp, now);
+    const scope = core.mergeScope(stamp, now, contiguousHead(origin.seen) === seq - 1);
     readable.forEach((record, i) => {
       if (this.#record(scope, origin, place, record, verdicts[i] as WriterStanding, now))
         this.counts.applied += 1;

@@ -152,6 +152,7 @@ function claimsOf(writer: Writer, command: Exclude<Command, Txn>): readonly Clai
       return [owned(claimOf(writer, zone, 'the zone'))];
     }
     case 'group-dissolve':
+    case 'group-resize':
       return claimsOfGroup(writer, command.id);
     case 'conflict-replay': {
       const conflict = conflictById(writer.store, command.id);

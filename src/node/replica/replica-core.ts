@@ -1,8 +1,9 @@
 import type { OriginId } from '../../crdt/log-entry.ts';
 import { coversRanges, parseRanges } from '../../crdt/seq-ranges.ts';
+import { must } from '../../kernel/assert.ts';
 import type { Instant } from '../../kernel/instant.ts';
-import { nextStamp, type GatewayIndex } from '../../kernel/stamp.ts';
-import { readGroups, type GroupValue } from '../../state/groups.ts';
+import { nextStamp, readingMin, type GatewayIndex } from '../../kernel/stamp.ts';
+import { laneOf, readGroups, type GroupValue } from '../../state/groups.ts';
 import { phaseRules, PhaseTable } from '../../state/migration/rules.ts';
 import { Kind } from '../../state/kinds.ts';
 import { sessionValue } from '../../state/sessions/health.ts';
@@ -46,6 +47,9 @@ export class ReplicaCore implements Writer {
   #zones: Zones;
   #phases: PhaseTable;
   #groups: ReadonlyMap<string, GroupValue>;
+  #lane: number;
+  /** Zones of which it is known that no log of an earlier owner is missing here. */
+  #wholeZones: Zones | undefined;
   /** The zones before they changed; undefined while nobody has to react to a change. */
   #zonesBefore: Zones | undefined;
   /** This gateway's zones in which it may write: everything that counts of earlier owners' logs is here. */
@@ -55,6 +59,8 @@ export class ReplicaCore implements Writer {
   #zonesPaused = false;
   #touched = new Set<string>();
   #collectedBelow: number;
+  /** Counts the scopes whose outcome a repeated merge would not restore: see `Replica.repeatably`. */
+  unrepeatable = 0;
   /** There are malformed records in quarantine. */
   hasMalformed = false;
   /** There are records in quarantine or among the conflicts. */
@@ -70,6 +76,7 @@ export class ReplicaCore implements Writer {
     this.#zones = new Zones(readGrants(options.store));
     this.#phases = new PhaseTable(phaseRules(options.store));
     this.#groups = readGroups(options.store);
+    this.#lane = laneOf(this.#groups, this.nodeId);
     this.#rights = rightsOf(this);
     this.#sortZones();
     this.markReady();
@@ -128,10 +135,10 @@ export class ReplicaCore implements Writer {
   }
 
   /**
-   * A scope for what other gateways decided. All of it gets one index: the stamp, unless a higher index was given
-   * before.
+   * A scope for what other gateways decided. Its index is the stamp, unless a higher index was given before.
+   * `isInOrder`: all earlier entries of the same log are here.
    */
-  mergeScope(stamp: number, now: Instant): WriteScope {
+  mergeScope(stamp: number, now: Instant, isInOrder = false): WriteScope {
     return new WriteScope({
       store: this.store,
       origin: this.origins.own.ref,
@@ -140,8 +147,27 @@ export class ReplicaCore implements Writer {
       now,
       start: this.#startAt(now),
       mergedStamp: stamp,
+      keysAbove: isInOrder ? this.#keysAbove() : Infinity,
+      lane: this.#lane,
       rights: this.#rights,
     });
+  }
+
+  /**
+   * A key shows under its stamp only if all that its zone's owners wrote before is here. So two gateways that return the same
+   * stamp as the index of one owner's keys return the same keys, on which blocking queries rely.
+   */
+  #keysAbove(): number {
+    const zones = this.#zones;
+    if (this.#wholeZones !== zones) {
+      const lacksLogs = zones.list.some(({ prefix }) => this.missing(must(zones.get(prefix))).length > 0);
+      if (lacksLogs) return Infinity;
+      this.#wholeZones = zones;
+    }
+    // A migration marks its progress with the highest index of all rows, and no later change may be below that.
+    if (this.#phases.rules.some(({ phase }) => phase !== 'final')) return this.#highest;
+    // Tombstones are kept for a time that is measured by their index.
+    return Math.max(this.store.tableIndex(Kind.kv), this.#highest - lateUsMax, readingMin);
   }
 
   #startAt({ monoMs }: Instant): ProcessStart {
@@ -153,11 +179,17 @@ export class ReplicaCore implements Writer {
   finish(scope: WriteScope): void {
     if (!scope.changed) return;
     scope.recordEntrySizes();
-    this.#highest = Math.max(this.#highest, scope.index);
+    this.#highest = Math.max(this.#highest, scope.highestGiven);
     this.origins.advance(scope.entryCount);
+    const isFresh = scope.highestGiven !== scope.stamp;
+    const changesOwners = scope.touched.has(topic.zones) || scope.touched.has(topic.groups);
+    if (isFresh || changesOwners || scope.entryCount > 0) this.unrepeatable += 1;
     this.#touched = withTopics(this.#touched, scope.touched);
     if (scope.touched.has(topic.zones)) this.reloadZones();
-    if (scope.touched.has(topic.groups)) this.#groups = readGroups(this.store);
+    if (scope.touched.has(topic.groups)) {
+      this.#groups = readGroups(this.store);
+      this.#lane = laneOf(this.#groups, this.nodeId);
+    }
     for (const { before, after } of scope.changes)
       for (const { followUps } of this.led) followUps.merged(before, after);
     if (scope.touched.has(topic.migration)) this.#phases = new PhaseTable(phaseRules(this.store));
@@ -270,6 +302,9 @@ export class ReplicaCore implements Writer {
     }
   }
 }
+
+/** A key whose stamp is further behind the highest index gets a fresh one. */
+const lateUsMax = 10_000_000;
 
 const nothing: ReadonlySet<string> = new Set();
 const none: readonly Zone[] = [];

@@ -185,6 +185,21 @@ export class Replica implements ReplicatedLog {
     this.#core.origins.flush();
   }
 
+  /**
+   * Runs the merge of a slot that is on this disk. It needs no flush, because a restart would repeat it. That is not so if it logs
+   * something, changes owners, or gives a fresh index, which would be another one the next time.
+   */
+  repeatably(merge: () => void): void {
+    const core = this.#core;
+    const { unrepeatable } = core;
+    this.flush();
+    this.#store.withoutFlush(() => {
+      merge();
+      this.flush();
+      return core.unrepeatable === unrepeatable;
+    });
+  }
+
   getMeta(name: string): string | undefined {
     return this.#store.getMeta(name);
   }
@@ -310,8 +325,8 @@ export class Replica implements ReplicatedLog {
     return records.some(({ kind }) => kind === Kind.zone);
   }
 
-  wouldDefer(entry: LogEntry, now: Instant): boolean {
-    return this.#merging.wouldDefer(entry, now);
+  wouldDefer(entry: LogEntry): boolean {
+    return this.#merging.wouldDefer(entry);
   }
 
   read(origin: OriginId, range: SeqRange, dotsMax: number, bytesMax: number): readonly LogEntry[] {

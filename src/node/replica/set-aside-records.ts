@@ -30,8 +30,6 @@ export interface MergeCounts {
   applied: number;
   /** Entries deferred because the term of a zone was not known here, each time they came. */
   deferred: number;
-  /** Entries deferred because their stamp was too far ahead, each time they came. */
-  ahead: number;
   conflicts: number;
   malformed: number;
   forked: number;
@@ -45,7 +43,6 @@ export function newCounts(): MergeCounts {
   return {
     applied: 0,
     deferred: 0,
-    ahead: 0,
     conflicts: 0,
     malformed: 0,
     forked: 0,

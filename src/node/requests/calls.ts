@@ -1,5 +1,6 @@
 import type { Instant } from '../../kernel/instant.ts';
 import type { Endpoint } from '../../wire/endpoint.ts';
+import type { Input } from '../machine-port.ts';
 import type { Call, CallReply, CallService, RpcMessage } from './rpc-messages.ts';
 
 export type CallResult =
@@ -13,12 +14,15 @@ export interface CallsOptions {
 }
 
 /** How many calls may wait for an answer. Further ones are refused. */
-const openMax = 10_000;
+const openMax = 50_000;
 
 /** Calls to the process around another gateway's machine: keyring commands, user events, forwarded requests. */
 export class Calls {
   readonly #options: CallsOptions;
-  readonly #open = new Map<number, { readonly token: number; readonly dueMs: number }>();
+  readonly #open = new Map<
+    number,
+    { readonly token: number; readonly service: CallService; readonly dueMs: number }
+  >();
   #nextId = 1;
 
   constructor(options: CallsOptions) {
@@ -43,7 +47,7 @@ export class Calls {
     if (this.#open.size >= openMax)
       return result(token, { ok: false, error: 'too many calls are under way' });
     const id = this.#nextId++;
-    this.#open.set(id, { token, dueMs: now.monoMs + waitMs });
+    this.#open.set(id, { token, service, dueMs: now.monoMs + waitMs });
     return send(to, { kind: 'call', id, from: nodeId, service, body });
   }
 
@@ -51,6 +55,11 @@ export class Calls {
   reply(to: Endpoint, call: Pick<Call, 'id'>, answer: CallResult): void {
     const body = answer.ok ? answer.body : new Uint8Array();
     this.#options.send(to, { kind: 'call-reply', id: call.id, error: answer.ok ? null : answer.error, body });
+  }
+
+  /** The service of a call that waits for its reply. */
+  serviceOf(id: number): CallService | undefined {
+    return this.#open.get(id)?.service;
   }
 
   receiveReply({ id, error, body }: CallReply): void {
@@ -67,4 +76,18 @@ export class Calls {
       this.#options.result(token, { ok: false, error: 'no answer in time' });
     }
   }
+}
+
+/** Whether an input is a step in the renewal of a session. No such step writes anything. */
+export function isPartOfRenewal(input: Input, calls: Calls): boolean {
+  if (input.kind === 'call' || input.kind === 'call-answer') return input.service === 'session';
+  if (input.kind === 'confirm') return input.scope.kind === 'ballot';
+  return (
+    input.kind === 'received' &&
+    input.messages.every(({ body }) =>
+      body.kind === 'call'
+        ? body.service === 'session'
+        : body.kind === 'call-reply' && calls.serviceOf(body.id) === 'session',
+    )
+  );
 }

@@ -264,7 +264,9 @@ export class ConsistentReads {
   ): void {
     const { send, ownProblem, termOf, nodeId } = this.#options;
     // The locks of its sessions may be released here: it must not renew them any more (`LostSessions`).
-    const isFailed = this.#options.owner(sender)?.reachable === false;
+    // A question to a group names the session if it is for a renewal.
+    const mayRenew = groupId === undefined || session !== undefined;
+    const isFailed = mayRenew && this.#options.owner(sender)?.reachable === false;
     let refused: ConfirmReply['refused'] = isFailed
       ? { zone: zones[0] ?? '', reason: 'its owner counts this gateway as failed' }
       : null;

@@ -34,7 +34,14 @@ export interface RpcOptions
   readonly owner: (nodeId: string) => Owner | undefined;
   readonly groups: Pick<
     Groups,
-    'leadership' | 'leaderOf' | 'fellowServers' | 'writers' | 'askHead' | 'hasMajority' | 'forSessions'
+    | 'leadership'
+    | 'leaderOf'
+    | 'fellowServers'
+    | 'writers'
+    | 'askHead'
+    | 'hasSeat'
+    | 'hasMajority'
+    | 'forSessions'
   >;
   /** All members, this gateway included. */
   readonly members: () => readonly Member[];
@@ -165,6 +172,7 @@ export class Rpc {
     const { emit } = this.#options;
     const done = (confirmation: Confirmation): void => emit({ kind: 'confirmed', token, confirmation });
     if (scope.kind === 'session') this.#sessions.find(scope.id, now, done);
+    else if (scope.kind === 'ballot') this.#confirmBallot(scope.id, done);
     else if (scope.kind === 'leader') this.#catchUpWithLeader(scope.id, now, done);
     else this.consistentReads.confirm(() => this.#zonesOf(scope), now, done, purposeOf(scope, session));
   }
@@ -175,10 +183,37 @@ export class Rpc {
     this.consistentReads.groupsChanged(now);
   }
 
+  #confirmBallot(groupId: string, done: (result: Confirmation) => void): void {
+    const leadership = this.#options.groups.leadership(groupId);
+    if (leadership === undefined) return done(this.#leaderless(groupId));
+    return leadership.confirm(undefined, (isLeader) =>
+      done(isLeader ? { kind: 'confirmed' } : this.#leaderless(groupId)),
+    );
+  }
+
+  #leaderless(groupId: string): Confirmation {
+    return {
+      kind: 'unconfirmed',
+      zone: '',
+      owner: this.#options.owner(groupId)?.name ?? groupId,
+      reason: noLeaderText,
+    };
+  }
+
   #catchUpWithLeader(groupId: string, now: Instant, done: (result: Confirmation) => void): void {
+    const { groups } = this.#options;
+    // A server that leaves gets no heartbeats any more.
+    if (!groups.hasSeat(groupId))
+      return this.consistentReads.confirm(() => this.#zonesOf({ kind: 'group', id: groupId }), now, done);
+    if (groups.leadership(groupId) === undefined) return this.#askLeader(groupId, now, done);
+    return this.#confirmBallot(groupId, (result) =>
+      result.kind === 'confirmed' ? done(result) : this.#askLeader(groupId, now, done),
+    );
+  }
+
+  #askLeader(groupId: string, now: Instant, done: (result: Confirmation) => void): void {
     const { groups, owner } = this.#options;
-    const unconfirmed = (): void =>
-      done({ kind: 'unconfirmed', zone: '', owner: groupId, reason: noLeaderText });
+    const unconfirmed = (): void => done(this.#leaderless(groupId));
     groups.askHead(groupId, (head) => {
       const leader = owner(groupId)?.endpoint;
       if (head === undefined || leader === undefined) return unconfirmed();
@@ -223,7 +258,9 @@ export class Rpc {
   }
 
   /** The zones whose owners must be asked for a consistent read of this scope. */
-  #zonesOf(scope: Exclude<ConfirmScope, { kind: 'session' | 'leader' }>): readonly ConfirmedZone[] {
+  #zonesOf(
+    scope: Exclude<ConfirmScope, { kind: 'session' | 'leader' | 'ballot' }>,
+  ): readonly ConfirmedZone[] {
     const { zones } = this.#options.replica;
     switch (scope.kind) {
       case 'key': {

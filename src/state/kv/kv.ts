@@ -164,11 +164,14 @@ export function* deleteTree(scope: WriteScope, prefix: string): Steps<KvOutcome>
 /**
  * Releases or deletes every key that a session holds in this gateway's zones, and starts the lock-delay. The owners
  * of other zones do the same when they learn that the session ended. Without `session`, because only its tombstone is
- * here, the terms beside each lock apply.
+ * here, the terms beside each lock apply. A group releases what does not fit into one batch in the next ones.
  */
 export function releaseLocks(scope: WriteScope, id: string, session?: LockTerms): void {
-  for (const row of [...scope.view.byIndex(Kind.kv, id)]) {
-    if (row.value === null || !scope.mayWrite(Kind.kv, row.key)) continue;
+  for (const key of scope.view.liveKeysByIndex(Kind.kv, id)) {
+    if (!scope.mayWrite(Kind.kv, key)) continue;
+    if (scope.isFull) return void scope.unreleased.push(id);
+    const row = scope.view.get(Kind.kv, key);
+    if (!row?.value) continue;
     const { behavior, lockDelayNs } = session ?? decodeLockTerms(row.value);
     if (behavior === 'delete') {
       scope.delete(Kind.kv, row.key);

@@ -37,9 +37,8 @@ export function deleteIntents(scope: WriteScope, session: string): void {
 
 /** The keys that a session holds, or may hold. */
 export function possibleLocks(view: ReadView, session: string): readonly string[] {
-  const held = [...view.byIndex(Kind.kv, session)].filter(({ value }) => value !== null);
   const intents = [Kind.lockIntent, Kind.groupLockIntent].flatMap((kind) => intentsOf(view, kind, session));
-  return [...held, ...intents.map(lockOfIntent)].map(({ key }) => key);
+  return [...view.liveKeysByIndex(Kind.kv, session), ...intents.map((row) => lockOfIntent(row).key)];
 }
 
 /** The keys for which this gateway keeps an intent of its own session. */

@@ -248,13 +248,16 @@ describe('the tolerance of Consul', () => {
   });
 
   test('keys that have no effect are accepted and each named once, a whole block by its name', async () => {
-    const one = { connect: { enabled: true }, performance: { raft_multiplier: 1, leave_drain_time: '1s' } };
+    const one = {
+      connect: { enabled: true },
+      performance: { enable_xds_load_balancing: true, leave_drain_time: '1s' },
+    };
     const path = await file(JSON.stringify({ data_dir: '/x', ...one }));
     const again = await file(JSON.stringify({ ...one, use_streaming_backend: true }));
     const config = await load({ paths: [path, again], flags: { raft_protocol: 3 } });
     expect(config.ignoredKeys).toEqual([
       'connect',
-      'performance.raft_multiplier',
+      'performance.enable_xds_load_balancing',
       'use_streaming_backend',
       'raft_protocol',
     ]);

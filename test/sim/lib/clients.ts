@@ -40,6 +40,14 @@ export interface WorkloadOptions {
   /** After this time without an answer a client goes on, and the outcome counts as unknown. */
   readonly patienceMs: number;
   readonly mix: WorkloadMix;
+  /** One in twenty values has this size. */
+  readonly valueBytes: number;
+  /** Whether clients send each request to another gateway, as through a load balancer. */
+  readonly roams: boolean;
+  readonly mayRead: (gateway: SimGateway) => boolean;
+  /** See `ServerReads`. */
+  readonly written: (gateway: SimGateway, key: string, value: string) => void;
+  readonly defaultRead: (gateway: SimGateway, key: string) => void;
 }
 
 type Answer = Exclude<Effect, { kind: 'send' }>;
@@ -164,17 +172,18 @@ export class Clients {
   #act(what: keyof WorkloadMix, gateway: SimGateway, rng: Rng, next: () => void): void {
     switch (what) {
       case 'put':
-        return this.#put(gateway, this.#key(rng), next);
+        return this.#put(gateway, this.#key(rng), this.#next(gateway, rng), next);
       case 'remove':
         return this.#remove(gateway, this.#key(rng), next);
       case 'removeTree':
         return this.#removeTree(gateway, rng.pick(this.#options.prefixes), next);
       case 'cas':
-        return this.#readThenCas(gateway, this.#key(rng), rng.chance(0.5), next);
+        return this.#readThenCas(gateway, this.#key(rng), rng, next);
       case 'consistentRead':
         return this.#consistentRead(gateway, this.#key(rng), () => next());
       case 'localRead':
         this.#localRead(gateway, this.#key(rng));
+        this.#options.defaultRead(gateway, this.#key(rng));
         return next();
       case 'txn':
         return this.#txn(gateway, rng.chance(0.4) ? rng.pick(this.groups) : this.#mixture(rng), next);
@@ -185,6 +194,12 @@ export class Clients {
       case 'catalog':
         return this.#catalog(gateway, rng, next);
     }
+  }
+
+  /** Where a client sends its next request. */
+  #next(last: SimGateway, rng: Rng): SimGateway {
+    const { roams, gateways } = this.#options;
+    return roams ? rng.pick(gateways) : last;
   }
 
   #key(rng: Rng): string {
@@ -206,7 +221,8 @@ export class Clients {
   }
 
   #kvPut(key: string, value: string, mode: Extract<Command, { kind: 'kv-put' }>['mode']): Command {
-    return { kind: 'kv-put', key, flags: 0n, value: new TextEncoder().encode(value), mode };
+    const padded = value.padEnd(this.#values % 20 === 0 ? this.#options.valueBytes : 0);
+    return { kind: 'kv-put', key, flags: 0n, value: new TextEncoder().encode(padded), mode };
   }
 
   /** Carries out a write of a register, and records it with its outcome. */
@@ -215,13 +231,19 @@ export class Clients {
     this.command(gateway, command, (outcome) => {
       if (outcome.kind === 'kv') this.registers.complete(id, { applied: outcome.applied }, this.#now);
       else if (isCertainRefusal(outcome)) this.registers.refused(id);
+      if (outcome.kind === 'kv' && 'value' in call && call.value !== null)
+        this.#options.written(gateway, key, call.value);
       next();
     });
   }
 
-  #put(gateway: SimGateway, key: string, next: () => void): void {
+  /** Then reads the key at `reader`. */
+  #put(gateway: SimGateway, key: string, reader: SimGateway, next: () => void): void {
     const value = this.#value();
-    this.#write(gateway, key, { kind: 'write', value }, this.#kvPut(key, value, { kind: 'plain' }), next);
+    this.#write(gateway, key, { kind: 'write', value }, this.#kvPut(key, value, { kind: 'plain' }), () => {
+      this.#options.defaultRead(reader, key);
+      next();
+    });
   }
 
   #remove(gateway: SimGateway, key: string, next: () => void): void {
@@ -242,13 +264,24 @@ export class Clients {
     });
   }
 
-  #readThenCas(gateway: SimGateway, key: string, consistent: boolean, next: () => void): void {
-    const cas = (seen: { readonly value: string | null; readonly index: number }): void => {
+  #readThenCas(gateway: SimGateway, key: string, rng: Rng, next: () => void): void {
+    const cas = (seen: { readonly value: string | null; readonly index: number } | undefined): void => {
+      const writer = this.#next(gateway, rng);
+      if (seen === undefined || !writer.isUp) return next();
       const value = this.#value();
       const command = this.#kvPut(key, value, { kind: 'cas', index: BigInt(seen.index) });
-      this.#write(gateway, key, { kind: 'cas', expected: seen.value, value }, command, next);
+      const call = { kind: 'cas', expected: seen.value, value } as const;
+      if (writer === gateway) return this.#write(writer, key, call, command, next);
+      // With another gateway's index a compare-and-set may fail although the key is unchanged. It must never succeed wrongly.
+      const id = this.registers.invoke(writer.name, key, call, this.#now);
+      return this.command(writer, command, (outcome) => {
+        if (outcome.kind === 'kv' && outcome.applied)
+          this.registers.complete(id, { applied: true }, this.#now);
+        else if (outcome.kind === 'kv' || isCertainRefusal(outcome)) this.registers.refused(id);
+        next();
+      });
     };
-    if (consistent) this.#consistentRead(gateway, key, (seen) => (seen === undefined ? next() : cas(seen)));
+    if (rng.chance(0.5)) this.#consistentRead(gateway, key, cas);
     else cas(this.#localRead(gateway, key));
   }
 
@@ -278,7 +311,11 @@ export class Clients {
     });
   }
 
-  #localRead(gateway: SimGateway, key: string): { readonly value: string | null; readonly index: number } {
+  #localRead(
+    gateway: SimGateway,
+    key: string,
+  ): { readonly value: string | null; readonly index: number } | undefined {
+    if (!this.#options.mayRead(gateway)) return undefined;
     const seen = readReplica(gateway, key);
     const id = this.localReads.invoke(gateway.name, key, { kind: 'read' }, this.#now);
     this.localReads.complete(id, { value: seen.value }, this.#now);
@@ -419,7 +456,7 @@ export function readReplica(
   const entry = row === undefined ? undefined : kvEntry(row);
   return entry === undefined
     ? { value: null, index: 0 }
-    : { value: new TextDecoder().decode(entry.value), index: entry.modifyIndex };
+    : { value: new TextDecoder().decode(entry.value).trimEnd(), index: entry.modifyIndex };
 }
 
 /** Whether the command was certainly not carried out. Where the owner may have done so, the reason says it. */

@@ -11,6 +11,8 @@ export const readers: ReadonlySet<string> = new Set([
   'range',
   'recordKeys',
   'byIndex',
+  'liveKeysByIndex',
+  'withoutFlush',
   'tombstones',
   'tableIndex',
   'headSeq',
@@ -71,7 +73,8 @@ interface Unflushed {
  * threw. It can record its transactions, so that it can be restored to an earlier state.
  *
  * A transaction of the drive loop is run, recorded and rolled back. Its writes are repeated when its flush ends. So readers
- * see the state before it meanwhile, as with SQLite, while the machine's memory is ahead.
+ * see the state before it meanwhile, as with SQLite, while the machine's memory is ahead. A transaction that needs no flush shows
+ * at once, and is lost with the power unless another one was flushed after it.
  */
 export class Disk extends MemoryStore {
   /** Set while a process runs on this disk. */
@@ -88,6 +91,9 @@ export class Disk extends MemoryStore {
   readonly #keeps: boolean;
   #changes: Change[] = [];
   #depth = 0;
+  #needsFlush = false;
+  /** The mark up to which all is on disk; undefined: everything is. */
+  #flushedMark: number | undefined;
   /** Called after each commit with the registers that it changed. */
   onCommit: ((changes: readonly Change[]) => void) | undefined;
 
@@ -121,6 +127,12 @@ export class Disk extends MemoryStore {
     return value;
   }
 
+  override withoutFlush(work: () => boolean): void {
+    const before = this.#needsFlush;
+    // Without a record of all transactions, none can be taken back.
+    if (work() && this.#keeps) this.#needsFlush = before;
+  }
+
   override attempt<T>(work: () => { readonly keep: boolean; readonly value: T }): T {
     const mark = this.#log.length;
     const changed = this.#changes.length;
@@ -145,6 +157,11 @@ export class Disk extends MemoryStore {
     return this.#log.length;
   }
 
+  /** As `mark`, without what a loss of power would take. */
+  get flushedMark(): number {
+    return this.#flushedMark ?? this.#log.length;
+  }
+
   /** A new disk with the state that this one had at a mark. */
   restoredTo(mark: number): Disk {
     const disk = new Disk(this.#keeps);
@@ -152,28 +169,39 @@ export class Disk extends MemoryStore {
     return disk;
   }
 
-  /** The process ends: a commit that is not flushed is lost. */
-  losePower(): void {
+  /** The process ends: a commit that is not flushed is lost. Returns the disk that the next process finds. */
+  losePower(): Disk {
     this.device = this.#unflushed = undefined;
     this.#whenIdle = [];
+    if (this.#flushedMark === undefined) return this;
+    const left = this.restoredTo(this.#flushedMark);
+    left.onCommit = this.onCommit;
+    return left;
   }
 
   /** The commit that is being flushed reaches the disk, but the process does not learn of it. */
   keepUnflushed(): void {
     const calls = this.#unflushed?.calls ?? [];
-    this.#unflushed = undefined;
+    this.#unflushed = this.#flushedMark = undefined;
     this.#repeat(calls);
   }
 
   #transactInBackground(work: () => void, done: (error: unknown) => void): boolean {
+    this.#needsFlush = false;
     const calls = this.transact(() =>
       this.attempt(() => {
-        const { mark } = this;
+        const mark = this.#log.length;
         work();
         return { keep: false, value: this.#log.slice(mark) };
       }),
     );
     if (calls.length === 0) return false;
+    if (!this.#needsFlush) {
+      this.#flushedMark ??= this.#log.length;
+      this.#repeat(calls);
+      this.device?.onFlushed();
+      return false;
+    }
     const unflushed = (this.#unflushed = { calls, done });
     must(this.device).flushLater(() => this.#unflushed === unflushed && this.#endFlush());
     return true;
@@ -200,6 +228,7 @@ export class Disk extends MemoryStore {
   #write(name: string, args: readonly unknown[], inner: (...args: readonly unknown[]) => unknown): unknown {
     if (this.#depth === 0) {
       this.#log.push({ name, args });
+      this.#needsFlush = true;
       if (name === 'put') {
         const after = args[0] as Row;
         this.#changes.push({ before: this.get(after.kind, after.key), after });

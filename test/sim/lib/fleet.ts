@@ -24,6 +24,7 @@ import { Network, perfectLinks } from './network.ts';
 import { Observer } from './observer.ts';
 import type { Plan } from './plan.ts';
 import type { Rng } from './rng.ts';
+import { ServerReads } from './server-reads.ts';
 import { Trace } from './trace.ts';
 import { deepFreeze, messageBytes } from './message-size.ts';
 
@@ -51,6 +52,7 @@ export class Fleet {
   readonly migration: Migration;
   readonly leases: Leases;
   readonly group = new SimGroup(this);
+  readonly serverReads = new ServerReads(this);
   readonly gateways: SimGateway[] = [];
   readonly mutation: Mutation;
   readonly excuses = new Excuses();
@@ -94,6 +96,11 @@ export class Fleet {
       thinkMs: plan.thinkMs,
       patienceMs: 15_000,
       mix: plan.mix,
+      valueBytes: plan.valueBytes,
+      roams: plan.roams,
+      mayRead: (gateway) => this.observer.mayRead(gateway),
+      written: (gateway, key, value) => this.serverReads.written(gateway, key, value),
+      defaultRead: (gateway, key) => this.serverReads.read(gateway, key),
     });
   }
 
@@ -113,7 +120,7 @@ export class Fleet {
   addGateway(): SimGateway {
     const index = this.gateways.length;
     const rng = this.#rng.split(`gateway ${index}`);
-    const disk = new Disk(this.plan.faults.includes('restore-backup'));
+    const disk = this.#newDisk();
     const gateway: SimGateway = new SimGateway(
       {
         index,
@@ -137,6 +144,10 @@ export class Fleet {
     return gateway;
   }
 
+  #newDisk(): Disk {
+    return new Disk(this.group.isOn || this.plan.faults.includes('restore-backup'));
+  }
+
   /** The gateway's process ends during its next flush of registers. */
   doom(gateway: SimGateway, fate: BatchFate): void {
     this.#doomed.set(gateway, fate);
@@ -145,6 +156,10 @@ export class Fleet {
   /** Flushes of the gateway take `flushMs` on average for a while. */
   slowDown(gateway: SimGateway, flushMs: number, forMs: number): void {
     this.#slowDisks.set(gateway, { flushMs, untilMs: this.nowMs + forMs });
+  }
+
+  hasSlowDisk(gateway: SimGateway): boolean {
+    return this.nowMs < (this.#slowDisks.get(gateway)?.untilMs ?? 0);
   }
 
   restart(gateway: SimGateway): void {
@@ -168,7 +183,7 @@ export class Fleet {
   backUp(): void {
     for (const gateway of this.gateways) {
       const backups = this.#backups.get(gateway) ?? [];
-      backups.push({ atMs: this.nowMs, mark: gateway.store.mark });
+      backups.push({ atMs: this.nowMs, mark: gateway.store.flushedMark });
       this.#backups.set(gateway, backups);
     }
   }
@@ -194,7 +209,7 @@ export class Fleet {
 
   /** Gives a gateway that is not running an empty disk. It keeps its name and node id. */
   wipe(gateway: SimGateway, rng: Rng): void {
-    const disk = new Disk(this.plan.faults.includes('restore-backup'));
+    const disk = this.#newDisk();
     disk.transact(() => disk.setMeta('origin', rng.hex(32)));
     this.group.wiping(gateway);
     this.observer.restoring(gateway);
@@ -239,7 +254,7 @@ export class Fleet {
         gateway,
         {
           kind: 'collect-tombstones',
-          belowIndex: now.wallUs - tombstoneMs * 1000,
+          belowIndex: gateway.process.port.now().wallUs - tombstoneMs * 1000,
           ...(stableStamp !== undefined && { stableStamp }),
           limit: 1000,
         },
@@ -421,6 +436,7 @@ export class Fleet {
         return fate;
       },
       committed: (gateway) => this.observer.committed(gateway),
+      losesMerge: (gateway) => this.observer.losesMerge(gateway),
       effect: (gateway, effect) => this.#effect(gateway, effect),
       died: (gateway, why) => {
         this.log(`${gateway.name} ends: ${why}`);

@@ -37,6 +37,8 @@ export interface GatewayPorts {
   /** Called with every effect except `send`. */
   readonly effect: (gateway: SimGateway, effect: Exclude<Effect, { kind: 'send' }>) => void;
   readonly sent?: (gateway: SimGateway, to: Endpoint, lane: Lane, messages: readonly Message[]) => void;
+  /** The process is about to end, and a merge that its readers have seen is not on disk. */
+  readonly losesMerge?: (gateway: SimGateway) => void;
   readonly died: (gateway: SimGateway, why: string) => void;
 }
 
@@ -126,6 +128,7 @@ export class SimGateway implements Host {
       timers,
       onEffect: (effect) => this.run === run && this.#carryOut(effect, peers),
       onBatch: () => this.run === run && this.#endBatch(),
+      onSentEarly: () => this.run === run && this.#sendPackets(),
       onFatal: rethrow,
       onDefect: rethrow,
     });
@@ -151,7 +154,9 @@ export class SimGateway implements Host {
   /** Ends the process. What it had in memory is lost, and so is a commit that is not flushed. */
   crash(why: string): void {
     if (this.#process === undefined) return;
-    this.store.losePower();
+    const left = this.store.losePower();
+    if (left !== this.store) this.#ports.losesMerge?.(this);
+    this.store = left;
     this.#process = undefined;
     this.run += 1;
     this.#unread = 0;
@@ -226,8 +231,10 @@ export class SimGateway implements Host {
     if (effect.kind === 'member' && effect.change.event !== 'suspect')
       port.membersChanged(effect.change.member.facts.id);
     if (effect.kind === 'called') {
-      const { pool, to, id } = effect;
-      void peers.answer(effect).then((result) => loop.input({ kind: 'call-answer', pool, to, id, result }));
+      const { pool, to, id, service } = effect;
+      void peers
+        .answer(effect)
+        .then((result) => loop.input({ kind: 'call-answer', pool, to, id, service, result }));
     }
     return this.#ports.effect(this, effect);
   }
@@ -247,9 +254,13 @@ export class SimGateway implements Host {
   }
 
   #endBatch(): void {
+    this.#sendPackets();
+    this.process.port.committed();
+  }
+
+  #sendPackets(): void {
     for (const { to, bytes, messages } of this.#packets.values()) this.#post(to, 'packet', messages, bytes);
     this.#packets.clear();
-    this.process.port.committed();
   }
 
   #post(to: Endpoint, lane: Lane, messages: readonly Message[], bytes: number): void {

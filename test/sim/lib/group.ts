@@ -7,6 +7,8 @@ import type { SimGateway } from './gateway.ts';
 import { registerName, rowText } from './ledger.ts';
 
 const retryMs = 300;
+/** How long a healthy majority may take no write. Servers are more patient after earlier faults, and may have logs to fetch. */
+const progressMsMax = 10_000;
 
 /** The group of a simulated fleet: its first gateways, which are all in one region. It gets the root zone. */
 export class SimGroup {
@@ -20,6 +22,8 @@ export class SimGroup {
   readonly #lostSeats = new Set<string>();
   #lastStamp = { seq: 0, stamp: 0 };
   #ownsRoot = false;
+  /** The healthy majority, and since when it has taken no write. */
+  #healthy = { names: '', sinceMs: 0 };
 
   constructor(fleet: Fleet) {
     this.#fleet = fleet;
@@ -123,6 +127,42 @@ export class SimGroup {
       problem(`a write was applied twice: seq ${this.#written.get(write)} and ${rowText(row)}`);
     this.#written.set(write, row.seq);
     return true;
+  }
+
+  /** Checks that the group takes writes while most of its servers are healthy, whatever the others suffer. Call it regularly. */
+  inspectProgress(): void {
+    if (!this.isOn || !this.#ownsRoot) return;
+    const { nowMs, observer, up } = this.#fleet;
+    const names = this.#healthyMajority();
+    if (names === '' || names !== this.#healthy.names) this.#healthy = { names, sinceMs: nowMs };
+    if (nowMs - this.#healthy.sinceMs > progressMsMax) {
+      observer.problem(`the group took no write for ${progressMsMax} ms, although ${names} were healthy`);
+      this.#healthy.sinceMs = nowMs;
+    }
+    for (const { machine } of up) {
+      machine?.groups.leadership(this.id)?.decide(
+        () => ({ kind: 'session' }),
+        ({ kind }) => kind === 'session' && (this.#healthy.sinceMs = this.#fleet.nowMs),
+      );
+    }
+  }
+
+  /** The names of servers that run on fast disks and reach each other, if they are a majority; else empty. */
+  #healthyMajority(): string {
+    const fleet = this.#fleet;
+    const { network, nowMs } = fleet;
+    const running = fleet.up.filter((server) => {
+      const { groups, isComplete, isStarting } = server.process.machine;
+      const isWell = isComplete && !isStarting && nowMs >= server.pausedUntilMs && !fleet.hasSlowDisk(server);
+      return isWell && groups.hasSeat(this.id);
+    });
+    const isMajority = (servers: readonly SimGateway[]): boolean => 2 * servers.length > fleet.plan.groupSize;
+    const near = running.filter((a) =>
+      isMajority(running.filter((b) => a === b || !network.isCutBetween(a, b))),
+    );
+    const healthy = near.filter((a) => near.every((b) => a === b || !network.isCutBetween(a, b)));
+    const isCalm = network.faults.loss < 0.1 && network.faults.jitterMs <= 20 && !fleet.hasLeavers;
+    return isCalm && isMajority(healthy) ? healthy.map(({ name }) => name).join(' ') : '';
   }
 
   /** Why the group has not recovered from all faults yet; undefined once it has. */

@@ -10,6 +10,7 @@ export class Nemesis {
   readonly #rng: Rng;
   readonly #counts = new Map<FaultKind, number>();
   #running = true;
+  #hasWrongClock = false;
 
   constructor(fleet: Fleet, rng: Rng) {
     this.#fleet = fleet;
@@ -69,10 +70,21 @@ export class Nemesis {
       case 'loss-burst':
         return this.#degrade({ loss: rng.pick([0.1, 0.3, 0.6]) }, lastMs);
       case 'slow-disk': {
-        const flushMs = rng.pick([30, 100, 400]);
+        const flushMs = rng.pick([30, 100, 400, 1200, 5000]);
         fleet.slowDown(victim, flushMs, lastMs);
         return `${victim.name}, ${flushMs} ms a flush for ${lastMs.toFixed(0)} ms`;
       }
+      case 'slow-disks': {
+        const flushMs = rng.pick([100, 400, 1200]);
+        for (const server of up) if (group.isServer(server)) fleet.slowDown(server, flushMs, lastMs);
+        return `all servers, ${flushMs} ms a flush for ${lastMs.toFixed(0)} ms`;
+      }
+      case 'power-cut':
+        return up
+          .flatMap((each) => (group.isServer(each) ? this.#crash(each, rng.exponential(1000)) : []))
+          .join(', ');
+      case 'wrong-clock':
+        return this.#setClockWrong(victim, lastMs);
       case 'crash':
         return this.#crash(victim, lastMs);
       case 'crash-before-commit':
@@ -84,7 +96,7 @@ export class Nemesis {
         victim.pausedUntilMs = fleet.queue.nowMs + lastMs;
         return `${victim.name} for ${lastMs.toFixed(0)} ms`;
       case 'clock-step': {
-        const byMs = rng.pick([-1, 1]) * rng.pick([5, 200, 10_000, 3_600_000]);
+        const byMs = rng.pick([-1, 1]) * rng.pick([5, 200, 10_000]);
         victim.clock.step(byMs * 1000);
         return `${victim.name} by ${byMs} ms`;
       }
@@ -122,6 +134,18 @@ export class Nemesis {
         fleet.wipe(victim, rng);
         return victim.name;
     }
+  }
+
+  /** One clock at a time, so that the majority is right. */
+  #setClockWrong({ clock, name }: SimGateway, lastMs: number): string | undefined {
+    if (this.#hasWrongClock) return undefined;
+    const byMs = this.#rng.pick([-1, 1]) * this.#rng.pick([600_000, 2 * 86_400_000, 365 * 86_400_000]);
+    this.#hasWrongClock = true;
+    clock.step(byMs * 1000);
+    this.#fleet.queue.after(lastMs, () => clock.step(-byMs * 1000));
+    // Others go by the last reading that they have heard.
+    this.#fleet.queue.after(lastMs + 5000, () => (this.#hasWrongClock = false));
+    return `${name} by ${byMs} ms for ${lastMs.toFixed(0)} ms`;
   }
 
   /** Delegates several zones in quick succession, so that forwarded writes reach former owners. */

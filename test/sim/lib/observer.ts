@@ -1,8 +1,10 @@
+import { groupOrigin } from '../../../src/state/groups.ts';
 import { isReplicated, Kind } from '../../../src/state/kinds.ts';
 import type { GatewayMachine } from '../../../src/node/gateway-machine.ts';
 import type { Row } from '../../../src/state/store.ts';
 import { zoneOfKey } from '../../../src/state/zones/zones.ts';
 import { readReplica } from './clients.ts';
+import { epochUs } from './clock.ts';
 import type { Change, Disk } from './disk.ts';
 import type { Fleet } from './fleet.ts';
 import type { SimGateway } from './gateway.ts';
@@ -21,10 +23,16 @@ interface Life {
   ownIncarnation: number;
   /** How often it had ticked at the last inspection. */
   ticks: number;
+  startedMs: number;
+  /** How far it had shown the group's log before it lost a merge. */
+  shownSeq: number;
 }
 
 /** Ticks between two inspections, which are 250 ms apart. A gateway ticks at most once per millisecond. */
 const ticksMax = 245;
+
+/** Above the skew and the small steps of all clocks, and below the large steps, of which there is one at a time. */
+const aheadUsMax = 300e6;
 
 /** Only the first problems are kept, since later ones follow from them. */
 const problemsMax = 20;
@@ -64,6 +72,8 @@ export class Observer {
         incarnations: new Map(),
         ownIncarnation: 0,
         ticks: 0,
+        startedMs: 0,
+        shownSeq: 0,
       });
     }
   }
@@ -71,6 +81,7 @@ export class Observer {
   started(gateway: SimGateway): void {
     const life = this.#life(gateway);
     life.incarnations = new Map();
+    life.startedMs = this.#fleet.nowMs;
     const incarnation = gateway.machine?.swim.self.incarnation ?? 0;
     if (incarnation < life.ownIncarnation) {
       this.problem(`${gateway.name} starts with incarnation ${incarnation}, and had ${life.ownIncarnation}`);
@@ -85,10 +96,31 @@ export class Observer {
     life.beganMs.push(this.#fleet.nowMs);
     life.highestIndex = 0;
     life.newest = new Map();
-    life.ownIncarnation = 0;
+    life.ownIncarnation = life.shownSeq = 0;
     for (const { machine } of this.#fleet.up) {
       this.#fleet.excuseOwned(gateway, machine?.replica.zones ?? []);
     }
+  }
+
+  /** Its index falls until the slot is merged again. Readers must not notice: see `mayRead`. */
+  losesMerge(gateway: SimGateway): void {
+    const life = this.#life(gateway);
+    this.#fleet.log(`${gateway.name} loses a merge`);
+    life.highestIndex = 0;
+    life.shownSeq = Math.max(life.shownSeq, this.#groupSeq(gateway));
+  }
+
+  /** False while the gateway refuses reads, and where it may go backwards: it has waited in vain for a merge that it lost. */
+  mayRead(gateway: SimGateway): boolean {
+    const { startedMs, shownSeq } = this.#life(gateway);
+    const isMerged = this.#groupSeq(gateway) >= shownSeq && !gateway.process.loop.isFlushing;
+    if (isMerged) this.#life(gateway).shownSeq = 0;
+    const isExcused = shownSeq > 0 && !isMerged && this.#fleet.nowMs - startedMs > 4900;
+    return gateway.process.port.isComplete && !isExcused;
+  }
+
+  #groupSeq(gateway: SimGateway): number {
+    return this.#fleet.seenUpTo(gateway, groupOrigin(this.#fleet.group.id));
   }
 
   wasRestored(nodeId: string): boolean {
@@ -111,10 +143,13 @@ export class Observer {
     if (index < life.highestIndex)
       this.problem(`${gateway.name}: index fell from ${life.highestIndex} to ${index}`);
     life.highestIndex = index;
+    if (index > epochUs + this.#fleet.nowMs * 1000 + aheadUsMax)
+      this.problem(`${gateway.name}: a wrong clock got into index ${index}`);
   }
 
   /** To be called every 250 ms. */
   inspect(): void {
+    this.#fleet.group.inspectProgress();
     for (const gateway of this.#fleet.gateways) {
       const { machine } = gateway;
       if (machine === undefined) continue;

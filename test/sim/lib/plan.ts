@@ -14,6 +14,7 @@ export const faultKinds = [
   'crash-after-commit',
   'pause',
   'clock-step',
+  'wrong-clock',
   'move',
   'restore-backup',
   'leave',
@@ -23,7 +24,7 @@ export const faultKinds = [
 ] as const;
 
 /** Further faults of a fleet with a group. */
-export const groupFaultKinds = ['isolate', 'planned-stop', 'wipe'] as const;
+export const groupFaultKinds = ['isolate', 'planned-stop', 'wipe', 'slow-disks', 'power-cut'] as const;
 
 export type FaultKind = (typeof faultKinds)[number] | (typeof groupFaultKinds)[number];
 
@@ -51,6 +52,9 @@ export interface Plan {
   readonly clientsPerGateway: number;
   readonly thinkMs: number;
   readonly mix: WorkloadMix;
+  /** See `WorkloadOptions`. */
+  readonly valueBytes: number;
+  readonly roams: boolean;
   /** How many further zones are lent to a source Consul and taken back. */
   readonly lentZones: number;
   /** How many of the first gateways are a group; 0 for none. */
@@ -120,6 +124,8 @@ export function planOf(seed: string, rng: Rng, limits: PlanLimits = {}): Plan {
     },
     lentZones: limits.lent === true ? rng.between(1, 2) : 0,
     groupSize: 0,
+    valueBytes: rng.pick([0, 0, 2000, 300_000]),
+    roams: rng.chance(0.5),
     ...(limits.moves === true && {
       lentZones: 1,
       zones: 0,

@@ -45,6 +45,8 @@ export class SqliteStore implements Store {
   #unwritten = new RegisterMap<Row>();
   /** About how many pages the last transaction has written. */
   #pages = 0;
+  /** Whether it has written anything but by `withoutFlush`. */
+  #needsFlush = false;
   readonly #sideTables = new SqliteSideTables((sql) => this.#statement(sql));
   readonly #recorders = new KeyRecorders();
 
@@ -94,6 +96,13 @@ export class SqliteStore implements Store {
     if (this.#flushed !== undefined) return [...this.#flushed.byIndex(kind, ix)];
     const sql = `SELECT ${columns} FROM ${byIx} WHERE kind = ? AND ix = ? ORDER BY key`;
     return this.#afterWrites(sql).all(kind, ix) as Row[];
+  }
+
+  liveKeysByIndex(kind: Kind, ix: string): readonly string[] {
+    if (this.#flushed !== undefined)
+      return [...this.#flushed.byIndex(kind, ix)].flatMap(({ key, value }) => (value === null ? [] : key));
+    const sql = `SELECT key FROM ${byIx} WHERE kind = ? AND ix = ? AND value IS NOT NULL ORDER BY key`;
+    return this.#afterWrites(sql).pluck().all(kind, ix) as string[];
   }
 
   tombstones(belowIndex: number, limit: number): readonly { readonly kind: Kind; readonly key: string }[] {
@@ -169,7 +178,10 @@ export class SqliteStore implements Store {
       // Nothing else is written until the flush ends, so the snapshot stays right.
       before.close();
     }
-    if (this.#pages === 0) return false;
+    if (!this.#needsFlush) {
+      if (this.#pages > 0) this.#file.checkpointIfDue(this.#pages);
+      return false;
+    }
     snapshots.flushed = before;
     disk.startFlush(() => {
       if (disk.error === undefined) snapshots.flushed = undefined;
@@ -187,6 +199,7 @@ export class SqliteStore implements Store {
 
   #commit<T>(work: () => T): T {
     this.#pages = 0;
+    this.#needsFlush = false;
     this.#connection.begin();
     try {
       const value = work();
@@ -262,6 +275,11 @@ export class SqliteStore implements Store {
         this.#statement('RELEASE attempt').run();
       }
     };
+  }
+
+  withoutFlush(work: () => boolean): void {
+    const before = this.#needsFlush;
+    if (work()) this.#needsFlush = before;
   }
 
   put(row: Row): void {
@@ -341,6 +359,7 @@ export class SqliteStore implements Store {
   #beginWrite(): void {
     assert(this.#connection.inTransaction, 'writes need a transaction');
     this.#pages += pagesPerWrite;
+    this.#needsFlush = true;
   }
 
   #beginWriteOf(kind: Kind, key: string): void {
