@@ -1,20 +1,15 @@
 import { isAttachedNode } from '../../../src/state/catalog/attached-nodes.ts';
 import { getNode, nodeValue } from '../../../src/state/catalog/catalog.ts';
 import type { RowView } from '../../../src/state/store.ts';
+import { gatewayNodePrefix, type NodeNames } from './gateway-names.ts';
 
 // The nodes of gateways and of light agents are the fleet's own in every phase. Their services are registered at Consul, each
 // under a node named `grapevine-<name>`.
 
-/** The metadata of such a node has the name under this key, so that nobody copies the node back into the fleet. */
-export const gatewayNodeMeta = 'grapevine-origin';
-
-export const gatewayNodePrefix = 'grapevine-';
+export { gatewayNodeMeta, gatewayNodePrefix, type NodeNames } from './gateway-names.ts';
 
 /** The check that stands for `serfHealth` on such a node at Consul. */
 export const gatewayHealthCheck = `${gatewayNodePrefix}health`;
-
-/** Names of nodes, in lower case. */
-export type NodeNames = Pick<ReadonlySet<string>, 'has'>;
 
 /** What tells the fleet's own nodes from Consul's. */
 export interface OwnNodeFacts {

@@ -1,21 +1,16 @@
-import { isJsonObject } from '../../../compat/wire/go-json.ts';
 import { errorText } from '../../../src/kernel/error-text.ts';
-import { filterEach } from '../../../src/kernel/steps.ts';
-import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
-import type { ConsulReader } from '../../consul/read/consul-reader.ts';
 import { HttpConsulReader } from '../../consul/read/http-consul-reader.ts';
-import { isGatewayKey } from '../../consul/rules/gateway-keys.ts';
-import { gatewayNodeMeta, type NodeNames } from '../../consul/rules/gateway-nodes.ts';
+import type { NodeNames } from '../../consul/rules/gateway-nodes.ts';
 import { mismatchKinds } from '../compare/entries.ts';
 import { Sweep, type SweepResult } from '../compare/sweep.ts';
 import type { DifferenceKind, SweepEvidence } from '../evidence/snapshot.ts';
-import type { IgnoreRuleName } from '../rules/ignore-rules.ts';
 import type { GatewayReader } from './answers/gateway-reader.ts';
 import { shadowLimits } from './limits.ts';
 import type { BackgroundQueue } from './load/background-queue.ts';
 import type { Consul } from '../../consul/consul.ts';
+import { withoutGatewaysOwn, type GatewaysOwn } from '../../consul/read/without-gateways-own.ts';
 
 export interface VerifyOptions {
   readonly gateway: GatewayPort;
@@ -79,57 +74,6 @@ export async function verify(
   } catch (error) {
     return evidenceOf(undefined, errorText(error));
   }
-}
-
-/** What the gateways keep at Consul for themselves. It is not copied, and so not compared. */
-interface GatewaysOwn {
-  readonly nodes: NodeNames;
-  /** Called with what is left out. */
-  readonly ignore: (rule: IgnoreRuleName, count: number) => void;
-}
-
-function withoutGatewaysOwn(reader: ConsulReader, own: GatewaysOwn): ConsulReader {
-  const others = <T>(list: readonly T[], isOwn: (each: T) => boolean, rule: IgnoreRuleName): readonly T[] => {
-    const kept = list.filter((each) => !isOwn(each));
-    if (kept.length < list.length) own.ignore(rule, list.length - kept.length);
-    return kept;
-  };
-  return {
-    address: reader.address,
-    keys: async (prefix, separator) => {
-      const answer = await reader.keys(prefix, separator);
-      if (answer.kind !== 'keys') return answer;
-      return {
-        ...answer,
-        names: await scheduler.run(
-          'comparing keys',
-          filterEach(answer.names, (name) => !isGatewayKey(name)),
-        ),
-      };
-    },
-    list: async (prefix) => {
-      const answer = await reader.list(prefix);
-      if (answer.kind !== 'list') return answer;
-      return { ...answer, entries: others(answer.entries, ({ key }) => isGatewayKey(key), 'gateway-keys') };
-    },
-    nodes: async () => {
-      const answer = await reader.nodes();
-      const isOwn = (name: string): boolean => own.nodes.has(name.toLowerCase());
-      return { ...answer, names: others(answer.names, isOwn, 'target-own-node') };
-    },
-    get: (key) => reader.get(key),
-    node: async (name) => {
-      const reading = await reader.node(name);
-      const meta = reading.node?.raw['Meta'];
-      if (!isJsonObject(meta) || !Object.hasOwn(meta, gatewayNodeMeta)) return reading;
-      // The node of a gateway that has gone, or of one that this gateway has not heard of yet.
-      own.ignore('target-own-node', 1);
-      return { ...reading, node: null, services: new Map(), checks: new Map() };
-    },
-    sessions: () => reader.sessions(),
-    self: () => reader.self(),
-    servers: () => reader.servers(),
-  };
 }
 
 type SweepCounts = Omit<

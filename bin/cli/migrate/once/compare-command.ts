@@ -2,9 +2,7 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { ConnectionError } from '../../../../migration/consul/http/connection.ts';
-import type { ConsulReader } from '../../../../migration/consul/read/consul-reader.ts';
 import { HttpConsulReader } from '../../../../migration/consul/read/http-consul-reader.ts';
-import { withoutGatewayKeys } from '../../../../migration/consul/read/without-gateway-keys.ts';
 import { count, shellWord } from '../../../../compat/cli/terminal/format.ts';
 import { filteredHint } from '../../../../compat/cli/terminal/hints.ts';
 import { errorText } from '../../../../src/kernel/error-text.ts';
@@ -15,6 +13,8 @@ import { Redactor } from '../../../../migration/report/rules/redactor.ts';
 import { compareText } from '../../../../migration/report/compare/compare-text.ts';
 import { Sweep } from '../../../../migration/report/compare/sweep.ts';
 import { sweepReport, type SweepReport } from '../../../../migration/report/compare/sweep-report.ts';
+import { fleetNodes, ownCopyOf } from '../../../../migration/report/compare/own-copy.ts';
+import { withoutGatewaysOwn } from '../../../../migration/consul/read/without-gateways-own.ts';
 
 export type CompareFlags = CommonFlags & {
   readonly out?: string;
@@ -39,9 +39,13 @@ export async function compareCommand(flags: CompareFlags, host: Host): Promise<E
   const out = flags.out ?? './report.json';
   try {
     const redactor = redactorOf(flags);
-    const [source, target] = [sides.source, sides.target].map((side) =>
-      withoutGatewayKeys(new HttpConsulReader(side)),
-    ) as [ConsulReader, ConsulReader];
+    const copy = await ownCopyOf(sides.target, settings.value);
+    if (copy.warning !== undefined) host.complain(copy.warning);
+    const consul = new HttpConsulReader(sides.source);
+    const isMigrating = copy.gateways.length > 0 && settings.value.catalog;
+    const own = { nodes: fleetNodes(copy, isMigrating ? (await consul.nodes()).names : []) };
+    const source = withoutGatewaysOwn(consul, own);
+    const target = withoutGatewaysOwn(new HttpConsulReader(copy.requester), own);
     const [sourceSelf, targetSelf] = await Promise.all([source.self(), target.self()]);
     const { sourceToken, targetToken } = settings.value;
     for (const [self, token, givenBy] of [

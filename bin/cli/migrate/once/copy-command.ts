@@ -4,7 +4,6 @@ import type { DeleteQuestion } from '../../../../migration/once/copy-run.ts';
 import type { Notice } from '../../../../migration/once/notices.ts';
 import { ConnectionError } from '../../../../migration/consul/http/connection.ts';
 import { HttpConsulReader } from '../../../../migration/consul/read/http-consul-reader.ts';
-import { withoutGatewayKeys } from '../../../../migration/consul/read/without-gateway-keys.ts';
 import { enterpriseProblem } from '../../../../migration/consul/cluster/source-fit.ts';
 import { sourceIdentity } from '../../../../migration/consul/cluster/cluster-id.ts';
 import { HttpTarget } from '../../../../migration/once/http-target.ts';
@@ -13,6 +12,7 @@ import { bytes, count, shellWord, shownKey } from '../../../../compat/cli/termin
 import { errorText } from '../../../../src/kernel/error-text.ts';
 import type { ExitCode, Host } from '../host.ts';
 import { openSides, readSettings, withTokenHint, type CommonFlags } from './settings.ts';
+import { withoutGatewaysOwn } from '../../../../migration/consul/read/without-gateways-own.ts';
 
 export type CopyFlags = CommonFlags & {
   readonly dryRun?: boolean;
@@ -34,7 +34,7 @@ export async function copyCommand(flags: CopyFlags, host: Host): Promise<ExitCod
   list?.on('error', (error) => host.complain(`-list: ${error.message}`));
   const again = ['grapevine', ...withoutSecrets(host.args)].map(shellWord).join(' ');
   try {
-    const source = withoutGatewayKeys(new HttpConsulReader(sides.source));
+    const source = withoutGatewaysOwn(new HttpConsulReader(sides.source));
     const target = new HttpTarget(sides.target);
     const sourceSelf = await source.self();
     const enterprise = await enterpriseProblem(sides.source);

@@ -1,0 +1,80 @@
+import { z } from 'zod';
+import { ConnectionError, type Requester } from '../../consul/http/connection.ts';
+import { gatewayNodePrefix } from '../../consul/rules/gateway-names.ts';
+
+// During a migration a gateway forwards some reads to Consul. `migrate compare` must not send those, or it would compare Consul
+// with itself.
+
+const statusForm = z.object({
+  rules: z.array(
+    z.object({ kind: z.string(), prefix: z.string(), phase: z.string(), rehearsal: z.boolean().optional() }),
+  ),
+  gateways: z.array(z.object({ name: z.string() })),
+});
+const statusBytesMax = 64 * 1024 * 1024;
+const readHere: ReadonlySet<string> = new Set(['local-reads', 'cutover', 'final']);
+
+export interface OwnCopy {
+  /** Reads what the gateway itself has stored. */
+  readonly requester: Requester;
+  /** The node names of the fleet's gateways, in lower case. Empty: the gateway does not migrate. */
+  readonly gateways: readonly string[];
+  readonly warning?: string;
+}
+
+/** Rejects with a ConnectionError if the gateway forwards all reads of something that is to be compared. */
+export async function ownCopyOf(
+  gateway: Requester,
+  {
+    prefixes,
+    kv,
+    catalog,
+  }: { readonly prefixes: readonly string[]; readonly kv: boolean; readonly catalog: boolean },
+): Promise<OwnCopy> {
+  const path = '/v1/grapevine/migration/status';
+  const answer = await gateway.request({ method: 'GET', path, bytesMax: statusBytesMax });
+  if (answer.kind !== 'answer' || answer.status === 404) return { requester: gateway, gateways: [] };
+  if (answer.status !== 200) {
+    const warning =
+      `The gateway does not say whether it migrates (${answer.status}; that needs operator:read). If it does, it forwards ` +
+      'these reads to Consul, and the result means nothing: use "grapevine migrate verify" then.';
+    return { requester: gateway, gateways: [], warning };
+  }
+  const status = statusForm.parse(JSON.parse(answer.body.toString()));
+  const rules = status.rules.filter(({ rehearsal }) => rehearsal !== true);
+  const keyRules = rules
+    .filter(({ kind }) => kind === 'kv')
+    .toSorted((a, b) => b.prefix.length - a.prefix.length);
+  const rulesOf = (prefix: string): typeof rules => [
+    ...keyRules.filter((rule) => prefix.startsWith(rule.prefix)).slice(0, 1),
+    ...keyRules.filter((rule) => rule.prefix.startsWith(prefix)),
+  ];
+  const compared = [
+    ...(kv ? prefixes.flatMap(rulesOf) : []),
+    ...rules.filter(({ kind }) => catalog && kind === 'catalog'),
+  ];
+  const forwarded = compared.find(({ phase }) => !readHere.has(phase));
+  if (forwarded !== undefined) {
+    const what = forwarded.kind === 'kv' ? `keys below ${JSON.stringify(forwarded.prefix)}` : 'the catalog';
+    throw new ConnectionError(
+      'refused',
+      `${gateway.address} forwards reads of ${what} to Consul (phase ${forwarded.phase}), so this command would compare ` +
+        'Consul with itself. Use "grapevine migrate verify", which reads the gateway\'s own copy',
+    );
+  }
+  const gateways = rules.length === 0 ? [] : status.gateways.map(({ name }) => name.toLowerCase());
+  if (!compared.some(({ phase }) => phase === 'local-reads')) return { requester: gateway, gateways };
+  // In `local-reads` only consistent reads go to Consul.
+  const request: Requester['request'] = (asked) =>
+    gateway.request({ ...asked, path: asked.path.replace(/([?&])consistent\b/, '$1stale') });
+  return { requester: { address: gateway.address, request }, gateways };
+}
+
+/** The fleet's nodes under both their names: NAME at the gateways, and `grapevine-NAME` among `consulNodes`. */
+export function fleetNodes({ gateways }: OwnCopy, consulNodes: readonly string[]): ReadonlySet<string> {
+  if (gateways.length === 0) return new Set();
+  const shown = consulNodes
+    .map((name) => name.toLowerCase())
+    .filter((name) => name.startsWith(gatewayNodePrefix));
+  return new Set([...gateways, ...shown, ...shown.map((name) => name.slice(gatewayNodePrefix.length))]);
+}

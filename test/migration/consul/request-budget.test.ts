@@ -1,0 +1,36 @@
+import { expect, test } from '@jest/globals';
+import { RequestBudget, type BudgetQueue } from '../../../migration/consul/request-budget.ts';
+import { FakeTime } from '../report/shadow/fake-time.ts';
+
+/** Requests all at once. Returns them in the order in which they were granted. */
+async function granted(queues: readonly BudgetQueue[]): Promise<{ queue: BudgetQueue; atMs: number }[]> {
+  const time = new FakeTime();
+  const budget = new RequestBudget(time, 40);
+  const startMs = time.monoMs();
+  const order: { queue: BudgetQueue; atMs: number }[] = [];
+  const all = queues.map(async (queue) => {
+    await budget.take(queue, undefined);
+    order.push({ queue, atMs: time.monoMs() - startMs });
+  });
+  await time.until(Promise.all(all));
+  return order;
+}
+
+const many = (count: number, queue: BudgetQueue): BudgetQueue[] => Array.from({ length: count }, () => queue);
+
+test('all queues together get the limit, and a burst of two', async () => {
+  const order = await granted([...many(40, 'replication'), ...many(40, 'background'), ...many(40, 'step')]);
+  expect(order.filter(({ atMs }) => atMs <= 1000).length).toBeLessThanOrEqual(42);
+  expect(order).toHaveLength(120);
+});
+
+test('a step overtakes all waiting requests, and the other queues take turns', async () => {
+  const order = await granted([...many(4, 'replication'), ...many(2, 'background'), 'step']);
+  expect(order.slice(2).map(({ queue }) => queue)).toEqual([
+    'step',
+    'replication',
+    'background',
+    'replication',
+    'background',
+  ]);
+});

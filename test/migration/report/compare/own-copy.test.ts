@@ -1,0 +1,48 @@
+import { expect, test } from '@jest/globals';
+import type { Requester } from '../../../../migration/consul/http/connection.ts';
+import { fleetNodes, ownCopyOf } from '../../../../migration/report/compare/own-copy.ts';
+
+/** A gateway with these phases by prefix, and the paths that it was asked for. */
+function gatewayIn(phases: Readonly<Record<string, string>>, status = 200): Requester & { paths: string[] } {
+  const rules = Object.entries(phases).map(([prefix, phase]) => ({ kind: 'kv', prefix, phase }));
+  const body = Buffer.from(JSON.stringify({ rules, gateways: [{ name: 'G1' }] }));
+  const paths: string[] = [];
+  return {
+    address: 'gateway',
+    paths,
+    request: async ({ path }) => {
+      paths.push(path);
+      return { kind: 'answer', status, header: () => undefined, body };
+    },
+  };
+}
+
+const below = (prefix: string) => ({ prefixes: [prefix], kv: true, catalog: true });
+
+test('in local-reads no read is consistent, because the gateway would forward it to Consul', async () => {
+  const gateway = gatewayIn({ '': 'mirror', 'app/': 'local-reads' });
+  const { requester } = await ownCopyOf(gateway, below('app/x/'));
+  await requester.request({ method: 'GET', path: '/v1/kv/app/x/?recurse&consistent', bytesMax: 1 });
+  expect(gateway.paths.at(-1)).toBe('/v1/kv/app/x/?recurse&stale');
+});
+
+test.each(['passthrough', 'mirror', 'dual', 'shadow'])(
+  'a comparison over a prefix in %s is refused',
+  async (phase) => {
+    const gateway = gatewayIn({ '': 'cutover', 'app/': phase });
+    await expect(ownCopyOf(gateway, below(''))).rejects.toThrow('grapevine migrate verify');
+  },
+);
+
+test('a token that may not read the phases gets a warning', async () => {
+  expect((await ownCopyOf(gatewayIn({}, 403), below(''))).warning).toContain('operator:read');
+});
+
+test("the fleet's nodes are known under both their names", async () => {
+  const copy = await ownCopyOf(gatewayIn({ '': 'cutover' }), below(''));
+  expect([...fleetNodes(copy, ['db1', 'grapevine-web1'])].toSorted()).toEqual([
+    'g1',
+    'grapevine-web1',
+    'web1',
+  ]);
+});
