@@ -34,7 +34,9 @@ export function nextRules(report: Report): readonly (RuleRef & { readonly phase:
 export function stoppingGates(report: Report): readonly Gate[] {
   const all = report.gate ?? [];
   const gates = nextRules(report)[0]?.phase === 'shadow' ? localReadsGates(all) : all;
-  return (['red', 'unknown'] as const).flatMap((wanted) => gates.filter(({ state }) => state === wanted));
+  // `migrate run` rehearses by itself, so a missing rehearsal is no obstacle.
+  const stopping = gates.filter(({ name }) => name !== 'rehearsed');
+  return (['red', 'unknown'] as const).flatMap((wanted) => stopping.filter(({ state }) => state === wanted));
 }
 
 /** The answer to "may we take the next step?" as a sentence. */
@@ -42,6 +44,7 @@ export function decisionText(report: Report): string {
   const decision = decisionOf(report);
   if (decision === undefined) {
     if (report.run.trial === true) return trialText(report);
+    if (endOf(report) !== undefined) return endTexts[endOf(report) ?? 'cutover'];
     if (report.run.mode === 'shadow')
       return 'No prefix is in shadow or local-reads, so there is no step to judge.';
     return sweepTexts[report.verdict.result];
@@ -54,6 +57,20 @@ export function decisionText(report: Report): string {
   if (waitMs === null) return `Not yet: ${names} may go to ${phase} once the open gates are green.`;
   return `Not yet: ${names} may go to ${phase} in about ${msText(Math.max(1000, waitMs))}, if nothing differs until then.`;
 }
+
+/** Undefined: Consul is still authoritative for something. */
+function endOf({ run }: Report): keyof typeof endTexts | undefined {
+  const phases = (run.phases ?? []).map(({ phase }) => phase);
+  if (phases.length === 0 || phases.some((phase) => phase !== 'cutover' && phase !== 'final'))
+    return undefined;
+  return phases.includes('cutover') ? 'cutover' : 'final';
+}
+
+const endTexts = {
+  cutover:
+    'The gateways are authoritative, and a rollback is possible. The figures are those from before the cutover.',
+  final: 'The migration is finished. The figures are those from before the cutover.',
+} as const;
 
 function trialText({ totals, verdict }: Report): string {
   if (verdict.result === 'different')
@@ -73,6 +90,10 @@ const sweepTexts = {
 /** The verdict in capitals. Too few reads for the bound of a cutover is no doubt about a step that does not need it. */
 export function verdictWord(report: Report): string {
   const { result } = report.verdict;
+  const end = endOf(report);
+  if (end !== undefined && result !== 'different') return end === 'final' ? 'FINISHED' : 'CUT OVER';
+  // Equal responses are no reason to go on while a gate refuses the step.
+  if (result !== 'different' && decisionOf(report)?.answer === 'no') return 'NOT READY';
   const needsNoBound = report.run.trial === true || decisionOf(report)?.answer === 'yes';
   if (result !== 'unknown' || !needsNoBound) return result.toUpperCase();
   return report.totals.compared === 0 ? 'NO READS SO FAR' : 'NO LASTING DIFFERENCE SO FAR';

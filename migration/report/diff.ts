@@ -6,6 +6,7 @@ import { metricsOf } from './metrics.ts';
 import type { Report, ReportDifference } from './model.ts';
 import { contains, remainder } from './remainder.ts';
 import type { DiffLimits, Thresholds } from './thresholds.ts';
+import { harmMetricsOf } from './harm-metrics.ts';
 
 const diffSchemaName = 'readconsistency-diff/1';
 
@@ -87,7 +88,7 @@ export function compareReports(
     const keys = { known: false, why: 'The reports are not comparable.' } as const;
     return { ...shared, result: 'incomparable', exitCode: 3, metrics: [], keys, newDifferences: [], reasons };
   }
-  const metrics = metricsOf(a, b, limits)
+  const metrics = [...metricsOf(a, b, limits), ...harmMetricsOf(a, b)]
     .filter(({ name }) => !isRefused || name === 'persistent')
     .map((metric) =>
       isNew && metric.name === 'persistent' ? asWorse(metric, a, b, newDifferences.length) : metric,

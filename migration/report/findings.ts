@@ -62,17 +62,17 @@ function readsText(report: Report): string {
       ? `No lasting difference in ${plural(compared, 'read')}.`
       : `${count(persistent)} of ${plural(compared, 'read')} met a lasting difference.`,
     open > 0 && `${plural(open, 'difference is', 'differences are')} still being re-checked.`,
-    bound !== undefined && `With 95 % confidence fewer than ${bound} would differ.`,
+    bound !== undefined && `With 95 % confidence fewer than ${bound} would meet a lasting difference.`,
   ]
     .filter((sentence) => sentence !== false)
     .join(' ');
 }
 
 function briefText({ totals, histograms }: Report): string {
-  const { transient, errors } = totals;
+  const { transient, errors, compared } = totals;
   const longest = histograms === undefined ? '' : `, for ${msText(histograms.open.max)} at most`;
   return [
-    transient > 0 && `${plural(transient, 'read')} differed briefly${longest}.`,
+    transient > 0 && `${count(transient)} of ${plural(compared, 'read')} differed briefly${longest}.`,
     errors !== undefined && errors.target > 0 && `${plural(errors.target, 'read')} failed at the gateways.`,
   ]
     .filter((sentence) => sentence !== false)

@@ -40,12 +40,12 @@ export function gatesState(gates: readonly Gate[]): 'green' | 'red' | 'unknown' 
 }
 
 /**
- * The gates of the step to `local-reads`, which is easily undone: whatever makes the verdict DIFFERENT stops it, and too little
- * evidence does not.
+ * The gates of the step to `local-reads`, which is easily undone: whatever makes the verdict DIFFERENT stops it, and so does a
+ * late copy, which would serve failed instances as passing. Too little evidence does not stop it.
  */
 export function localReadsGates(gates: readonly Gate[]): readonly Gate[] {
   return gates
-    .filter(({ name }) => ['persistent', 'access', 'sessions'].includes(name))
+    .filter(({ name }) => ['persistent', 'access', 'sessions', 'tail-lag'].includes(name))
     .map((each) => (each.state === 'unknown' ? { ...each, state: 'green', why: '' } : each));
 }
 
@@ -125,7 +125,9 @@ function accessGate(report: Report, limits: GateLimits): Gate {
 function nonTransientGate(report: Report, limits: GateLimits): Gate {
   const { max: bound, reads, spanMs } = wantedRate(report, limits);
   const ofTraffic =
-    reads === undefined ? '' : `, which is four of the ${count(reads)} reads in ${msText(spanMs)}`;
+    reads === undefined
+      ? ''
+      : `; this limit follows the traffic, which is ${count(reads)} reads in ${msText(spanMs)}`;
   const limit =
     limits.nonTransientUpperMax === null ? null : `below ${rateText(bound)} with 95 % confidence${ofTraffic}`;
   return gate('non-transient', 'Share of reads whose difference did not clear', limit, () => {

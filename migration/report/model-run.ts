@@ -156,6 +156,10 @@ export const operations = z
       .optional()
       .describe('What is wrong with replication from Consul, rule by rule.'),
     bypassWrites: count.nullable(),
+    bypassed: z
+      .array(z.object({ key: z.string(), at: time, deleted: z.boolean() }))
+      .optional()
+      .describe('The latest writes that bypassed the gateways, the newest first. Only in a revealed report.'),
     heldLocks: count.nullable(),
     unsupportedCalls: count.nullable(),
     changedSinceSweep: count

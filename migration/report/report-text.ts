@@ -8,6 +8,7 @@ import { gatesState, ruleName } from './gates.ts';
 import { visible } from './html/markup.ts';
 import type { Gate, Report, ReportDifference } from './model.ts';
 import { nextCommands } from './next-commands.ts';
+import { causeOf } from './harm-metrics.ts';
 
 // What `grapevine report` prints. Names and reasons come from a file, so their control characters are escaped.
 
@@ -24,6 +25,7 @@ export function reportText(report: Report): string {
       `Which keys and clients, and why${isHashed(report) ? ' (-reveal names the keys)' : ''}`,
       differences,
     ),
+    ...block('Writes that bypassed the gateways', bypassLines(report)),
     ...block(
       'What to do next',
       nextCommands(report).map(({ command, why }) => `${command}   # ${why}`),
@@ -46,6 +48,12 @@ export function reportText(report: Report): string {
 function block(title: string, lines: readonly string[], isFirst = false): readonly string[] {
   if (lines.length === 0 && !isFirst) return [];
   return [...(isFirst ? [] : ['']), oneLine(title), ...lines.map((line) => `  ${oneLine(line)}`)];
+}
+
+function bypassLines({ operations }: Report): readonly string[] {
+  return (operations?.bypassed ?? [])
+    .slice(0, differencesShown)
+    .map(({ key, at, deleted }) => `${key}: ${deleted ? 'deleted' : 'written'} at ${at.slice(11, 19)} UTC`);
 }
 
 function oneLine(text: string): string {
@@ -127,20 +135,22 @@ export function notJudgedText({ metrics }: Comparison): string {
   return `Not enough data to judge: ${titles.slice(0, 3).join('; ')}${more}.`;
 }
 
-export function comparisonHeadline({ result, reasons, newDifferences }: Comparison): string {
+export function comparisonHeadline({ result, reasons, newDifferences, metrics }: Comparison): string {
   const [first = '', ...others] = reasons;
   const more = others.length === 0 ? '' : `, and ${plural(others.length, 'more metric')}`;
-  const cause = newDifferences.find((each) => each.cause !== undefined)?.cause;
+  const cause = newDifferences.find((each) => each.cause !== undefined)?.cause?.text ?? causeOf(metrics);
+  const unjudged = metrics.filter(({ verdict, isAbsent }) => verdict === 'unknown' && !isAbsent).length;
+  const but = unjudged === 0 ? '' : ` ${plural(unjudged, 'metric')} could not be judged.`;
   switch (result) {
     case 'incomparable':
       return 'NOT COMPARABLE: the reports were not made alike.';
     case 'worse':
-      return `WORSE: ${first}${more}.${cause === undefined ? '' : ` Likely cause: ${cause.text}.`}`;
+      return `WORSE: ${first}${more}.${cause === undefined ? '' : ` Likely cause: ${cause}.`}`;
     case 'unknown':
       return `UNKNOWN: too little data. ${first}`.trimEnd();
     case 'better':
-      return `BETTER: ${first}${more}. Nothing is worse.`;
+      return `BETTER: ${first}${more}. Nothing measured is worse.${but}`;
     case 'same':
-      return 'SAME: no new lasting difference, and no metric changed measurably.';
+      return `SAME: no new lasting difference, and no metric changed measurably.${but}`;
   }
 }

@@ -160,6 +160,15 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
     const changedSinceSweep = await changed.count(evidence, rulesOf(scope));
     const source = await sourceSelf();
     const atMs = gateway.clock.now();
+    const mayReveal: NonNullable<RunFacts['mayReveal']> = (of, name) =>
+      caller !== undefined && query.reveal === true && mayRead(caller, of, name);
+    const bypassed = parts.bypass
+      .bypass(scope?.prefix ?? '', window.fromMs)
+      .some.filter(
+        (write) =>
+          scope?.of !== 'catalog' && write.atMs <= (window.toMs ?? Infinity) && mayReveal('kv', write.key),
+      )
+      .map(({ key, atMs: foundMs, deleted }) => ({ key, at: new Date(foundMs).toISOString(), deleted }));
     const facts: RunFacts = {
       id: `${gateway.nodeName}-${atMs}`,
       atMs,
@@ -195,7 +204,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
           )
           .slice(-restartsShown),
       },
-      mayReveal: (of, name) => caller !== undefined && query.reveal === true && mayRead(caller, of, name),
+      mayReveal,
       keys: scope?.of === 'catalog' ? 0 : Math.max(0, ...[...told.values()].map(({ keys }) => keys ?? 0)),
       ...(scope === undefined ? {} : { scope }),
       gateways: gateway.gateways().map(({ nodeId, nodeName, region, alive }) => ({
@@ -207,7 +216,11 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
       })),
       clockSkewMsMax: null,
       overrides: overridesOf(context),
-      operations: { ...operationsOf(phases.rules, parts.peers, [...told.values()]), changedSinceSweep },
+      operations: {
+        ...operationsOf(phases.rules, parts.peers, [...told.values()]),
+        changedSinceSweep,
+        ...(bypassed.length > 0 && { bypassed }),
+      },
       marks: [],
       notes: comparedOf(scope).flatMap((rule) => probes.problemsOf(rule)),
     };

@@ -74,7 +74,7 @@ describe('a report as text', () => {
   test('states a bound in plain words', () => {
     expect(reportText(good)).toMatch(/^EQUAL: Yes, .* may go to local-reads\./);
     expect(reportText(good)).toContain(
-      'No lasting difference in 990,000 reads. With 95 % confidence fewer than 1 read in 330,000 would differ.',
+      'No lasting difference in 990,000 reads. With 95 % confidence fewer than 1 read in 330,000 would meet a lasting difference.',
     );
   });
 

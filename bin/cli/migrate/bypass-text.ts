@@ -1,0 +1,34 @@
+import type { BypassWrite } from '../../../migration/report/bypass/found-writes.ts';
+import { printable } from '../../../compat/cli/shared/table.ts';
+
+/** The part of a migration's status that lists writes which bypassed the gateways. */
+export interface BypassStatus {
+  readonly gateways: readonly {
+    readonly status: {
+      readonly parts?: {
+        readonly bypass?: { readonly recent: number; readonly some: readonly BypassWrite[] };
+      };
+    } | null;
+  }[];
+}
+
+const keysShown = 10;
+
+/** Each key with the time of its last such write, the newest first. Empty if there was none. */
+export function bypassLines({ gateways }: BypassStatus): readonly string[] {
+  const told = gateways.flatMap(({ status }) => status?.parts?.bypass ?? []);
+  // Every gateway knows what all gateways have found.
+  const recent = Math.max(0, ...told.map((each) => each.recent));
+  if (recent === 0) return [];
+  const writes = told.flatMap(({ some }) => some).toSorted((a, b) => b.atMs - a.atMs);
+  const lasts = writes.filter(({ key }, at) => writes.findIndex((each) => each.key === key) === at);
+  return [
+    '',
+    `Writes that bypassed the gateways in the last 10 minutes: ${recent}. Point these clients at a gateway.`,
+    ...lasts.slice(0, keysShown).map(({ key, atMs, deleted }) => {
+      const time = new Date(atMs).toISOString().slice(11, 19);
+      return `  ${time} UTC  ${deleted ? 'deleted' : 'written'}  ${printable(key)}`;
+    }),
+    ...(lasts.length > keysShown ? [`  and ${lasts.length - keysShown} more keys (see -json)`] : []),
+  ];
+}
