@@ -70,7 +70,32 @@ async function hostFigures(
   ];
 }
 
-async function lightFigures(gateway: AgentProcess): Promise<readonly string[]> {
+/** Bytes that a watching host receives when one of 1,000 instances changes. */
+async function changeBytes(
+  server: AgentProcess,
+  host: AgentProcess,
+  received: () => number,
+): Promise<number> {
+  const [writer, watcher] = [new FleetClient(server.url), new FleetClient(host.url)];
+  const register = (n: number, Port: number): Promise<unknown> =>
+    writer.json('/v1/catalog/register', {
+      Node: `n${n}`,
+      Address: `10.1.${n >> 8}.${n & 255}`,
+      Service: { Service: 'many', Port },
+    });
+  for (let n = 0; n < 1000; n++) await register(n, 80);
+  const { index } = await watcher.get('/v1/health/service/many');
+  const before = received();
+  await Promise.all([
+    watcher.get(`/v1/health/service/many?index=${index}`),
+    sleep(200).then(() => register(500, 81)),
+  ]);
+  writer.close();
+  watcher.close();
+  return received() - before;
+}
+
+async function lightFigures(gateway: AgentProcess): Promise<{ figures: readonly string[]; change: string }> {
   let received = 0;
   const counter = createServer((near) => {
     const far = connect(gateway.httpPort, '127.0.0.1').on('data', ({ length }) => (received += length));
@@ -95,7 +120,8 @@ async function lightFigures(gateway: AgentProcess): Promise<readonly string[]> {
       }),
     }));
   try {
-    return await hostFigures(start, () => received);
+    const figures = await hostFigures(start, () => received);
+    return { figures, change: kb(await changeBytes(gateway, light!, () => received)) };
   } finally {
     await light?.stop();
     counter.close();
@@ -250,7 +276,7 @@ const { figures, swap } = await consulFigures(server).finally(() => server.stop(
 const gateway = await filled(
   await startGateway({ config: { limits: { http_max_conns_per_client: 4 * agents } } }),
 );
-const light = await lightFigures(gateway);
+const { figures: light, change } = await lightFigures(gateway);
 
 console.log(`\nBeside one server with ${keys.toLocaleString('en')} keys:\n`);
 row('each host', 'light agent', `Consul ${consulVersion()}`, 'goal');
@@ -259,7 +285,7 @@ const goals = [
   ["other hosts' secrets on its disk", 'none'],
   ['disk', 'below 1 MiB'],
   ['received on joining', 'below 100 kB'],
-  ['resident memory', '100 MiB'],
+  ['resident memory', '90 MiB'],
   ['first right answer', '1 s'],
   ['a swap takes', ''],
   ['services missing during the swap', 'never'],
@@ -267,6 +293,7 @@ const goals = [
 ] as const;
 for (const [at, [name, goal]] of goals.entries())
   row(name, [...light, ...swap][at] ?? '', figures[at] ?? '', goal);
+row('received when one of 1,000 watched instances changes', change, '', '5 kB');
 
 console.log('');
 row(`${agents.toLocaleString('en')} agents with two services each`, 'one gateway');

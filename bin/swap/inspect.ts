@@ -16,6 +16,7 @@ import {
   loses,
   note,
   runningFindings,
+  servingFindings,
   unmovableFindings,
   type Finding,
 } from '../../migration/swap/findings.ts';
@@ -81,6 +82,7 @@ export async function inspect(sides: Sides, self: Self | undefined): Promise<Ins
     ...(ofGateways.some(({ level }) => level === 'blocks')
       ? []
       : consulFindings(facts, await sides.gateways.holders(agent.tokens))),
+    ...servingFindings(config),
     ...unmovableFindings(files, host),
     ...runningFindings(self, running, host, files),
     ...checkFindings(running.results, probed),

@@ -89,6 +89,7 @@ const generationMax = 2 ** 30;
 
 /** What is left of an agent's patience for the way there and back. */
 const roundTripMs = 600;
+const lookMs = 200;
 
 /** So many attachments are written at once: enough to share commits, and too few to hold up the writes of clients. */
 const attachingMax = 128;
@@ -300,10 +301,18 @@ export class Attachments {
     void this.#checkToken(attachment);
     if (state === undefined) return this.#answer(attachment, unchanged);
     return new Promise<Omit<Admitted, 'entries'>>((resolve, reject) => {
-      const cancel = this.#options.ports.setTimer(answerMsMax - roundTripMs, () =>
-        resolve({ blocked: [], isPending: true }),
-      );
-      void this.#update(attachment, state, token).then(resolve, reject).finally(cancel);
+      const { ports } = this.#options;
+      const dueMs = ports.nowMs() + answerMsMax - roundTripMs;
+      // The agent cannot move while it waits, so it hears at once that this gateway is hindered.
+      const look = (): void => {
+        if (ports.nowMs() >= dueMs || this.#fitness.hindrance !== undefined)
+          resolve({ blocked: [], isPending: true });
+        else cancel = ports.setTimer(lookMs, look);
+      };
+      let cancel = ports.setTimer(lookMs, look);
+      void this.#update(attachment, state, token)
+        .then(resolve, reject)
+        .finally(() => cancel());
     }).then((result) => (this.#byId.has(id) ? this.#answer(attachment, result) : detached));
   }
 

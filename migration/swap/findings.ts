@@ -43,6 +43,23 @@ export function identityFindings(
     );
 }
 
+/** What the host's programs get from Consul's agent, by its configuration, and would not get from a light agent. */
+export function servingFindings({ given, httpsListeners }: AgentConfig): readonly Finding[] {
+  const { https = -1, grpc = -1, grpc_tls: grpcTls = -1 } = given.ports ?? {};
+  const lost = [
+    https > 0 &&
+      httpsListeners.length === 0 &&
+      `the HTTPS port ${https} closes, because a light agent gets no certificate by auto_encrypt or auto_config: set ` +
+        'tls.https.cert_file and tls.https.key_file ("grapevine tls cert create -client" makes them)',
+    Math.max(grpc, grpcTls) > 0 &&
+      `the gRPC port ${Math.max(grpc, grpcTls)} closes, which proxies of the mesh use: move them off the mesh, and remove ` +
+        'ports.grpc and ports.grpc_tls',
+    (given.ui === true || given.ui_config?.enabled === true) &&
+      "this host's UI goes away: open the UI of a gateway, and remove ui and ui_config",
+  ];
+  return lost.flatMap((text) => (text === false ? [] : loses(text)));
+}
+
 export function unmovableFindings(
   { unmovable }: ConsulFiles,
   { services }: Registrations,

@@ -5,8 +5,8 @@ import type { Peer, Topology } from './topology.ts';
 /** How long members that come back are gathered, to be handled together. */
 export const gatherMs = 50;
 
-/** How long the second bridge of a region waits for the first one. */
-const standbyMs = 1000;
+/** How long the second bridge of a region waits for the first one. It would otherwise fetch the same entries across the WAN. */
+const standbyMs = 4000;
 /** How long syncs with further regions wait, so that news from the first one can reach this region's members. */
 const laterRegionMs = 600;
 

@@ -79,6 +79,9 @@ export class World {
   onSent: ((from: Machine, to: Machine, bytes: number, message: ReplicationMessage) => void) | undefined;
   onReceived: ((machine: Machine, message: ReplicationMessage) => void) | undefined;
 
+  /** Those that have joined, until they have all that the peer of a sync had. */
+  readonly #incomplete = new Set<Machine>();
+
   constructor(options: WorldOptions) {
     this.options = options;
     this.random = chance(options.seed);
@@ -173,6 +176,7 @@ export class World {
 
   join(region: number): Machine {
     const machine = this.#add(this.machines.length, region);
+    this.#incomplete.add(machine);
     this.announce();
     this.#probeSoon(machine);
     return machine;
@@ -238,6 +242,11 @@ export class World {
       nowMs: this.now(machine).monoMs,
       timing: this.options.timing ?? {},
       safeStamp,
+      isComplete: () => {
+        if (this.#incomplete.has(machine) && machine.replication.takeCaughtUp())
+          this.#incomplete.delete(machine);
+        return !this.#incomplete.has(machine);
+      },
     });
   }
 
