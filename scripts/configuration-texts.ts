@@ -290,6 +290,19 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   domain: ['Domain that DNS answers for.', '`consul`'],
   alt_domain: ['A second domain that DNS answers for.', ''],
   recursors: ['DNS servers for questions about other domains.', ''],
+  'dns_config.use_cache': [
+    'At a light agent, names that it has resolved keep resolving while no gateway responds.',
+    '`false`',
+  ],
+  'performance.raft_multiplier': [
+    'From 1 to 10. Multiplies the silence of 0.6 to 1 s after which a group elects another leader.',
+    '`1`',
+  ],
+  'autopilot.cleanup_dead_servers': ["A spare server takes a failed server's seat.", '`true`'],
+  'autopilot.server_stabilization_time': [
+    'How long a spare server must have responded before it takes a seat.',
+    '`10s`',
+  ],
   'dns_config.allow_stale': ['Answers come from the local replica.', '`true`'],
   'dns_config.a_record_limit': ['Addresses in one answer; 0: no limit.', '`0`'],
   'dns_config.disable_compression': ['Names in answers are not compressed.', '`false`'],

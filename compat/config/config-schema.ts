@@ -226,7 +226,7 @@ export const fragmentSchema = block({
     udp_answer_limit: int(),
     enable_additional_node_meta_txt: flag(),
     soa: block({ refresh: uint(), retry: uint(), expire: uint(), min_ttl: uint() }),
-    use_cache: ignored(flag()),
+    use_cache: flag(),
     cache_max_age: ignored(duration()),
     prefer_namespace: ignored(flag()),
   }),

@@ -16,8 +16,8 @@ const answerMsDefault = 10_000;
 const waitMsMax = 640_000;
 const waitMsDefault = 320_000;
 
-/** Blocking queries leave room for other calls, of which a pool allows 10,000 in all. */
-const blockingQueries = new Slots(9000);
+/** Blocking queries leave room for other calls, of which a pool allows 50,000 in all. */
+const blockingQueries = new Slots(40_000);
 const partBytes = 512 * 1024;
 /** Parts under way. Watchers have their own, so that they never delay a short request. */
 const parts = { short: new Slots(8), blocking: new Slots(8) };
@@ -67,7 +67,7 @@ export async function handOn(
     if (onEnd === undefined)
       return failure(
         429,
-        'Too many blocking queries to other datacenters: the limit is 9,000 for each gateway',
+        'Too many blocking queries to other datacenters: the limit is 40,000 for each gateway',
       );
     const id = randomUUID();
     const cancel = (): void => calls.cancel(member, id);
