@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,6 +13,8 @@ import {
   loadOrigin,
 } from '../../src/io/host/data-dir.ts';
 import { SqliteStore } from '../../src/io/store/sqlite/store.ts';
+import { loadMembers } from '../../src/io/store/persisted-members.ts';
+import { noteLostRows } from '../../src/node/startup/damage.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { Replica } from '../../src/node/replica/replica.ts';
 
@@ -40,8 +43,30 @@ export function openState(config: AgentConfig): State {
   const databaseProblem = earlyWatch ?? (file === undefined ? undefined : databaseWatch(file));
   checkDatacenter(store, config.datacenter);
   const nodeId = loadNodeId(store, dataDir, config.nodeId);
+  removeDamage(store, file ?? '');
   const replica = new Replica({ store, origin: loadOrigin(store), nodeId, nodeName: config.nodeName });
   return { store, replica, nodeId, databaseProblem };
+}
+
+/** Removes rows that do not fit their checksums, if there are peers to fetch them from. */
+function removeDamage(store: SqliteStore, file: string): void {
+  const rows = store.damagedRows();
+  if (rows.length === 0) return;
+  const keys = rows.slice(0, 10).map(({ key }) => JSON.stringify(key));
+  const found = `${file} is damaged: ${rows.length} of its rows do not fit their checksums (${keys.join(', ')})`;
+  if (loadMembers(store, false).members.every(({ state }) => state === 'left')) {
+    store.close();
+    throw new StartupError(
+      `${found}, and this gateway has no peer to fetch them from: restore the last good archive with "grapevine snapshot restore" into an empty data_dir`,
+    );
+  }
+  process.stderr.write(
+    `==> ${found}. They are removed, and the gateway fetches them from a peer. Check the disk.\n`,
+  );
+  store.transact(() => {
+    store.removeDamagedRows();
+    noteLostRows(store, rows, randomBytes(16).toString('hex'));
+  });
 }
 
 /** On the disk of the data, which has the space; for state in memory where temporary files go. */

@@ -15,6 +15,9 @@ export function addFleetMetrics(metrics: Metrics, fleet: FleetPort): void {
   metrics.gauges('grapevine.zones_unreachable', () => [
     { labels: {}, value: fleet.zones().filter(({ reachable, ready }) => !reachable || !ready).length },
   ]);
+  metrics.gauges('grapevine.clock_offset_ms', () =>
+    (fleet.wrongClocks?.() ?? []).map(({ name, offsetMs }) => ({ labels: { node: name }, value: offsetMs })),
+  );
   addGroupMetrics(metrics, fleet);
   metrics.gauges('grapevine.gossip.queue_length', () =>
     counters().queues.map(({ name, length }) => ({ labels: { queue: name }, value: length })),

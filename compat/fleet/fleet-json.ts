@@ -112,6 +112,8 @@ export interface GroupRow {
   readonly Size: number;
   /** How many further servers may fail; -1 if it has no majority. */
   readonly FailureTolerance: number;
+  /** Set until a restore that was cut short is repeated. */
+  readonly HalfRestored?: true;
   readonly Servers: readonly {
     readonly Name: string;
     readonly ID: string;
@@ -130,6 +132,7 @@ export function groupRow(group: GroupView): GroupRow {
     Ballot: group.ballot,
     Size: group.size,
     FailureTolerance: group.tolerates,
+    ...(group.isHalfRestored === true && { HalfRestored: true }),
     Servers: group.seats.map(({ name, nodeId, isLive, rttMs }) => ({
       Name: name,
       ID: nodeId,

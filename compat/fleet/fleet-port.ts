@@ -39,6 +39,9 @@ export interface GroupView {
   readonly leaderId: string | undefined;
   /** How many further servers may fail; -1 if it has no majority. */
   readonly tolerates: number;
+  /** See `GroupStatus`. */
+  readonly problem?: string;
+  readonly isHalfRestored?: boolean;
   readonly seats: readonly SeatView[];
 }
 
@@ -63,6 +66,8 @@ export interface GroupPort {
   list(): readonly GroupView[];
   /** Creates a group without zones, and resolves once it has a leader. */
   create(request: GroupRequest): Promise<GroupView | FleetRefusal>;
+  /** Sets how many servers a group has: 3 or 5. */
+  resize?(name: string, size: number): Promise<FleetOutcome>;
   /** Gives the zones and sessions of a group to the gateway of this node name. */
   dissolve(name: string, gateway: string): Promise<FleetOutcome>;
 }
@@ -258,6 +263,10 @@ export interface FleetPort {
   readonly isComplete: boolean;
   /** What this gateway waits for since its start, as a text for people; '' once it works normally. */
   readonly waiting: string;
+  /** Why a load balancer should prefer other gateways now; '' if it need not. */
+  readonly unfit?: string;
+  /** The members whose clocks disagree with the majority. A positive offset is ahead. */
+  wrongClocks?(): readonly { readonly name: string; readonly offsetMs: number }[];
   /** This gateway, which `members` also contains. */
   self(pool: Pool): MemberView;
   /** All members that were not removed, in no order. */

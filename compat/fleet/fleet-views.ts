@@ -38,7 +38,7 @@ export function zoneViews(machine: GatewayMachine): readonly ZoneView[] {
     const { node: owner, region } = ownerView(machine, zone.ownerId);
     const group = groups.find(({ id }) => id === zone.ownerId);
     const isOwn = machine.actsFor(zone.ownerId);
-    const reachable = machine.isReachable(zone.ownerId);
+    const reachable = machine.isReachable(zone.ownerId) && !group?.problem;
     const ready = !isOwn || machine.replica.zoneReady(zone);
     return {
       prefix: zone.prefix,
@@ -75,7 +75,8 @@ export function originViews(machine: GatewayMachine, now: Instant): readonly Ori
       missing: countSeqs(gaps),
       gaps: gaps.slice(0, gapsShownMax),
       ageMs: isOwn ? 0 : machine.replication.freshness(origin, now)?.ageMs,
-      active: isOwn || member?.facts.origin === origin || groups.includes(nodeId),
+      active:
+        isOwn || (member?.facts.origin === origin && member.state !== 'left') || groups.includes(nodeId),
     };
   });
 }
@@ -193,7 +194,7 @@ function zoneProblem(
   if (owner === '') return 'its gateway is not a member';
   if (reachable) return ready ? '' : 'its handoff to this gateway is in progress';
   if (group === undefined) return `${owner} is not reachable`;
-  return `${owner} has no ${group.tolerates < 0 ? 'majority' : 'leader'}`;
+  return `${owner} ${group.problem}`;
 }
 
 /** When a zone was founded. The founding grant has no time of its own, but its stamp is one. */

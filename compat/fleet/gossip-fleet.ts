@@ -164,6 +164,21 @@ export class GossipFleet implements FleetPort {
     return waitingText(this.#options.machine);
   }
 
+  get unfit(): string {
+    const { machine, loop } = this.#options;
+    if (loop.isStalled) return 'the disk of this gateway has stalled';
+    const group = machine.groups.leaderlessGroup();
+    return group === undefined ? '' : `this server hears no leader of its group ${group}`;
+  }
+
+  wrongClocks(): readonly { readonly name: string; readonly offsetMs: number }[] {
+    const { machine } = this.#options;
+    return machine.clock.wrong.map(({ nodeId, offsetMs }) => ({
+      name: nodeNameOf(machine, nodeId),
+      offsetMs,
+    }));
+  }
+
   /** Call this when the machine reports a change of a member. */
   membersChanged(nodeId: string): void {
     this.#since.set(nodeId, wallMs(this.#options));

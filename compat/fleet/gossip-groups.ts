@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
-import { planGroup } from '../../src/node/groups/group-forming.ts';
+import { planGroup, spareServers } from '../../src/node/groups/group-forming.ts';
 import type { Command } from '../../src/state/command.ts';
 import { isLive } from '../../src/swim/member.ts';
 import type { FleetOutcome, FleetRefusal, GroupPort, GroupRequest, GroupView } from './fleet-port.ts';
@@ -51,6 +51,23 @@ export class GossipGroups implements GroupPort {
     }
     const next = 'check the links between its servers, and then use "grapevine zone delegate"';
     return refusal(500, `the group ${group.name} was created, but has no leader yet: ${next}`);
+  }
+
+  async resize(name: string, size: number): Promise<FleetOutcome> {
+    const { swim, replica } = this.#machine;
+    const group = this.list().find((each) => each.name === name);
+    if (group === undefined)
+      return refusal(404, `there is no group ${JSON.stringify(name)}: see "grapevine group list"`);
+    if (size !== 3 && size !== 5) return refusal(400, `a group has 3 or 5 servers, not ${size}`);
+    const servers =
+      group.seats.length +
+      spareServers({ members: swim.members(), groups: replica.groups }, group.region).length;
+    if (size > group.size && servers < size)
+      return refusal(
+        409,
+        `region ${JSON.stringify(group.region)} has ${servers} servers for this group: start more with "server = true"`,
+      );
+    return this.#order({ kind: 'group-resize', id: group.id, size });
   }
 
   dissolve(name: string, gateway: string): Promise<FleetOutcome> {

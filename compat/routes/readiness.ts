@@ -38,9 +38,11 @@ function readsData(method: string, path: string): boolean {
   return method === 'GET' ? dataPaths.test(path) : path === '/v1/txn';
 }
 
-/** GET /v1/grapevine/ready — for load balancers and probes. A gateway that is cut off later stays ready: it serves reads. */
-function readyRoute(_request: ApiRequest, { isComplete, acl }: RouteContext): RouteResult {
+/** GET /v1/grapevine/ready — for load balancers and probes. A server that hears no leader, or whose disk has stalled, is not ready. */
+function readyRoute(_request: ApiRequest, { isComplete, acl, agent }: RouteContext): RouteResult {
   if (isComplete?.() === false) return failure(503, incompleteText);
+  const { unfit } = agent.fleet;
+  if (unfit) return failure(503, unfit);
   return acl?.isOn === true && !acl.isComplete ? failure(503, aclsIncompleteText) : json(true, false);
 }
 

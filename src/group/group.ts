@@ -100,6 +100,11 @@ export class Group {
     return this.#leading?.confirmedAtMs;
   }
 
+  /** Whether no leader was heard for longer than an election takes. */
+  get isLeaderless(): boolean {
+    return this.#silentMs >= leaderlessMsMax * this.#server.patience.factor;
+  }
+
   /** See `Leader.openMs`; 0 unless this server leads. */
   get openMs(): number {
     return this.#leading?.openMs ?? 0;

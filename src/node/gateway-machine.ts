@@ -497,8 +497,10 @@ export class GatewayMachine {
   #decide(command: Command): CommandOutcome {
     const outcome = this.#refusal(command) ?? this.replica.step(command, this.#now).outcome;
     // No complete gateway may be left to fetch from. The operator has chosen to go on with what is here.
-    if (command.kind === 'zone-takeover' && outcome.kind === 'zone')
+    if (command.kind === 'zone-takeover' && outcome.kind === 'zone') {
+      if (!this.replication.isFetching()) this.replica.repaired();
       this.#completeness.update(!this.replication.isFetching(), this.#now);
+    }
     return outcome;
   }
 

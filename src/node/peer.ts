@@ -9,5 +9,14 @@ const rttMsUnknown = 300;
 export function peerOf(member: Member, swim: Swim): Peer {
   const { id, name, endpoint, region, origin } = member.facts;
   const rttMs = swim.rttMs(id) ?? swim.estimateRttMs(id) ?? rttMsUnknown;
-  return { id, name, endpoint, region, origin, live: isLive(member), rttMs };
+  return {
+    id,
+    name,
+    endpoint,
+    region,
+    origin,
+    live: isLive(member),
+    hasLeft: member.state === 'left',
+    rttMs,
+  };
 }

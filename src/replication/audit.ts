@@ -10,6 +10,7 @@ import { auditOriginsMax, rowsMax, unsigned } from './messages.ts';
 import type { OriginTable } from './origin-table.ts';
 import type { Outbox } from './outbox.ts';
 import { packetBytes } from './sizes.ts';
+import { secondUs } from './stability.ts';
 import type { ReplicationStats } from './stats.ts';
 import type { Topology } from './topology.ts';
 import { unpackPage } from './state-transfer.ts';
@@ -38,6 +39,8 @@ interface Round {
   readonly hinted: boolean;
   /** Set once a divergence was found: what the peer had seen, which is the context for joining its page. */
   repairContext: ReadonlyMap<OriginId, SeqRanges> | undefined;
+  /** See `Page.seenStamp`. */
+  readonly seenStamp?: number;
 }
 
 export interface AuditOptions {
@@ -65,7 +68,8 @@ const answerTimeoutMs = 5000;
  * one; otherwise that entry is still on its way. So the audit needs no quiet moment. Where two rows have the same
  * version but different bytes, neither is newer, and both sides must have seen both entries.
  *
- * Divergences are counted. Each side then joins the other's page of registers.
+ * Divergences are counted. Each side then joins the other's page of registers. That deletes nothing: a register that one side lacks
+ * may have been lost there.
  */
 export class Audit {
   readonly #options: AuditOptions;
@@ -98,7 +102,7 @@ export class Audit {
   }
 
   /** Compares a peer's run with the same run here, and answers that they are equal or with the rows here. */
-  answer(message: AuditAskMessage, from: Endpoint): void {
+  answer(message: AuditAskMessage, from: Endpoint, seenStampS: number): void {
     const { log, outbox, topology } = this.#options;
     const rows = this.#run(message.from, message.to ?? undefined);
     // Too many tombstones lie between: the rows do not fit one message, and a part of them would look like a loss.
@@ -136,6 +140,7 @@ export class Audit {
       by: topology.self.id,
       origins,
       rows: told,
+      seenStampS,
     });
   }
 
@@ -158,7 +163,12 @@ export class Audit {
     }
     stats.divergences += diverged;
     const context = new Map(message.origins.map(({ origin, seen }) => [origin, seen]));
-    this.#round = { ...round, repairContext: context, dueMs: nowMs + answerTimeoutMs };
+    this.#round = {
+      ...round,
+      repairContext: context,
+      seenStamp: (message.seenStampS ?? 0) * secondUs,
+      dueMs: nowMs + answerTimeoutMs,
+    };
     const by = topology.self.id;
     this.#pull(round, round.from);
     if (!round.hinted) outbox.sendNow(peer.endpoint, 'packet', { kind: 'audit-hint', by, from: round.from });
@@ -181,7 +191,11 @@ export class Audit {
       log.introduce(origin, nodeId);
       origins.row(origin);
     }
-    stats.divergencesRepaired += log.join(page, round.repairContext, now);
+    stats.divergencesRepaired += log.join(
+      { ...page, collectedBelow: 0, seenStamp: round.seenStamp ?? 0 },
+      round.repairContext,
+      now,
+    );
     if (page.to === undefined || (round.to !== undefined && compareCursors(page.to, round.to) >= 0)) return;
     this.#round = round;
     this.#pull(round, page.to);

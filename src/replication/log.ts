@@ -28,6 +28,12 @@ export interface DottedRecord extends ReplicatedRecord {
   readonly beside: number;
 }
 
+/** Names a log entry. */
+export interface Dot {
+  readonly origin: OriginId;
+  readonly seq: number;
+}
+
 /** A place in the order of (kind, key) in which whole state is read. */
 export interface Cursor {
   readonly kind: number;
@@ -51,6 +57,8 @@ export interface Page {
    * there, not deleted, and stays elsewhere. Left out: nothing counts as deleted.
    */
   readonly collectedBelow?: number;
+  /** The reader had seen everything up to this stamp. A register of its page that is missing here was lost, if no later tombstone was collected. */
+  readonly seenStamp?: number;
   /**
    * Conflicts of the reader about registers of this run. Their dots are seen, but they are not in its state. The
    * receiver judges them itself. Left out where there are none.
@@ -108,6 +116,10 @@ export interface ReplicatedLog {
    * Tombstones with stamps below this may be gone here. A peer that has not seen everything up to it needs whole state.
    */
   readonly collectedBelow: number;
+  /** Set while damaged rows are missing here: the entries that they came with. Whole state of a peer that has those repairs it. */
+  readonly lostDots?: readonly Dot[] | undefined;
+  /** Such whole state was joined. */
+  repaired?(): void;
   /** A clock reading above every stamp seen so far. Stamps of later writes are above it. */
   stampNow(now: Instant): number;
 }

@@ -360,25 +360,28 @@ export const replicationMessage: Schema<ReplicationMessage> = union<ReplicationM
   ],
   'audit-rows': [
     46,
-    struct<Omit<AuditRowsMessage, 'kind'>>({
-      id: uint32,
-      by: nodeId,
-      origins: list(originSeen, 2 * auditOriginsMax),
-      rows: list(
-        struct<AuditRow>({
-          kind: uint16,
-          key: text(keyCharsMax),
-          at: uint(2 * auditOriginsMax),
-          seq,
-          term: uint(),
-          timeline: uint(),
-          stamp: uint(),
-          hash: uint32,
-          live: flag,
-        }),
-        rowsMax,
-      ),
-    }),
+    extended<Omit<AuditRowsMessage, 'kind'>>(
+      {
+        id: uint32,
+        by: nodeId,
+        origins: list(originSeen, 2 * auditOriginsMax),
+        rows: list(
+          struct<AuditRow>({
+            kind: uint16,
+            key: text(keyCharsMax),
+            at: uint(2 * auditOriginsMax),
+            seq,
+            term: uint(),
+            timeline: uint(),
+            stamp: uint(),
+            hash: uint32,
+            live: flag,
+          }),
+          rowsMax,
+        ),
+      },
+      { seenStampS: uint32 },
+    ),
   ],
   'audit-same': [47, struct<Omit<AuditSameMessage, 'kind'>>({ id: uint32 })],
   'sync-done': [49, struct<Omit<SyncDoneMessage, 'kind'>>({ by: nodeId })],

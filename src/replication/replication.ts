@@ -34,6 +34,17 @@ const hubHeadsBytes = headsHeaderBytes + 3 * headBytes;
 /** A member tells its hub its own head only. */
 const memberHeadsBytes = headsHeaderBytes + headBytes;
 
+/** Tombstones wait so long for a member that has left: by then syncs have spread its last entries. If it returns, it fetches whole state. */
+const afterLeavingMs = 120_000;
+
+const readsRows: ReadonlySet<string> = new Set([
+  'want',
+  'sync-pull',
+  'state-pull',
+  'audit-ask',
+  'audit-rows',
+]);
+
 /** How often a lasting difference to a peer's claims causes a sync, at most. */
 const syncOnDifferenceMs = 10_000;
 
@@ -70,6 +81,8 @@ export class Replication {
   readonly #ownLog: OwnLog;
   readonly #ownHeadQuery: OwnHeadQuery;
   readonly #logReports: LogReports;
+  /** By node id: since when it is known that a member has left, while it still holds tombstones back. */
+  readonly #leftMs = new Map<string, number>();
   /** The first sync after the start is planned. */
   #hasPlannedSync = false;
   #syncedOnDifferenceMs = Number.NEGATIVE_INFINITY;
@@ -163,6 +176,8 @@ export class Replication {
       else this.#regionFreshness.removeOrigin(peer.region, peer.origin, true);
       this.#stability.membersChanged();
     }
+    if (peer.hasLeft !== true) this.#leftMs.delete(peer.id);
+    else if (!this.#leftMs.has(peer.id)) this.#leftMs.set(peer.id, now.monoMs);
     if (!peer.live || held?.live === true) return;
     if (!this.#hasPlannedSync) {
       // Fetches what was missed while this gateway was down, once membership has named all members.
@@ -276,6 +291,8 @@ export class Replication {
 
   receive(from: Endpoint, message: ReplicationMessage, now: Instant): void {
     const nowMs = now.monoMs;
+    // A peer would take a row that is missing here for overwritten or deleted.
+    if (this.#log.lostDots !== undefined && readsRows.has(message.kind)) return;
     switch (message.kind) {
       case 'dots':
         return this.#receiveEntries(from, message, now);
@@ -307,7 +324,7 @@ export class Replication {
         if (!this.#sync.receiveStatePage(message, now)) this.#audit.repair(message, now);
         return;
       case 'audit-ask':
-        return this.#audit.answer(message, from);
+        return this.#audit.answer(message, from, this.#stability.safeS(now));
       case 'audit-rows':
         return this.#audit.compare(message, nowMs);
       case 'audit-same':
@@ -350,6 +367,17 @@ export class Replication {
     this.#audit.tick(now);
     this.#sendHeartbeats(now);
     this.#acks.tick(nowMs);
+    this.#stopWaitingForLeft(nowMs);
+  }
+
+  #stopWaitingForLeft(nowMs: number): void {
+    for (const [id, leftMs] of this.#leftMs) {
+      if (nowMs < leftMs + afterLeavingMs) continue;
+      this.#leftMs.delete(id);
+      const peer = this.#topology.peer(id);
+      if (peer !== undefined) this.#regionFreshness.removeOrigin(peer.region, peer.origin, false);
+      this.#stability.membersChanged();
+    }
   }
 
   /** The heads to add to a probe of a peer, or to the answer to one; undefined when there is no room. */

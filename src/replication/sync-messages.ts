@@ -160,6 +160,8 @@ export interface AuditRow extends Cursor {
 /** Answers `audit-ask` where the runs differ: the sender's rows, and what it had seen when it read them. */
 export interface AuditRowsMessage {
   readonly kind: 'audit-rows';
+  /** As in `SyncVectorMessage`. Earlier releases leave it out. */
+  readonly seenStampS?: number;
   readonly id: number;
   readonly by: string;
   readonly origins: readonly OriginSeen[];

@@ -1,9 +1,9 @@
 import type { OriginId } from '../crdt/log-entry.ts';
-import { countSeqs, headOf, missingRanges, type SeqRanges } from '../crdt/seq-ranges.ts';
+import { countSeqs, hasSeq, headOf, missingRanges, type SeqRanges } from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { Applied, EntryApplier } from './entry-applier.ts';
 import type { Links } from './links.ts';
-import type { ReplicatedLog } from './log.ts';
+import type { Dot, ReplicatedLog } from './log.ts';
 import type { OriginRanges } from './message-parts.ts';
 import type { DotsMessage } from './messages.ts';
 import type { OriginTable } from './origin-table.ts';
@@ -117,6 +117,7 @@ export class Sync {
   /** Whether everything is here that the peer of the last sync had. It is true once for that sync. */
   takeCaughtUp(): boolean {
     const { log } = this.#options;
+    if (log.lostDots !== undefined) return false;
     const isHere = this.#target?.every(
       ({ origin, seen }) =>
         origin === log.origin || missingRanges(seen, log.originLog(origin)?.seen ?? []).length === 0,
@@ -190,6 +191,11 @@ export class Sync {
     const { log, origins, stability } = this.#options;
     // The peer has collected tombstones that may be missing here, so single entries from it are not enough.
     const isBehind = stability.safeS(now) * secondUs < message.collectedBelow;
+    const isRepair = log.lostDots !== undefined;
+    const hasDot = ({ origin, seq }: Dot): boolean =>
+      message.seen.some((its) => its.origin === origin && hasSeq(its.seen, seq));
+    // This peer would give older rows. The next sync tries another one.
+    if (log.lostDots?.every(hasDot) === false) return this.#fail(session, now.monoMs);
     const missing: OriginRanges[] = [];
     let seenHere = 0;
     for (const { origin, nodeId, seen } of message.seen) {
@@ -210,7 +216,7 @@ export class Sync {
     session.peerLacks ||= this.#vectorDiff.hasOriginsUnknownTo(message);
     const isNewcomer =
       !this.#options.isComplete() && countItems(missing) > Math.max(newcomerEntries, 4 * seenHere);
-    if (missing.length > 0 && (isBehind || isNewcomer)) {
+    if (isRepair || (missing.length > 0 && (isBehind || isNewcomer))) {
       session.stage = 'transferring';
       session.transfer = new StateTransfer(log, this.#vectorDiff.seenByPeer(message), message.seenStampS);
       this.#options.stats.transfers += 1;
@@ -296,6 +302,7 @@ export class Sync {
         session.fetched += 1;
         this.#options.onApplied({ row, seenUpTo }, now);
       }
+      this.#options.log.repaired?.();
       this.#options.stability.adoptSafeS(transfer.seenStampS);
       this.#finish(session, now.monoMs);
     }
@@ -391,7 +398,10 @@ export class Sync {
     if (peer === undefined) return;
     session.tries += 1;
     session.dueMs = nowMs + openSlackMs + 1.5 * links.roundTripMs(peer);
-    const digests = origins.packDigests();
+    // For a repair the peer has to tell all that it has seen.
+    const digests = origins
+      .packDigests()
+      .map((byte) => (this.#options.log.lostDots === undefined ? byte : 0));
     const { id } = session;
     outbox.sendNow(peer.endpoint, 'packet', { kind: 'sync-open', id, by: topology.self.id, digests });
   }

@@ -13,6 +13,7 @@ export interface Peer {
   readonly origin: OriginId;
   /** Not known to be dead: a suspect is live. Nothing is sent to, or awaited from, members that are not. */
   readonly live: boolean;
+  readonly hasLeft?: boolean;
   /** Smoothed or estimated round trip. */
   readonly rttMs: number;
 }

@@ -133,8 +133,8 @@ export const groupFaults: readonly PlantedFault[] = [
   fault(
     'a server votes before its startup check is over',
     group,
-    ' || !server.port.isReady()) return;',
-    ') return;',
+    'server.self.id || !server.port.isReady()) return;',
+    'server.self.id) return;',
     scripted('startup check'),
   ),
   fault(

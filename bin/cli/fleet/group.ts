@@ -15,7 +15,7 @@ interface CreateFlags extends ClientFlags, JsonFlag {
   readonly keepOwners?: boolean;
 }
 
-/** `grapevine group list|create|dissolve`. */
+/** `grapevine group list|create|resize|dissolve`. */
 export function registerGroup(program: Command): void {
   const group = program
     .command('group')
@@ -28,6 +28,7 @@ export function registerGroup(program: Command): void {
     .usage('<command> [flags]');
   registerList(group);
   registerCreate(group);
+  registerResize(group);
   registerDissolve(group);
 }
 
@@ -91,6 +92,27 @@ async function create(api: Api, servers: readonly string[], flags: CreateFlags):
   if (lines.length === 0)
     lines.push(`It owns no zone yet: \`grapevine zone delegate PREFIX ${group.Name}\`.`);
   return [withWarnings([group]), '', ...lines].join('\n');
+}
+
+function registerResize(group: Command): void {
+  addClientFlags(
+    group
+      .command('resize')
+      .summary('Change a group from three servers to five, or back')
+      .description(
+        'Spare servers of its region get the new seats. Servers that lose their seats go on as spares.',
+      )
+      .argument('<group>', 'name of the group')
+      .argument('<size>', '3 or 5')
+      .addOption(jsonFlag()),
+  ).action(async (name: string, size: string, flags: ClientFlags & JsonFlag) => {
+    process.exitCode = await withGateway(flags, 'Error resizing the group', async (api) => {
+      await api.own('PUT', `/v1/grapevine/groups/resize?${new URLSearchParams({ name, size }).toString()}`);
+      return flags.json === true
+        ? 'true'
+        : `The group ${name} is changing to ${size} servers: see \`grapevine group list\`.`;
+    });
+  });
 }
 
 function registerDissolve(group: Command): void {

@@ -29,7 +29,7 @@ export function renderStatus(
     ...policyWarnings(status, false),
   ];
   const parts = [
-    gateway(status),
+    gateway(status, problems.length > 0),
     regions(status.Members),
     groups.length === 0 ? '' : renderGroups(groups),
     zones(status.Zones, nowMs),
@@ -44,10 +44,14 @@ export function renderStatus(
   return { text: parts.filter((part) => part !== '').join('\n\n'), attention: problems.length > 0 };
 }
 
-function gateway({ Gateway: self, ClusterID, Leader, HealthScore }: StatusView): string {
+function gateway(
+  { Gateway: self, ClusterID, Leader, HealthScore }: StatusView,
+  hasProblems: boolean,
+): string {
   const where =
     self.Region === self.Datacenter ? self.Datacenter : `${self.Datacenter}, region ${self.Region}`;
-  const health = HealthScore === 0 ? 'healthy' : `slow (score ${HealthScore})`;
+  const health =
+    HealthScore === 0 ? (hasProblems ? 'needs attention' : 'healthy') : `slow (score ${HealthScore})`;
   const cluster = ClusterID === '' ? 'no cluster' : `cluster ${ClusterID}`;
   const leader = Leader === '' ? 'the owner of the root zone is not reachable' : `root zone at ${Leader}`;
   return `${self.Name} (${self.Addr}, ${where}), Grapevine ${self.Version}, ${health}\n${cluster}; ${leader}`;

@@ -10,6 +10,10 @@ export const fleetTexts: MetricTexts = {
     'state',
   ),
   'grapevine.zones_unreachable': gauge('Zones that refuse writes now. Alert on it.'),
+  'grapevine.clock_offset_ms': gauge(
+    'How far the clock of a gateway is ahead of the majority. Absent within 5 s. Alert on it.',
+    'node',
+  ),
   'grapevine.zones_without_standby': gauge('Zones that accept no writes if one particular gateway fails.'),
   'grapevine.group.has_leader': gauge('1 while this gateway knows a leader of the group; else 0.', 'group'),
   'grapevine.group.is_leader': gauge('1 while this gateway leads the group; else 0.', 'group'),

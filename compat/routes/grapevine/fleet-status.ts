@@ -44,6 +44,10 @@ function statusRoute({ query, caller }: ApiRequest, context: RouteContext): Rout
     Origins: fleet.origins().map(originRow),
     Index: Math.max(1, ...Object.values(Kind).map((kind) => view.tableIndex(kind))),
     HealthScore: healthScore,
+    WrongClocks: (fleet.wrongClocks?.() ?? []).map(({ name, offsetMs }) => ({
+      Name: name,
+      OffsetMs: offsetMs,
+    })),
     Queues: queues.map(({ name, length, lengthMax, dropped }) => ({
       Name: name,
       Length: length,

@@ -50,6 +50,16 @@ function dissolveRoute(request: ApiRequest, { agent }: RouteContext): RouteResul
   return { kind: 'deferred', reply };
 }
 
+/** PUT /v1/grapevine/groups/resize?name=eu&size=5 — the group's leader then gives seats to spares, or takes seats away. */
+function resizeRoute({ query }: ApiRequest, { agent }: RouteContext): RouteResult {
+  const reply = agent.fleet.groups
+    .resize?.(query.get('name') ?? '', Number(query.get('size')))
+    .then((outcome) =>
+      outcome.kind === 'done' ? json(true, false) : failure(outcome.status, outcome.message),
+    );
+  return reply === undefined ? failure(404, 'this gateway has no groups') : { kind: 'deferred', reply };
+}
+
 const own = {
   common: 'none',
   guard: needsOperator,
@@ -60,5 +70,6 @@ const own = {
 export const groupRoutes: readonly Route[] = [
   { path: '/v1/grapevine/groups', methods: { GET: listRoute }, ...own },
   { path: '/v1/grapevine/groups/create', methods: { PUT: createRoute }, ...own },
+  { path: '/v1/grapevine/groups/resize', methods: { PUT: resizeRoute }, ...own },
   { path: '/v1/grapevine/groups/dissolve', methods: { PUT: dissolveRoute }, ...own },
 ];

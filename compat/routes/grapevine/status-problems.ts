@@ -32,6 +32,7 @@ export interface StatusView {
   readonly Totals: Readonly<Record<string, number>>;
   /** Gateways of earlier releases do not send these. */
   readonly Copies?: readonly CopyRow[];
+  readonly WrongClocks?: readonly { readonly Name: string; readonly OffsetMs: number }[];
   readonly MassFailureHosts?: number;
   readonly PlaintextHosts?: readonly string[];
   readonly HostsLackingToken?: readonly string[];
@@ -55,6 +56,15 @@ export function statusProblems(status: StatusView, nowMs: number): readonly stri
   return [
     ...(status.Groups ?? []).flatMap(groupProblems),
     ...problemsOf(status, nowMs),
+    ...(status.WrongClocks ?? []).map(
+      ({ Name, OffsetMs }) =>
+        `the clock of ${Name} is ${Math.round(Math.abs(OffsetMs) / 1000)} s ${OffsetMs > 0 ? 'ahead of' : 'behind'} the majority: correct it`,
+    ),
+    ...(status.Groups ?? []).flatMap(({ Name, HalfRestored }) =>
+      HalfRestored
+        ? `a restore in the group ${Name} was cut short, and its data is a mixture: repeat the restore`
+        : [],
+    ),
     ...massFailure(status),
     ...plaintextHosts(status),
     ...hostsLackingToken(status),

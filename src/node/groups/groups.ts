@@ -142,6 +142,12 @@ export class Groups {
     );
   }
 
+  /** The name of a group in which this server has a seat, and has heard no leader for seconds. */
+  leaderlessGroup(): string | undefined {
+    const id = [...this.#seats].find(([each, { group }]) => group.isLeaderless && this.hasSeat(each))?.[0];
+    return this.#active(id ?? '')?.name;
+  }
+
   /** The other live servers of a group in which this one has a seat. */
   fellowServers(groupId: string): readonly Endpoint[] {
     if (!this.hasSeat(groupId)) return none;

@@ -267,6 +267,13 @@ export class Merging {
       if (held !== undefined) this.#keepLowerDot(held, origin, seq);
       return false;
     }
+    // One log entry has one content. So the record is damaged, and comes from a release without checksums: the row here has one.
+    // Only a restored gateway uses a seq twice, with another version.
+    const isSameDot = held !== undefined && held.origin === origin.ref && held.seq === seq;
+    if (isSameDot && (outcome.kind === 'conflict' || core.groups.has(origin.nodeId))) {
+      this.#setAside.quarantine('forked', origin, seq, record, now.wallUs);
+      return false;
+    }
     // A held register that is a conflict by now gives way, even to a lower version.
     if (outcome.kind === 'older' && !(held !== undefined && this.#setAside.isInvalid(held, record)))
       return false;

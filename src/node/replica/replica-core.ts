@@ -13,6 +13,8 @@ import { keySeparator } from '../../state/catalog/key.ts';
 import { WriteScope, type ProcessStart, type WriteRights } from '../../state/write-scope.ts';
 import { readGrants, Zones, type Zone } from '../../state/zones/zones.ts';
 import type { FollowUpWrites } from './follow-up-writes.ts';
+import type { Dot } from '../../replication/log.ts';
+import { lostDots } from '../startup/damage.ts';
 import { Origins, type Origin } from './origins.ts';
 import { rightsOf } from './write-rights.ts';
 import type { Writer } from './writer.ts';
@@ -61,6 +63,8 @@ export class ReplicaCore implements Writer {
   #collectedBelow: number;
   /** Counts the scopes whose outcome a repeated merge would not restore: see `Replica.repeatably`. */
   unrepeatable = 0;
+  /** See `ReplicatedLog.lostDots`. */
+  lostDots: readonly Dot[] | undefined;
   /** There are malformed records in quarantine. */
   hasMalformed = false;
   /** There are records in quarantine or among the conflicts. */
@@ -69,6 +73,7 @@ export class ReplicaCore implements Writer {
   constructor(options: ReplicaOptions) {
     this.store = options.store;
     this.nodeId = options.nodeId;
+    this.lostDots = lostDots(options.store);
     this.#ownNode = options.nodeName?.toLowerCase();
     this.origins = new Origins(options.store, options.origin, options.nodeId);
     this.#highest = Math.max(1, options.store.highestIndex());

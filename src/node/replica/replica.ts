@@ -18,6 +18,7 @@ import type { MergeCounts } from './set-aside-records.ts';
 import { Merging } from './merging.ts';
 import { ownershipRefusal } from './ownership.ts';
 import { readEntries, readPage } from './log-reader.ts';
+import { noteRepaired } from '../startup/damage.ts';
 import { UnneededLogs } from './unneeded-logs.ts';
 import type { Writer } from './writer.ts';
 
@@ -347,6 +348,16 @@ export class Replica implements ReplicatedLog {
 
   adoptCollectedBelow(stamp: number): void {
     this.#core.collected(stamp - 1);
+  }
+
+  get lostDots(): ReplicatedLog['lostDots'] {
+    return this.#core.lostDots;
+  }
+
+  repaired(): void {
+    if (this.#core.lostDots === undefined) return;
+    this.#core.lostDots = undefined;
+    noteRepaired(this.#store);
   }
 
   get collectedBelow(): number {

@@ -34,7 +34,7 @@ export class Completeness {
   /** To be called in each transaction. `hasAll`: nothing is missing here. Returns whether the gateway is complete from now on. */
   update(hasAll: boolean, now: Instant): boolean {
     if (this.#isComplete) return false;
-    this.#isComplete = hasAll && this.#isFounded;
+    this.#isComplete = hasAll && this.#isFounded && this.#replica.lostDots === undefined;
     if (this.#isComplete || !this.#isStored) this.#replica.setMeta(metaName, this.#isComplete ? '1' : '0');
     this.#isStored = true;
     if (!this.#isComplete) return false;

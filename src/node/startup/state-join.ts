@@ -1,6 +1,6 @@
 import type { OriginId } from '../../crdt/log-entry.ts';
 import { hasSeq, type SeqRanges } from '../../crdt/seq-ranges.ts';
-import { isReplicated, Kind } from '../../state/kinds.ts';
+import { deletionsWin, isReplicated, Kind } from '../../state/kinds.ts';
 import type { DottedRecord, Page } from '../../replication/log.ts';
 import type { Row } from '../../state/store.ts';
 import type { ReplicaCore } from '../replica/replica-core.ts';
@@ -17,7 +17,9 @@ export function joinableRows(core: ReplicaCore, page: Page): readonly DottedReco
     // This database is a restored backup. The row comes once this gateway goes on under a new origin.
     if (origin === origins.own && row.seq > origins.headSeq) return false;
     // Grants are never deleted, so a missing one was lost.
-    if (row.kind === Kind.zone) return true;
+    if (row.kind === Kind.zone || core.lostDots !== undefined) return true;
+    // In doubt, a revoked token stays revoked.
+    if ((page.seenStamp ?? -1) >= core.collectedBelow && !deletionsWin(row.kind)) return true;
     if (store.get(row.kind as Kind, row.key) !== undefined || row.stamp >= core.collectedBelow) return true;
     return origin === undefined || !hasSeq(origins.seenOf(origin), row.seq);
   });

@@ -189,11 +189,13 @@ export class Observer {
           after.stamp === row.stamp &&
           after.term === row.term,
       );
-    for (const [at, { after }] of changes.entries()) {
+    for (const [at, { before: held, after }] of changes.entries()) {
       if (!isReplicated(after.kind) || isReplaced(after, at)) continue;
       const name = registerName(after);
       const before = newest.get(name);
-      if (before !== undefined && isAbove(before, after) && !isSetAside(gateway, before)) {
+      // A late relay may store an older tombstone where a newer one was collected. The key stays deleted.
+      const staysDeleted = held === undefined && before?.value === null && after.value === null;
+      if (before !== undefined && isAbove(before, after) && !staysDeleted && !isSetAside(gateway, before)) {
         this.problem(`${gateway.name}: a register went back from ${rowText(before)} to ${rowText(after)}`);
       }
       newest.set(name, after);

@@ -2,6 +2,7 @@ import type { Kind } from '../../../state/kinds.ts';
 import type { KeyRow, Row, ScannedRow } from '../../../state/store.ts';
 import type { PageReader, PresentRows } from '../snapshot.ts';
 import { Snapshots } from '../snapshots.ts';
+import { verified } from './checksum.ts';
 import { getSql, pageByIxSql, rangeQuery } from './rows.ts';
 import type { Sql, Statement } from './sql.ts';
 import { RowCache } from '../row-cache.ts';
@@ -67,6 +68,10 @@ export class SqliteConnection implements PresentRows {
     return (this.#tableIndexes = indexes);
   }
 
+  forgetTableIndexes(): void {
+    this.#tableIndexes = undefined;
+  }
+
   set tableIndexes(indexes: number[]) {
     this.#tableIndexes = indexes;
   }
@@ -75,7 +80,8 @@ export class SqliteConnection implements PresentRows {
   get(kind: Kind, key: string, source: SqliteConnection = this): Row | undefined {
     const cached = this.cache.get(kind, key);
     if (cached !== undefined) return cached ?? undefined;
-    const row = source.statement(getSql).get(kind, key) as Row | undefined;
+    const stored = source.statement(getSql).get(kind, key);
+    const row = stored === undefined ? undefined : verified(stored);
     if (row === undefined) this.cache.setMissing(kind, key);
     else this.cache.set(row);
     return row;
@@ -83,11 +89,13 @@ export class SqliteConnection implements PresentRows {
 
   range(kind: Kind, from: string, to: string | undefined, limit?: number): Row[] {
     const { sql, parameters } = rangeQuery(kind, from, to, limit);
-    return this.statement(sql).all(...parameters) as Row[];
+    return this.statement(sql)
+      .all(...parameters)
+      .map(verified);
   }
 
   byIndex(kind: Kind, ix: string, from: string, limit: number): Row[] {
-    return this.statement(pageByIxSql).all(kind, ix, from, limit) as Row[];
+    return this.statement(pageByIxSql).all(kind, ix, from, limit).map(verified);
   }
 
   rowPages(kind: Kind, to: string | undefined): PageReader<ScannedRow> {

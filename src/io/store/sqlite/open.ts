@@ -2,6 +2,9 @@ import { accessSync, closeSync, constants, existsSync, fdatasyncSync, openSync }
 import { dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import Database from 'better-sqlite3';
+import type { Row } from '../../../state/store.ts';
+import { checksumOf, DamagedRowError } from './checksum.ts';
+import { columns } from './rows.ts';
 
 export interface SqliteOptions {
   /** Path of the database file, or `:memory:` for `-dev`. */
@@ -22,7 +25,7 @@ export interface OpenDatabase {
 }
 
 /** Version of the tables below. An older database is migrated, a newer one refused. */
-export const schemaVersion = 3;
+export const schemaVersion = 4;
 
 /** `PRAGMA application_id`: marks the file as Grapevine's ("GRPV"). */
 export const applicationId = 0x47525056;
@@ -62,6 +65,8 @@ const migrations: readonly string[] = [
    ${setAsideTable('conflicts')}`,
   // 2 -> 3: how many other registers an entry wrote. For older entries that is unknown, and taken to be none.
   'ALTER TABLE registers ADD COLUMN beside INTEGER NOT NULL DEFAULT 0;',
+  // 3 -> 4: see `addChecksums`.
+  'ALTER TABLE registers ADD COLUMN checksum INTEGER;',
 ];
 
 /** AUTOINCREMENT: an id is never used again, even when the last row was removed. */
@@ -126,7 +131,7 @@ export function openDatabase(options: SqliteOptions): OpenDatabase {
     db.pragma('foreign_keys = ON');
     db.pragma('cache_size = -16000');
     if (options.isArchive !== true) expectWhole(db, file);
-    migrate(db, version);
+    migrate(db, version, options.isArchive === true);
     // A checkpoint on the other thread may take the lock of writers for a moment.
     db.pragma('busy_timeout = 5000');
     return { file, db, lock };
@@ -244,11 +249,28 @@ function expectWhole(db: Database.Database, file: string): void {
   }
 }
 
-function migrate(db: Database.Database, version: number): void {
+/** Rows from before there were checksums are taken to be sound. */
+function addChecksums(db: Database.Database): void {
+  const page = db.prepare(
+    `SELECT ${columns} FROM registers WHERE (kind, key) > (?, ?) ORDER BY kind, key LIMIT 64`,
+  );
+  const set = db.prepare('UPDATE registers SET checksum = ? WHERE kind = ? AND key = ?');
+  for (
+    let last: (Pick<Row, 'key'> & { readonly kind: number }) | undefined = { kind: -1, key: '' };
+    last !== undefined;
+  ) {
+    const rows = page.all(last.kind, last.key) as Row[];
+    for (const row of rows) set.run(checksumOf(row), row.kind, row.key);
+    last = rows.at(-1);
+  }
+}
+
+function migrate(db: Database.Database, version: number, isArchive: boolean): void {
   // A light agent must be able to start on a full disk.
   if (version === schemaVersion) return;
   db.transaction(() => {
     for (const sql of migrations.slice(version)) db.exec(sql);
+    if (version < 4 && !isArchive) addChecksums(db);
     db.pragma(`application_id = ${applicationId}`);
     db.pragma(`user_version = ${schemaVersion}`);
   })();
@@ -280,6 +302,8 @@ function fatalFamily(error: unknown): FatalFamily | undefined {
 export function fatalDatabaseError(error: unknown): string | undefined {
   const family = fatalFamily(error);
   if (family === undefined) return undefined;
+  if (error instanceof DamagedRowError)
+    return `the database is damaged (${error.message}): start the gateway again, and it repairs itself from its peers`;
   const message = `${advice[family]} (${(error as { code: string }).code})`;
   // A damaged file may have lost acknowledged writes too.
   if (family === 'SQLITE_CORRUPT' || family === 'SQLITE_NOTADB') return message;

@@ -1,10 +1,11 @@
 import type { Kind } from '../../../state/kinds.ts';
 import type { Row } from '../../../state/store.ts';
+import { checksumOf } from './checksum.ts';
 
 // Rows as SQLite gives and takes them.
 
 export const columns =
-  'kind, key, term, timeline, stamp, born, origin, seq, beside, ix, create_index AS createIndex, modify_index AS modifyIndex, value';
+  'kind, key, term, timeline, stamp, born, origin, seq, beside, ix, create_index AS createIndex, modify_index AS modifyIndex, value, checksum';
 
 /** Left to itself, SQLite prefers the primary key, and reads all rows of the kind. */
 export const byIx = 'registers INDEXED BY registers_by_ix';
@@ -28,15 +29,30 @@ export function rangeQuery(kind: Kind, from: string, to: string | undefined, lim
   return { sql, parameters: [kind, from, to, limit].filter((each) => each !== undefined) };
 }
 
-export const putSql = `INSERT INTO registers (kind, key, term, timeline, stamp, born, origin, seq, beside, ix, create_index, modify_index, value)
-  VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (kind, key) DO UPDATE SET
+export const putSql = `INSERT INTO registers (kind, key, term, timeline, stamp, born, origin, seq, beside, ix, create_index, modify_index, value, checksum)
+  VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (kind, key) DO UPDATE SET
   term = excluded.term, timeline = excluded.timeline, stamp = excluded.stamp, born = excluded.born,
   origin = excluded.origin, seq = excluded.seq, beside = excluded.beside, ix = excluded.ix,
-  create_index = excluded.create_index, modify_index = excluded.modify_index, value = excluded.value`;
+  create_index = excluded.create_index, modify_index = excluded.modify_index, value = excluded.value, checksum = excluded.checksum`;
 
 export function putParameters(row: Row, value: Uint8Array | null): unknown[] {
   const { kind, key, term, timeline, stamp, born, origin, seq, beside, ix, createIndex, modifyIndex } = row;
-  return [kind, key, term, timeline, stamp, born, origin, seq, beside, ix, createIndex, modifyIndex, value];
+  return [
+    kind,
+    key,
+    term,
+    timeline,
+    stamp,
+    born,
+    origin,
+    seq,
+    beside,
+    ix,
+    createIndex,
+    modifyIndex,
+    value,
+    checksumOf(row),
+  ];
 }
 
 /** V8 keeps up to 64 bytes on its heap, and gives them memory of their own when SQLite looks at them. A copy costs less. */

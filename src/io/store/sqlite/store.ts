@@ -17,6 +17,8 @@ import { KeyRecorders } from '../key-recorders.ts';
 import { RegisterMap } from '../register-map.ts';
 import type { StoreSnapshot } from '../snapshot.ts';
 import type { Sql, Statement } from './sql.ts';
+import { verified } from './checksum.ts';
+import { damagedRows, keepSoundRows } from './damage.ts';
 import { SqliteConnection } from './connection.ts';
 import { SqliteFile } from './file.ts';
 import { byIx, columns, offHeap, pageBytes, pagesPerWrite, putParameters, putSql } from './rows.ts';
@@ -95,7 +97,7 @@ export class SqliteStore implements Store {
   byIndex(kind: Kind, ix: string): Iterable<Row> {
     if (this.#flushed !== undefined) return [...this.#flushed.byIndex(kind, ix)];
     const sql = `SELECT ${columns} FROM ${byIx} WHERE kind = ? AND ix = ? ORDER BY key`;
-    return this.#afterWrites(sql).all(kind, ix) as Row[];
+    return this.#afterWrites(sql).all(kind, ix).map(verified);
   }
 
   liveKeysByIndex(kind: Kind, ix: string): readonly string[] {
@@ -113,7 +115,7 @@ export class SqliteStore implements Store {
 
   indexed(kind: Kind): Iterable<Row> {
     const sql = `SELECT ${columns} FROM ${byIx} WHERE kind = ? AND ix IS NOT NULL`;
-    const present = this.#afterWrites(sql).all(kind) as Row[];
+    const present = this.#afterWrites(sql).all(kind).map(verified);
     return this.#flushed?.indexed(kind, present) ?? present;
   }
 
@@ -136,9 +138,9 @@ export class SqliteStore implements Store {
     return Math.max(held ?? 0, Number(this.getMeta(`head-seq:${origin}`) ?? 0));
   }
 
-  byDots(origin: number, fromSeq: number, toSeq: number): Iterable<Row> {
+  *byDots(origin: number, fromSeq: number, toSeq: number): Iterable<Row> {
     const sql = `SELECT ${columns} FROM registers WHERE origin = ? AND seq BETWEEN ? AND ? AND origin > 0 ORDER BY seq DESC`;
-    return this.#afterWrites(sql).iterate(origin, fromSeq, toSeq) as IterableIterator<Row>;
+    for (const row of this.#afterWrites(sql).iterate(origin, fromSeq, toSeq)) yield verified(row);
   }
 
   origins(): readonly OriginRow[] {
@@ -340,6 +342,18 @@ export class SqliteStore implements Store {
   removeSetAside(table: SetAsideTable, id: number): void {
     this.#beginWrite();
     this.#sideTables.removeSetAside(table, id);
+  }
+
+  /** Reads all rows, and returns those that do not fit their checksums. */
+  damagedRows(): readonly Row[] {
+    return damagedRows(this.#db);
+  }
+
+  /** To be called before anything else reads registers. */
+  removeDamagedRows(): void {
+    this.#beginWrite();
+    keepSoundRows(this.#db);
+    this.#connection.forgetTableIndexes();
   }
 
   /** Copies the database as it is now to a file, while it is in use. Resolves when the copy is complete. */

@@ -1,0 +1,33 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, test } from '@jest/globals';
+import Database from 'better-sqlite3';
+import { SqliteStore } from '../../../src/io/store/sqlite/store.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import { Machine, put } from '../../node/machine.ts';
+
+test.each([
+  "value = x'00'",
+  'value = NULL',
+  'stamp = stamp + 2',
+  'term = 9',
+  'seq = 77',
+  "ix = 'x'",
+  "key = 'bb'",
+])('a row with %s is never read, and is removed alone', (damage) => {
+  const directory = mkdtempSync(join(tmpdir(), 'damage-'));
+  const file = join(directory, 'db');
+  const machine = new Machine(new SqliteStore({ file }));
+  for (const key of ['a', 'b', 'c']) machine.do(put(key, key));
+  machine.store.close();
+  new Database(file).exec(`UPDATE registers SET ${damage} WHERE key = 'b'`).close();
+  const store = new SqliteStore({ file });
+  const keys = (): string[] => [...store.range(Kind.kv, '', undefined)].map(({ key }) => key);
+  expect(keys).toThrow('does not fit its checksum');
+  expect(store.damagedRows()).toHaveLength(1);
+  store.transact(() => store.removeDamagedRows());
+  expect([keys(), store.damagedRows()]).toEqual([['a', 'c'], []]);
+  store.close();
+  rmSync(directory, { recursive: true });
+});
