@@ -10,6 +10,7 @@ import { renderProblems } from '../../compat/config/problems.ts';
 import { keysForRestart, reloaded } from '../../compat/config/reload.ts';
 import { EventLog, eventsTopic } from '../../compat/events/event-log.ts';
 import type { RouteContext } from '../../compat/routes/context.ts';
+import { RestoreAtOwner } from '../../compat/snapshot/restore-at-owner.ts';
 import { Snapshots } from '../../compat/snapshot/snapshots.ts';
 import { BodyStore } from '../../compat/http/body-store.ts';
 import { KeyChanges } from '../../compat/watch/key-changes.ts';
@@ -297,6 +298,18 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     sharing,
     elsewhere: () => migration.datacentersElsewhere(),
   });
+  const snapshots = new RestoreAtOwner(
+    fleet,
+    new Snapshots({
+      backup: (file) => store.backup(file),
+      directory: snapshotDirectory(config),
+      gateway,
+      highestIndex: () => replica.highestIndex,
+      propose: agent.propose,
+      nowMs: Date.now,
+      view: store,
+    }),
+  );
   const context: RouteContext = {
     view: store,
     gateway,
@@ -323,15 +336,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     },
     preparedQueries,
     events,
-    snapshots: new Snapshots({
-      backup: (file) => store.backup(file),
-      directory: snapshotDirectory(config),
-      gateway,
-      highestIndex: () => replica.highestIndex,
-      propose: agent.propose,
-      nowMs: Date.now,
-      view: store,
-    }),
+    snapshots,
     scheduler,
     mirrorDigest,
     agent: agent.port,
@@ -368,6 +373,8 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   });
   // A gateway that had peers logs nothing before it has heard from one of them.
   loop.start();
+  // Before any client can renew a session: one without a timer counts as expired.
+  sessionExpiry.start();
   try {
     // First of all, so that no registration meets an agent that has not read what it holds.
     await agent.start();
@@ -395,6 +402,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     });
   } catch (error) {
     stopMetrics();
+    sessionExpiry.stop();
     lightAgents.stop();
     sharing.stop();
     acl.stop();
@@ -416,12 +424,12 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       );
       return (await forwarded).answer(body);
     },
+    restore: (body) => snapshots.serve(body),
     sealingKey: acl.sealingKey,
     share: sharing.serve,
     migration: (body, from) => migration.serve(body, from),
   });
   const stopJoining = joinFleet({ config, fleet, store, log, onExhausted: options.onFatal });
-  sessionExpiry.start();
   watches.replace(config.watches);
   const stopHousekeeping = startHousekeeping({
     loop,

@@ -43,7 +43,7 @@ export interface FleetParts {
 /** What other gateways ask of this one's process; to be had once its other parts are there. */
 export type Services = Pick<
   ConstructorParameters<typeof PeerServices>[0],
-  'onEvent' | 'renewSession' | 'http' | 'migration' | 'sealingKey' | 'share'
+  'onEvent' | 'renewSession' | 'http' | 'migration' | 'sealingKey' | 'share' | 'restore'
 >;
 
 export interface Fleet extends RunningFleet {
@@ -73,6 +73,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     renewSession: (id) => late?.renewSession(id) ?? served.then((all) => all.renewSession(id)),
     sealingKey: (body, from) => late?.sealingKey?.(body, from),
     share: (body, pool) => late?.share?.(body, pool) ?? Promise.reject(new Error('not ready yet')),
+    restore: (body) => late?.restore?.(body),
     wanRelay: (body) => relay?.(body),
     http: (body) => {
       const http = late?.http;

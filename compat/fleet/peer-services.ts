@@ -30,6 +30,8 @@ export interface PeerServicesOptions {
   readonly migration?: (body: Uint8Array, from: string) => Promise<Uint8Array>;
   /** Answers a follower in another datacenter, or a gateway of this one that needs a copy to catch up. */
   readonly share?: (body: Uint8Array, pool: Called['pool']) => Promise<Uint8Array>;
+  /** Takes a part of an archive that is to be restored. */
+  readonly restore?: (body: Uint8Array) => Promise<Uint8Array> | undefined;
   /** Answers a gateway that is not in the WAN pool. */
   readonly wanRelay?: (body: Uint8Array) => Promise<Uint8Array> | undefined;
   /** Answers a server that asks for a key to the secrets of access control lists. */
@@ -115,6 +117,11 @@ export class PeerServices {
       }
       case 'share':
         return this.#options.share?.(body, pool) ?? Promise.reject(new Error('it shares nothing'));
+      case 'restore':
+        return (
+          (pool === 'lan' ? this.#options.restore?.(body) : undefined) ??
+          Promise.reject(new Error('it takes no archive now'))
+        );
       case 'wan-relay': {
         const reply = pool === 'lan' ? this.#options.wanRelay?.(body) : undefined;
         return reply ?? Promise.reject(new Error('it is not in the WAN pool'));

@@ -132,7 +132,8 @@ export type CallService =
   | 'migration'
   | 'sealing-key'
   | 'share'
-  | 'wan-relay';
+  | 'wan-relay'
+  | 'restore';
 
 export type RpcMessage =
   | Forward
@@ -200,7 +201,17 @@ export const rpcVariants = {
     struct<Omit<Call, 'kind'>>({
       id,
       from,
-      service: oneOf('keyring', 'event', 'session', 'http', 'migration', 'sealing-key', 'share', 'wan-relay'),
+      service: oneOf(
+        'keyring',
+        'event',
+        'session',
+        'http',
+        'migration',
+        'sealing-key',
+        'share',
+        'wan-relay',
+        'restore',
+      ),
       body,
     }),
   ],
