@@ -128,9 +128,11 @@ export class Consul implements Requester {
       await this.#turn(question.blocksMs === undefined ? priority : 'background', signal);
       onSend?.();
       const answer = await link.ask({ ...question, isOwn: true, staysAtAddress });
-      if (answer.kind !== 'answer' || attempt >= limitedAttempts || signal?.aborted === true) return answer;
+      if (answer.kind !== 'answer') return answer;
       const retry = judgeAttempt(answer);
       if (!retry.retry || retry.limited !== true) return answer;
+      this.#shared.budget.yieldToClients();
+      if (attempt >= limitedAttempts || signal?.aborted === true) return answer;
       const waitMs = Math.max(
         retry.notBeforeMs,
         backoffMs(attempt - 1, backoffs.background, gateway.random()),

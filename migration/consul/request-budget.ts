@@ -12,6 +12,11 @@ export type BudgetQueue = 'step' | 'replication' | 'background';
 const savedSeconds = 0.05;
 const burstMin = 2;
 
+/** The gap between requests while Consul limits its rate: it doubles with each refusal, and halves after each calm period. */
+const [gapMsMin, gapMsMax, calmMs] = [25, 1000, 30_000];
+/** Requests that were sent together are refused together, and count as one refusal. */
+const sameRefusalMs = 250;
+
 /**
  * Enforces `migration.limits.requests_per_second`. Requests of steps go first. The other two queues take turns, so that neither
  * starves the other.
@@ -28,6 +33,8 @@ export class RequestBudget {
   };
   #turn: readonly BudgetQueue[] = ['replication', 'background'];
   #isServing = false;
+  #refused = { atMs: -Infinity, gapMs: 0 };
+  #nextTurnMs = 0;
 
   constructor(
     { clock, monoMs }: { readonly clock: Clock; readonly monoMs: () => number },
@@ -39,8 +46,32 @@ export class RequestBudget {
     this.#bucket = new TokenBucket(perSecond, Math.max(burstMin, perSecond * savedSeconds), monoMs());
   }
 
+  /**
+   * To be called when Consul refuses a request for its rate limit. That limit is shared with clients, whose renewals must not
+   * fail, so requests that no step waits for slow down.
+   */
+  yieldToClients(): void {
+    const atMs = this.#monoMs();
+    if (atMs - this.#refused.atMs < sameRefusalMs) return;
+    this.#refused = { atMs, gapMs: Math.min(Math.max(2 * this.#gapMs, gapMsMin), gapMsMax) };
+  }
+
+  get #gapMs(): number {
+    const { atMs, gapMs } = this.#refused;
+    const now = gapMs === 0 ? 0 : gapMs / 2 ** Math.floor((this.#monoMs() - atMs) / calmMs);
+    return now < gapMsMin ? 0 : now;
+  }
+
   /** Resolves when one request may be sent, or when the signal aborts. Undefined: it may be sent now. */
   take(queue: BudgetQueue, signal: AbortSignal | undefined): Promise<void> | undefined {
+    const gapMs = queue === 'step' ? 0 : this.#gapMs;
+    if (gapMs === 0) return this.#inQueue(queue, signal);
+    const waitMs = Math.max(0, this.#nextTurnMs - this.#monoMs());
+    this.#nextTurnMs = this.#monoMs() + waitMs + gapMs;
+    return this.#clock.sleep(waitMs, signal).then(() => this.#inQueue(queue, signal));
+  }
+
+  #inQueue(queue: BudgetQueue, signal: AbortSignal | undefined): Promise<void> | undefined {
     if (signal?.aborted === true) return undefined;
     if (!this.#isServing && this.#bucket.tryTake(1, this.#monoMs())) return undefined;
     return new Promise((resolve) => {
