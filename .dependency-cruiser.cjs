@@ -31,7 +31,7 @@ module.exports = {
       from: { path: pure },
       to: {
         dependencyTypes: ['npm', 'npm-dev', 'npm-optional', 'npm-peer'],
-        pathNot: 'node_modules/(@msgpack/msgpack|lossless-json|re2js)/',
+        pathNot: 'node_modules/(@msgpack/msgpack|re2js|zod)/',
       },
     },
     {

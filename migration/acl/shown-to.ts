@@ -71,7 +71,10 @@ const forms: Partial<Record<MigrationQuestion | MigrationOrder, (body: never, ca
   }),
 };
 
-const namesServices = (text: string): boolean => text.includes('refuses the name in a URL');
+/** Whether a problem of replication names services or keys, some of which the caller may not read. */
+function hidesIn(problem: string, caller: Caller): boolean {
+  return /refuses the (name in a URL|value of)/.test(problem) && !readsEverything(caller);
+}
 
 function withoutNames(text: string): string {
   return text.replaceAll(/"(?:[^"\\]|\\.)*"/g, hidden);
@@ -120,9 +123,7 @@ function statusShown(gateway: GatewayStatus, caller: Caller): GatewayStatus {
   const shown = (side: Replication): Replication => ({
     ...side,
     ...(side.uncopied && { uncopied: { ...side.uncopied, some: seen(side.uncopied.some) } }),
-    ...(side.problem &&
-      namesServices(side.problem) &&
-      !readsCatalog(caller) && { problem: withoutNames(side.problem) }),
+    ...(side.problem && hidesIn(side.problem, caller) && { problem: withoutNames(side.problem) }),
   });
   const status = {
     ...gateway.status,
@@ -147,7 +148,7 @@ function gatesShown(gates: readonly Gate[], caller: Caller): readonly Gate[] {
       .filter((key) => !sees(caller, key))
       .reduce(
         (text, key) => text.replaceAll(JSON.stringify(key), hidden),
-        (namesCatalog || namesServices(gate.detail)) && !readsCatalog(caller)
+        (namesCatalog && !readsCatalog(caller)) || hidesIn(gate.detail, caller)
           ? withoutNames(gate.detail)
           : gate.detail,
       ),

@@ -212,7 +212,7 @@ async function needsOf(
   for (const { state, detail } of [judgeDatacenter(fit), judgeEdition(fit)])
     if (state === 'red') needs.push({ phase: 'mirror', what: detail });
   if (locks > 0) {
-    const what = `${plural(locks, 'lock')} held by a session (held-lock): each holder must use a gateway by then, and keeps its lock`;
+    const what = `${plural(locks, 'lock')} held by a session (held-lock): each holder must use a gateway by then. The cutover keeps these locks, but a swap of the holder's host does not`;
     needs.push({ phase: 'cutover', what });
   }
   if (!acl || isTrial(context)) return needs;

@@ -123,7 +123,7 @@ export class GroupPeers {
     let stop = (): void => undefined;
     const keys = new Promise<void>((resolve) => {
       if (hasKeys()) resolve();
-      else stop = gateway.onCommit(() => void (hasKeys() && resolve()));
+      else stop = gateway.onCommit(() => (hasKeys() ? resolve() : undefined));
     });
     const needsLog = paths.some(({ stamp }) => stamp === null);
     const log = needsLog ? gateway.untilSeen(head.origin, head.seq, awaitedMsMax) : undefined;

@@ -1,3 +1,5 @@
+import { escapeControls } from '../../../src/kernel/escape-controls.ts';
+
 /** `41,203`. The first call of `toLocaleString` would hold the event loop for 10 ms. */
 export function count(value: number): string {
   return String(Math.round(value)).replace(/\B(?=(\d{3})+$)/g, ',');
@@ -39,7 +41,9 @@ export function percent(share: number): string {
 }
 
 /** A text for a terminal, of one line or many. It may contain what somebody else wrote, such as a reason or the name of a key. */
-export { escapeControls as terminalText } from '../../../src/kernel/escape-controls.ts';
+export function terminalText(text: string): string {
+  return escapeControls(text);
+}
 
 /** A key for a terminal: in quotes, with control characters escaped, when it has spaces or such characters. */
 export function shownKey(key: string): string {

@@ -60,11 +60,17 @@ export function openReportFacts(
 ): (prefix: string) => Promise<ReadonlyMap<string, GatewayFacts>> {
   const { gateway, phases, copier } = context;
 
-  const copyTroubles = (): string[] =>
+  /** Trouble with the catalog does not concern the keys below a prefix. */
+  const copyTroubles = (asked: string): string[] =>
     phases.rules.flatMap(({ of, prefix }) => {
       const problem = parts.tail?.progress(of, prefix)?.problem;
-      if (problem === undefined) return [];
-      return [`${of} ${JSON.stringify(prefix)}: ${problem}`.slice(0, problemLengthMax)];
+      if (problem === undefined || (of === 'catalog' && asked !== '')) return [];
+      // A report is shown to tokens that may not read the services.
+      const shown = problem.replace(
+        /(in a URL): .*?\. Rename/s,
+        '$1 ("grapevine migrate status" names them). Rename',
+      );
+      return [`${of} ${JSON.stringify(prefix)}: ${shown}`.slice(0, problemLengthMax)];
     });
   const keysBelow = (prefix: string): number =>
     phases.rules
@@ -81,7 +87,7 @@ export function openReportFacts(
       lagP99Ms: copier.isHere ? parts.lags.p99Ms(startMs) : null,
       heldLocks: copier.isHere ? locksBelow(context.gateway.view, prefix).length : null,
       keys: copier.isHere ? keysBelow(prefix) : null,
-      copyTroubles: copier.isHere ? copyTroubles() : null,
+      copyTroubles: copier.isHere ? copyTroubles(prefix) : null,
       usedEndpoints: Object.fromEntries(refused.map(([path, calls]) => [path, calls - (before[path] ?? 0)])),
       quarantined: parts.reverse.state(prefix)?.quarantined ?? 0,
       bypass: parts.bypass.bypass(prefix, startMs).count,

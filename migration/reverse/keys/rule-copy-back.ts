@@ -87,6 +87,8 @@ export class RuleCopyBack {
   #problem: string | undefined;
   /** Keys that are left out, because Consul takes no request that names them. */
   readonly #unnameable = new Set<string>();
+  /** Keys whose present value Consul refuses for its size. They block a rollback, but no other key. */
+  readonly #oversized = new Set<string>();
   #uncopied = countUncopied([]);
   /** Consul has everything that was written or deleted here up to this index. */
   replicatedThrough = 0;
@@ -145,7 +147,7 @@ export class RuleCopyBack {
 
   /** Whether nothing is left to be copied, and all locks are where they belong, as far as is known. */
   get drained(): boolean {
-    return this.#swept && this.#queue.size === 0 && this.locks.isSettled;
+    return this.#swept && this.#queue.size === 0 && this.#oversized.size === 0 && this.locks.isSettled;
   }
 
   get lagMs(): number {
@@ -159,9 +161,18 @@ export class RuleCopyBack {
       pending: this.#queue.size,
       lagMs: this.lagMs,
       lost: this.#lost,
-      problem: this.#problem,
+      problem: this.#problem ?? this.#oversizedProblem,
       uncopied: this.#uncopied,
     };
+  }
+
+  get #oversizedProblem(): string | undefined {
+    if (this.#oversized.size === 0) return undefined;
+    const names = [...this.#oversized].slice(0, 5).map((key) => JSON.stringify(key));
+    return (
+      `Consul refuses the value of ${names.join(', ')}${this.#oversized.size > 5 ? ' and more keys' : ''} as too large. ` +
+      'Write a smaller value, or raise limits.kv_max_value_size at Consul and write the key again'
+    );
   }
 
   /** For `migrate status`. */
@@ -177,7 +188,7 @@ export class RuleCopyBack {
       unnameable: this.#unnameable.size,
       locks: this.locks.status,
       rollback: this.#lost ? 'disabled: too many keys wait for reverse replication' : 'possible',
-      problem: this.#problem ?? null,
+      problem: this.#problem ?? this.#oversizedProblem ?? null,
     };
   }
 
@@ -344,6 +355,7 @@ export class RuleCopyBack {
     const changes: Change[] = [];
     const unwritten: string[] = [];
     for (const key of keys) {
+      this.#oversized.delete(key);
       if (!isOwn(key) || store.isContested(key) || this.#unnameable.has(key)) continue;
       const value = gateway.view.get(Kind.kv, key)?.value;
       const content = value ? decodeKv(value) : null;
@@ -413,7 +425,18 @@ export class RuleCopyBack {
       index: store.progress(prefix),
       id,
     };
-    return this.#finish(writes, await writeTogether(consul, termCheck, progress, writes));
+    const outcome = await writeTogether(consul, termCheck, progress, writes);
+    if (outcome.kind !== 'too-large') return this.#finish(writes, outcome);
+    // Consul's txn_max_req_len is below its default.
+    await store.write(dropBatch(prefix));
+    if (writes.length > 1) {
+      const half = Math.ceil(writes.length / 2);
+      return (
+        (await this.#write(termCheck, writes.slice(0, half))) && this.#write(termCheck, writes.slice(half))
+      );
+    }
+    if (!first?.content || first.ops !== undefined) return this.#finish(writes, outcome);
+    return this.#finish(writes, await writeLarge(consul, termCheck, { ...first, content: first.content }));
   }
 
   /** @throws Trouble where nothing was written: the keys go back into the queue */
@@ -429,6 +452,7 @@ export class RuleCopyBack {
         dropBatch(prefix),
       );
       this.#ownIndex = Math.max(this.#ownIndex, ...outcome.indexes.values());
+      for (const { key } of writes) this.#oversized.delete(key);
       this.locks.written(writes);
       this.#countWrites(writes);
       return true;
@@ -455,6 +479,13 @@ export class RuleCopyBack {
         // A URL never could name them, and now no transaction may.
         for (const { key } of writes) if (writes.length === 1 || !isPathSafe(key)) this.#leaveOut(key);
         throw new Trouble('Consul refuses the name of one of the keys: the others are sent without it');
+      case 'too-large':
+        for (const { key, ops } of writes) {
+          this.#oversized.add(key);
+          if (ops !== undefined)
+            this.locks.refused(key, 'its value does not fit into a transaction of Consul');
+        }
+        return true;
       case 'trouble':
         throw new Trouble(outcome.why);
     }

@@ -34,6 +34,7 @@ export interface ProgressWrite {
  * - `term-changed`: the term key had another index, and nothing was written;
  * - `source-changed`: the progress key had another index, and nothing was written;
  * - `unnameable`: Consul takes no request that names one of the keys, and nothing was written;
+ * - `too-large`: the request exceeds a limit of Consul, and nothing was written;
  * - `trouble`: nothing was written;
  * - `unknown`: it may have been written.
  */
@@ -41,7 +42,7 @@ export type WriteOutcome =
   | { readonly kind: 'done'; readonly indexes: ReadonlyMap<string, number>; readonly progress: number }
   | { readonly kind: 'changed'; readonly keys: readonly string[] }
   | { readonly kind: 'lock-refused'; readonly reasons: ReadonlyMap<string, string> }
-  | { readonly kind: 'term-changed' | 'source-changed' | 'unnameable' }
+  | { readonly kind: 'term-changed' | 'source-changed' | 'unnameable' | 'too-large' }
   | Failure;
 
 type Failure = { readonly kind: 'unknown' | 'trouble'; readonly why: string };
@@ -84,6 +85,7 @@ export async function writeTogether(
   const answer = await consul.txn(body);
   if (answer.kind !== 'answer') return unanswered(answer);
   const { said } = answer;
+  if (answer.status === 413) return { kind: 'too-large' };
   if (isNameRefusal(answer.status, answer.text)) return { kind: 'unnameable' };
   if (said.kind === 'other') return refused(answer);
   if (said.kind === 'failed') {
@@ -123,14 +125,15 @@ export async function writeLarge(
   termCheck: IndexCheck,
   { key, content, index }: Write & { readonly content: Content },
 ): Promise<WriteOutcome> {
-  if (!isPathSafe(key))
-    return { kind: 'trouble', why: 'its key fits in no URL, and its value in no transaction' };
+  // The key fits in no URL, and the value in no transaction.
+  if (!isPathSafe(key)) return { kind: 'too-large' };
   const term = await consul.readKey(termCheck.key);
   if (term.kind === 'trouble') return { kind: 'trouble', why: term.why };
   if (term.kind === 'absent' || term.entry.modifyIndex !== termCheck.index) return { kind: 'term-changed' };
   const path = `/v1/kv/${encodeKeyPath(key)}?cas=${index}&flags=${content.flags}`;
   const answer = await consul.ask({ method: 'PUT', path, body: content.value });
   if (answer.kind !== 'answer') return unanswered(answer);
+  if (answer.status === 413) return { kind: 'too-large' };
   if (answer.status !== 200) return refused(answer);
   if (answer.body.toString().trim() === 'false') return { kind: 'changed', keys: [key] };
   const written = await consul.readKey(key);

@@ -68,7 +68,7 @@ const requests: Readonly<Record<string, readonly { readonly rest?: string; reado
   'PUT migration/host': [{ body: { node: secrets.node } }],
 };
 /** No endpoint accepts this, so a caller that passes the permission check changes nothing. */
-const invalid = [{ body: { reason: 1, Name: 1, Prefix: 1, IDs: 1, Tokens: 1 } }];
+const invalid: (typeof requests)[string] = [{ body: { reason: 1, Name: 1, Prefix: 1, IDs: 1, Tokens: 1 } }];
 
 /** The tokens of these endpoints are in their bodies. The last `describe` covers them. */
 const hostMessages = ['PUT agents/attach', 'PUT agents/heartbeat', 'PUT agents/leave'];
@@ -78,8 +78,7 @@ async function ask(url: string, endpoint: string, token: string): Promise<readon
   const [method = '', path] = endpoint.split(' ');
   const client = new FleetClient(url, token === '' ? {} : { token });
   const answers: FleetAnswer[] = [];
-  for (const { rest = '', body } of requests[endpoint] ??
-    (method === 'GET' ? [{}] : (invalid as (typeof requests)[string])))
+  for (const { rest = '', body } of requests[endpoint] ?? (method === 'GET' ? [{}] : invalid))
     answers.push(await client.ask(method, `${base}${path}${rest}`, body && JSON.stringify(body)));
   client.close();
   return answers;
