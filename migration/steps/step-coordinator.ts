@@ -72,6 +72,17 @@ type Change =
   | { readonly rule: PhaseRule; readonly heldMs: number | null }
   | { readonly calledOff: string; readonly heldMs: number | null };
 
+const stageTexts: Readonly<Record<MoveStage, string>> = {
+  prepare: 'preparing',
+  hold: 'pausing writes',
+  compare: 'comparing with Consul',
+  heads: 'waiting until every gateway has all writes',
+  fence: 'blocking late writes at Consul',
+  step: 'storing the new phase',
+  done: 'resuming writes',
+  'called-off': 'resuming writes',
+};
+
 /** How long a step waits for the keeper, milliseconds. Consul may be down. */
 const keeperMs = 2000;
 /** How much faster the clock of one machine may go than that of another. Guess, far above what they do. */
@@ -242,8 +253,8 @@ export class StepCoordinator {
       return { calledOff: outcome.why, heldMs };
     }
     if (outcome.kind !== 'moved') {
-      this.#lastMove = `aborted at ${outcome.at}: ${outcome.why}`;
-      const calledOff = `aborted (${outcome.at}): ${outcome.why}. Writes continue in phase ${before.phase} as before`;
+      this.#lastMove = `aborted while ${stageTexts[outcome.at]}: ${outcome.why}`;
+      const calledOff = `aborted while ${stageTexts[outcome.at]}: ${outcome.why}. Writes continue in phase ${before.phase} as before`;
       return { calledOff, heldMs };
     }
     this.#lastMove = `to ${to}, writes were paused for ${heldMs} ms`;

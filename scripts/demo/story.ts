@@ -237,7 +237,7 @@ Everything keeps running until you press Ctrl-C.
       if (code === 0) return output;
       // On a busy machine a step may abort itself, or a gateway be late. An operator would run the command again, too.
       check(
-        attempt < attemptsMax && /aborted \(|leader.* changed|not every gateway has applied/.test(output),
+        attempt < attemptsMax && /aborted while|leader.* changed|not every gateway has applied/.test(output),
         output,
       );
     }

@@ -1,3 +1,8 @@
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { connect, type AddressInfo } from 'node:net';
+import { pipeline } from 'node:stream';
+import { createServer, type Server } from 'node:tls';
 import { randomUUID } from 'node:crypto';
 import { runCommand, type CommandResult } from '../../support/agent-process.ts';
 import { TestAuthority } from '../../support/certificates.ts';
@@ -60,6 +65,7 @@ export class MigrationDay {
   balancer!: Balancer;
   readonly #authority = new TestAuthority();
   readonly #hosts: ConsulHost[] = [];
+  #tlsFront: Server | undefined;
 
   async start(): Promise<void> {
     const { root, host, migration } = this.tokens;
@@ -96,6 +102,15 @@ export class MigrationDay {
         },
       },
     });
+    // The hosts have verify_outgoing, and the gateways of this fleet speak plain HTTP.
+    const pair = { cert: readFileSync(certFile), key: readFileSync(keyFile) };
+    const front = createServer(pair, (socket) => {
+      const behind = connect(this.fleet.gateway('g1').agent.httpPort, '127.0.0.1');
+      pipeline(socket, behind, socket, () => undefined);
+    });
+    this.#tlsFront = front;
+    await once(front.listen(0, '127.0.0.1'), 'listening');
+    const gatewayUrl = `https://127.0.0.1:${(front.address() as AddressInfo).port}`;
     await Promise.all(
       ['web-1', 'web-2'].map(async (name) => {
         const config = {
@@ -104,7 +119,7 @@ export class MigrationDay {
           acl: { ...acl, tokens: { agent: host } },
           services: [{ name: 'web', port: 80, token: host, check: { ttl: '1h', status: 'passing' } }],
         };
-        this.#hosts.push(await startConsulHost(first.agent, this.fleet.gateway('g1').agent.url, config));
+        this.#hosts.push(await startConsulHost(first.agent, gatewayUrl, config));
       }),
     );
   }
@@ -145,6 +160,7 @@ export class MigrationDay {
 
   async close(): Promise<void> {
     this.balancer?.close();
+    this.#tlsFront?.close();
     await Promise.all(this.#hosts.map((host) => host.stop()));
     await this.fleet?.close();
     await Promise.all(this.consul?.servers.map(({ agent }) => agent.kill()) ?? []);
