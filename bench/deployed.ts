@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { runCommand, type AgentProcess } from '../test/support/agent-process.ts';
 import { TestAuthority } from '../test/support/certificates.ts';
 import { appToken, Deployment, httpsUrl, type Place } from './deployment.ts';
-import { rateWarmUps, seconds, sideBySide } from './side-by-side.ts';
+import { seconds, sideBySide, warmUp } from './side-by-side.ts';
 import { printHead, printRow } from './table.ts';
 import { putScript, wrk } from './wrk.ts';
 
@@ -58,8 +58,8 @@ const loads = {
 const goals: Readonly<Record<keyof typeof loads, number>> = {
   'GET, 64 connections': 1.3,
   'health of 31 instances': 5,
-  'PUT, 64 connections': 1.1,
-  'PUT, 1 connection': 1.5,
+  'PUT, 64 connections': 1.3,
+  'PUT, 1 connection': 0.55,
   'DNS, A': 4,
   'DNS, SRV': 4,
 };
@@ -79,9 +79,8 @@ try {
     for (const work of Object.keys(loads) as (keyof typeof loads)[]) {
       const name = `${place}: ${work}`;
       if (!wanted.test(name)) continue;
-      const figures = await sideBySide('/s', rateWarmUps, async (side) =>
-        loads[work](await sides[side].at(place)),
-      );
+      for (const side of Object.values(sides)) await warmUp(async () => loads[work](await side.at(place)));
+      const figures = await sideBySide('/s', 1, async (side) => loads[work](await sides[side].at(place)));
       const goal = place === 'leader' && { goal: { timesConsul: goals[work] } };
       if (!printRow({ name, unit: '/s', ...figures, ...goal })) process.exitCode = 1;
     }

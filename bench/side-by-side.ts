@@ -10,6 +10,19 @@ export const rateWarmUps = Math.ceil(3 / seconds);
 
 export type Side = 'gateway' | 'consul';
 
+/** A rate is steady once a round gains less than this share on the best one before it. */
+const [gainMax, steadyRoundsMax] = [0.03, 20];
+
+/** Runs a load until its rate no longer rises. */
+export async function warmUp(rate: () => Promise<number>): Promise<void> {
+  let [best, steady] = [0, 0];
+  for (let round = 0; round < steadyRoundsMax && steady < 2; round++) {
+    const present = await rate();
+    steady = present > best * (1 + gainMax) ? 0 : steady + 1;
+    best = Math.max(best, present);
+  }
+}
+
 /** Measures both sides in turns. */
 export async function sideBySide(
   unit: Row['unit'],

@@ -95,9 +95,7 @@ export async function changeBothSides(
       limitMs,
     });
     if (fared.failed > 0)
-      console.log(
-        `${fleet.name} in ${region}: ${fared.failed} of ${count} writes failed, first: ${fared.failure}`,
-      );
+      console.log(`${fleet.name} in ${region}: ${fared.failed} of ${count} writes failed: ${fared.failure}`);
     return fared.succeeded;
   };
   const others = regions.filter((region) => region !== cutOff);

@@ -95,7 +95,7 @@ const handlers: Handlers = {
       await sleep(everyMs);
     }
     await Promise.all(running);
-    return { succeeded: tookMs.length, failed: failures.length, tookMs, failure: failures[0] ?? '' };
+    return { succeeded: tookMs.length, failed: failures.length, tookMs, failure: causesOf(failures) };
   },
   async fill({ server, prefix, count, atOnce, limitMs }) {
     const tally = new Tally();
@@ -164,8 +164,7 @@ const handlers: Handlers = {
 /** Counts what becomes of requests. */
 class Tally {
   #succeeded = 0;
-  #failed = 0;
-  #failure = '';
+  readonly #failures: string[] = [];
   readonly #tookMs: number[] = [];
 
   succeeded(tookMs: number): void {
@@ -174,11 +173,16 @@ class Tally {
   }
 
   failed(why: string): void {
-    if (this.#failed++ === 0) this.#failure = why;
+    this.#failures.push(why);
   }
 
   result(): Outcomes {
-    return { succeeded: this.#succeeded, failed: this.#failed, tookMs: this.#tookMs, failure: this.#failure };
+    return {
+      succeeded: this.#succeeded,
+      failed: this.#failures.length,
+      tookMs: this.#tookMs,
+      failure: causesOf(this.#failures),
+    };
   }
 }
 
@@ -210,6 +214,13 @@ async function put(server: Server, key: string, value: string): Promise<void> {
 
 function isTrue({ status, body }: Answer): boolean {
   return status === 200 && body.trim() === 'true';
+}
+
+/** Each cause once, with how often it occurred. */
+function causesOf(failures: readonly string[]): string {
+  const counts = new Map<string, number>();
+  for (const cause of failures) counts.set(cause, (counts.get(cause) ?? 0) + 1);
+  return [...counts].map(([cause, count]) => `${count} times ${cause}`).join('; ');
 }
 
 function failed(key: string, { status, body }: Answer): Error {

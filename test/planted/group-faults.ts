@@ -195,6 +195,13 @@ export const groupFaults: readonly PlantedFault[] = [
     inGateway('earlier owner'),
   ),
   fault(
+    'rule 13: reads do not wait for a merge that was lost with the power',
+    'compat/fleet/gossip-fleet.ts',
+    '!machine.groups.mayHaveLostMerge',
+    'true',
+    ['node/sick-servers', 'power cut'],
+  ),
+  fault(
     'rule 11: a repeated write is not looked up',
     'src/node/groups/group-leader.ts',
     'route.isRepeat ?',

@@ -307,7 +307,7 @@ export class Clients {
     const { run } = gateway;
     gateway.whenAwake(async () => {
       const { kind } = await gateway.process.port.confirm({ kind: 'key', key });
-      if (gateway.run === run) done(kind === 'confirmed');
+      if (gateway.run === run) done(kind === 'confirmed' && gateway.process.port.isComplete);
     });
   }
 

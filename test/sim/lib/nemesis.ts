@@ -1,3 +1,5 @@
+import { noteLostRows } from '../../../src/node/startup/damage.ts';
+import { Kind } from '../../../src/state/kinds.ts';
 import type { Fleet } from './fleet.ts';
 import type { SimGateway } from './gateway.ts';
 import type { Host } from './network.ts';
@@ -83,6 +85,8 @@ export class Nemesis {
         return up
           .flatMap((each) => (group.isServer(each) ? this.#crash(each, rng.exponential(1000)) : []))
           .join(', ');
+      case 'damage':
+        return this.#damage(victim, lastMs / 4);
       case 'wrong-clock':
         return this.#setClockWrong(victim, lastMs);
       case 'crash':
@@ -134,6 +138,21 @@ export class Nemesis {
         fleet.wipe(victim, rng);
         return victim.name;
     }
+  }
+
+  /** A key of the group fails its checksum, and is removed at the next start. One disk at a time, so that a peer has the key. */
+  #damage(victim: SimGateway, lastMs: number): string | undefined {
+    const fleet = this.#fleet;
+    if (fleet.gateways.some(({ store }) => store.getMeta('complete') === '0')) return undefined;
+    const row = victim.store.get(Kind.kv, 'reg/0');
+    if (row === undefined || fleet.writerOf(victim, row)?.nodeId !== fleet.group.id) return undefined;
+    const what = this.#crash(victim, lastMs);
+    const { store } = victim;
+    store.transact(() => {
+      noteLostRows(store, [store.get(row.kind, row.key) ?? row], '');
+      store.remove(row.kind, row.key);
+    });
+    return what;
   }
 
   /** One clock at a time, so that the majority is right. */

@@ -24,7 +24,14 @@ export const faultKinds = [
 ] as const;
 
 /** Further faults of a fleet with a group. */
-export const groupFaultKinds = ['isolate', 'planned-stop', 'wipe', 'slow-disks', 'power-cut'] as const;
+export const groupFaultKinds = [
+  'isolate',
+  'planned-stop',
+  'wipe',
+  'slow-disks',
+  'power-cut',
+  'damage',
+] as const;
 
 export type FaultKind = (typeof faultKinds)[number] | (typeof groupFaultKinds)[number];
 

@@ -1,0 +1,72 @@
+import { expect, test } from '@jest/globals';
+import { must } from '../../src/kernel/assert.ts';
+import { noteLostRows } from '../../src/node/startup/damage.ts';
+import { Kind } from '../../src/state/kinds.ts';
+import { epochUs } from '../sim/lib/clock.ts';
+import { GroupFleet, groupId, textAt } from './group-fleet.ts';
+import { put } from './machine.ts';
+
+test.each([-2, 2])(
+  "a leader's clock that is wrong by %i days gets into no index, and is named",
+  async (days) => {
+    const { quiet, leader, standbys } = await GroupFleet.start(3);
+    const standby = must(standbys[0]);
+    leader.clock.step(days * 86_400e6);
+    await quiet.pass(8000);
+    expect(await quiet.do(standby, put('k', 'v'))).toMatchObject({ applied: true });
+    const offsetUs = must(standby.store.get(Kind.kv, 'k')).modifyIndex - epochUs - quiet.fleet.nowMs * 1000;
+    expect(Math.abs(offsetUs)).toBeLessThan(1e6);
+    expect(standby.process.port.wrongClocks().map(({ name }) => name)).toEqual([leader.name]);
+  },
+);
+
+test('a leader whose disk hangs makes way within two seconds, and no longer calls its reads current', async () => {
+  const fleet = await GroupFleet.start(3);
+  const { quiet, leader } = fleet;
+  quiet.fleet.slowDown(leader, 1e6, 60_000);
+  void quiet.send(leader, put('k', 'v'));
+  expect(await fleet.elected(leader)).toBeLessThan(2000);
+  expect(leader.process.port.freshness({ kind: 'key', key: 'k' }).knownLeader).toBe(false);
+});
+
+test('a server that has lost a row is incomplete until it has the row from a peer', async () => {
+  const { quiet, standbys } = await GroupFleet.start(3);
+  const standby = must(standbys[0]);
+  for (const key of ['k', 'later']) await quiet.do(standby, put(key, 'v'));
+  await quiet.pass(4000);
+  standby.crash('its disk is damaged');
+  const { store } = standby;
+  store.transact(() => {
+    noteLostRows(store, [must(store.get(Kind.kv, 'k'))], '');
+    store.remove(Kind.kv, 'k');
+  });
+  quiet.fleet.restart(standby);
+  expect(standby.process.port.isComplete).toBe(false);
+  await quiet.until(() => standby.process.port.isComplete, 10_000);
+  expect(quiet.fleet.up.map((each) => textAt(each, 'k'))).toEqual(['v', 'v', 'v']);
+});
+
+test('a spare replaces a failed server, and the group grows and shrinks by command', async () => {
+  const fleet = await GroupFleet.start(6);
+  const { quiet, leader } = fleet;
+  const dead = must(fleet.standbys[0]);
+  dead.crash('for ever');
+  await quiet.until(() => leader.process.machine.swim.memberById(dead.nodeId)?.state === 'left', 40_000);
+  expect([fleet.servers.length, fleet.servers.includes(dead.name)]).toEqual([3, false]);
+  for (const size of [5, 3]) {
+    await quiet.do(must(fleet.standbys[0]), { kind: 'group-resize', id: groupId, size });
+    await quiet.pass(2000);
+    expect(fleet.servers).toHaveLength(size);
+  }
+});
+
+test('after a power cut a server serves nothing until it has again the write that it had shown', async () => {
+  const { quiet, leader } = await GroupFleet.start(3);
+  await quiet.pass(4000);
+  await quiet.do(leader, put('k', 'v'));
+  for (const server of quiet.fleet.up) server.crash('the power is cut');
+  expect(textAt(leader, 'k')).toBeUndefined();
+  for (const server of quiet.fleet.gateways) quiet.fleet.restart(server);
+  await quiet.until(() => leader.process.port.isComplete, 4000);
+  expect(textAt(leader, 'k')).toBe('v');
+});
