@@ -15,6 +15,7 @@ import { deleteInParts, relay } from './relay.ts';
 import { isTree, keyTarget, pathOf, type WriteTarget } from './write-target.ts';
 import type { Consul } from '../consul/consul.ts';
 import { readNames } from '../consul/read/key-reading.ts';
+import { Task } from '../ports/task.ts';
 
 export interface RepairerOptions {
   readonly gateway: GatewayPort;
@@ -41,9 +42,7 @@ export class Repairer {
   readonly #failed = new Map<WriteTarget, { readonly tries: number; readonly dueMs: number }>();
   readonly #countDone: () => void;
   readonly #countFailed: () => void;
-  #stopping = new AbortController();
-  #running: Promise<void> = Promise.resolve();
-  #wake: () => void = () => undefined;
+  readonly #task: Task;
   #problem: string | undefined;
 
   constructor(options: RepairerOptions) {
@@ -51,7 +50,8 @@ export class Repairer {
     const { metrics } = options.gateway;
     this.#countDone = metrics.counter('dual.repaired');
     this.#countFailed = metrics.counter('dual.repair_failures');
-    options.intents.onRepair(() => this.#wake());
+    this.#task = new Task(options.gateway, { round: () => this.#round(), retryMs: backoff.firstMs });
+    options.intents.onRepair(this.#task.wake);
   }
 
   /** Why the last repair failed; undefined: it did not. */
@@ -60,14 +60,11 @@ export class Repairer {
   }
 
   start(): void {
-    this.#stopping = new AbortController();
-    this.#running = this.#run(this.#stopping.signal);
+    this.#task.start();
   }
 
-  async stop(): Promise<void> {
-    this.#stopping.abort();
-    this.#wake();
-    await this.#running;
+  stop(): Promise<void> {
+    return this.#task.stop();
   }
 
   /** Reads a target at Consul after a client's write, and stores what is there. Resolves to why that failed, or to undefined. */
@@ -82,22 +79,11 @@ export class Repairer {
       : this.#lookUpKey(consul, pathOf(target), isOwn);
   }
 
-  async #run(signal: AbortSignal): Promise<void> {
-    while (!signal.aborted) {
-      const { due, waitMs } = this.#next();
-      if (due.length === 0) {
-        await this.#sleep(waitMs, signal);
-        continue;
-      }
-      await Promise.all(due.map((target) => this.#repair(target)));
-    }
-  }
-
-  #sleep(waitMs: number, signal: AbortSignal): Promise<void> {
-    const woken = new AbortController();
-    this.#wake = () => woken.abort();
-    if (signal.aborted) woken.abort();
-    return this.#options.gateway.clock.sleep(waitMs, woken.signal);
+  async #round(): Promise<number> {
+    const { due, waitMs } = this.#next();
+    if (due.length === 0) return Math.max(1, waitMs);
+    await Promise.all(due.map((target) => this.#repair(target)));
+    return 0;
   }
 
   /** The next repairs that may be made, or how long until there is one. */

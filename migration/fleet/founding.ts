@@ -1,4 +1,3 @@
-import { errorText } from '../../src/kernel/error-text.ts';
 import type { MigrationSource, SourceAcl } from '../../src/state/migration/phases.ts';
 import { getAcl } from '../../src/state/acl/values.ts';
 import type { Command } from '../../src/state/command.ts';
@@ -9,6 +8,7 @@ import { sourceIdentity } from '../consul/cluster/cluster-id.ts';
 import { storedDatacenter } from '../consul/cluster/source-fit.ts';
 import { ruleAt } from './replica-phases.ts';
 import { readSourceAcl } from '../acl/read-acl.ts';
+import { Task } from '../ports/task.ts';
 
 /** How often the configured source is looked at until the fleet has agreed on one, and afterwards, milliseconds. */
 const foundEveryMs = 2000;
@@ -21,9 +21,6 @@ const checkEveryMs = 15_000;
 export function openFounding(context: ConsulContext): MigrationPart {
   const { gateway, phases, settings, copier, consul } = context;
   const { reader } = consul;
-  const abort = new AbortController();
-  let running: Promise<void> | undefined;
-  let problem: string | undefined;
   let seenId: string | undefined;
 
   const hasOwnAcls = (): boolean => getAcl(gateway.view, 'bootstrap', '') !== undefined;
@@ -69,31 +66,19 @@ export function openFounding(context: ConsulContext): MigrationPart {
     }
   };
 
-  const run = async (): Promise<void> => {
-    while (!abort.signal.aborted) {
-      try {
-        if (copier.isHere && !isFinished(context)) await found();
-        problem = undefined;
-      } catch (error) {
-        const text = errorText(error);
-        if (text !== problem && !abort.signal.aborted)
-          gateway.log.warn({ problem: text }, 'the source of the migration');
-        problem = text;
-      }
-      const isFounded = phases.source !== undefined && problem === undefined;
-      await gateway.clock.sleep(isFounded ? checkEveryMs : foundEveryMs, abort.signal);
-    }
-  };
+  const task = new Task(gateway, {
+    round: async () => {
+      if (copier.isHere && !isFinished(context)) await found();
+      return phases.source === undefined ? foundEveryMs : checkEveryMs;
+    },
+    retryMs: foundEveryMs,
+    onProblem: (problem) => gateway.log.warn({ problem }, 'the source of the migration'),
+  });
 
   return {
-    start: () => {
-      running = run();
-    },
-    stop: async () => {
-      abort.abort();
-      await running;
-    },
-    status: () => ({ seenId: seenId ?? null, problem: problem ?? null }),
+    start: task.start,
+    stop: task.stop,
+    status: () => ({ seenId: seenId ?? null, problem: task.problem ?? null }),
   };
 }
 

@@ -1,6 +1,7 @@
 import type { MigrationPort } from '../../compat/routes/grapevine/migration-port.ts';
 import type { Phase, PhaseRule } from '../../src/state/migration/phases.ts';
 import type { MigrationPart, PartContext, TailControl } from '../ports/parts.ts';
+import { Task } from '../ports/task.ts';
 
 // A trial (`grapevine try`) is one gateway whose source is read-only. It replicates Consul and compares reads as in `shadow`,
 // and has none of the parts that write to Consul: clients' writes are forwarded unchanged, and come back by replication.
@@ -9,9 +10,6 @@ const lookEveryMs = 100;
 
 /** Takes every rule to `shadow` as soon as its initial copy is complete. No gate applies, since no client can notice a step. */
 export function openTrialSteps({ gateway, phases }: PartContext, tail: TailControl): MigrationPart {
-  const abort = new AbortController();
-  let running: Promise<void> | undefined;
-
   const nextPhase = ({ of, prefix, phase }: PhaseRule): Phase | undefined => {
     if (phase === 'passthrough') return 'mirror';
     if (phase === 'mirror') return tail.progress(of, prefix)?.backfilled === true ? 'dual' : undefined;
@@ -25,20 +23,11 @@ export function openTrialSteps({ gateway, phases }: PartContext, tail: TailContr
     // A refused step is made again at the next look.
     await gateway.propose({ kind: 'migration-step', ...order });
   };
-  const run = async (): Promise<void> => {
-    while (!abort.signal.aborted) {
-      await Promise.all([...phases.rules.map(step), gateway.clock.sleep(lookEveryMs, abort.signal)]);
-    }
-  };
-
-  return {
-    start: () => void (running = run()),
-    stop: async () => {
-      abort.abort();
-      await running;
-    },
-    status: () => ({}),
-  };
+  const { start, stop } = new Task(gateway, {
+    round: () => Promise.all(phases.rules.map(step)).then(() => lookEveryMs),
+    retryMs: lookEveryMs,
+  });
+  return { start, stop, status: () => ({}) };
 }
 
 /** Operators may look at a trial and verify it, and nothing else. */

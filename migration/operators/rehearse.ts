@@ -11,6 +11,7 @@ import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import type { StepCoordinator, StepResult } from '../steps/step-coordinator.ts';
 import type { StepOrder } from '../steps/step-messages.ts';
+import { Task } from '../ports/task.ts';
 
 export interface RehearsalReport {
   readonly ok: boolean;
@@ -190,26 +191,16 @@ export function openRehearsalCleanup(
   rehearsals: LastRehearsal,
 ): Pick<MigrationPart, 'start' | 'stop'> {
   const { gateway, phases } = context;
-  const stopped = new AbortController();
   const isLeftOver = (): boolean => {
     const [rule, last] = [ruleAt(phases, 'kv', rehearsalPrefix), rehearsals.last()];
     const isOver = rule?.phase === 'passthrough' && last?.ok === true && rule.sinceMs <= last.atMs;
     return isOver && phases.known && gateway.ownerOf(rehearsalPrefix) === gateway.nodeId;
   };
-  const run = async (): Promise<void> => {
-    while (!stopped.signal.aborted) {
-      if (isLeftOver()) await forgetRule(context);
-      await gateway.clock.sleep(cleanupMs, stopped.signal);
-    }
+  const round = async (): Promise<number> => {
+    if (isLeftOver()) await forgetRule(context);
+    return cleanupMs;
   };
-  let running: Promise<void> | undefined;
-  return {
-    start: () => void (running = run()),
-    stop: async () => {
-      stopped.abort();
-      await running;
-    },
-  };
+  return new Task(gateway, { round, retryMs: cleanupMs });
 }
 
 /** Removes the rule of the rehearsal. */

@@ -59,7 +59,7 @@ export function decisionText(report: Report): string {
 }
 
 /** Undefined: Consul is still authoritative for something. */
-function endOf({ run }: Report): keyof typeof endTexts | undefined {
+export function endOf({ run }: Report): keyof typeof endTexts | undefined {
   const phases = (run.phases ?? []).map(({ phase }) => phase);
   if (phases.length === 0 || phases.some((phase) => phase !== 'cutover' && phase !== 'final'))
     return undefined;

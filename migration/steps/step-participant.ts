@@ -21,8 +21,8 @@ import {
   learnMs,
   type HoldAnswer,
 } from './step-messages.ts';
+import { until } from '../ports/task.ts';
 
-const pollMs = 10;
 /** The part of a hold in which writes that are under way may end. */
 const drainShare = 0.6;
 
@@ -49,19 +49,10 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
   >();
   const stepOf = (of: MigrationKind, prefix: string): number => ruleAt(phases, of, prefix)?.step ?? 0;
 
-  const until = async (isSo: () => boolean, waitMs: number): Promise<boolean> => {
-    const dueMs = gateway.monoMs() + waitMs;
-    while (!isSo()) {
-      if (gateway.monoMs() >= dueMs) return false;
-      await gateway.clock.sleep(pollMs);
-    }
-    return true;
-  };
-
   gateway.serve('acting', async (body) => {
     const { of, prefix, step, waitMs } = actingCall.parse(body);
     const acts = (): boolean => stepOf(of, prefix) >= step && interceptor.older(of, prefix, step) === 0;
-    if (await until(acts, waitMs)) return {};
+    if (await until(gateway, acts, waitMs)) return {};
     throw new Error(
       stepOf(of, prefix) < step
         ? `it has not received step ${step} yet`
@@ -85,7 +76,7 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
     // The end of a twin is a write, too: it frees locks.
     const open = (): number =>
       interceptor.openWrites(of, prefix) + (of === 'kv' ? (sessions?.ending ?? 0) : 0);
-    await until(() => open() === 0, forMs * drainShare);
+    await until(gateway, () => open() === 0, forMs * drainShare);
     // Commands are taken in order: after this one all that were proposed before are in the log.
     await gateway.propose({ kind: 'local', puts: [], deletes: [], catalog: [] });
     return {

@@ -8,6 +8,7 @@ import { isGuarded } from '../dual-write/missed-step.ts';
 import type { WritePauses } from '../routing/write-pauses.ts';
 import type { Consul } from '../consul/consul.ts';
 import { gatewayKey } from '../consul/rules/gateway-keys.ts';
+import { Task } from '../ports/task.ts';
 
 /** How a gateway owns the zone of a prefix that is cut over. */
 export interface Ownership {
@@ -79,57 +80,50 @@ export function openTermKeyRestore(
   pauses: Pick<WritePauses, 'size'>,
   zones: () => Zones,
 ): MigrationPart {
-  const abort = new AbortController();
-  let running: Promise<void> | undefined;
   let problem: string | undefined;
   const restored: string[] = [];
 
-  const run = async (): Promise<void> => {
-    const startMs = gateway.monoMs();
-    /** By prefix: under what it was last looked at. */
-    const looked = new Map<string, string>();
-    while (!abort.signal.aborted) {
-      for (const rule of phases.rules) {
-        const zone = zones().ofKey(rule.prefix)?.value;
-        if (rule.of !== 'kv' || !isGuarded(rule) || zone === undefined || !actsFor(gateway, zone.ownerId))
-          continue;
-        const leadership = leadershipOf(gateway, zone.ownerId);
-        if (leadership === undefined && gateway.monoMs() - startMs < afterStartMs) continue;
-        const ownership = { zoneTerm: zone.term, ballot: leadership?.ballot ?? 0 };
-        const period = leadership && Math.floor(gateway.monoMs() / leaderLooksMs);
-        const name = `${rule.term} ${ownershipText(ownership)} ${period}`;
-        if (looked.get(rule.prefix) === name || pauses.size > 0) continue;
-        // A step in the open batch may still be chosen, and another cutover may have begun meanwhile.
-        const isCalledOff = async (): Promise<boolean> =>
-          (await leadership?.settle()) !== false &&
-          pauses.size === 0 &&
-          ruleAt(phases, 'kv', rule.prefix)?.step === rule.step;
-        try {
-          if ((await restoreTermKey(consul, rule, ownership, leadership && isCalledOff)) === 'restored') {
-            restored.push(rule.prefix);
-            gateway.log.warn(
-              { prefix: rule.prefix },
-              'a cutover was interrupted: its term key at Consul was reset, and writes continue as before',
-            );
-          }
-          looked.set(rule.prefix, name);
-          problem = undefined;
-        } catch (error) {
-          problem = errorText(error);
+  let startMs: number | undefined;
+  /** By prefix: the term and ownership under which its term key was last checked. */
+  const looked = new Map<string, string>();
+  const round = async (): Promise<number> => {
+    startMs ??= gateway.monoMs();
+    for (const rule of phases.rules) {
+      const zone = zones().ofKey(rule.prefix)?.value;
+      if (rule.of !== 'kv' || !isGuarded(rule) || zone === undefined || !actsFor(gateway, zone.ownerId))
+        continue;
+      const leadership = leadershipOf(gateway, zone.ownerId);
+      if (leadership === undefined && gateway.monoMs() - startMs < afterStartMs) continue;
+      const ownership = { zoneTerm: zone.term, ballot: leadership?.ballot ?? 0 };
+      const period = leadership && Math.floor(gateway.monoMs() / leaderLooksMs);
+      const name = `${rule.term} ${ownershipText(ownership)} ${period}`;
+      if (looked.get(rule.prefix) === name || pauses.size > 0) continue;
+      // A step in the open batch may still be chosen, and another cutover may have begun meanwhile.
+      const isCalledOff = async (): Promise<boolean> =>
+        (await leadership?.settle()) !== false &&
+        pauses.size === 0 &&
+        ruleAt(phases, 'kv', rule.prefix)?.step === rule.step;
+      try {
+        if ((await restoreTermKey(consul, rule, ownership, leadership && isCalledOff)) === 'restored') {
+          restored.push(rule.prefix);
+          gateway.log.warn(
+            { prefix: rule.prefix },
+            'a cutover was interrupted: its term key at Consul was reset, and writes continue as before',
+          );
         }
+        looked.set(rule.prefix, name);
+        problem = undefined;
+      } catch (error) {
+        problem = errorText(error);
       }
-      await gateway.clock.sleep(againMs, abort.signal);
     }
+    return againMs;
   };
 
+  const { start, stop } = new Task(gateway, { round, retryMs: againMs });
   return {
-    start: () => {
-      running = run();
-    },
-    stop: async () => {
-      abort.abort();
-      await running;
-    },
+    start,
+    stop,
     status: () => ({ cutShort: restored, problem: problem ?? null }),
   };
 }

@@ -303,7 +303,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
       };
       const isActive = isCutover && evidenceMs !== undefined;
       if (isActive) await probe(scope, evidenceMs);
-      const { gate = [] } = await report(
+      const { gate = [], totals } = await report(
         scope,
         isActive ? { evidence: evidenceMs, settle: stepSettleMs } : {},
       );
@@ -313,6 +313,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
           name: `report-${name}`,
           state: state === 'green' ? 'green' : state === 'red' ? 'red' : 'unknown',
           detail: `${observed} (required: ${limit})${why === '' ? '' : `: ${why}`}`,
+          ...(name === 'persistent' && state === 'green' && thinEvidence(totals.compared)),
         }));
     },
     start: () => {
@@ -333,6 +334,20 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
     },
     status: () => ({ lagP99Ms: lags.p99Ms() }),
   };
+}
+
+/** Fewer compared reads than this say little about what clients will get. */
+const readsMin = 1000;
+
+/** The warning of a step that rests on few compared reads. By the rule of three, n equal reads bound the rate at 3 in n. */
+function thinEvidence(compared: number): Pick<Gate, 'warns' | 'detail'> | undefined {
+  if (compared >= readsMin) return undefined;
+  const proves =
+    compared < 6
+      ? 'That proves nothing'
+      : `As many as 1 read in ${Math.floor(compared / 3)} could still differ`;
+  const detail = `only ${compared} reads of clients were compared. ${proves}: for more evidence, wait while clients read`;
+  return { warns: true, detail };
 }
 
 /** When reads under a rule were first compared, as far as its history goes. */

@@ -1,5 +1,5 @@
 import { count, percent, plural } from '../../../compat/cli/terminal/format.ts';
-import { decisionOf, decisionReasons, decisionText, verdictWord } from '../decision.ts';
+import { endOf, decisionOf, decisionReasons, decisionText, verdictWord } from '../decision.ts';
 import { differencesOf, keyText, lastingCount } from '../differences.ts';
 import {
   boundText,
@@ -26,9 +26,13 @@ const rowsShown = 4;
 
 export function banner(report: Report): Markup {
   const answer = decisionOf(report)?.answer;
+  const { result } = report.verdict;
+  const isOver = endOf(report) !== undefined && result !== 'different';
   const look =
     answer === undefined
-      ? report.verdict.result
+      ? isOver
+        ? 'equal'
+        : result
       : ({ yes: 'equal', no: 'different', 'not-yet': 'unknown' } as const)[answer];
   const reasons = decisionReasons(report);
   const [window, ...restarts] = windowTexts(report);

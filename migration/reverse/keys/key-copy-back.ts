@@ -12,6 +12,7 @@ import { RuleCopyBack, type KeyCopyBackState } from './rule-copy-back.ts';
 import { ballotOf } from './source-continuity.ts';
 import type { SweepResult } from './sweep-keys.ts';
 import type { Consul } from '../../consul/consul.ts';
+import { until } from '../../ports/task.ts';
 
 /**
  * From a cutover until `final`: copies to Consul what is written here, so that there is a way back. Each gateway does so for
@@ -46,7 +47,6 @@ export interface KeyCopyBack extends MigrationPart {
   keepHere(keys: readonly string[]): Promise<void>;
 }
 
-const drainPollMs = 10;
 /** The longest write pause. */
 const handOverMs = 10_000;
 
@@ -197,16 +197,8 @@ export function openKeyCopyBack(
     return Promise.resolve(one);
   };
 
-  const until = async (isSo: () => boolean, waitMs: number): Promise<boolean> => {
-    const dueMs = gateway.monoMs() + waitMs;
-    while (!isSo()) {
-      if (gateway.monoMs() >= dueMs) return false;
-      await gateway.clock.sleep(drainPollMs);
-    }
-    return true;
-  };
   const drained = (prefix: string, waitMs: number): Promise<boolean> =>
-    until(() => running.get(prefix)?.drained === true, waitMs);
+    until(gateway, () => running.get(prefix)?.drained === true, waitMs);
 
   return {
     start: () => {
@@ -243,9 +235,10 @@ export function openKeyCopyBack(
     keepAuthority: (prefix) => running.get(prefix)?.locks.keep(),
     untilKept: async (what, waitMs) => {
       await changing;
-      if ('prefix' in what) return until(() => running.get(what.prefix)?.locks.isSettled !== false, waitMs);
+      if ('prefix' in what)
+        return until(gateway, () => running.get(what.prefix)?.locks.isSettled !== false, waitMs);
       const prefix = phases.ofKey(what.key)?.prefix ?? '';
-      return until(() => running.get(prefix)?.locks.awaitsKeeper(what.key) !== true, waitMs);
+      return until(gateway, () => running.get(prefix)?.locks.awaitsKeeper(what.key) !== true, waitMs);
     },
     tombstonesNeededFrom: () => {
       const zones = new Zones(readGrants(gateway.view));

@@ -1,0 +1,75 @@
+import { errorText } from '../../src/kernel/error-text.ts';
+import type { GatewayPort } from './gateway-port.ts';
+
+export interface TaskOptions {
+  /** Does the work once, and resolves to how many milliseconds the task then sleeps. */
+  readonly round: (signal: AbortSignal) => Promise<number>;
+  /** How long the task sleeps after a round that rejected. */
+  readonly retryMs: number;
+  /** Is called when a round fails for another reason than the round before it. */
+  readonly onProblem?: (problem: string) => void;
+}
+
+/** Background work in rounds, one at a time, on the gateway's clock. A wake-up during a round causes another round. */
+export class Task {
+  /** Why the last round failed. Undefined: it succeeded. */
+  problem: string | undefined;
+  readonly #clock: GatewayPort['clock'];
+  readonly #options: TaskOptions;
+  #stopping = new AbortController();
+  #woken = new AbortController();
+  #running: Promise<void> | undefined;
+
+  constructor({ clock }: Pick<GatewayPort, 'clock'>, options: TaskOptions) {
+    this.#clock = clock;
+    this.#options = options;
+  }
+
+  readonly start = (): void => {
+    this.#stopping = new AbortController();
+    this.#running = this.#run(this.#stopping.signal);
+  };
+
+  /** Ends the present or the next sleep. */
+  readonly wake = (): void => this.#woken.abort();
+
+  /** Resolves when the present round has ended. */
+  readonly stop = async (): Promise<void> => {
+    this.#stopping.abort();
+    this.wake();
+    await this.#running;
+  };
+
+  async #run(signal: AbortSignal): Promise<void> {
+    const { round, retryMs, onProblem } = this.#options;
+    while (!signal.aborted) {
+      this.#woken = new AbortController();
+      let sleepMs = retryMs;
+      try {
+        sleepMs = await round(signal);
+        this.problem = undefined;
+      } catch (error) {
+        const problem = errorText(error);
+        if (problem !== this.problem && !signal.aborted) onProblem?.(problem);
+        this.problem = problem;
+      }
+      if (sleepMs > 0) await this.#clock.sleep(sleepMs, this.#woken.signal);
+    }
+  }
+}
+
+const pollMs = 10;
+
+/** Resolves to true once the condition holds, or to false after `waitMs`. */
+export async function until(
+  { clock, monoMs }: Pick<GatewayPort, 'clock' | 'monoMs'>,
+  condition: () => boolean,
+  waitMs: number,
+): Promise<boolean> {
+  const dueMs = monoMs() + waitMs;
+  while (!condition()) {
+    if (monoMs() >= dueMs) return false;
+    await clock.sleep(pollMs);
+  }
+  return true;
+}

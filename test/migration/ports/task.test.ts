@@ -1,0 +1,38 @@
+import { expect, test } from '@jest/globals';
+import { Task } from '../../../migration/ports/task.ts';
+import { FakeTime } from '../report/shadow/fake-time.ts';
+
+test('a wake-up during a round causes another round at once', async () => {
+  const time = new FakeTime();
+  let rounds = 0;
+  const task: Task = new Task(time, {
+    retryMs: 1000,
+    round: async () => {
+      rounds += 1;
+      if (rounds === 1) task.wake();
+      return 60_000;
+    },
+  });
+  task.start();
+  await time.advance(100);
+  expect(rounds).toBe(2);
+  await time.until(task.stop());
+});
+
+test('a failed round is repeated, and its problem is reported once and cleared by a success', async () => {
+  const time = new FakeTime();
+  const problems: string[] = [];
+  let isDown = true;
+  const task = new Task(time, {
+    retryMs: 1000,
+    onProblem: (problem) => problems.push(problem),
+    round: () => (isDown ? Promise.reject(new Error('down')) : Promise.resolve(1000)),
+  });
+  task.start();
+  await time.advance(3500);
+  expect([problems, task.problem]).toEqual([['down'], 'down']);
+  isDown = false;
+  await time.advance(1000);
+  expect(task.problem).toBeUndefined();
+  await time.until(task.stop());
+});
