@@ -4,7 +4,7 @@ import { missingHostRights } from '../reverse/rights.ts';
 import { stringOf } from '../consul/read/decode.ts';
 import { readSessionNames } from '../consul/read/inventory.ts';
 import { readSourceNode } from '../consul/read/read-node.ts';
-import { gatewayNodePrefix } from '../consul/rules/gateway-nodes.ts';
+import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
 import type { ConsulContext } from '../ports/parts.ts';
 
 // What `grapevine swap` asks about its host. The host's own token may not read it at Consul, so a gateway does.

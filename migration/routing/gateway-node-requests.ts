@@ -12,7 +12,8 @@ import { getCheck, getService } from '../../src/state/catalog/catalog.ts';
 import { findCheck } from '../../src/state/catalog/find-check.ts';
 import type { TxnOp } from '../../src/state/kv/txn.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
-import { gatewayNodePrefix, ownNodeName, ownNodes } from '../consul/rules/gateway-nodes.ts';
+import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
+import { ownNodeName, ownNodes } from '../consul/rules/gateway-nodes.ts';
 
 // The services of a gateway's own agent are decided by that gateway, also while Consul decides the catalog.
 // Consul shows them under a node of another name (see gateway-nodes.ts). Clients may name either node.

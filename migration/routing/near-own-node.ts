@@ -5,7 +5,8 @@ import type { ApiRequest } from '../../compat/wire/http.ts';
 import { decodeJsonBody } from '../../compat/wire/json-body.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import { without, type UpstreamRequest } from '../../compat/proxy/upstream-request.ts';
-import { gatewayNodePrefix, ownNodeName } from '../consul/rules/gateway-nodes.ts';
+import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
+import { ownNodeName } from '../consul/rules/gateway-nodes.ts';
 
 // `?near=_agent` and `?near=NAME`, where Consul responds. It knows the agent's node as `grapevine-NAME`, and has no coordinate
 // of it. So that node's entries come first, and the others stay in Consul's order.

@@ -1,5 +1,5 @@
 import { decodeRecord, mirrorKinds } from '../../compat/routes/grapevine/mirror-decode.ts';
-import type { NodeNames } from '../consul/rules/gateway-nodes.ts';
+import type { NodeNames } from '../consul/rules/gateway-names.ts';
 import { GoFields } from '../../compat/wire/go-json.ts';
 import { checksOfNode, checkValue, getNode, servicesOfNode } from '../../src/state/catalog/catalog.ts';
 import { mirrorName, type MirrorRecord } from '../../src/state/migration/mirror.ts';

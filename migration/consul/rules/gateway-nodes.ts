@@ -6,8 +6,6 @@ import { gatewayNodePrefix, type NodeNames } from './gateway-names.ts';
 // The nodes of gateways and of light agents are the fleet's own in every phase. Their services are registered at Consul, each
 // under a node named `grapevine-<name>`.
 
-export { gatewayNodeMeta, gatewayNodePrefix, type NodeNames } from './gateway-names.ts';
-
 /** The check that stands for `serfHealth` on such a node at Consul. */
 export const gatewayHealthCheck = `${gatewayNodePrefix}health`;
 

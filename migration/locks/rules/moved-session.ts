@@ -4,7 +4,8 @@ import { getNode, nodeValue } from '../../../src/state/catalog/catalog.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import type { SessionValue } from '../../../src/state/values.ts';
-import { gatewayHealthCheck, gatewayNodePrefix, ownNodeName } from '../../consul/rules/gateway-nodes.ts';
+import { gatewayNodePrefix } from '../../consul/rules/gateway-names.ts';
+import { gatewayHealthCheck, ownNodeName } from '../../consul/rules/gateway-nodes.ts';
 
 export interface MovingFacts {
   readonly view: ReadView;

@@ -11,7 +11,7 @@ import type { ReadView, Row } from '../../../src/state/store.ts';
 import type { ReadMeta } from '../../consul/read/consul-reader.ts';
 import type { CatalogKind } from '../../consul/rules/canonical.ts';
 import { mirrorDigest } from '../../consul/rules/digest.ts';
-import { gatewayNodeMeta } from '../../consul/rules/gateway-nodes.ts';
+import { gatewayNodeMeta } from '../../consul/rules/gateway-names.ts';
 import { absenceIndex } from '../rules/catalog-decision.ts';
 import type { Stored } from '../rules/stored.ts';
 import type { TailReader } from '../reader/tail-reader.ts';

@@ -1,5 +1,5 @@
 import { decodeRecord } from '../../../compat/routes/grapevine/mirror-decode.ts';
-import type { NodeNames } from '../../consul/rules/gateway-nodes.ts';
+import type { NodeNames } from '../../consul/rules/gateway-names.ts';
 import { GoFields, type JsonObject } from '../../../compat/wire/go-json.ts';
 import { forEach, type Steps } from '../../../src/kernel/steps.ts';
 import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';

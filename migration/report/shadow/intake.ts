@@ -1,6 +1,6 @@
 import { promisify } from 'node:util';
 import { errorText } from '../../../src/kernel/error-text.ts';
-import type { NodeNames } from '../../consul/rules/gateway-nodes.ts';
+import type { NodeNames } from '../../consul/rules/gateway-names.ts';
 import { gunzip, gunzipSync } from 'node:zlib';
 import { observedBytesMax } from '../../../compat/http/interceptor.ts';
 import type { ApiRequest } from '../../../compat/wire/http.ts';

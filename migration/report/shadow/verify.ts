@@ -2,7 +2,7 @@ import { errorText } from '../../../src/kernel/error-text.ts';
 import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { HttpConsulReader } from '../../consul/read/http-consul-reader.ts';
-import type { NodeNames } from '../../consul/rules/gateway-nodes.ts';
+import type { NodeNames } from '../../consul/rules/gateway-names.ts';
 import { mismatchKinds } from '../compare/entries.ts';
 import { Sweep, type SweepResult } from '../compare/sweep.ts';
 import type { DifferenceKind, SweepEvidence } from '../evidence/snapshot.ts';

@@ -1,7 +1,7 @@
 import { isJsonObject } from '../../../compat/wire/go-json.ts';
 import { errorText } from '../../../src/kernel/error-text.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
-import { gatewayNodeMeta, gatewayNodePrefix } from '../../consul/rules/gateway-nodes.ts';
+import { gatewayNodeMeta, gatewayNodePrefix } from '../../consul/rules/gateway-names.ts';
 import { isAttachedNode } from '../../../src/state/catalog/attached-nodes.ts';
 import { catalogKey } from '../../../src/state/catalog/key.ts';
 import { isGatewayVersion } from '../../../src/state/catalog/own-node-version.ts';

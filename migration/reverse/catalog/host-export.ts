@@ -1,6 +1,6 @@
 import type { ReadView } from '../../../src/state/store.ts';
 import { lightAgentNames } from '../../ports/names-here.ts';
-import { gatewayNodePrefix } from '../../consul/rules/gateway-nodes.ts';
+import { gatewayNodePrefix } from '../../consul/rules/gateway-names.ts';
 import { lightAgentNode } from '../rules/wanted-nodes.ts';
 import { someAtOnce } from './some-at-once.ts';
 import type { SourceEntries } from './source-entries.ts';

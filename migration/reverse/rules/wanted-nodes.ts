@@ -1,4 +1,5 @@
-import { gatewayHealthCheck, gatewayNodeMeta, gatewayNodePrefix } from '../../consul/rules/gateway-nodes.ts';
+import { gatewayNodeMeta, gatewayNodePrefix } from '../../consul/rules/gateway-names.ts';
+import { gatewayHealthCheck } from '../../consul/rules/gateway-nodes.ts';
 import { renderCheck, renderNodeService } from '../../../compat/wire/catalog-json.ts';
 import { isJsonObject, type JsonObject, type JsonValue } from '../../../compat/wire/go-json.ts';
 import { forEach, type Steps } from '../../../src/kernel/steps.ts';

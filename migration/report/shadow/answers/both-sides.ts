@@ -1,5 +1,5 @@
 import { unrestricted, type Caller } from '../../../../compat/acl/access-control.ts';
-import type { NodeNames } from '../../../consul/rules/gateway-nodes.ts';
+import type { NodeNames } from '../../../consul/rules/gateway-names.ts';
 import { scheduler } from '../../../../src/runtime/scheduler.ts';
 import type { Clock } from '../../../ports/clock.ts';
 import type { Evidence } from '../../evidence/evidence.ts';

@@ -5,7 +5,7 @@ import {
   type JsonObject,
   type JsonValue,
 } from '../../../../compat/wire/go-json.ts';
-import type { NodeNames } from '../../../consul/rules/gateway-nodes.ts';
+import type { NodeNames } from '../../../consul/rules/gateway-names.ts';
 import { forEach, type Steps } from '../../../../src/kernel/steps.ts';
 import { ArraySlicer } from '../../../consul/read/decode-in-slices.ts';
 import { isGatewayKey } from '../../../consul/rules/gateway-keys.ts';

@@ -7,7 +7,7 @@ import {
 import { decodeDefinition } from '../../../../compat/prepared-query/definition.ts';
 import { GoFields } from '../../../../compat/wire/go-json.ts';
 import { SourceProxy } from '../../../../migration/consul/proxy/source-proxy.ts';
-import { gatewayNodeMeta } from '../../../../migration/consul/rules/gateway-nodes.ts';
+import { gatewayNodeMeta } from '../../../../migration/consul/rules/gateway-names.ts';
 import { serfHealth } from '../../../../src/state/catalog/find-check.ts';
 import { getPreparedQuery } from '../../../../src/state/catalog/prepared-queries.ts';
 import type { Phase } from '../../../../src/state/migration/phases.ts';
