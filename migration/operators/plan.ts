@@ -188,7 +188,7 @@ export async function planMigration(
       acl: self.aclsEnabled,
     }),
     leftBehind: await leftBehindLines(context, federation),
-    datacenters: federation?.ok === true ? federation.value.map(datacenterText) : [],
+    datacenters: federation.ok ? federation.value.map(datacenterText) : [],
     remarks: [...remarks].map(([what, { count, some }]) => ({ what, count, some })),
     refusedEndpoints,
     // Reading takes the time: entries are stored while the next ones are read.
