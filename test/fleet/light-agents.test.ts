@@ -316,6 +316,22 @@ describe('a light agent whose gateway has ACLs and TLS', () => {
       expect(await gateway.json('/v1/health/node/other')).toEqual([]);
     });
 
+    test('without a token only its secret lets it attach, it then changes nothing, and force-leave ends the secret', async () => {
+      const own = { node: { ...node, node: 'proved', id: node.id.replace('1', '9') } };
+      const valid = await tokenWith('proved', 'node "proved" { policy = "write" }');
+      const answerOf = async (fields: object, state: Partial<HostState> = own) =>
+        JSON.parse((await attach(state, fields)).text) as { kind: string; secret?: string };
+      const { secret } = await answerOf({ token: valid, secret: '' });
+      const lost = { token: 'deleted', generation: 2 };
+      expect((await answerOf({ ...lost, secret: 'guessed' })).kind).toBe('refused');
+      const more = { ...own, services: [entry(serviceOf('proved'))] };
+      expect((await answerOf({ ...lost, secret }, more)).kind).toBe('attached');
+      expect(await gateway.json('/v1/catalog/node/proved')).toHaveProperty('Services', {});
+      expect(await gateway.json('/v1/grapevine/status')).toHaveProperty('HostsLackingToken', ['proved']);
+      await gateway.put('/v1/agent/force-leave/proved');
+      expect((await answerOf({ ...lost, secret, generation: 3 })).kind).toBe('refused');
+    });
+
     test('it publishes no service or proxy beyond the token, and no other node under an attachment', async () => {
       const extra = JSON.stringify({ kind: 'connect-proxy', proxy: { destinationservicename: 'web' } });
       const services = [

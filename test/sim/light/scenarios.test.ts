@@ -227,3 +227,18 @@ test('hosts return to a restarted gateway over time', async () => {
   expect(world.hosts.filter((host) => host.gateway === world.gateway(1)).length).toBeGreaterThanOrEqual(8);
   expect(statuses(world, world.hosts)).toEqual(only('passing'));
 });
+
+test('a host that died with its gateway stays critical at the others when that gateway returns', async () => {
+  const world = await worldWith(3, 1);
+  const host = must(world.hosts[0]);
+  const own = must(host.gateway);
+  const others = world.fleet.gateways.filter((gateway) => gateway !== own);
+  host.die();
+  own.crash('simulated');
+  await world.pass(45_000);
+  const seen = new Set<string | undefined>();
+  world.onCommit = () => others.forEach((gateway) => seen.add(world.statusAt(gateway, host)));
+  world.restart(own);
+  await world.pass(20_000);
+  expect(seen).toEqual(only('critical'));
+});
