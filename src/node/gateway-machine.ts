@@ -290,6 +290,8 @@ export class GatewayMachine {
       case 'withdraw':
         return this.groups.withdraw(input.token, input.leaves, now);
       case 'leave':
+        // No question has the token 0: a stop does not wait for the WAN, which may be cut.
+        this.wan?.swim.leave(0, now.monoMs);
         return this.swim.leave(input.token, now.monoMs);
       case 'force-leave': {
         const result = this.#forceLeave(input.name, input.prune);
