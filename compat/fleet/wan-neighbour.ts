@@ -18,21 +18,11 @@ import {
   struct,
 } from '../../src/wire/schema.ts';
 import { text, toBytes, uint, union } from '../../src/wire/schema.ts';
-import type { FleetPort, MemberView, Pool } from './fleet-port.ts';
-import { watchedCalls } from './watched-calls.ts';
+import type { MemberView } from './fleet-port.ts';
+import { watchedCalls, type CallingFleet } from './watched-calls.ts';
 
 // A gateway with `ports.serf_wan = -1` reaches other datacenters through a *neighbour*: a gateway of its own datacenter that is in
 // the WAN pool. It keeps a blocking call open there for the members of the other datacenters, and has its calls relayed.
-
-export interface CallingFleet extends Pick<FleetPort, 'members' | 'self' | 'onMembersChanged'> {
-  call(
-    nodeId: string,
-    service: CallService,
-    body: Uint8Array,
-    waitMs: number,
-    pool?: Pool,
-  ): Promise<CallResult>;
-}
 
 type Request =
   /** Returns the members of other datacenters, once their digest is not `known` or after `listMsMax`. */

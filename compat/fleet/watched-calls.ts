@@ -1,11 +1,20 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { CallResult } from '../../src/node/requests/calls.ts';
 import type { CallService } from '../../src/node/requests/rpc-messages.ts';
-import type { MemberView, Pool } from './fleet-port.ts';
-import type { CallingFleet } from './wan-neighbour.ts';
+import type { FleetPort, MemberView, Pool } from './fleet-port.ts';
 
 // Membership needs most of a minute to find a dead gateway in another datacenter. So a gateway pings those that it calls, and
 // avoids any that misses a ping until it responds again. Pings also carry the ids of requests whose clients have left.
+
+export interface CallingFleet extends Pick<FleetPort, 'members' | 'self' | 'onMembersChanged'> {
+  call(
+    nodeId: string,
+    service: CallService,
+    body: Uint8Array,
+    waitMs: number,
+    pool?: Pool,
+  ): Promise<CallResult>;
+}
 
 export const silentText = 'no answer in time';
 
