@@ -70,3 +70,18 @@ test('after a power cut a server serves nothing until it has again the write tha
   await quiet.until(() => leader.process.port.isComplete, 4000);
   expect(textAt(leader, 'k')).toBe('v');
 });
+
+test('the locks of a session with large values are released in small batches', async () => {
+  const { quiet, leader } = await GroupFleet.start(3);
+  const id = '00000000-0000-4000-8000-000000000001';
+  const terms = { lockDelayNs: 0, behavior: 'release', ttl: '', nodeChecks: [], serviceChecks: [] } as const;
+  await quiet.do(leader, { kind: 'session-create', session: { id, name: '', node: leader.name, ...terms } });
+  const keys = Array.from({ length: 12 }, (_, i) => `job/${i}`);
+  for (const key of keys)
+    await quiet.do(leader, put(key, 'x'.repeat(500_000), { kind: 'acquire', session: id }));
+  expect(leader.store.liveKeysByIndex(Kind.kv, id)).toHaveLength(12);
+  await quiet.do(leader, { kind: 'session-destroy', id });
+  await quiet.pass(200);
+  expect(quiet.fleet.up.flatMap(({ store }) => store.liveKeysByIndex(Kind.kv, id))).toEqual([]);
+  expect(new Set(keys.map((key) => leader.store.get(Kind.kv, key)?.stamp)).size).toBe(4);
+});
