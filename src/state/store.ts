@@ -76,8 +76,8 @@ export interface ReadView extends RowView {
    * calls, for as long as there is room. Undefined: the state is not retained.
    */
   snapshotAt(index: number, from: string, to: string | undefined): Snapshot | undefined;
-  /** The keys of the live rows whose secondary key is `ix`, in order. It reads no values. */
-  liveKeysByIndex(kind: Kind, ix: string): readonly string[];
+  /** The keys of `byIndex`. It reads no rows, which is slow where values are large. */
+  keysByIndex(kind: Kind, ix: string): readonly string[];
   /** Notes the keys that are written from now on. */
   recordKeys(kind: Kind): KeyRecorder;
   /** Up to `limit` tombstones whose modify index is below `belowIndex`, oldest first. */

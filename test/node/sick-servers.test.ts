@@ -79,9 +79,9 @@ test('the locks of a session with large values are released in small batches', a
   const keys = Array.from({ length: 12 }, (_, i) => `job/${i}`);
   for (const key of keys)
     await quiet.do(leader, put(key, 'x'.repeat(500_000), { kind: 'acquire', session: id }));
-  expect(leader.store.liveKeysByIndex(Kind.kv, id)).toHaveLength(12);
+  expect(leader.store.keysByIndex(Kind.kv, id)).toHaveLength(12);
   await quiet.do(leader, { kind: 'session-destroy', id });
   await quiet.pass(200);
-  expect(quiet.fleet.up.flatMap(({ store }) => store.liveKeysByIndex(Kind.kv, id))).toEqual([]);
+  expect(quiet.fleet.up.flatMap(({ store }) => store.keysByIndex(Kind.kv, id))).toEqual([]);
   expect(new Set(keys.map((key) => leader.store.get(Kind.kv, key)?.stamp)).size).toBe(4);
 });

@@ -197,8 +197,8 @@ export class MemoryStore implements Store {
     }
   }
 
-  liveKeysByIndex(kind: Kind, ix: string): readonly string[] {
-    return [...this.byIndex(kind, ix)].flatMap(({ key, value }) => (value === null ? [] : key));
+  keysByIndex(kind: Kind, ix: string): readonly string[] {
+    return [...this.byIndex(kind, ix)].map(({ key }) => key);
   }
 
   withoutFlush(work: () => boolean): void {

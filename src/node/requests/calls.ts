@@ -1,6 +1,5 @@
 import type { Instant } from '../../kernel/instant.ts';
 import type { Endpoint } from '../../wire/endpoint.ts';
-import type { Input } from '../machine-port.ts';
 import type { Call, CallReply, CallService, RpcMessage } from './rpc-messages.ts';
 
 export type CallResult =
@@ -76,18 +75,4 @@ export class Calls {
       this.#options.result(token, { ok: false, error: 'no answer in time' });
     }
   }
-}
-
-/** Whether an input is a step in the renewal of a session. No such step writes anything. */
-export function isPartOfRenewal(input: Input, calls: Calls): boolean {
-  if (input.kind === 'call' || input.kind === 'call-answer') return input.service === 'session';
-  if (input.kind === 'confirm') return input.scope.kind === 'ballot';
-  return (
-    input.kind === 'received' &&
-    input.messages.every(({ body }) =>
-      body.kind === 'call'
-        ? body.service === 'session'
-        : body.kind === 'call-reply' && calls.serviceOf(body.id) === 'session',
-    )
-  );
 }

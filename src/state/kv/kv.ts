@@ -167,11 +167,11 @@ export function* deleteTree(scope: WriteScope, prefix: string): Steps<KvOutcome>
  * here, the terms beside each lock apply. A group releases what does not fit into one batch in the next ones.
  */
 export function releaseLocks(scope: WriteScope, id: string, session?: LockTerms): void {
-  for (const key of scope.view.liveKeysByIndex(Kind.kv, id)) {
+  for (const key of scope.view.keysByIndex(Kind.kv, id)) {
     if (!scope.mayWrite(Kind.kv, key)) continue;
-    if (scope.isFull) return void scope.unreleased.push(id);
     const row = scope.view.get(Kind.kv, key);
     if (!row?.value) continue;
+    if (scope.isFull) return void scope.unreleased.push(id);
     const { behavior, lockDelayNs } = session ?? decodeLockTerms(row.value);
     if (behavior === 'delete') {
       scope.delete(Kind.kv, row.key);

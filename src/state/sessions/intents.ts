@@ -38,7 +38,10 @@ export function deleteIntents(scope: WriteScope, session: string): void {
 /** The keys that a session holds, or may hold. */
 export function possibleLocks(view: ReadView, session: string): readonly string[] {
   const intents = [Kind.lockIntent, Kind.groupLockIntent].flatMap((kind) => intentsOf(view, kind, session));
-  return [...view.liveKeysByIndex(Kind.kv, session), ...intents.map((row) => lockOfIntent(row).key)];
+  return [
+    ...view.keysByIndex(Kind.kv, session).filter((key) => view.get(Kind.kv, key)?.value),
+    ...intents.map((row) => lockOfIntent(row).key),
+  ];
 }
 
 /** The keys for which this gateway keeps an intent of its own session. */

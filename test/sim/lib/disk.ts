@@ -11,7 +11,7 @@ export const readers: ReadonlySet<string> = new Set([
   'range',
   'recordKeys',
   'byIndex',
-  'liveKeysByIndex',
+  'keysByIndex',
   'withoutFlush',
   'tombstones',
   'tableIndex',

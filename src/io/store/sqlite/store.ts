@@ -100,10 +100,9 @@ export class SqliteStore implements Store {
     return this.#afterWrites(sql).all(kind, ix).map(verified);
   }
 
-  liveKeysByIndex(kind: Kind, ix: string): readonly string[] {
-    if (this.#flushed !== undefined)
-      return [...this.#flushed.byIndex(kind, ix)].flatMap(({ key, value }) => (value === null ? [] : key));
-    const sql = `SELECT key FROM ${byIx} WHERE kind = ? AND ix = ? AND value IS NOT NULL ORDER BY key`;
+  keysByIndex(kind: Kind, ix: string): readonly string[] {
+    if (this.#flushed !== undefined) return [...this.#flushed.byIndex(kind, ix)].map(({ key }) => key);
+    const sql = `SELECT key FROM ${byIx} WHERE kind = ? AND ix = ? ORDER BY key`;
     return this.#afterWrites(sql).pluck().all(kind, ix) as string[];
   }
 
