@@ -1,5 +1,5 @@
-/** The oldest Node that runs the program: `engines` of package.json. */
-const oldest = [22, 12] as const;
+/** The oldest Node that runs the program: `engines` of package.json. The SQLite addon needs Node-API 10. */
+const oldest = [22, 14] as const;
 
 /**
  * What to tell whoever starts the program with an older Node; undefined where `version` (`22.14.0`) will do.

@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { chmodSync, cpSync, existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { rolldown } from 'rolldown';
@@ -41,6 +42,10 @@ await bundle.close();
 chmodSync(join(out, 'bin/grapevine.js'), 0o755);
 // The package around `dist` has ES modules.
 writeFileSync(join(out, 'package.json'), `${JSON.stringify({ type: 'commonjs' })}\n`);
+
+// For `grapevine version`. A source tree without git, as in a container's build, names no commit.
+const described = spawnSync('git', ['describe', '--always', '--abbrev=8', '--exclude=*', '--dirty'], { encoding: 'utf8' });
+if (existsSync('.git') && described.status === 0) writeFileSync(join(out, 'commit'), described.stdout);
 
 // SQLite, where its package looks for it (`lib/binding.js`): the builds for all platforms, and the one that was compiled here
 // for a platform without a build.

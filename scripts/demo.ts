@@ -1,7 +1,8 @@
-import { endProgress, say, showCommands, step } from './demo/terminal.ts';
-import { stopAll } from './demo/processes.ts';
+import { isBuilt } from '../test/support/gateway-process.ts';
+import { check, endProgress, say, showCommands, step } from './demo/terminal.ts';
+import { capture, keepLogs, stopAll } from './demo/processes.ts';
 import { findConsul } from './demo/source.ts';
-import { Story } from './demo/story.ts';
+import { demoOut, Story } from './demo/story.ts';
 
 // `npm run demo`: migrates a real Consul to gateways in another region while its clients work.
 
@@ -15,8 +16,14 @@ async function main(flags: ReadonlySet<string>): Promise<number> {
     return 2;
   }
   if (flags.has('commands')) showCommands();
+  say('Grapevine migrates a live Consul while clients work, loses its leader, and rolls back. It takes about a minute.');
   let consul: string | undefined;
   await step('Setup', async (waiting) => {
+    if (!isBuilt()) {
+      waiting('building the program');
+      const { code, output } = await capture([process.execPath], ['--import=tsx', 'scripts/build.ts']);
+      check(code === 0, output);
+    }
     waiting('looking for Consul');
     const found = await findConsul(waiting);
     if ('path' in found) return `Consul is ${(consul = found.path)}.`;
@@ -48,7 +55,10 @@ let code = 1;
 try {
   code = await main(new Set(process.argv.slice(2).map((flag) => flag.replace(/^--?/, ''))));
 } catch (error) {
-  if (!interrupted) console.error(error instanceof Error ? error.message : error);
+  if (!interrupted) {
+    console.error(error instanceof Error ? error.message : error);
+    console.error(`The logs of Consul and the gateways are in ${keepLogs(demoOut)}.`);
+  }
 }
 await stopAll();
 // The links between the regions still have open sockets. An interrupted demo ends with the code of its signal.

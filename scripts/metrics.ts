@@ -37,7 +37,7 @@ of labels follow the name: \`consul.api.http.GET.v1_kv_\`. Beside the metrics be
 | name | kind | what |
 | --- | --- | --- |
 | \`api.http\` | sample, ms, labels \`method\`, \`path\` | Each request, as Consul since 1.9 names it. |
-| \`http.GET.v1.kv._\` and so on | sample, ms | The same, as Consul before 1.13 names it. |
+| \`http.GET.v1.kv._\` and so on | sample, ms | Each request, as Consul before 1.13 names it. |
 | \`session.renew\` | sample, ms | Renewals of sessions. |
 | \`catalog.service.query\`, \`health.service.query\` | counter, label \`service\` | Requests for the instances of a service. |
 | \`dns.domain_query\`, \`dns.ptr_query\` | sample, ms, label \`node\` | Questions by DNS. |

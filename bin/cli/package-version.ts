@@ -1,9 +1,15 @@
-import { readFileSync, realpathSync } from 'node:fs';
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
 /** The version in this package's own package.json. */
 export function packageVersion(entryFile?: string): string {
   return find(entryFile)?.version ?? 'unknown';
+}
+
+/** The commit that the program was built from, with `-dirty` if files were changed. */
+export function packageCommit(): string {
+  const file = join(packageDirectory() ?? '', 'dist/commit');
+  return existsSync(file) ? readFileSync(file, 'utf8').trim() : 'unknown';
 }
 
 /** Where this package's own package.json is, and what comes with it. */

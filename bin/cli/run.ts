@@ -1,3 +1,4 @@
+import { withFileProblemsInWords } from '../../compat/cli/shared/file-problem.ts';
 import { main } from './main.ts';
 
 /** Runs one command line as the process that it is: its exit code is the process's. */
@@ -9,5 +10,11 @@ export async function run(args: readonly string[]): Promise<void> {
     });
   }
   // Set, not exited with: output that is still on its way to a pipe must arrive.
-  process.exitCode = await main(args);
+  process.exitCode = await main(args).catch((error: unknown) => {
+    // A file that the user named is no defect, and needs no stack.
+    const { path, message } = error as NodeJS.ErrnoException;
+    if (path === undefined) throw error;
+    console.error(withFileProblemsInWords(message));
+    return 1;
+  });
 }

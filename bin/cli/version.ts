@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { formatFlag, type Format } from '../../compat/cli/shared/flags.ts';
-import { packageVersion } from './package-version.ts';
+import { packageCommit, packageVersion } from './package-version.ts';
 import { calledAsConsul } from '../../compat/cli/shared/program-name.ts';
 
 /** The Consul whose agent and API the behaviour is checked against. */
@@ -10,7 +10,7 @@ export function registerVersion(program: Command): void {
   program
     .command('version')
     .summary('Print the version')
-    .description('Prints the version of Grapevine, and of the Consul that it is measured against.')
+    .description('Prints the version and commit of Grapevine, and the version of Consul that it is measured against.')
     .addOption(formatFlag())
     .action(async (options: { readonly format: Format }) => {
       const version = packageVersion();
@@ -24,8 +24,8 @@ export function registerVersion(program: Command): void {
 
 function versionText(version: string, format: Format): string {
   if (format === 'json')
-    return JSON.stringify({ Version: version, ConsulReference: consulReference }, null, 3);
-  return `Grapevine v${version}\nSpeaks Consul's HTTP API, measured against Consul ${consulReference}`;
+    return JSON.stringify({ Version: version, Revision: packageCommit(), ConsulReference: consulReference }, null, 3);
+  return `Grapevine v${version}\nSpeaks Consul's HTTP API, measured against Consul ${consulReference}\nCommit ${packageCommit()}`;
 }
 
 /** Scripts read the version of Consul from the first line. It is the one that gateways show as members. */

@@ -39,7 +39,15 @@ export function verificationOf(env: Environment): TlsSettings {
 
 /** The address of the gateway from the environment, by HTTPS if `CONSUL_HTTP_SSL` asks for it. */
 export function gatewayAddressOf(env: Environment): string {
-  const address = env['GRAPEVINE_HTTP_ADDR'] || env['CONSUL_HTTP_ADDR'] || '127.0.0.1:8500';
+  return withScheme(env['GRAPEVINE_HTTP_ADDR'] || env['CONSUL_HTTP_ADDR'] || '127.0.0.1:8500', env);
+}
+
+/** The address of Consul as Consul's own commands find it: `-http-addr`, then the environment. */
+export function consulAddressOf(httpAddr: string | undefined, env: Environment): string {
+  return withScheme(httpAddr || env['CONSUL_HTTP_ADDR'] || '127.0.0.1:8500', env);
+}
+
+function withScheme(address: string, env: Environment): string {
   const isSecure = /^(1|t|true)$/i.test(env['CONSUL_HTTP_SSL'] ?? '') && !address.startsWith('unix://');
   return isSecure ? `https://${address.replace(/^https?:\/\//, '')}` : address;
 }

@@ -43,6 +43,8 @@ export async function startFleet(source: Source, token: string): Promise<Fleet> 
             .filter((other) => other.name !== name)
             .map((other) => `${isLinked ? other.advertiseAddress : '127.0.0.1'}:${other.ports[0]}`),
           retry_interval: '1s',
+          // The lock's session ends with its gateway, so a gateway on a busy laptop must not count as failed.
+          gossip_lan: { probe_interval: '5s', probe_timeout: '3s' },
           ports: { serf_lan: ports[0], serf_wan: -1 },
           datacenter: 'dc1',
           ui_config: { enabled: true },
@@ -50,7 +52,7 @@ export async function startFleet(source: Source, token: string): Promise<Fleet> 
           migration: {
             source: source.urls[regionOf(name)],
             token,
-            limits: { lag: '10s', hold: '10s' },
+            limits: { lag: '30s', hold: '10s' },
             shadow: { percent: 100 },
           },
         },

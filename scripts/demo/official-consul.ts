@@ -9,12 +9,24 @@ import { inflateRawSync } from 'node:zlib';
 /** The newest version that migrations are tested with. scripts/real-consul.sh finds it in the cache, too. */
 export const consulVersion = '1.21.4';
 
+/** The SHA-256 of the archives, as HashiCorp's Homebrew formula for this version lists them. */
+export const pinnedSums: Readonly<Record<string, string>> = {
+  darwin_amd64: '3156e821b9d707fcb9dc85a26693e9c17b98e19585a3b0ed4df4e926abdee2ef',
+  darwin_arm64: 'dae25622ac91a2643dfc57365951fb6ce88aab244998329316b2eb9b9c94bf30',
+  linux_amd64: 'a641502dc2bd28e1ed72d3d48a0e8b98c83104d827cf33bee2aed198c0b849df',
+  linux_arm: '168899974fece8703c4479d142ba66c68b5c4ea10cf1148d44774c6573d4a045',
+  linux_arm64: '50a1b6467a038166684fee25b70ebe9d710e154bd5a179f3e07c655c829646ea',
+};
+
 export interface ReleaseOptions {
   /** The address of the releases, without a slash at its end. */
   readonly releases: string;
   readonly cache: string;
   readonly platform: NodeJS.Platform;
   readonly arch: string;
+  /** By platform, such as `linux_amd64`. */
+  readonly pinnedSums: Readonly<Record<string, string>>;
+  readonly warn: (text: string) => void;
   readonly onProgress?: (share: number) => void;
 }
 
@@ -37,7 +49,7 @@ export function cacheDirectory(env: NodeJS.ProcessEnv): string {
   return env['GRAPEVINE_CACHE_DIR'] || join(env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'grapevine');
 }
 
-/** Returns the path of the program. It is stored only if its archive has the published checksum. Rejects with the reason. */
+/** Returns the path of the program. It is stored only if its archive has the right checksum. Rejects with the reason. */
 export async function officialConsul(options: ReleaseOptions): Promise<string> {
   const { releases, platform, arch } = options;
   const program = platform === 'win32' ? 'consul.exe' : 'consul';
@@ -46,20 +58,18 @@ export async function officialConsul(options: ReleaseOptions): Promise<string> {
   if (existsSync(path)) return path;
 
   const base = `${releases}/consul/${consulVersion}`;
-  const name = `consul_${consulVersion}_${systems[platform] ?? platform}_${processors[arch] ?? arch}.zip`;
-  const sums = await download(`${base}/consul_${consulVersion}_SHA256SUMS`, sumsMsMax);
-  const [published] =
-    sums
-      .toString()
-      .split('\n')
-      .map((line) => line.trim().split(/\s+/))
-      .find(([, file]) => file === name) ?? [];
-  if (published === undefined)
-    throw new Error(`there is no release for this platform: the checksums do not list ${name}`);
+  const target = `${systems[platform] ?? platform}_${processors[arch] ?? arch}`;
+  const name = `consul_${consulVersion}_${target}.zip`;
+  const pinned = options.pinnedSums[target];
+  const expected = pinned ?? (await publishedSum(base, name));
+  if (pinned === undefined)
+    options.warn(`Grapevine has no pinned hash for ${name}. It is checked only against the checksum that its server publishes.`);
   const archive = await download(`${base}/${name}`, archiveMsMax, options.onProgress);
   const found = createHash('sha256').update(archive).digest('hex');
-  if (found !== published)
-    throw new Error(`${name} has the SHA-256 ${found}, and ${published} is published, so it was not used`);
+  if (found !== expected) {
+    const known = pinned === undefined ? 'published' : 'pinned';
+    throw new Error(`${name} has the SHA-256 ${found}, and ${expected} is ${known}, so it was not used`);
+  }
 
   mkdirSync(directory, { recursive: true });
   // By one rename, so that an interrupted run leaves no half of a program.
@@ -67,6 +77,14 @@ export async function officialConsul(options: ReleaseOptions): Promise<string> {
   writeFileSync(part, unzipped(archive, program), { mode: 0o755 });
   renameSync(part, path);
   return path;
+}
+
+async function publishedSum(base: string, name: string): Promise<string> {
+  const sums = await download(`${base}/consul_${consulVersion}_SHA256SUMS`, sumsMsMax);
+  const lines = sums.toString().split('\n');
+  const [sum] = lines.map((line) => line.trim().split(/\s+/)).find(([, file]) => file === name) ?? [];
+  if (sum === undefined) throw new Error(`there is no release for this platform: the checksums do not list ${name}`);
+  return sum;
 }
 
 async function download(url: string, msMax: number, onProgress?: (share: number) => void): Promise<Buffer> {

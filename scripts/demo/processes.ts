@@ -1,5 +1,5 @@
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -12,6 +12,8 @@ export const grapevine = [process.execPath, join(root, 'dist/bin/grapevine.js')]
 
 const place = mkdtempSync(join(tmpdir(), 'grapevine-demo-'));
 const running = new Set<ChildProcess>();
+/** What each agent has printed, by its name. */
+const logs = new Map<string, string>();
 let stopping = false;
 /** How long an agent gets to stop before it is killed, milliseconds. */
 const stopMsMax = 5000;
@@ -93,19 +95,18 @@ export async function startAgent({ name, program, config, ready }: AgentPlan): P
   const url = `http://127.0.0.1:${http}`;
   const [command, ...before] = program;
   const start = async (): Promise<ChildProcess> => {
-    let output = '';
     const child = keep(
       spawn(command, [...before, 'agent', `-config-file=${file}`], { stdio: ['ignore', 'pipe', 'pipe'] }),
     );
     for (const stream of [child.stdout, child.stderr]) {
-      stream?.on('data', (chunk: Buffer) => (output = (output + chunk.toString()).slice(-20_000)));
+      stream?.on('data', (chunk: Buffer) => logs.set(name, ((logs.get(name) ?? '') + chunk.toString()).slice(-1_000_000)));
     }
     for (const deadline = Date.now() + 90_000; Date.now() < deadline;) {
       if (child.exitCode !== null) break;
       if (await ready(url).catch(() => false)) return child;
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
-    throw new Error(`${name} did not start:\n${output}`);
+    throw new Error(`${name} did not start:\n${logs.get(name)?.slice(-2000)}`);
   };
   let child = await start();
   return {
@@ -116,6 +117,14 @@ export async function startAgent({ name, program, config, ready }: AgentPlan): P
       child = await start();
     },
   };
+}
+
+/** Saves the agents' logs below the directory, and returns where. */
+export function keepLogs(directory: string): string {
+  const kept = join(directory, 'logs');
+  mkdirSync(kept, { recursive: true });
+  for (const [name, text] of logs) writeFileSync(join(kept, `${name}.log`), text);
+  return kept;
 }
 
 /** Ends everything that the demo started, and removes what it wrote. */

@@ -2,10 +2,10 @@ import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { carryConnection } from '../../test/support/link-relay-tcp.ts';
 import { denyByDefault, untilTokensWork } from './access.ts';
-import { cacheDirectory, consulVersion, officialConsul } from './official-consul.ts';
+import { cacheDirectory, consulVersion, officialConsul, pinnedSums } from './official-consul.ts';
 import { capture, grapevine, root, startAgent } from './processes.ts';
 import { askJson } from './requests.ts';
-import type { Waiting } from './terminal.ts';
+import { say, type Waiting } from './terminal.ts';
 
 // The Consul that the demo migrates. It stands in region eu.
 
@@ -36,7 +36,7 @@ export async function findConsul(
   try {
     const onProgress = (share: number): void => waiting(what, share);
     return {
-      path: await officialConsul({ releases, cache: cacheDirectory(env), platform, arch, onProgress }),
+      path: await officialConsul({ releases, cache: cacheDirectory(env), platform, arch, pinnedSums, warn: say, onProgress }),
     };
   } catch (error) {
     return { missing: [reason, `HashiCorp's release: ${(error as Error).message}`] };
@@ -56,7 +56,6 @@ export async function startSource(consul: string | undefined): Promise<Source> {
     config: {
       bootstrap: true,
       disable_update_check: true,
-      performance: { raft_multiplier: 1 },
       // All clients have one address, from which Consul takes 200 connections by default.
       limits: { http_max_conns_per_client: 2000 },
       ports: hasGrpcTls ? { grpc_tls: -1 } : {},

@@ -20,13 +20,15 @@ import { check, say, sayCommand, step, type Waiting } from './terminal.ts';
 const prefix = 'app/';
 const lockKey = `${prefix}billing/leader`;
 const watchedKey = `${prefix}checkout/log_level`;
-const settleMsMax = 60_000;
+const settleMsMax = 120_000;
 const attemptsMax = 4;
 /** What the demo accepts in place of a day of evidence. */
 const evidence = '15s';
 
+/** Where the report goes, and the logs after a failure. */
+export const demoOut = process.env['GRAPEVINE_DEMO_OUT'] ?? join(root, 'demo-out');
+
 export class Story {
-  readonly #place = process.env['GRAPEVINE_DEMO_OUT'] ?? join(root, 'demo-out');
   // Each is set by the step that starts it.
   #source!: Source;
   #clients!: LiveClients;
@@ -52,7 +54,7 @@ export class Story {
     say(
       `\nA write in us took ${msText(this.#beforeMs)} with Consul, and ${msText(afterMs)} after the cutover (medians).`,
     );
-    const page = join(this.#place, 'report.html');
+    const page = join(demoOut, 'report.html');
     say(`The report: ${page.startsWith(root) ? relative(root, page) : page}`);
     if (keeps) say(this.#howToGoOn());
   }
@@ -113,10 +115,10 @@ export class Story {
       this.#command(['migrate', 'rehearse'], sayCommand),
     ]);
     waiting('fetching the report', 0.8);
-    mkdirSync(this.#place, { recursive: true });
-    const page = `-html=${join(this.#place, 'report.html')}`;
+    mkdirSync(demoOut, { recursive: true });
+    const page = `-html=${join(demoOut, 'report.html')}`;
     const text = await this.#command(['migrate', 'report', prefix, '-settle=40s', page, '-json']);
-    writeFileSync(join(this.#place, 'report.json'), text);
+    writeFileSync(join(demoOut, 'report.json'), text);
     const { compared, persistent } = (JSON.parse(text) as Report).totals;
     check(
       compared > 0 && persistent === 0,

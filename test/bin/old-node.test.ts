@@ -4,11 +4,11 @@ import { expect, test } from '@jest/globals';
 import { oldNodeProblem } from '../../bin/old-node.ts';
 import { projectRoot } from '../support/agent-process.ts';
 
-test.each(['8.17.0', '20.20.2', '22.11.9'])('Node %s is too old, and told so with what to do', (version) => {
+test.each(['8.17.0', '20.20.2', '22.13.1'])('Node %s is too old, and told so with what to do', (version) => {
   expect(oldNodeProblem(version)).toMatch(`this is Node ${version}: install`);
 });
 
-test.each(['22.12.0', '22.13.0', '24.0.0', '100.1.0'])('Node %s will do', (version) => {
+test.each(['22.14.0', '22.15.0', '24.0.0', '100.1.0'])('Node %s will do', (version) => {
   expect(oldNodeProblem(version)).toBeUndefined();
 });
 

@@ -15,8 +15,6 @@ describeRealConsul('the first command of the README', () => {
   beforeAll(async () => {
     place = await mkdtemp(join(tmpdir(), 'demo-test-'));
     const cwd = projectRoot();
-    // `npm run demo` builds first, and so do all tests together.
-    if (!existsSync(join(cwd, 'dist/bin/grapevine.js'))) await runCommand('npm', ['run', 'build'], { cwd });
     ran = await runCommand(process.execPath, ['--import', 'tsx', 'scripts/demo.ts'], {
       cwd,
       // With CONSUL_BIN the demo downloads nothing.
@@ -37,7 +35,7 @@ describeRealConsul('the first command of the README', () => {
   test('migrates a live Consul with a held lock, survives a failover and rolls back, with one line for each step', () => {
     expect({ code: ran.code, stderr: ran.stderr }).toEqual({ code: 0, stderr: '' });
     const [steps = '', end] = ran.stdout.split('\n\n');
-    expect(steps.split('\n').map((line) => line.slice(0, 15).trimEnd())).toEqual(
+    expect(steps.split('\n').slice(1).map((line) => line.slice(0, 15).trimEnd())).toEqual(
       [
         'Setup',
         'Consul',
@@ -98,7 +96,7 @@ test(
       },
     ).finally(() => rm(place, { recursive: true, force: true }));
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
-    expect(stdout).toMatch(/^✓ Setup +NO CONSUL CAN BE HAD.*✓ Nothing lost/s);
+    expect(stdout).toMatch(/^Grapevine migrates.*\n✓ Setup +NO CONSUL CAN BE HAD.*✓ Nothing lost/s);
   },
   demoMsMax,
 );

@@ -122,6 +122,12 @@ describeWithTool('systemd-analyze', 'the unit of systemd', () => {
       expect(checked.stderr.split('\n').filter((line) => line.includes(name))).toEqual([]);
     },
   );
+
+  test("systemd rates the exposure of the server's unit below 2 of 10", () => {
+    const args = ['security', '--offline=true', '--threshold=20', join(deploy, 'systemd/grapevine.service')];
+    const { status, stdout } = spawnSync('systemd-analyze', args, { encoding: 'utf8' });
+    expect([status, stdout.trim().split('\n').at(-1)]).toEqual([0, expect.stringContaining('OK')]);
+  });
 });
 
 interface Panel {

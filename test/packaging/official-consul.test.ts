@@ -21,6 +21,8 @@ const base = '/consul/1.21.4/';
 let files: Map<string, Buffer | string>;
 let asked: string[];
 let cache: string;
+let pinnedSums: Record<string, string>;
+let warnings: string[];
 const mock = createServer(({ url = '' }, response) => {
   asked.push(url);
   const file = files.get(url.replace(base, ''));
@@ -32,6 +34,8 @@ const fetchFor = (platform: NodeJS.Platform, arch: string): Promise<string> =>
     cache,
     platform,
     arch,
+    pinnedSums,
+    warn: (text) => warnings.push(text),
   });
 
 beforeAll(() => new Promise<void>((resolve) => mock.listen(0, '127.0.0.1', resolve)));
@@ -39,6 +43,8 @@ beforeEach(() => {
   files = new Map(names.map((name) => [name, archive]));
   files.set('consul_1.21.4_SHA256SUMS', names.map((name) => `${sum}  ${name}\n`).join(''));
   asked = [];
+  pinnedSums = {};
+  warnings = [];
   cache = mkdtempSync(join(tmpdir(), 'official-consul-'));
 });
 afterEach(() => rmSync(cache, { recursive: true }));
@@ -53,6 +59,13 @@ test.each([
   expect([basename(path), execFileSync(path, { encoding: 'utf8' })]).toEqual([program, 'Consul v1.21.4\n']);
   expect(await fetchFor(platform, arch)).toBe(path);
   expect(asked).toEqual([`${base}consul_1.21.4_SHA256SUMS`, `${base}${name}`]);
+  expect(warnings).toEqual([expect.stringContaining(`no pinned hash for ${name}`)]);
+});
+
+test("with a pinned hash the server's checksums are not asked for", async () => {
+  pinnedSums = { linux_amd64: sum };
+  await fetchFor('linux', 'x64');
+  expect([asked, warnings]).toEqual([[`${base}${names[1]}`], []]);
 });
 
 test('the tests find what the demo has fetched', async () => {
@@ -70,6 +83,11 @@ test.each<[string, () => unknown, RegExp]>([
     'an archive with another checksum',
     () => files.set(names[1] ?? '', Buffer.concat([archive, Buffer.from('x')])),
     /is published, so it was not used/,
+  ],
+  [
+    'an archive that matches its published checksum, but not the pinned one',
+    () => (pinnedSums = { linux_amd64: '0'.repeat(64) }),
+    /is pinned, so it was not used/,
   ],
   [
     'missing checksums',

@@ -52,13 +52,16 @@ async function isMigrating(url: string, signal: AbortSignal): Promise<boolean> {
 export function gatewayCommand(): readonly [string, ...string[]] {
   const root = projectRoot();
   const built = join(root, 'dist/bin/grapevine.js');
-  if (process.env['GRAPEVINE_DIST'] === '1' || isFresh(built, root)) return [process.execPath, built];
+  if (process.env['GRAPEVINE_DIST'] === '1' || isBuilt()) return [process.execPath, built];
   // By path: the working directory of the command may be anywhere.
   const tsx = `file://${join(root, 'node_modules/tsx/dist/loader.mjs')}`;
   return [process.execPath, '--import', tsx, join(root, 'bin/grapevine.ts')];
 }
 
-function isFresh(built: string, root: string): boolean {
+/** Whether `dist` is newer than the sources. */
+export function isBuilt(): boolean {
+  const root = projectRoot();
+  const built = join(root, 'dist/bin/grapevine.js');
   if (!existsSync(built)) return false;
   const builtAt = statSync(built).mtimeMs;
   return ['bin', 'src', 'compat', 'migration'].every((dir) => newestIn(join(root, dir)) < builtAt);

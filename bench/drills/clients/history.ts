@@ -37,7 +37,7 @@ export class History {
     const { ID: session } = await host.client.json<{ ID: string }>('/v1/session/create', request);
     const rng = new Rng(name);
     let count = 0;
-    this.#seen.repeat(100, async () => {
+    this.#seen.repeat(200, async () => {
       const key = `eu/history/${Math.floor(performance.now() / keyLifeMs)}`;
       const [server, value] = [rng.pick(this.#servers()), `${name}-${count++}`];
       const kind = rng.pick(['read', 'put', 'cas', 'acquire', 'release'] as const);

@@ -2,10 +2,10 @@ import { writeFile } from 'node:fs/promises';
 import { assess, watchedMax } from '../../../migration/assess/assess.ts';
 import { assessmentHtml, assessmentText } from '../../../migration/assess/layouts.ts';
 import type { ExitCode, Host } from '../migrate/host.ts';
-import type { SourceFlags } from '../migrate/source-flags.ts';
+import type { ConsulFlags } from '../migrate/source-flags.ts';
 import { withReadOnlyConsul } from './read-only-consul.ts';
 
-export type AssessFlags = SourceFlags & {
+export type AssessFlags = ConsulFlags & {
   readonly watch?: number;
   readonly html?: string;
   readonly json?: boolean;

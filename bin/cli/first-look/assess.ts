@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { runOn } from '../migrate/run-on.ts';
 import { boolFlag, durationFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
-import { addSourceFlags } from '../migrate/source-flags.ts';
+import { addConsulFlags } from '../migrate/source-flags.ts';
 import type { AssessFlags } from './assess-command.ts';
 
 export function registerAssess(program: Command): void {
@@ -16,7 +16,7 @@ export function registerAssess(program: Command): void {
     .addOption(durationFlag('watch', 'For how long changes are counted; 0 leaves that out. Default: 15s.'))
     .addOption(textFlag('html', 'file', 'Also write the assessment there as a page.'))
     .addOption(boolFlag('json', 'Print the assessment as JSON.'));
-  addSourceFlags(command)
+  addConsulFlags(command)
     .addHelpText(
       'after',
       `

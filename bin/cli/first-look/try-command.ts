@@ -9,10 +9,10 @@ import { startTrial, type Trial } from '../../gateway/trial.ts';
 import type { ExitCode, Host } from '../migrate/host.ts';
 import type { RuleStatus } from '../migrate/live-text.ts';
 import { reportHost } from '../migrate/report.ts';
-import type { SourceFlags } from '../migrate/source-flags.ts';
+import type { ConsulFlags } from '../migrate/source-flags.ts';
 import { withReadOnlyConsul } from './read-only-consul.ts';
 
-export type TryFlags = SourceFlags &
+export type TryFlags = ConsulFlags &
   FetchedFlags & {
     readonly client?: string;
     readonly httpPort?: number;

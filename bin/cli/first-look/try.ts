@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { runOn } from '../migrate/run-on.ts';
 import { boolFlag, durationFlag, intFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
-import { addSourceFlags } from '../migrate/source-flags.ts';
+import { addConsulFlags } from '../migrate/source-flags.ts';
 import type { TryFlags } from './try-command.ts';
 
 export function registerTry(program: Command): void {
@@ -19,7 +19,7 @@ export function registerTry(program: Command): void {
     .addOption(boolFlag('reveal', 'Name the keys that differ.'))
     .addOption(textFlag('html', 'file', 'Also write the report there as a page.'))
     .addOption(boolFlag('json', 'Print the report as JSON.'));
-  addSourceFlags(command)
+  addConsulFlags(command)
     .addHelpText(
       'after',
       `

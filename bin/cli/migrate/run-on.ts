@@ -1,5 +1,6 @@
 import { createInterface } from 'node:readline/promises';
 import { terminalText } from '../../../compat/cli/terminal/format.ts';
+import { withFileProblemsInWords } from '../../../compat/cli/shared/file-problem.ts';
 import type { Host } from './host.ts';
 import { packageVersion } from '../package-version.ts';
 import { allowSlowAddresses } from '../../../compat/cli/shared/slow-addresses.ts';
@@ -28,7 +29,7 @@ export async function runOn(command: (host: Host) => Promise<number>): Promise<v
       clock: systemClock,
       signal: abort.signal,
       print: (text) => console.log(terminalText(text)),
-      complain: (text) => console.error(terminalText(text)),
+      complain: (text) => console.error(terminalText(withFileProblemsInWords(text))),
       progress: progressDisplay({ isTTY: process.stderr.isTTY, stream: process.stderr }, systemClock),
       ...(interactive ? { confirm } : {}),
       args: process.argv.slice(2),

@@ -16,13 +16,18 @@ export type SourceFlags = {
   readonly concurrency?: number;
 };
 
-export function addSourceFlags(command: Command): Command {
+/** Commands that talk to Consul alone also take the flags of Consul's own commands. */
+export type ConsulFlags = SourceFlags & { readonly httpAddr?: string; readonly tokenFile?: string };
+
+export function addConsulFlags(command: Command): Command {
+  return addSourceFlags(command, 'Default: $CONSUL_HTTP_ADDR or 127.0.0.1:8500.')
+    .addOption(textFlag('http-addr', 'address', 'Another name for -from.').helpGroup('Consul:'))
+    .addOption(textFlag('token-file', 'file', 'Another name for -from-token-file.').helpGroup('Consul:'));
+}
+
+export function addSourceFlags(command: Command, byDefault = 'Required.'): Command {
   const flags = [
-    textFlag(
-      'from',
-      'address',
-      "Consul's HTTP address: host:port, https://host:port or unix:///path. Required.",
-    ),
+    textFlag('from', 'address', `Consul's HTTP address: host:port, https://host:port or unix:///path. ${byDefault}`),
     textFlag('token', 'token', 'Token for Consul. Default: $CONSUL_HTTP_TOKEN.'),
     textFlag('from-token-file', 'file', 'File that holds the token for Consul.'),
     textFlag('ca-file', 'file', 'CA that signed the certificate of Consul. Default: $CONSUL_CACERT.'),

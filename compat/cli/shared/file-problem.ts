@@ -10,3 +10,11 @@ export function fileProblem(error: unknown, path: string): string {
   const { code = '', message } = error as NodeJS.ErrnoException;
   return `${code === 'EISDIR' ? 'read' : 'open'} ${path}: ${reasons[code] ?? message}`;
 }
+
+/** Rewrites Node's `ENOENT: no such file or directory, open '/x'`, wherever it stands in a message, as `fileProblem` does. */
+export function withFileProblemsInWords(message: string): string {
+  return message.replaceAll(
+    /\b(EACCES|EISDIR|ENOENT|ENOTDIR): [a-z ]+, (\w+)(?: '(.*)')?/g,
+    (_, code: string, call: string, path?: string) => `${call}${path === undefined ? '' : ` ${path}`}: ${reasons[code]}`,
+  );
+}
