@@ -72,7 +72,8 @@ function row(...cells: readonly string[]): string {
   return `| ${cells.map((text) => text.replaceAll('|', '\\|')).join(' | ')} |`;
 }
 
-const count = (state: RouteState): number => routeTable.filter((route) => route.state === state).length;
+const ofConsul = routeTable.filter(({ path }) => !path.startsWith('/v1/grapevine/'));
+const count = (state: RouteState): number => ofConsul.filter((route) => route.state === state).length;
 const text = [
   intro,
   '## Clients',
@@ -87,7 +88,7 @@ const text = [
   '',
   '## Endpoints',
   '',
-  `${routeTable.length} paths: ${count('same')} as Consul, ${count('differs')} differ, ${count('later')} later, ${count('refused')} refused.`,
+  `${ofConsul.length} paths of Consul: ${count('same')} as Consul, ${count('differs')} differ, ${count('later')} later, ${count('refused')} refused. The table also lists Grapevine's own paths, below \`/v1/grapevine/\`.`,
   '',
   '| path | methods | state | note |',
   '| --- | --- | --- | --- |',

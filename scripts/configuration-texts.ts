@@ -184,7 +184,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'sharing.acl.rows_per_second': ['Most rows written per second to copied ACLs.', '`1000`'],
   'sharing.acl.bytes_per_second': ['Most bytes written per second to copied ACLs.', '`5242880`'],
   'migration.page_hosts': [
-    'Public host names, or `host:port`, under which the live page may be opened and accept commands. Addresses, `localhost` and ' +
+    'Public host names, or `host:port`, under which the web UI may be opened and accept commands. Addresses, `localhost` and ' +
       'names that cannot be registered publicly are always allowed.',
     'none',
   ],
@@ -233,10 +233,10 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   default_query_time: ['How long a blocking query without `wait` waits.', '`5m`'],
   max_query_time: ['How long a blocking query may wait.', '`10m`'],
   ui: [
-    'Serve the live page of a migration also where no `migration.source` is configured.',
+    'Serve the web UI. With `migration.source` it is always served.',
     '`false`; `true` in dev mode',
   ],
-  ui_content_path: ['Path of the live page and the report.', '`/ui/`'],
+  ui_content_path: ['Path of the web UI.', '`/ui/`'],
   'ui_config.enabled': ['As `ui`.', '`ui`'],
   'ui_config.content_path': ['As `ui_content_path`.', '`ui_content_path`'],
   'limits.http_max_conns_per_client': [
@@ -418,8 +418,8 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     'Metrics are sent there as they happen, over UDP: [metrics.md](metrics.md#collectors).',
     '',
   ],
-  'telemetry.statsite_address': ['The same over TCP.', ''],
-  'telemetry.dogstatsd_addr': ['The same for DogStatsD: labels are sent as tags.', ''],
+  'telemetry.statsite_address': ['As `telemetry.statsd_address`, over TCP.', ''],
+  'telemetry.dogstatsd_addr': ['As `telemetry.statsd_address`, for DogStatsD: labels are sent as tags.', ''],
   'telemetry.dogstatsd_tags': ['Tags of every metric that is sent there.', ''],
   'telemetry.prometheus_retention_time': [
     '`agent/metrics?format=prometheus` is on unless this is 0.',
@@ -446,8 +446,8 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     'no limit',
   ],
   'acl.token_ttl': ['How long what is known of a token counts before Consul is asked again.', '`30s`'],
-  'acl.policy_ttl': ['The same for policies.', '`30s`'],
-  'acl.role_ttl': ['The same for roles.', '`30s`'],
+  'acl.policy_ttl': ['As `acl.token_ttl`, for policies.', '`30s`'],
+  'acl.role_ttl': ['As `acl.token_ttl`, for roles.', '`30s`'],
   'acl.down_policy': [
     'What counts while it cannot be asked what a token may do: `allow`, `deny`, `extend-cache` (what is known) or `async-cache`.',
     '`extend-cache`',
@@ -467,7 +467,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   ],
   'acl.tokens.master': ['Older spelling of `acl.tokens.initial_management`.', ''],
   'acl.tokens.agent': ["Kept for Consul's clients. A gateway needs no token for its own node.", ''],
-  'acl.tokens.replication': ['Kept in the same way: all gateways of a datacenter have the same lists.', ''],
+  'acl.tokens.replication': ['Accepted, and not needed: `grapevine follow` copies ACLs without a token of its own.', ''],
   'acl.tokens.config_file_service_registration': [
     'For services and checks of configuration files that name no token of their own.',
     '',

@@ -4,9 +4,11 @@ import { main } from './main.ts';
 /** Runs one command line as the process that it is: its exit code is the process's. */
 export async function run(args: readonly string[]): Promise<void> {
   // A reader that went away (`grapevine help agent | head`) is no fault, and must not end a running gateway.
+  // Nor must a full disk end an agent whose log goes to a file.
   for (const stream of [process.stdout, process.stderr]) {
     stream.on('error', (error: NodeJS.ErrnoException) => {
-      if (error.code !== 'EPIPE') throw error;
+      const isLogFull = error.code === 'ENOSPC' && ['agent', 'swap'].includes(args[0] ?? '');
+      if (error.code !== 'EPIPE' && !isLogFull) throw error;
     });
   }
   // Set, not exited with: output that is still on its way to a pipe must arrive.

@@ -1,8 +1,9 @@
 import { setMaxListeners } from 'node:events';
 import { Connection, ConnectionError, type Requester } from '../../../migration/consul/http/connection.ts';
+import { consulAddressOf } from '../../../migration/terminal/tls-environment.ts';
 import type { ExitCode, Host } from '../migrate/host.ts';
 import { readSourceSettings, withTokenHint, type SourceSettings } from '../migrate/once/settings.ts';
-import type { SourceFlags } from '../migrate/source-flags.ts';
+import type { ConsulFlags } from '../migrate/source-flags.ts';
 import type { AssessedConsul } from '../../../migration/assess/contact.ts';
 
 export interface ReadOnlyConsul extends AssessedConsul {
@@ -16,11 +17,13 @@ const attemptsMax = 3;
 
 /** Runs a command over connections to Consul that refuse every write. Prints why Consul or a file cannot be used. */
 export async function withReadOnlyConsul(
-  flags: SourceFlags,
+  flags: ConsulFlags,
   host: Host,
   command: (consul: ReadOnlyConsul) => Promise<ExitCode>,
 ): Promise<ExitCode> {
-  const read = readSourceSettings(flags, host.env);
+  const from = flags.from ?? consulAddressOf(flags.httpAddr, host.env);
+  const fromTokenFile = flags.fromTokenFile ?? flags.tokenFile;
+  const read = readSourceSettings({ ...flags, from, ...(fromTokenFile && { fromTokenFile }) }, host.env);
   if (!read.ok) {
     host.complain(read.error);
     return 2;

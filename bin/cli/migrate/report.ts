@@ -1,5 +1,6 @@
 import { text } from 'node:stream/consumers';
 import type { Command } from 'commander';
+import { withFileProblemsInWords } from '../../../compat/cli/shared/file-problem.ts';
 import { terminalText } from '../../../compat/cli/terminal/format.ts';
 import type {
   DiffFlags,
@@ -116,7 +117,7 @@ function thresholdsFlag() {
 
 export const reportHost: ReportHost = {
   print: (line) => console.log(terminalText(line)),
-  complain: (line) => console.error(terminalText(line)),
+  complain: (line) => console.error(terminalText(withFileProblemsInWords(line))),
   nowMs: () => Date.now(),
   stdin: () => text(process.stdin),
 };

@@ -1,0 +1,29 @@
+import { expect, test } from '@jest/globals';
+import { describeRealConsul } from '../support/real-consul.ts';
+import { outdatedOutputs, stepsOf, typeSteps } from './typed-page.ts';
+
+const msMax = 480_000;
+
+describeRealConsul('the commands of the manual, typed as they are written', () => {
+  test(
+    'the tutorial leads from assess to a second region, and prints what the page shows',
+    async () => {
+      const steps = stepsOf('docs/tutorial.md');
+      const printed = await typeSteps(steps, msMax - 10_000);
+      expect(printed.join('')).toContain('Consul can be turned off.');
+      expect(outdatedOutputs(steps, printed)).toEqual([]);
+    },
+    msMax,
+  );
+
+  test(
+    "the README's three things work in order",
+    async () => {
+      const steps = stepsOf('README.md').filter(({ commands }) => !commands.includes('npm '));
+      const printed = await typeSteps(steps, msMax - 10_000);
+      expect(printed.join('')).toContain('Done. In phase local-reads');
+      expect(outdatedOutputs(steps, printed)).toEqual([]);
+    },
+    msMax,
+  );
+});

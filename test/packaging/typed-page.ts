@@ -1,0 +1,57 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { projectRoot } from '../support/agent-process.ts';
+
+/** A block of shell commands, with the output that the page shows below it. */
+export interface Step {
+  readonly commands: string;
+  readonly shown: string | undefined;
+}
+
+export function stepsOf(page: string): readonly Step[] {
+  const text = readFileSync(join(projectRoot(), page), 'utf8');
+  return [...text.matchAll(/^```sh\n(.*?)^```\n(?:\n```text\n(.*?)^```)?/gms)].map(([, commands = '', shown]) => ({ commands, shown }));
+}
+
+const separator = '\n--- next step ---\n';
+
+/** Types the steps into one shell in the project's directory, which stops at the first command that fails. Returns what each printed. */
+export async function typeSteps(steps: readonly Step[], msMax: number): Promise<readonly string[]> {
+  const scratch = mkdtempSync(join(tmpdir(), 'grapevine-test-page-'));
+  const script = `set -e; exec 2>&1\n${steps.map(({ commands }) => commands).join(`printf '%s' '${separator}'\n`)}`;
+  const shell = spawn('bash', ['-c', script], {
+    cwd: projectRoot(),
+    env: { ...process.env, TMPDIR: scratch },
+    detached: true,
+    timeout: msMax,
+    stdio: ['ignore', 'pipe', 'ignore'],
+  });
+  let output = '';
+  shell.stdout.setEncoding('utf8').on('data', (text: string) => (output += text));
+  const closed = once(shell, 'close');
+  const [code] = (await once(shell, 'exit')) as [number | null];
+  // The shell's process group holds all that it has started.
+  try {
+    if (shell.pid !== undefined) process.kill(-shell.pid, 'SIGKILL');
+  } catch {
+    // Nothing is left of it.
+  }
+  await closed;
+  rmSync(scratch, { recursive: true, force: true, maxRetries: 5 });
+  const printed = output.split(separator);
+  if (code !== 0) throw new Error(`the shell ended with ${code} in:\n${steps[printed.length - 1]?.commands}\n${output}`);
+  return printed;
+}
+
+/** The last line that a page shows of an output must be in the real one. Figures and spacing may differ. */
+export function outdatedOutputs(steps: readonly Step[], printed: readonly string[]): readonly string[] {
+  const plain = (text: string): string => text.replaceAll(/\d[\d.,]*/g, '0').replaceAll(/\s+/g, ' ');
+  return steps.flatMap(({ commands, shown }, i) => {
+    const last = shown?.split('\n').findLast((line) => line.trim() !== '' && line.trim() !== '…');
+    const real = printed[i] ?? '';
+    return last === undefined || plain(real).includes(plain(last).trim()) ? [] : [`${commands}printed:\n${real}`];
+  });
+}
