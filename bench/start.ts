@@ -5,7 +5,7 @@ import { gatewayCommand, startGateway } from '../test/support/gateway-process.ts
 import { consulBinary, startRealConsul } from '../test/support/real-consul.ts';
 import { median } from './percentiles.ts';
 
-// `npm run bench:start`, and a part of `npm run bench`: the processor time that a gateway and a real Consul take until
+// `npm run bench -- start`, and a part of `npm run bench`: the processor time that a gateway and a real Consul take until
 // their node is healthy, which is what test harnesses wait for, and that of a command that asks nothing. In turns on this
 // machine; medians over the rounds (GRAPEVINE_BENCH_ROUNDS). Beside them an empty Node, the least that is possible.
 

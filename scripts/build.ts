@@ -44,7 +44,9 @@ chmodSync(join(out, 'bin/grapevine.js'), 0o755);
 writeFileSync(join(out, 'package.json'), `${JSON.stringify({ type: 'commonjs' })}\n`);
 
 // For `grapevine version`. A source tree without git, as in a container's build, names no commit.
-const described = spawnSync('git', ['describe', '--always', '--abbrev=8', '--exclude=*', '--dirty'], { encoding: 'utf8' });
+const described = spawnSync('git', ['describe', '--always', '--abbrev=8', '--exclude=*', '--dirty'], {
+  encoding: 'utf8',
+});
 if (existsSync('.git') && described.status === 0) writeFileSync(join(out, 'commit'), described.stdout);
 
 // SQLite, where its package looks for it (`lib/binding.js`): the builds for all platforms, and the one that was compiled here

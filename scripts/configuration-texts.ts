@@ -232,10 +232,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'http_config.max_header_bytes': ['Largest headers of a request, in bytes.', '`1048576`'],
   default_query_time: ['How long a blocking query without `wait` waits.', '`5m`'],
   max_query_time: ['How long a blocking query may wait.', '`10m`'],
-  ui: [
-    'Serve the web UI. With `migration.source` it is always served.',
-    '`false`; `true` in dev mode',
-  ],
+  ui: ['Serve the web UI. With `migration.source` it is always served.', '`false`; `true` in dev mode'],
   ui_content_path: ['Path of the web UI.', '`/ui/`'],
   'ui_config.enabled': ['As `ui`.', '`ui`'],
   'ui_config.content_path': ['As `ui_content_path`.', '`ui_content_path`'],
@@ -467,7 +464,10 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   ],
   'acl.tokens.master': ['Older spelling of `acl.tokens.initial_management`.', ''],
   'acl.tokens.agent': ["Kept for Consul's clients. A gateway needs no token for its own node.", ''],
-  'acl.tokens.replication': ['Accepted, and not needed: `grapevine follow` copies ACLs without a token of its own.', ''],
+  'acl.tokens.replication': [
+    'Accepted, and not needed: `grapevine follow` copies ACLs without a token of its own.',
+    '',
+  ],
   'acl.tokens.config_file_service_registration': [
     'For services and checks of configuration files that name no token of their own.',
     '',

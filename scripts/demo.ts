@@ -16,7 +16,9 @@ async function main(flags: ReadonlySet<string>): Promise<number> {
     return 2;
   }
   if (flags.has('commands')) showCommands();
-  say('Grapevine migrates a live Consul while clients work, loses its leader, and rolls back. It takes about a minute.');
+  say(
+    'Grapevine migrates a live Consul while clients work, loses its leader, and rolls back. It takes about a minute.',
+  );
   let consul: string | undefined;
   await step('Setup', async (waiting) => {
     if (!isBuilt()) {

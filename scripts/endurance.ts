@@ -16,10 +16,10 @@ import { TestAuthority } from '../test/support/certificates.ts';
 import { gatewayCommand } from '../test/support/gateway-process.ts';
 import { consulBinary } from '../test/support/real-consul.ts';
 
-// `npm run endurance`: a gateway and a real Consul as services of one machine, on which much goes wrong. Clients of both must
+// `npm run chaos -- endurance`: a gateway and a real Consul as services of one machine, on which much goes wrong. Clients of both must
 // see the same.
 
-const options = new Command('npm run endurance --')
+const options = new Command('npm run chaos -- endurance')
   .description(
     'Runs a gateway and a real Consul as services of a stand-in for systemd, each with a second agent on another host, and ' +
       "clients at both. The gateway's clock is set an hour ahead, then an hour back; the certificate is renewed; the network is " +

@@ -4,7 +4,7 @@ import type { Fleet } from '../test/sim/lib/fleet.ts';
 import type { SimGateway } from '../test/sim/lib/gateway.ts';
 import { runSeed } from '../test/sim/lib/run-seed.ts';
 
-// `npm run sim:lock-stages [seed]`: each fault at each stage of a cutover and of a rollback, once, while a leader election runs in
+// `npm run sim -- lock-stages [seed]`: each fault at each stage of a cutover and of a rollback, once, while a leader election runs in
 // the simulator. No two leaders may overlap, and every dead leader's key must become free.
 
 const prefix = 'lent-0/';

@@ -4,7 +4,7 @@ import { outlastTombstones } from '../test/migration/proof/reaped-tombstones.ts'
 import { runMigrationChaos } from '../test/migration/proof/chaos.ts';
 import { runCutovers } from '../test/migration/proof/cutovers.ts';
 
-// `npm run chaos:migration`: moves a real Consul forth and back under load and faults, until it finds a problem.
+// `npm run chaos -- migration`: moves a real Consul forth and back under load and faults, until it finds a problem.
 
 interface Options {
   readonly minutes: number;
@@ -20,7 +20,7 @@ function positive(text: string): number {
   return value;
 }
 
-const options = new Command('npm run chaos:migration --')
+const options = new Command('npm run chaos -- migration')
   .description(
     'Starts a real Consul of three servers, three gateways, and clients at all six. Walks a prefix and the rest of the ' +
       'keys through the phases, forth and back, by the command line. Meanwhile it kills gateways and leaders, cuts ' +

@@ -1,7 +1,7 @@
 import { Command } from 'commander';
 import { runLightSeed } from '../test/sim/light/run.ts';
 
-const options = new Command('npm run sim:agents --')
+const options = new Command('npm run sim -- agents')
   .description(
     'Runs real gateways and the links of light agents in virtual time, with crashes, stalls, cuts, late requests and wrong\n' +
       'clocks. No host that reaches a gateway may turn critical, a dead one must within 12 s, and every replica must end with\n' +

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual, parseArgs } from 'node:util';
 import { runBadHome, runFaults } from '../test/sim/sharing/run.ts';
 
-// `npm run sim:datacenters -- --seeds 20 --from 1 --datacenters 30 --seconds 60`: sharing between datacenters in virtual time.
+// `npm run sim -- datacenters --seeds 20 --from 1 --datacenters 30 --seconds 60`: sharing between datacenters in virtual time.
 
 const text = (byDefault: number) => ({ type: 'string', default: String(byDefault) }) as const;
 const { values } = parseArgs({

@@ -11,7 +11,7 @@ import {
   type Program,
 } from '../drills/leader-programs.ts';
 
-// `npm run migration-day`: real Patroni and Vault must keep their leaders through the day of docs/runbook.md. Their sessions begin
+// `npm run chaos -- migration-day`: real Patroni and Vault must keep their leaders through the day of docs/runbook.md. Their sessions begin
 // at Consul. Each has a standby that moves to a gateway with its leader, and a contender that keeps trying at Consul. At the end the leaders are
 // stopped, and the standbys at the gateway must take over. `patroni`, `pg_ctl` and `vault` must be on the PATH.
 

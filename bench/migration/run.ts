@@ -12,7 +12,7 @@ import { measureShadowReads, type ReadFigures } from './shadow-reads.ts';
 import { printHead, printRow, seconds, times } from './table.ts';
 import { measureTailLag } from './tail-lag.ts';
 
-// `npm run bench:migration`: how fast a real Consul is migrated, and what that costs its clients, compared with Consul itself.
+// `npm run bench -- migration`: how fast a real Consul is migrated, and what that costs its clients, compared with Consul itself.
 //
 //   GRAPEVINE_BENCH_KEYS      how many keys are moved (100,000)
 //   GRAPEVINE_BENCH_IMPORT    how many of them `consul kv import` imports (4,000); the time for all is estimated

@@ -23,7 +23,7 @@ import { openRelays } from './relays.ts';
 import { printAside, printHead, printShare, printText, printTimes, printUntil, shortened } from './table.ts';
 import { measureFederation } from './federation.ts';
 
-// `npm run bench:wan`: three Consul servers and three groups of gateways in three regions, with the delays of a wide area network
+// `npm run bench -- wan`: three Consul servers and three groups of gateways in three regions, with the delays of a wide area network
 // between them, do the same work in one run. Regions are network namespaces for root, and else relays on loopback.
 //
 //   GRAPEVINE_BENCH_SAMPLES   how many writes are measured for each figure (200)

@@ -1,5 +1,5 @@
 /*
- * wan-delay: delays packets between regions, for `npm run bench:wan`. It holds the TUN device of every region's network
+ * wan-delay: delays packets between regions, for `npm run bench -- wan`. It holds the TUN device of every region's network
  * namespace, and carries IPv4 packets from one to another after the delay of that direction. It is there because not every
  * Linux kernel has netem, and because it can cut a link at an exact moment.
  *

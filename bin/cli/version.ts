@@ -10,7 +10,9 @@ export function registerVersion(program: Command): void {
   program
     .command('version')
     .summary('Print the version')
-    .description('Prints the version and commit of Grapevine, and the version of Consul that it is measured against.')
+    .description(
+      'Prints the version and commit of Grapevine, and the version of Consul that it is measured against.',
+    )
     .addOption(formatFlag())
     .action(async (options: { readonly format: Format }) => {
       const version = packageVersion();
@@ -24,7 +26,11 @@ export function registerVersion(program: Command): void {
 
 function versionText(version: string, format: Format): string {
   if (format === 'json')
-    return JSON.stringify({ Version: version, Revision: packageCommit(), ConsulReference: consulReference }, null, 3);
+    return JSON.stringify(
+      { Version: version, Revision: packageCommit(), ConsulReference: consulReference },
+      null,
+      3,
+    );
   return `Grapevine v${version}\nSpeaks Consul's HTTP API, measured against Consul ${consulReference}\nCommit ${packageCommit()}`;
 }
 

@@ -63,7 +63,9 @@ export async function officialConsul(options: ReleaseOptions): Promise<string> {
   const pinned = options.pinnedSums[target];
   const expected = pinned ?? (await publishedSum(base, name));
   if (pinned === undefined)
-    options.warn(`Grapevine has no pinned hash for ${name}. It is checked only against the checksum that its server publishes.`);
+    options.warn(
+      `Grapevine has no pinned hash for ${name}. It is checked only against the checksum that its server publishes.`,
+    );
   const archive = await download(`${base}/${name}`, archiveMsMax, options.onProgress);
   const found = createHash('sha256').update(archive).digest('hex');
   if (found !== expected) {
@@ -83,7 +85,8 @@ async function publishedSum(base: string, name: string): Promise<string> {
   const sums = await download(`${base}/consul_${consulVersion}_SHA256SUMS`, sumsMsMax);
   const lines = sums.toString().split('\n');
   const [sum] = lines.map((line) => line.trim().split(/\s+/)).find(([, file]) => file === name) ?? [];
-  if (sum === undefined) throw new Error(`there is no release for this platform: the checksums do not list ${name}`);
+  if (sum === undefined)
+    throw new Error(`there is no release for this platform: the checksums do not list ${name}`);
   return sum;
 }
 

@@ -99,7 +99,9 @@ export async function startAgent({ name, program, config, ready }: AgentPlan): P
       spawn(command, [...before, 'agent', `-config-file=${file}`], { stdio: ['ignore', 'pipe', 'pipe'] }),
     );
     for (const stream of [child.stdout, child.stderr]) {
-      stream?.on('data', (chunk: Buffer) => logs.set(name, ((logs.get(name) ?? '') + chunk.toString()).slice(-1_000_000)));
+      stream?.on('data', (chunk: Buffer) =>
+        logs.set(name, ((logs.get(name) ?? '') + chunk.toString()).slice(-1_000_000)),
+      );
     }
     for (const deadline = Date.now() + 90_000; Date.now() < deadline;) {
       if (child.exitCode !== null) break;

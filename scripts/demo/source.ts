@@ -36,7 +36,15 @@ export async function findConsul(
   try {
     const onProgress = (share: number): void => waiting(what, share);
     return {
-      path: await officialConsul({ releases, cache: cacheDirectory(env), platform, arch, pinnedSums, warn: say, onProgress }),
+      path: await officialConsul({
+        releases,
+        cache: cacheDirectory(env),
+        platform,
+        arch,
+        pinnedSums,
+        warn: say,
+        onProgress,
+      }),
     };
   } catch (error) {
     return { missing: [reason, `HashiCorp's release: ${(error as Error).message}`] };

@@ -191,7 +191,9 @@ describe('version and keygen', () => {
     async (args) => {
       const ran = await grapevine(...args);
       expect(ran).toMatchObject({ code: 0, err: '' });
-      expect(ran.out).toMatch(/^Grapevine v\d+\.\d+\.\d+\nSpeaks Consul's HTTP API.*\nCommit ([\da-f]{8}|unknown)/);
+      expect(ran.out).toMatch(
+        /^Grapevine v\d+\.\d+\.\d+\nSpeaks Consul's HTTP API.*\nCommit ([\da-f]{8}|unknown)/,
+      );
     },
   );
 

@@ -35,7 +35,12 @@ describeRealConsul('the first command of the README', () => {
   test('migrates a live Consul with a held lock, survives a failover and rolls back, with one line for each step', () => {
     expect({ code: ran.code, stderr: ran.stderr }).toEqual({ code: 0, stderr: '' });
     const [steps = '', end] = ran.stdout.split('\n\n');
-    expect(steps.split('\n').slice(1).map((line) => line.slice(0, 15).trimEnd())).toEqual(
+    expect(
+      steps
+        .split('\n')
+        .slice(1)
+        .map((line) => line.slice(0, 15).trimEnd()),
+    ).toEqual(
       [
         'Setup',
         'Consul',

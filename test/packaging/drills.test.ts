@@ -2,7 +2,8 @@ import { expect, test } from '@jest/globals';
 import { projectRoot, runCommand } from '../support/agent-process.ts';
 
 const msMax = 480_000;
-const title = 'with the leader killed or cut from its peers, no write is lost, no lock doubled, and nobody has to act';
+const title =
+  'with the leader killed or cut from its peers, no write is lost, no lock doubled, and nobody has to act';
 
 if (process.getuid?.() === 0) {
   test(

@@ -13,7 +13,9 @@ export interface Step {
 
 export function stepsOf(page: string): readonly Step[] {
   const text = readFileSync(join(projectRoot(), page), 'utf8');
-  return [...text.matchAll(/^```sh\n(.*?)^```\n(?:\n```text\n(.*?)^```)?/gms)].map(([, commands = '', shown]) => ({ commands, shown }));
+  return [...text.matchAll(/^```sh\n(.*?)^```\n(?:\n```text\n(.*?)^```)?/gms)].map(
+    ([, commands = '', shown]) => ({ commands, shown }),
+  );
 }
 
 const separator = '\n--- next step ---\n';
@@ -42,7 +44,8 @@ export async function typeSteps(steps: readonly Step[], msMax: number): Promise<
   await closed;
   rmSync(scratch, { recursive: true, force: true, maxRetries: 5 });
   const printed = output.split(separator);
-  if (code !== 0) throw new Error(`the shell ended with ${code} in:\n${steps[printed.length - 1]?.commands}\n${output}`);
+  if (code !== 0)
+    throw new Error(`the shell ended with ${code} in:\n${steps[printed.length - 1]?.commands}\n${output}`);
   return printed;
 }
 
@@ -52,6 +55,8 @@ export function outdatedOutputs(steps: readonly Step[], printed: readonly string
   return steps.flatMap(({ commands, shown }, i) => {
     const last = shown?.split('\n').findLast((line) => line.trim() !== '' && line.trim() !== '…');
     const real = printed[i] ?? '';
-    return last === undefined || plain(real).includes(plain(last).trim()) ? [] : [`${commands}printed:\n${real}`];
+    return last === undefined || plain(real).includes(plain(last).trim())
+      ? []
+      : [`${commands}printed:\n${real}`];
   });
 }

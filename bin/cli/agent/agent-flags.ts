@@ -79,11 +79,21 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
         textFlag('advertise', 'address', 'Address that other gateways reach this one at.'),
         'advertise_addr',
       ),
-      flag(textFlag('advertise-wan', 'address', 'Address that gateways of other datacenters reach this one at.'), 'advertise_addr_wan'),
+      flag(
+        textFlag('advertise-wan', 'address', 'Address that gateways of other datacenters reach this one at.'),
+        'advertise_addr_wan',
+      ),
       flag(intFlag('http-port', 'port', 'HTTP; -1 turns it off. Default: 8500.'), 'ports.http'),
       flag(intFlag('https-port', 'port', 'HTTPS. Default: -1, off.'), 'ports.https'),
       flag(intFlag('dns-port', 'port', 'DNS. Default: 8600.'), 'ports.dns'),
-      flag(intFlag('server-port', 'port', 'Port shown in /v1/status/leader; nothing listens on it. Default: 8300.'), 'ports.server'),
+      flag(
+        intFlag(
+          'server-port',
+          'port',
+          'Port shown in /v1/status/leader; nothing listens on it. Default: 8300.',
+        ),
+        'ports.server',
+      ),
       flag(
         intFlag('serf-lan-port', 'port', 'Gossip inside the datacenter. Default: 8301.'),
         'ports.serf_lan',
@@ -137,7 +147,10 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
         listFlag('join-wan', 'address', 'Gateway of another datacenter to join at start.'),
         'start_join_wan',
       ),
-      flag(listFlag('retry-join-wan', 'address', 'Gateway of another datacenter to join, tried until it works.'), 'retry_join_wan'),
+      flag(
+        listFlag('retry-join-wan', 'address', 'Gateway of another datacenter to join, tried until it works.'),
+        'retry_join_wan',
+      ),
       flag(
         textFlag('retry-interval-wan', 'duration', 'Time between attempts. Default: 30s.'),
         'retry_interval_wan',
@@ -252,7 +265,10 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
       ),
       flag(intFlag('grpc-port', 'port', 'There is no service mesh.'), 'ports.grpc'),
       flag(intFlag('grpc-tls-port', 'port', 'There is no service mesh.'), 'ports.grpc_tls'),
-      flag(boolFlag('non-voting-server', 'Consul Enterprise. A group chooses its servers by region.'), 'non_voting_server'),
+      flag(
+        boolFlag('non-voting-server', 'Consul Enterprise. A group chooses its servers by region.'),
+        'non_voting_server',
+      ),
       flag(boolFlag('read-replica', 'Every gateway answers reads from its own replica.'), 'read_replica'),
       flag(listFlag('primary-gateway', 'address', 'There is no service mesh.'), 'primary_gateways'),
       flag(intFlag('protocol', 'version', 'The protocol version is negotiated.'), 'protocol'),

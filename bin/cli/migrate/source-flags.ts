@@ -27,7 +27,11 @@ export function addConsulFlags(command: Command): Command {
 
 export function addSourceFlags(command: Command, byDefault = 'Required.'): Command {
   const flags = [
-    textFlag('from', 'address', `Consul's HTTP address: host:port, https://host:port or unix:///path. ${byDefault}`),
+    textFlag(
+      'from',
+      'address',
+      `Consul's HTTP address: host:port, https://host:port or unix:///path. ${byDefault}`,
+    ),
     textFlag('token', 'token', 'Token for Consul. Default: $CONSUL_HTTP_TOKEN.'),
     textFlag('from-token-file', 'file', 'File that holds the token for Consul.'),
     textFlag('ca-file', 'file', 'CA that signed the certificate of Consul. Default: $CONSUL_CACERT.'),

@@ -23,7 +23,9 @@ export const consulTexts: MetricTexts = {
   'acl.blocked.service.registration': counter(
     'Services that were not published: their token may not write them.',
   ),
-  'acl.blocked.check.registration': counter('Results of checks that were not published: their token may not write them.'),
+  'acl.blocked.check.registration': counter(
+    'Results of checks that were not published: their token may not write them.',
+  ),
   'acl.token.upsert': sample('Tokens that were written.'),
   'acl.policy.upsert': sample('Policies that were written.'),
   'acl.role.upsert': sample('Roles that were written.'),

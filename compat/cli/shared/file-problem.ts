@@ -15,6 +15,7 @@ export function fileProblem(error: unknown, path: string): string {
 export function withFileProblemsInWords(message: string): string {
   return message.replaceAll(
     /\b(EACCES|EISDIR|ENOENT|ENOTDIR): [a-z ]+, (\w+)(?: '(.*)')?/g,
-    (_, code: string, call: string, path?: string) => `${call}${path === undefined ? '' : ` ${path}`}: ${reasons[code]}`,
+    (_, code: string, call: string, path?: string) =>
+      `${call}${path === undefined ? '' : ` ${path}`}: ${reasons[code]}`,
   );
 }

@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { runCutovers } from './cutovers.ts';
 
-// `npm run chaos:migration -- --cutovers 20` does the same for longer, with any seed, and prints what happens.
+// `npm run chaos -- migration --cutovers 20` does the same for longer, with any seed, and prints what happens.
 describeRealConsul('8 cutovers and 8 rollbacks under load, with locks held and gateways killed,', () => {
   test('lose no acknowledged write, revive no key and give no lock to two', async () => {
     const said: string[] = [];

@@ -8,7 +8,7 @@ import { Testbed } from './testbed.ts';
 
 const testMsMax = 180_000;
 
-// `npm run chaos:migration` does the same for longer, and in random order.
+// `npm run chaos -- migration` does the same for longer, and in random order.
 describeRealConsul('a Consul of three servers that is moved while clients work', () => {
   let testbed: Testbed;
   const said: string[] = [];

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { runBadHome, runFaults } from './run.ts';
 
-// `npm run sim:datacenters` runs the same with more seeds and time. `npm run planted -- sharing` removes the rules that this checks.
+// `npm run sim -- datacenters` runs the same with more seeds and time. `npm run planted -- sharing` removes the rules that this checks.
 
 test.each([
   { seed: 1, datacenters: 4, seconds: 40 },
