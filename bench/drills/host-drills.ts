@@ -32,7 +32,7 @@ export const hostDrills: readonly Drill[] = [
   {
     name: 'host-disk-full',
     isOfOneMachine: true,
-    fleet: { prepare: (machine) => void mountSmallDisk(machine) },
+    fleet: { prepare: mountSmallDisk },
     async run(scene) {
       const host = thirdHost(scene);
       const repair = fillDisk(host);

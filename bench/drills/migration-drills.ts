@@ -31,7 +31,9 @@ export const migrationDrills: readonly Drill[] = (
       ...common,
       name: `cutover-leader-${name}`,
       phase: 'local-reads',
-      setUp: async ({ fleet }) => void (await fleet.run(['migrate', 'rehearse'])),
+      async setUp({ fleet }) {
+        await fleet.run(['migrate', 'rehearse']);
+      },
       async run(scene) {
         // The step may be aborted. Clients must be served either way.
         const step = scene.fleet.command(cutOver, scene.standby);

@@ -38,7 +38,7 @@ async function startFleet(drill: Drill): Promise<Pick<Scene, 'fleet' | 'hosts'>>
   const prepare: FleetOptions['prepare'] = (machine) => {
     machines.push(machine);
     if (!machine.isServer && drill.phase === undefined) assignServer(machine);
-    return drill.fleet?.prepare?.(machine);
+    drill.fleet?.prepare?.(machine);
   };
   const options = { hosts: ['eu', 'eu', 'eu', 'us'], ...drill.fleet, site: network, prepare } as const;
   if (drill.phase === undefined) {

@@ -35,7 +35,7 @@ const serversOfEu = ({ fleet }: Scene): readonly Machine[] =>
 function clockFault(offsetMs: number): Fault {
   return {
     hasNoConsulRow: true,
-    fleet: { prepare: (machine) => void installClock(machine) },
+    fleet: { prepare: installClock },
     inject: (server) => shiftClock(server, offsetMs),
   };
 }
@@ -58,7 +58,7 @@ export const serverFaults = {
       await server.restart();
     },
   },
-  'disk-full': { fleet: { prepare: (machine) => void mountSmallDisk(machine) }, inject: fillDisk },
+  'disk-full': { fleet: { prepare: mountSmallDisk }, inject: fillDisk },
   'disk-slow': { inject: (server) => delayFlushes(server, 1200) },
   'disk-hung': { inject: (server) => delayFlushes(server, 2 * faultMs) },
   'bit-flipped': {
@@ -150,7 +150,7 @@ const ofAllServers: readonly Drill[] = [
     isOfOneMachine: false,
     hasNoConsulRow: true,
     fleet: {
-      prepare: () => (lastRelease ??= releasedProgram('f88db4f2', mkdtempSync(join(tmpdir(), 'release-')))),
+      program: () => (lastRelease ??= releasedProgram('f88db4f2', mkdtempSync(join(tmpdir(), 'release-')))),
     },
     run: (scene) =>
       inTurn(scene, scene.fleet.servers, async (server) => {

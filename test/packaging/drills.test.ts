@@ -1,13 +1,12 @@
 import { expect, test } from '@jest/globals';
 import { projectRoot, runCommand } from '../support/agent-process.ts';
+import { describeAsRoot } from '../support/tools.ts';
 
 const msMax = 480_000;
-const title =
-  'with the leader killed or cut from its peers, no write is lost, no lock doubled, and nobody has to act';
 
-if (process.getuid?.() === 0) {
+describeAsRoot('the drills', () => {
   test(
-    title,
+    'with the leader killed or cut from its peers, no write is lost, no lock doubled, and nobody has to act',
     async () => {
       const names = ['leader-killed', 'leader-cut-from-peers'];
       const args = ['--import=tsx', 'bench/drills/run.ts', '--only=grapevine', ...names];
@@ -17,6 +16,4 @@ if (process.getuid?.() === 0) {
     },
     msMax,
   );
-} else {
-  test.todo(`needs root, for network namespaces: ${title}`);
-}
+});

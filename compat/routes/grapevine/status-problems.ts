@@ -1,6 +1,7 @@
 import { count, printable } from '../../cli/shared/table.ts';
 import { duration } from '../../cli/terminal/format.ts';
 import type { GroupRow, MemberRow, OriginRow, ZoneRow } from '../../fleet/fleet-json.ts';
+import { parseGoTime } from '../../wire/go-time.ts';
 import type { CopyRow } from './sharing-port.ts';
 
 // What needs attention in a fleet. The gateway sends this list to the UI. `grapevine status` derives it from the same
@@ -140,9 +141,9 @@ function problemsOf(status: StatusView, nowMs: number): readonly string[] {
   const behind = Origins.filter(({ Missing }) => Missing > 0).length;
   // After either side has started or returned, the first proof takes an exchange of heartbeats.
   const justMet = new Set(
-    Members.filter(({ State, Since }) => State === 'alive' && nowMs - Date.parse(Since) < ageMsWorrying).map(
-      ({ ID }) => ID,
-    ),
+    Members.filter(
+      ({ State, Since }) => State === 'alive' && nowMs - (parseGoTime(Since) ?? 0) < ageMsWorrying,
+    ).map(({ ID }) => ID),
   );
   const old = Origins.filter(
     ({ Active, AgeMs, NodeID }) => Active && (AgeMs ?? Infinity) > ageMsWorrying && !justMet.has(NodeID),

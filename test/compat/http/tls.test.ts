@@ -86,7 +86,7 @@ describe('HTTPS', () => {
   test('a renewed certificate is used for new connections', async () => {
     const port = await listen();
     expect((await certificateOf(port)).subject.CN).toBe('server');
-    gateway.server.renewTls(readTls({ ...base, ...client }, 5000));
+    await gateway.server.renewTls(readTls({ ...base, ...client }, 5000));
     expect((await certificateOf(port)).subject.CN).toBe('client');
   });
 

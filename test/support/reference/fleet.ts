@@ -25,8 +25,10 @@ export interface FleetOptions {
   readonly serverConfig?: object;
   readonly hostConfig?: object;
   readonly site?: Site;
-  /** Is called for each machine before its first start. It may set `env`, or return another program to run. */
-  readonly prepare?: (machine: Machine) => readonly string[] | undefined;
+  /** Is called for each machine before its first start. */
+  readonly prepare?: (machine: Machine) => void;
+  /** Runs in place of this tree's `grapevine`, such as an earlier release. */
+  readonly program?: () => readonly string[];
 }
 
 /**
@@ -229,7 +231,7 @@ export class ReferenceFleet {
   }
 
   #boot(machine: Machine): Promise<void> {
-    const { source, serverConfig, hostConfig, prepare } = this.#options;
+    const { source, serverConfig, hostConfig, prepare, program } = this.#options;
     this.#system.configure(machine, {
       servers: this.servers,
       tokens: this.tokens,
@@ -238,7 +240,8 @@ export class ReferenceFleet {
       hostToken: this.hostTokens.get(machine.name),
     });
     machine.write('y-test.json', JSON.stringify((machine.isServer ? serverConfig : hostConfig) ?? {}));
-    return machine.start([...(prepare?.(machine) ?? this.#system.program()), 'agent', '-config-dir=.']);
+    prepare?.(machine);
+    return machine.start([...(program?.() ?? this.#system.program()), 'agent', '-config-dir=.']);
   }
 
   async #createToken(name: string, rules: string, secret: string): Promise<void> {
