@@ -35,7 +35,7 @@ interface Rule {
   readonly term: number;
 }
 
-describe.each(['de4e47c', '64beaa3b'])('what gateways of %s stored', (commit) => {
+describe.each(['de4e47c', '64beaa3b', 'f88db4f2'])('what gateways of %s stored', (commit) => {
   const stored = join(import.meta.dirname, commit);
   const read = async <T>(file: string): Promise<T> =>
     JSON.parse(await readFile(join(stored, file), 'utf8')) as T;
@@ -83,7 +83,9 @@ describe.each(['de4e47c', '64beaa3b'])('what gateways of %s stored', (commit) =>
   test('has the same zones', async () => {
     const told = ({ Prefix, Owner, Term, Cause }: Zone): Zone => ({ Prefix, Owner, Term, Cause });
     const zones = (await ask(`${us.url}/v1/grapevine/zones`)) as Zone[];
-    expect(zones.map(told)).toEqual((await read<Zone[]>('zones.json')).map(told));
+    // The zone of rehearsals is no longer listed.
+    const before = (await read<Zone[]>('zones.json')).filter(({ Prefix }) => Prefix !== '_gw/rehearsal/');
+    expect(zones.map(told)).toEqual(before.map(told));
   });
 
   test('has the same phases of the migration', async () => {
