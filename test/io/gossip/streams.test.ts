@@ -205,6 +205,7 @@ describe('limits for connections', () => {
     await new Promise((resolve) => refused.once('close', resolve));
     expect(full.transport.stats().dropped).toEqual({ 'streams-limit': 1 });
     full.transport.send(b.transport.local, 'stream', bytesOf('no'));
+    full.transport.flush();
     expect(full.lost).toEqual([{ messages: 1, reason: 'streams-limit' }]);
   });
 
