@@ -1,4 +1,5 @@
 # Light agents in the place of Consul's client agents, which run on the nodes' own network (docs/light-agents.md#swap-consuls-agent).
+# They use HTTPS: create the secret grapevine-tls first (see grapevine.yaml), with the CA that Consul's configuration names.
 # Set the gateways, the two paths and Consul's user below. Then swap one node after the other:
 #
 #   kubectl -n grapevine apply -f deploy/kubernetes/grapevine-agent.yaml
@@ -34,9 +35,9 @@ spec:
           args:
             - swap
             - -config-dir=/etc/consul.d
-            - -gateway=grapevine-0.grapevine-gossip.grapevine:8500
-            - -gateway=grapevine-1.grapevine-gossip.grapevine:8500
-            - -gateway=grapevine-2.grapevine-gossip.grapevine:8500
+            - -gateway=https://grapevine-0.grapevine-gossip.grapevine:8501
+            - -gateway=https://grapevine-1.grapevine-gossip.grapevine:8501
+            - -gateway=https://grapevine-2.grapevine-gossip.grapevine:8501
           # Consul's agent responds 404 here, so the pod is ready once the host is swapped.
           readinessProbe:
             httpGet: { host: 127.0.0.1, path: /v1/grapevine/ready, port: 8500 }

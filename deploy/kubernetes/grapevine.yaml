@@ -5,6 +5,13 @@
 #     --from-literal=encrypt.json="{\"encrypt\": \"$(openssl rand -base64 32)\"}"
 #   kubectl -n grapevine apply -f deploy/kubernetes/grapevine.yaml
 #
+# Light agents need HTTPS. It is served on port 8501 if this secret exists when the servers start:
+#
+#   grapevine tls cert create -server -additional-dnsname='*.grapevine-gossip.grapevine'
+#   kubectl -n grapevine create secret generic grapevine-tls \
+#     --from-file=server.pem=dc1-server-consul-0.pem --from-file=server-key.pem=dc1-server-consul-0-key.pem \
+#     --from-literal=tls.hcl='ports { https = 8501 } cert_file = "/etc/grapevine-tls.d/server.pem" key_file = "/etc/grapevine-tls.d/server-key.pem"'
+#
 # Clients ask http://grapevine.grapevine:8500. docs/install.md#on-kubernetes says how to change the number of gateways.
 apiVersion: v1
 kind: ConfigMap
@@ -105,6 +112,7 @@ spec:
             - agent
             - -config-dir=/etc/grapevine.d
             - -config-dir=/etc/grapevine-gossip.d
+            - -config-dir=/etc/grapevine-tls.d
             - -node=$(POD_NAME)
             - -bind=$(POD_IP)
           env:
@@ -114,6 +122,7 @@ spec:
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
           ports:
             - { name: http, containerPort: 8500, protocol: TCP }
+            - { name: https, containerPort: 8501, protocol: TCP }
             - { name: dns, containerPort: 8600, protocol: TCP }
             - { name: dns-udp, containerPort: 8600, protocol: UDP }
             - { name: gossip, containerPort: 8301, protocol: TCP }
@@ -137,11 +146,14 @@ spec:
             - { name: data, mountPath: /var/lib/grapevine }
             - { name: config, mountPath: /etc/grapevine.d, readOnly: true }
             - { name: gossip-key, mountPath: /etc/grapevine-gossip.d, readOnly: true }
+            - { name: tls, mountPath: /etc/grapevine-tls.d, readOnly: true }
       volumes:
         - name: config
           configMap: { name: grapevine }
         - name: gossip-key
           secret: { secretName: grapevine-gossip }
+        - name: tls
+          secret: { secretName: grapevine-tls, optional: true }
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:

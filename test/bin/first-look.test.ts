@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, request as forward } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -81,6 +81,19 @@ describeRealConsul('assess and try, against a real Consul with ACLs', () => {
     expect(sent.length).toBeGreaterThan(0);
     expect(writes()).toEqual([]);
   }, 60_000);
+
+  test("assess takes the address and the token as Consul's own commands do", async () => {
+    const tokenFile = join(place, 'token');
+    writeFileSync(tokenFile, `${root}\n`);
+    const args = [...first, 'assess', '-json', '-watch=0', `-token-file=${tokenFile}`];
+    for (const { stdout } of [
+      await runCommand(program, args, { env: { CONSUL_HTTP_ADDR: from } }),
+      await runCommand(program, [...args, `-http-addr=${from}`], {
+        env: { CONSUL_HTTP_ADDR: '127.0.0.1:1' },
+      }),
+    ])
+      expect((JSON.parse(stdout) as Assessment).moves.keys).toBe(5);
+  });
 
   test('with a token that sees a part, assess gives no verdict and try does not start, and both name the rules', async () => {
     const { secret } = await cluster.token('key_prefix "quiet/" { policy = "read" }');

@@ -35,9 +35,9 @@ export function registerSwap(program: Command): void {
       'after',
       `
 Examples:
-  $ grapevine swap -config-dir=/etc/consul.d -gateway=10.0.0.1:8500 -gateway=10.0.0.2:8500 -dry-run
-  $ grapevine swap -config-dir=/etc/consul.d -gateway=10.0.0.1:8500 -gateway=10.0.0.2:8500
-  $ grapevine swap -config-dir=/etc/consul.d -gateway=10.0.0.1:8500 -undo
+  $ grapevine swap -config-dir=/etc/consul.d -gateway=https://10.0.0.1:8501 -gateway=https://10.0.0.2:8501 -dry-run
+  $ grapevine swap -config-dir=/etc/consul.d -gateway=https://10.0.0.1:8501 -gateway=https://10.0.0.2:8501
+  $ grapevine swap -config-dir=/etc/consul.d -gateway=https://10.0.0.1:8501 -undo
 
 Exit codes: 0 swapped already, undone, a dry run without objection, or stopped; 1 failed; 2 usage;
 3 refused, and Consul's agent keeps running.`,
