@@ -155,7 +155,7 @@ export class Comparer {
       if (open.length === 0 && areNamesKnown()) return;
       if (signal.aborted) {
         throw new Error(
-          `${open.length} of ${leaves.length} parts of the key tree were not compared with Consul in time: ${this.#why(open)}`,
+          `${open.length} of ${leaves.length} parts of the key tree were not compared in time: ${this.#why(open)}`,
         );
       }
       for (const leaf of open.filter((each) => !asked.has(each)).slice(0, askedAtOnce)) {
