@@ -52,6 +52,7 @@ export const declarations: Readonly<Record<string, Declaration>> = {
 
   'GET groups': read('groups and their servers'),
   'PUT groups/create': write('the list of groups', 'the group'),
+  'PUT groups/resize': write('the number of servers of a group'),
   'PUT groups/dissolve': write('the owner of zones and sessions'),
   'GET zones': read('prefixes of zones, and their owners'),
   'PUT zones/delegate': write('the owner of a zone', 'the zone'),
