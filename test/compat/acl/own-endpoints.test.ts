@@ -314,7 +314,11 @@ describe('with ACLs of its own', () => {
       });
     const published = async (): Promise<string> =>
       (await client.get(`/v1/catalog/node/${name}`)).text +
-      (await client.get(`/v1/health/node/${name}`)).text;
+      // The gateway notes in serfHealth that the host has lost its token, which raises that check's index.
+      (await client.get(`/v1/health/node/${name}`)).text.replace(
+        /("CheckID":"serfHealth".*?"ModifyIndex":)\d+/,
+        '$1',
+      );
 
     test('attaches only with node:write, and publishes a service only with service:write', async () => {
       for (const token of [without('node:write'), expired, ''])
