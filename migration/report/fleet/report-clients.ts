@@ -17,19 +17,18 @@ export function mayRead(caller: Caller, of: string, name: string): boolean {
 
 /** The descriptions of tokens by accessor id, for a caller with `acl:read`. Those that Consul does not give in time are left out. */
 export async function tokenDescriptions(
-  { proxy, settings }: PartContext,
+  { consul }: PartContext,
   caller: Caller,
   accessors: readonly string[],
 ): Promise<ReadonlyMap<string, string>> {
   const descriptions = new Map<string, string>();
-  if (proxy === undefined || !caller.rights.allowsPlain('acl', 'read')) return descriptions;
+  if (consul === undefined || !caller.rights.allowsPlain('acl', 'read')) return descriptions;
   const asked = {
     method: 'GET',
-    token: settings.source?.token ?? '',
     signal: AbortSignal.timeout(waitMs),
   } as const;
   const describe = async (accessor: string): Promise<void> => {
-    const answer = await proxy.ask({ ...asked, path: `/v1/acl/token/${encodeURIComponent(accessor)}` });
+    const answer = await consul.ask({ ...asked, path: `/v1/acl/token/${encodeURIComponent(accessor)}` });
     if (answer.kind === 'answer' && answer.status === 200)
       descriptions.set(accessor, tokenSchema.parse(JSON.parse(answer.body.toString())).Description);
   };
