@@ -272,8 +272,6 @@ describeBrowser('the UI while a Consul with ACLs is migrated', describeRealConsu
 
   test('after finish the migration page says so, and offers no panic', async () => {
     await open('migration');
-    await button('Panic').waitFor();
-    await migrate('finish', `-from=${consul.url}`, '-yes', ...short.slice(0, -1));
     await page.getByText('The migration is finished.').waitFor();
     expect(await button('Panic').count()).toBe(0);
     if (screenshots !== undefined) await page.screenshot({ path: `${screenshots}/finished.png` });

@@ -260,7 +260,7 @@ describeRealConsul('operators of a migration with three gateways', () => {
       await statusSays(/other-cluster/);
       await migrate(g2, 'accept-source', '-reason', 'it was rebuilt');
       // The fleet began with timeline 0.
-      await statusSays(/, timeline 1/);
+      await statusSays(/restored or replaced 1 time/);
       await g1.untilKey('app/0', 'of the other');
       await g1.putKey('cut/after', 'here');
       await g1.untilKey('app/some/new', undefined);

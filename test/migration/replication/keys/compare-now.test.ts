@@ -128,9 +128,7 @@ describe('the comparison under a hold', () => {
     async (meta) => {
       const fixture = await prepared();
       source.meta = meta;
-      await expect(fixture.tail.compareNow('kv', '', 200, true)).rejects.toThrow(
-        'not compared with Consul in time',
-      );
+      await expect(fixture.tail.compareNow('kv', '', 200, true)).rejects.toThrow('not compared in time');
     },
   );
 
