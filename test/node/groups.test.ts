@@ -4,7 +4,7 @@ import { isFreshIndex } from '../../src/kernel/stamp.ts';
 import { getKv } from '../../src/state/kv/kv.ts';
 import { keyCharsMax } from '../../src/wire/record.ts';
 import { GroupFleet, groupId, textAt } from './group-fleet.ts';
-import { health, kvOp, put } from './machine.ts';
+import { kvOp, put } from './machine.ts';
 
 const applied = expect.objectContaining({ kind: 'kv', applied: true });
 const create = { kind: 'cas', index: 0n } as const;
@@ -93,11 +93,13 @@ describe('a group', () => {
     const fleet = await GroupFleet.start(3);
     const { quiet, leader, standbys } = fleet;
     const [shows, other] = [must(standbys[0]), must(standbys[1])];
+    await quiet.do(leader, { kind: 'zone-delegate', prefix: 'own/', toNodeId: shows.nodeId });
+    await quiet.pass(200);
     for (const asked of [other, leader]) {
-      // A write of its own between the draft and the merge makes the stamp too low to be shown there.
+      // A key of its own between the draft and the merge makes the stamp too low to be shown there.
       shows.pausedUntilMs = quiet.fleet.nowMs + 100;
       await quiet.do(leader, put('k', asked.name));
-      await quiet.do(shows, health(`after-${asked.name}`, 'passing'));
+      await quiet.do(shows, put('own/k', asked.name));
       await quiet.until(() => textAt(shows, 'k') === asked.name);
       const index = BigInt(must(getKv(shows.store, 'k')).modifyIndex);
       expect(isFreshIndex(index)).toBe(true);
