@@ -79,7 +79,7 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'answers and messages are sent before the transaction is on disk',
-    seed: '3',
+    seed: '4',
     faults: ['crash-before-commit'],
     machine: (_machine, { store: { disk } }) => {
       const { transact } = disk;
@@ -88,7 +88,7 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'a new owner answers consistent reads while the last writes of the old one are being flushed',
-    seed: '1',
+    seed: '7',
     faults: ['handoff'],
     plan: { ...changingHands, gateways: 3, clientsPerGateway: 1 },
     install: () => {
@@ -142,7 +142,7 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'tombstones are dropped at once',
-    seed: '1',
+    seed: '4',
     machine: (machine, gateway) => {
       const endBatch = machine.endBatch.bind(machine);
       machine.endBatch = (now) => {
