@@ -20,7 +20,7 @@ import type { Level } from '../acl/rules.ts';
 const resources = ['agent', 'event', 'node', 'service'] as const;
 
 /** `bytes`: the length of a prefix; -1 for an exact name. */
-type HiddenRule = readonly [resource: string, bytes: number, digest: string, level: Level];
+type DigestRule = readonly [resource: string, bytes: number, digest: string, level: Level];
 
 export interface HostRights {
   readonly accessorId: string;
@@ -29,7 +29,7 @@ export interface HostRights {
   /** Null: the token may do everything. Agents of release 0.3 use this field alone. */
   readonly rights: RightsDescription | null;
   /** Replaces `rights.named`. Gateways of release 0.3 leave it out. */
-  readonly hidden?: readonly HiddenRule[];
+  readonly digests?: readonly DigestRule[];
 }
 
 export interface AskingHost {
@@ -44,7 +44,7 @@ export function hostRights(caller: Caller, { node, needsNames }: AskingHost, now
   const all = describeRights(caller.rights);
   if (all === null) return { ...token, rights: null };
   const rulesOf = (resource: string) => all.named.find(([each]) => each === resource)?.[1] ?? [[], []];
-  const hidden = resources.flatMap((resource): HiddenRule[] => {
+  const digests = resources.flatMap((resource): DigestRule[] => {
     const [exact, prefixes] = rulesOf(resource).map((rules) =>
       rules.map(([name, level]) => ({ bytes: nameBytes(name), level })),
     );
@@ -64,18 +64,18 @@ export function hostRights(caller: Caller, { node, needsNames }: AskingHost, now
     );
     return [resource, [[], [['', level ?? 'deny']]]];
   });
-  return { ...token, rights: { ...all, named }, hidden };
+  return { ...token, rights: { ...all, named }, digests };
 }
 
 /** Undefined: the token may do everything. */
-export function hostAuthorizer({ accessorId, rights, hidden }: HostRights): Authorizer | undefined {
+export function hostAuthorizer({ accessorId, rights, digests }: HostRights): Authorizer | undefined {
   if (rights === null) return undefined;
   const described = describedAuthorizer(rights);
-  if (hidden === undefined) return described;
+  if (digests === undefined) return described;
   const rules = new Map(
-    hidden.map(([resource, bytes, digest, level]) => [`${resource} ${bytes} ${digest}`, level]),
+    digests.map(([resource, bytes, digest, level]) => [`${resource} ${bytes} ${digest}`, level]),
   );
-  const lengths = [...new Set([-1, ...hidden.map(([, bytes]) => bytes).toSorted((a, b) => b - a)])];
+  const lengths = [...new Set([-1, ...digests.map(([, bytes]) => bytes).toSorted((a, b) => b - a)])];
   const levelOf = (resource: string, name: string): Level => {
     if (!resources.some((each) => each === resource)) return 'deny';
     const bytes = nameBytes(name);
@@ -87,7 +87,7 @@ export function hostAuthorizer({ accessorId, rights, hidden }: HostRights): Auth
     return rights.defaultPolicy === 'allow' ? 'write' : 'deny';
   };
   return {
-    fingerprint: digestOf(described.fingerprint, JSON.stringify(hidden)),
+    fingerprint: digestOf(described.fingerprint, JSON.stringify(digests)),
     allows: (resource, name, access) => covers(levelOf(resource, name), access),
     allowsEvery: () => false,
     allowsPlain: (resource, access) => described.allowsPlain(resource, access),

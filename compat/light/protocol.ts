@@ -64,7 +64,7 @@ export interface AttachRequest {
   readonly state: HostState;
   /** The agent may have missed the events of so many milliseconds. */
   readonly missedMs: number;
-  /** The agent understands `HostRights.hidden`. Agents of release 0.3 leave this out. */
+  /** The agent understands `HostRights.digests`. Agents of release 0.3 leave this out. */
   readonly readsDigests?: boolean | undefined;
   /** The agent has `verify_outgoing`, and reaches gateways over plain HTTP all the same. */
   readonly violatesTls?: boolean | undefined;
