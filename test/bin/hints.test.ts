@@ -58,7 +58,8 @@ function linesBelow(command: Command, path: readonly string[]): readonly Line[] 
   const below = command.commands.flatMap((each) => linesBelow(each, [...path, each.name()]));
   const has = (flag: string): boolean =>
     command.options.some(({ long }) => long === `-${flag.split('=')[0]}`);
-  if (!has('-http-addr')) return below;
+  // For `assess` and `try` that address is Consul's.
+  if (!has('-http-addr') || ['assess', 'try'].includes(command.name())) return below;
   const name = path.join(' ');
   const needed = needs.find(([pattern]) => pattern.test(name))?.[1].split(' ');
   const operands = command.registeredArguments.filter(({ required }) => required).map(() => 'x');

@@ -113,11 +113,13 @@ describeUpgrade.each(commits)('a fleet that is upgraded from %s, one gateway aft
     await lightAgent.stop();
   }, 180_000);
 
-  test('takes a gateway back to the old version, which carries what it does not know', async () => {
+  test('the old version refuses upgraded data, but joins with an empty disk, and carries what it does not know', async () => {
     expect(await makeQuery()).toMatchObject({ status: 200 });
     const g2 = fleet.gateway('g2');
     await g2.terminate();
-    await g2.restart({ program: old });
+    await expect(g2.restart({ program: old })).rejects.toThrow('was written by a newer Grapevine');
+    await g2.restart({ program: gatewayCommand() });
+    const g4 = await fleet.add({ name: 'g4', region: 'us', program: old });
     await fleet.untilTogether();
     await writeEverywhere('back');
     const follow = await fleet
@@ -125,15 +127,15 @@ describeUpgrade.each(commits)('a fleet that is upgraded from %s, one gateway aft
       .put('/v1/grapevine/sharing/follow', '{"Home":"dc2","Keys":["a/"]}');
     expect([follow.status, follow.text]).toEqual([
       409,
-      expect.stringContaining('needs a newer version on g2'),
+      expect.stringContaining('needs a newer version on g4'),
     ]);
     expect(await views()).toEqual(fleet.gateways.map(() => ({ holder: session, web: ['g1'] })));
-    await g2.terminate();
-    await g2.restart({ program: gatewayCommand() });
+    await g4.terminate();
+    await g4.restart({ program: gatewayCommand() });
     for (const gateway of fleet.gateways) {
       await gateway.untilAnswer('/v1/query/web/execute', ({ text }) => text.includes('"Node":"g1"'));
     }
-  }, 120_000);
+  }, 240_000);
 
   test.each([
     ['an old', 'a new'],
