@@ -175,10 +175,10 @@ describeRealConsul('a real Consul copied into a real gateway, and compared', () 
     });
     const code = await copyCommand({ from: url, to: gateway.url, rps: 5000, ...only }, host);
     await restarted;
+    expect({ code, complained: host.complained }).toEqual({ code: 0, complained: [] });
     expect(restarted).toBeDefined();
     expect(host.lines.join('\n')).toMatch(/waiting for .*: no answer/);
     expect(host.printed.join('\n')).toContain('6,000 copied');
-    expect(code).toBe(0);
     const { report } = await compare(only);
     expect(differences(report)).toEqual([]);
   });
