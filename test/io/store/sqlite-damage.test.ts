@@ -31,16 +31,3 @@ test.each([
   store.close();
   rmSync(directory, { recursive: true });
 });
-
-test('a row that an earlier release has overwritten is not taken for damaged', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'damage-'));
-  const file = join(directory, 'db');
-  const machine = new Machine(new SqliteStore({ file }));
-  machine.do(put('a', 'a'));
-  machine.store.close();
-  new Database(file).exec("UPDATE registers SET create_index = 7, stamp = 8 WHERE key = 'a'").close();
-  const store = new SqliteStore({ file });
-  expect([store.damagedRows(), store.get(Kind.kv, 'a')?.stamp]).toEqual([[], 8]);
-  store.close();
-  rmSync(directory, { recursive: true });
-});

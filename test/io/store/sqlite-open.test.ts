@@ -279,9 +279,7 @@ test('a database of version 2 keeps its rows, and its entries count as complete'
   before.transact(() => before.put(rowOf({ key: 'a', seq: 3, beside: 2 })));
   before.close();
   const db = new Database(file);
-  db.exec(
-    'ALTER TABLE registers DROP COLUMN beside; DROP TRIGGER registers_checksum; ALTER TABLE registers DROP COLUMN checksum',
-  );
+  db.exec('ALTER TABLE registers DROP COLUMN beside; ALTER TABLE registers DROP COLUMN checksum');
   db.pragma('user_version = 2');
   db.close();
   const store = new SqliteStore({ file });

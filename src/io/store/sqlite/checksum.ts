@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
 import type { Row } from '../../../state/store.ts';
 
-/** A row as SQLite has it. A row that an earlier release wrote gets its checksum at the next start, and in an archive never. */
+/** A row as SQLite has it. Only the rows of an archive from an earlier release have no checksum. */
 export type StoredRow = Row & { readonly checksum: number | null };
 
 /** A row does not fit its checksum. The code is in SQLite's family for damage, so the process stops as it does for those. */

@@ -25,7 +25,7 @@ export interface OpenDatabase {
 }
 
 /** Version of the tables below. An older database is migrated, a newer one refused. */
-export const schemaVersion = 3;
+export const schemaVersion = 4;
 
 /** `PRAGMA application_id`: marks the file as Grapevine's ("GRPV"). */
 export const applicationId = 0x47525056;
@@ -65,6 +65,8 @@ const migrations: readonly string[] = [
    ${setAsideTable('conflicts')}`,
   // 2 -> 3: how many other registers an entry wrote. For older entries that is unknown, and taken to be none.
   'ALTER TABLE registers ADD COLUMN beside INTEGER NOT NULL DEFAULT 0;',
+  // 3 -> 4: see `addChecksums`.
+  'ALTER TABLE registers ADD COLUMN checksum INTEGER;',
 ];
 
 /** AUTOINCREMENT: an id is never used again, even when the last row was removed. */
@@ -247,22 +249,10 @@ function expectWhole(db: Database.Database, file: string): void {
   }
 }
 
-/**
- * Checksums need no new version, so a gateway can go back to an earlier release. That release updates all columns of a row but the
- * checksum, and the trigger then removes the outdated checksum.
- */
-function addChecksumColumn(db: Database.Database): void {
-  if (db.prepare("SELECT 1 FROM pragma_table_info('registers') WHERE name = 'checksum'").get() !== undefined)
-    return;
-  db.exec(`ALTER TABLE registers ADD COLUMN checksum INTEGER;
-    CREATE TRIGGER registers_checksum AFTER UPDATE OF create_index ON registers WHEN new.checksum = old.checksum
-    BEGIN UPDATE registers SET checksum = NULL WHERE kind = new.kind AND key = new.key; END;`);
-}
-
-/** Rows that an earlier release wrote are taken to be sound. */
+/** Rows from before there were checksums are taken to be sound. */
 function addChecksums(db: Database.Database): void {
   const page = db.prepare(
-    `SELECT ${columns} FROM registers WHERE (kind, key) > (?, ?) AND checksum IS NULL ORDER BY kind, key LIMIT 64`,
+    `SELECT ${columns} FROM registers WHERE (kind, key) > (?, ?) ORDER BY kind, key LIMIT 64`,
   );
   const set = db.prepare('UPDATE registers SET checksum = ? WHERE kind = ? AND key = ?');
   for (
@@ -280,8 +270,7 @@ function migrate(db: Database.Database, version: number, isArchive: boolean): vo
   if (version === schemaVersion) return;
   db.transaction(() => {
     for (const sql of migrations.slice(version)) db.exec(sql);
-    addChecksumColumn(db);
-    if (!isArchive) addChecksums(db);
+    if (version < 4 && !isArchive) addChecksums(db);
     db.pragma(`application_id = ${applicationId}`);
     db.pragma(`user_version = ${schemaVersion}`);
   })();
