@@ -3,8 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import Database from 'better-sqlite3';
+import { checksumOf } from '../../../src/io/store/sqlite/checksum.ts';
 import { SqliteStore } from '../../../src/io/store/sqlite/store.ts';
 import { Kind } from '../../../src/state/kinds.ts';
+import type { Row } from '../../../src/state/store.ts';
 import { Machine, put } from '../../node/machine.ts';
 
 test.each([
@@ -30,4 +32,18 @@ test.each([
   expect([keys(), store.damagedRows()]).toEqual([['a', 'c'], []]);
   store.close();
   rmSync(directory, { recursive: true });
+});
+
+test('a checksum stays the same once V8 has optimized its code', () => {
+  const version = { term: 1, timeline: 0, stamp: 7, born: 1, origin: 2, seq: 7, beside: 0 };
+  const row: Row = {
+    ...version,
+    kind: Kind.kv,
+    key: 'k',
+    ix: null,
+    createIndex: 1,
+    modifyIndex: 7,
+    value: new Uint8Array(7),
+  };
+  expect(new Set(Array.from({ length: 200_000 }, () => checksumOf(row))).size).toBe(1);
 });

@@ -10,7 +10,8 @@ export class DamagedRowError extends Error {
   readonly code = 'SQLITE_CORRUPT_ROW';
 }
 
-const numbers = new DataView(new ArrayBuffer(12 * 8));
+// Not a DataView: in optimized code Node's crc32 refuses one.
+const numbers = Buffer.alloc(12 * 8);
 
 /** CRC-32 of all fields. It is on disk, so it must never change. */
 export function checksumOf(row: Row): number {
@@ -18,7 +19,7 @@ export function checksumOf(row: Row): number {
     row;
   const lengths = [ix === null ? -1 : Buffer.byteLength(ix), value === null ? -1 : value.length];
   [kind, term, timeline, stamp, born, origin, seq, beside, createIndex, modifyIndex, ...lengths].forEach(
-    (number, i) => numbers.setFloat64(8 * i, number + 0),
+    (number, i) => numbers.writeDoubleBE(number + 0, 8 * i),
   );
   const head = crc32(`${key}\0${ix ?? ''}`, crc32(numbers));
   return value === null || value.length === 0 ? head : crc32(value, head);
