@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { getCACertificates } from 'node:tls';
+import tls from 'node:tls';
 import type { TlsSettings } from '../consul/http/address.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -22,7 +22,7 @@ export function certificatesOf(env: Environment): TlsSettings {
     ...(directory ? readdirSync(directory).map((name) => join(directory, name)) : []),
   ];
   return {
-    ...(cas.length > 0 && { ca: [...cas.map(read), ...getCACertificates()].join('\n') }),
+    ...(cas.length > 0 && { ca: [...cas.map(read), ...defaultAuthorities()].join('\n') }),
     ...(cert && { cert: read(cert) }),
     ...(key && { key: read(key) }),
   };
@@ -50,6 +50,11 @@ export function consulAddressOf(httpAddr: string | undefined, env: Environment):
 function withScheme(address: string, env: Environment): string {
   const isSecure = /^(1|t|true)$/i.test(env['CONSUL_HTTP_SSL'] ?? '') && !address.startsWith('unix://');
   return isSecure ? `https://${address.replace(/^https?:\/\//, '')}` : address;
+}
+
+/** Node 22.14 can list only its own. */
+function defaultAuthorities(): readonly string[] {
+  return typeof tls.getCACertificates === 'function' ? tls.getCACertificates() : tls.rootCertificates;
 }
 
 function read(path: string): string {
