@@ -232,6 +232,8 @@ export function union<T extends { readonly kind: string }>(variants: {
 }): Union<T> {
   const byKind = new Map<string, readonly [number, Schema<object>]>(Object.entries(variants));
   const byNumber = new Map([...byKind].map(([kind, [number, schema]]) => [number, { kind, schema }]));
+  if (byNumber.size < byKind.size)
+    throw new Error(`two kinds have one number: ${[...byKind.keys()].join(', ')}`);
   return {
     kinds: new Set(byKind.keys()),
     pack: (value) => {

@@ -13,7 +13,14 @@ async function debuggerAfterSignal(...flags: readonly string[]): Promise<string>
     process.kill(process.pid, 'SIGUSR1');
     await new Promise((resolve) => setTimeout(resolve, 100));
     console.log(inspector.url() === undefined ? 'closed' : 'open');`;
-  const args = [...flags, '--inspect-port=0', '--input-type=module', '--eval', program];
+  const args = [
+    ...flags,
+    '--experimental-strip-types',
+    '--inspect-port=0',
+    '--input-type=module',
+    '--eval',
+    program,
+  ];
   return (await runCommand(process.execPath, args)).stdout.trim();
 }
 

@@ -270,7 +270,7 @@ const variants = {
   'coordinate-update': [9, struct({ coordinate })],
   'zone-delegate': [10, struct({ prefix: key, toNodeId: hexId(nodeIdForm) })],
   'group-dissolve': [40, struct({ id: hexId(nodeIdForm), toNodeId: hexId(nodeIdForm) })],
-  'group-resize': [50, struct({ id: hexId(nodeIdForm), size: uint(5) })],
+  'group-resize': [60, struct({ id: hexId(nodeIdForm), size: uint(5) })],
   'migration-step': [
     11,
     struct({
