@@ -25,11 +25,8 @@ export class Ledger {
       // Across regions Grapevine promises this only at the gateway that took the write, which a host may have left.
       if (n % 4 !== 0 || prefix !== place.region) return;
       const read = await this.#seen.ask(place, 'GET', `kv/${key}?raw&${query}`);
-      if (read === undefined || read.text === key) return;
-      // A server without a leader serves its own copy, and says so in this header.
-      if (read.headers['x-consul-knownleader'] === 'false')
-        this.#seen.failed(place, 'a stale read, marked as such');
-      else this.#seen.wrong.push(`${place.name} missed its own write ${key}`);
+      if (read !== undefined && read.text !== key)
+        this.#seen.wrong.push(`${place.name} missed its own write ${key}`);
     };
     let count = 0;
     this.#seen.repeat(writeEveryMs, () => this.#seen.track(write(count++)));
