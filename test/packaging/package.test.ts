@@ -160,43 +160,46 @@ describeRealConsul('the program, installed from a package, beside a real Consul'
   });
 });
 
-describeRealConsul("the README's path, from an installed package against a real Consul with ACLs", () => {
-  const cluster = new AclCluster();
-  beforeAll(() => cluster.start({ default_policy: 'deny' }, {}), 120_000);
-  afterAll(() => cluster.stop());
+describeRealConsul(
+  'the first look of getting-started.md, from an installed package against a real Consul with ACLs',
+  () => {
+    const cluster = new AclCluster();
+    beforeAll(() => cluster.start({ default_policy: 'deny' }, {}), 120_000);
+    afterAll(() => cluster.stop());
 
-  test("takes three commands and a read token, and leaves Consul's keys unchanged", async () => {
-    const headers = { 'X-Consul-Token': management };
-    const read = async (url: string, path: string): Promise<string> => {
-      const answer = await fetch(`${url}/v1/kv/${path}`, { headers });
-      return `${answer.status} ${answer.headers.get('x-consul-index')} ${await answer.text()}`;
-    };
-    for (let i = 0; i < 5; i++) await cluster.put(`/v1/kv/app/key-${i}`, { i });
-    const { secret } = await cluster.token(policyOfHelp(await run(program, ['help', 'assess'], place)));
-    const before = await read(cluster.url(), '?recurse');
-    const readme = readFileSync(join(installed, 'README.md'), 'utf8');
-    const [assess = [], trial = []] = ['assess', 'try'].map((name) => [
-      ...(new RegExp(`grapevine (${name} -[^#\`\n]*)`).exec(readme)?.[1] ?? '')
-        .trim()
-        .replace(/-from=\S+/, `-from=${cluster.url()}`)
-        .split(/ +/),
-      `-token=${secret}`,
-    ]);
+    test("takes three commands and a read token, and leaves Consul's keys unchanged", async () => {
+      const headers = { 'X-Consul-Token': management };
+      const read = async (url: string, path: string): Promise<string> => {
+        const answer = await fetch(`${url}/v1/kv/${path}`, { headers });
+        return `${answer.status} ${answer.headers.get('x-consul-index')} ${await answer.text()}`;
+      };
+      for (let i = 0; i < 5; i++) await cluster.put(`/v1/kv/app/key-${i}`, { i });
+      const { secret } = await cluster.token(policyOfHelp(await run(program, ['help', 'assess'], place)));
+      const before = await read(cluster.url(), '?recurse');
+      const page = readFileSync(join(installed, 'docs/getting-started.md'), 'utf8');
+      const [assess = [], trial = []] = ['assess', 'try'].map((name) => [
+        ...(new RegExp(`grapevine (${name} -[^#\`\n]*)`).exec(page)?.[1] ?? '')
+          .trim()
+          .replace(/-from=\S+/, `-from=${cluster.url()}`)
+          .split(/ +/),
+        `-token=${secret}`,
+      ]);
 
-    const assessed = await run(program, [...assess, '-watch=1s'], place);
-    expect(assessed).toMatch(/What would move\n {2}5 keys/);
-    expect(assessed).not.toContain('the token lacks `');
-    const tried = await runTry([program, ...trial, '-json'], async (url) => {
-      for (let i = 0; i < 5; i++) expect(await read(url, `app/key-${i}`)).toMatch(/^200 /);
-    });
-    expect(tried.code).toBe(0);
-    writeFileSync(join(place, 'report.json'), tried.stdout);
-    expect(await run(program, ['report', 'show', 'report.json'], place)).toMatch(
-      /No lasting difference in [1-5] read/,
-    );
-    expect(await read(cluster.url(), '?recurse')).toBe(before);
-  }, 180_000);
-});
+      const assessed = await run(program, [...assess, '-watch=1s'], place);
+      expect(assessed).toMatch(/What would move\n {2}5 keys/);
+      expect(assessed).not.toContain('the token lacks `');
+      const tried = await runTry([program, ...trial, '-json'], async (url) => {
+        for (let i = 0; i < 5; i++) expect(await read(url, `app/key-${i}`)).toMatch(/^200 /);
+      });
+      expect(tried.code).toBe(0);
+      writeFileSync(join(place, 'report.json'), tried.stdout);
+      expect(await run(program, ['report', 'show', 'report.json'], place)).toMatch(
+        /No lasting difference in [1-5] read/,
+      );
+      expect(await read(cluster.url(), '?recurse')).toBe(before);
+    }, 180_000);
+  },
+);
 
 describe('the program, installed from a repository', () => {
   test('starts, in place of the one that was there', async () => {
@@ -242,7 +245,7 @@ describe('an older Node', () => {
     const ran = await runCommand(process.execPath, ['--require', older, program, 'agent', '-dev']);
     expect(ran.code).toBe(1);
     expect(ran.stdout + ran.stderr).toMatch(
-      /^grapevine needs Node 22\.12 or later, and this is Node 20\.19\.4: install .+\n$/,
+      /^grapevine needs Node 22\.14 or later, and this is Node 20\.19\.4: install .+\n$/,
     );
   });
 });
