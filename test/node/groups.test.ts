@@ -1,7 +1,9 @@
 import { describe, expect, it } from '@jest/globals';
 import { must } from '../../src/kernel/assert.ts';
 import { isFreshIndex } from '../../src/kernel/stamp.ts';
+import type { Command } from '../../src/state/command.ts';
 import { getKv } from '../../src/state/kv/kv.ts';
+import type { TxnOp } from '../../src/state/kv/txn.ts';
 import { keyCharsMax } from '../../src/wire/record.ts';
 import { GroupFleet, groupId, textAt } from './group-fleet.ts';
 import { kvOp, put } from './machine.ts';
@@ -89,26 +91,48 @@ describe('a group', () => {
     expect(port.freshness(scope).knownLeader).toBe(false);
   });
 
-  it('takes the index that one server has shown for a key at every other one, until the key changes', async () => {
-    const fleet = await GroupFleet.start(3);
-    const { quiet, leader, standbys } = fleet;
-    const [shows, other] = [must(standbys[0]), must(standbys[1])];
-    await quiet.do(leader, { kind: 'zone-delegate', prefix: 'own/', toNodeId: shows.nodeId });
-    await quiet.pass(200);
-    for (const asked of [other, leader]) {
-      // A key of its own between the draft and the merge makes the stamp too low to be shown there.
-      shows.pausedUntilMs = quiet.fleet.nowMs + 100;
-      await quiet.do(leader, put('k', asked.name));
-      await quiet.do(shows, put('own/k', asked.name));
-      await quiet.until(() => textAt(shows, 'k') === asked.name);
-      const index = BigInt(must(getKv(shows.store, 'k')).modifyIndex);
-      expect(isFreshIndex(index)).toBe(true);
-      expect(await quiet.do(asked, put('k', 'first', { kind: 'cas', index }))).toEqual(applied);
-      expect(await quiet.do(asked, put('k', 'second', { kind: 'cas', index }))).toMatchObject({
-        applied: false,
-      });
-    }
-  });
+  it.each(['the group', 'a server of the group', 'a gateway outside the group'] as const)(
+    'takes the index that one server has shown for a key of %s at every other one, until the key changes',
+    async (owner) => {
+      const fleet = await GroupFleet.start();
+      const { quiet, leader, standbys } = fleet;
+      const [shows, other] = [must(standbys[0]), must(standbys[1])];
+      const writer = { 'the group': leader, 'a server of the group': other }[owner as string] ?? quiet.at(3);
+      await quiet.do(leader, { kind: 'zone-delegate', prefix: 'own/', toNodeId: shows.nodeId });
+      if (owner !== 'the group')
+        await quiet.do(leader, { kind: 'zone-delegate', prefix: 'k', toNodeId: writer.nodeId });
+      await quiet.pass(500);
+      const conditions = [
+        (value: string, index: bigint): Command => put('k', value, { kind: 'cas', index }),
+        (value: string, index: bigint): Command => ({
+          kind: 'txn',
+          ops: [{ ...kvOp('cas', 'k', value), index } as TxnOp],
+        }),
+        (_: string, index: bigint): Command => ({ kind: 'kv-delete', key: 'k', cas: index }),
+      ];
+      for (const asked of [other, leader]) {
+        for (const conditional of conditions) {
+          // A key of its own between the write and the merge makes the stamp too low to be shown there.
+          const heal = quiet.cut(shows, ...quiet.fleet.up);
+          await quiet.do(writer, put('k', 'shown'));
+          await quiet.do(shows, put('own/k', String(quiet.fleet.nowMs)));
+          heal();
+          // TCP sends again what the cut has lost, and later messages wait for that.
+          await quiet.pass(13_000);
+          expect(textAt(shows, 'k')).toBe('shown');
+          const index = BigInt(must(getKv(shows.store, 'k')).modifyIndex);
+          expect(isFreshIndex(index)).toBe(true);
+          await quiet.do(asked, conditional('first', index));
+          expect(textAt(asked, 'k')).not.toBe('shown');
+
+          await quiet.do(writer, put('k', 'unseen'));
+          await quiet.do(asked, conditional('second', index));
+          await quiet.pass(500);
+          expect(quiet.fleet.up.map((each) => textAt(each, 'k'))).toEqual(Array(4).fill('unseen'));
+        }
+      }
+    },
+  );
 
   it('keeps all tombstones while it has no leader, and proves the freshness of its log while it has one', async () => {
     const fleet = await GroupFleet.start();

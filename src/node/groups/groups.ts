@@ -148,11 +148,11 @@ export class Groups {
     return this.#active(id ?? '')?.name;
   }
 
-  /** The other live servers of a group in which this one has a seat. */
-  fellowServers(groupId: string): readonly Endpoint[] {
-    if (!this.hasSeat(groupId)) return none;
+  /** The other live servers of the groups in which this server has a seat. */
+  fellowServers(): readonly Endpoint[] {
     const { swim, replica } = this.#options;
-    return (this.#active(groupId)?.seats ?? [])
+    return [...this.#seats.keys()]
+      .flatMap((id) => (this.hasSeat(id) ? (this.#active(id)?.seats ?? []) : []))
       .filter(({ nodeId }) => nodeId !== replica.nodeId && this.#isLive(nodeId))
       .flatMap(({ nodeId }) => swim.memberById(nodeId)?.facts.endpoint ?? []);
   }

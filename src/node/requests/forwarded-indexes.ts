@@ -1,5 +1,5 @@
 import { isFreshIndex } from '../../kernel/stamp.ts';
-import type { CommandOutcome } from '../../state/command.ts';
+import type { Command, CommandOutcome } from '../../state/command.ts';
 import { getKv, matchesIndex } from '../../state/kv/kv.ts';
 import { rowOfOp } from '../../state/kv/txn.ts';
 import type { ReadView, Row } from '../../state/store.ts';
@@ -11,14 +11,24 @@ import type { KeyIndex } from './rpc-messages.ts';
 /** An index that no version ever has. */
 const impossibleIndex = 2n ** 64n - 1n;
 
+/** The conditions that a command puts on the indexes of keys. */
+export function conditionsOf(command: Command): readonly { readonly key: string; readonly index: bigint }[] {
+  if (command.kind === 'kv-put')
+    return command.mode.kind === 'cas' ? [{ key: command.key, index: command.mode.index }] : [];
+  if (command.kind === 'kv-delete')
+    return command.cas === undefined ? [] : [{ key: command.key, index: command.cas }];
+  return command.kind === 'txn' ? command.ops.filter((op) => op.kind === 'kv') : [];
+}
+
 /** The indexes in a client's conditions on keys that another gateway may have made. */
-export function unknownIndexes(view: ReadView, command: ForwardedCommand): readonly KeyIndex[] {
-  const unknown: KeyIndex[] = [];
-  withStamps(view, command, (key, index) => {
-    if (index <= Number.MAX_SAFE_INTEGER) unknown.push({ key, index: Number(index) });
-    return undefined;
-  });
-  return unknown;
+export function unknownIndexes(view: ReadView, command: Command): readonly KeyIndex[] {
+  return conditionsOf(command)
+    .filter(({ key, index }) => {
+      if (!isFreshIndex(index) || index > Number.MAX_SAFE_INTEGER) return false;
+      const row = getKv(view, key);
+      return row === undefined || !matchesIndex(row, index);
+    })
+    .map(({ key, index }) => ({ key, index: Number(index) }));
 }
 
 /**
@@ -28,13 +38,13 @@ export function unknownIndexes(view: ReadView, command: ForwardedCommand): reado
 export function withStamps(
   view: ReadView,
   command: ForwardedCommand,
-  elsewhere: (key: string, index: bigint) => bigint | undefined,
+  elsewhere?: (key: string, index: bigint) => bigint | undefined,
 ): ForwardedCommand {
   const stampOf = (key: string | undefined, row: Row | undefined, index: bigint): bigint => {
     if (row !== undefined && index > 0n && matchesIndex(row, index)) return BigInt(row.stamp);
     // This version is gone here. The owner could take the index for one of its own.
     if (!isFreshIndex(index)) return index;
-    return (key === undefined ? undefined : elsewhere(key, index)) ?? impossibleIndex;
+    return (key === undefined ? undefined : elsewhere?.(key, index)) ?? impossibleIndex;
   };
   switch (command.kind) {
     case 'kv-put': {

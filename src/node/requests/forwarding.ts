@@ -113,8 +113,20 @@ export class Forwarding {
     return next;
   }
 
-  /** Takes a client's command: decides it here, or has it decided by its owner. */
+  /**
+   * Takes a client's command: decides it here, or has it decided by its owner. Whoever owns the key, the client may have read
+   * its index at another server of this server's group.
+   */
   command(token: number, command: Command, now: Instant): void {
+    const { view, groups, indexQuestions } = this.#options;
+    const unknown = unknownIndexes(view, command);
+    if (unknown.length === 0 || !isForwardable(command)) return this.#take(token, command, now);
+    return indexQuestions.ask(groups.fellowServers(), unknown, now, (stampOf, at) =>
+      this.#take(token, withStamps(view, command, stampOf), at),
+    );
+  }
+
+  #take(token: number, command: Command, now: Instant): void {
     const { nodeId, answer, intents, refusal, owner } = this.#options;
     const decided: Decided = (outcome, at) =>
       outcome.kind === 'not-owned' ? this.#forward(token, command, outcome, at) : answer(token, outcome);
@@ -138,7 +150,7 @@ export class Forwarding {
 
   /** Takes a command that this gateway may not decide, or not yet. */
   #forward(token: number, command: Command, refusal: NotOwned, now: Instant): void {
-    const { nodeId, answer, holdMs, view, intents, owner, groups, indexQuestions } = this.#options;
+    const { nodeId, answer, holdMs, view, intents, owner } = this.#options;
     const dueMs = now.monoMs + holdMs;
     if (refusal.owner === '') return answer(token, refusal);
     if (isForwardable(command)) {
@@ -150,10 +162,7 @@ export class Forwarding {
         );
       const witnesses = intents.witnesses(command).filter((witness) => witness !== refusal.owner);
       const first = { token, dueMs, asked: [], retries: 0, refusal, witnesses };
-      const servers = groups.fellowServers(refusal.owner);
-      return indexQuestions.ask(servers, unknownIndexes(view, command), now, (stampOf, at) =>
-        this.#toOwner({ ...first, command: withStamps(view, command, stampOf) }, at),
-      );
+      return this.#toOwner({ ...first, command: withStamps(view, command) }, now);
     }
     if (owner(refusal.owner)?.ballot !== undefined) return this.#proposeHere(token, command, refusal);
     if (refusal.owner !== nodeId) return answer(token, refusal);
