@@ -1,28 +1,16 @@
 import { z } from 'zod';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { sourceAcls } from '../../src/state/migration/phases.ts';
-import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { Peers } from '../fleet/peers.ts';
 import type { AclOrigin } from './acl-origin.ts';
 import { tokenVerdictsForm } from './consul-verdicts.ts';
+import { ask, serve, type CallingGateway, type RequestOf, type ServingGateway } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
+import { maybe } from '../calls/schemas.ts';
 
 // A gateway without `migration.source` asks one that has it, with the secret that the client sent: nothing else tells who that is.
 
-const topic = 'source-acl';
-const answerMsMax = 5000;
-
-const questionForm = z.object({
-  what: z.enum(['acl', 'token', 'policy', 'role', 'key-list-policy', 'verdicts']),
-  /** The secret of a token, or the id of a policy or role; else ''. */
-  id: z.string().max(4096),
-  acl: z.enum(sourceAcls).optional(),
-});
-type Question = z.infer<typeof questionForm>;
-
 const datacenters = z.array(z.string()).readonly();
-/** MessagePack has null where a field is undefined. */
-const maybe = <T extends z.ZodType>(form: T) =>
-  form.nullish().transform((value): z.infer<T> | undefined => value ?? undefined);
 const grants = {
   policies: z.array(z.string()).readonly(),
   serviceIdentities: z.array(z.object({ name: z.string(), datacenters })).readonly(),
@@ -42,10 +30,9 @@ const tokenForm = z
 const policyForm = z.object({ id: z.string(), rules: z.string(), datacenters }).nullable();
 
 /** Answers gateways that have no Consul configured. */
-export function serveAcl(gateway: Pick<GatewayPort, 'serve'>, origin: AclOrigin): void {
+export function serveAcl(gateway: ServingGateway, origin: AclOrigin): void {
   const { tokens } = origin;
-  gateway.serve(topic, async (body) => {
-    const { what, id, acl = 'deny' } = questionForm.parse(body);
+  serve(gateway, calls.consulAcl, ({ what, id, acl = 'deny' }) => {
     switch (what) {
       case 'acl':
         return origin.acl();
@@ -64,13 +51,13 @@ export function serveAcl(gateway: Pick<GatewayPort, 'serve'>, origin: AclOrigin)
 }
 
 /** Consul's ACLs, as told by the other gateways. */
-export function aclOfPeers(gateway: Pick<GatewayPort, 'call'>, peers: Pick<Peers, 'list'>): AclOrigin {
-  const ask = async (question: Question): Promise<unknown> => {
+export function aclOfPeers(gateway: CallingGateway, peers: Pick<Peers, 'list'>): AclOrigin {
+  const askAny = async (question: RequestOf<typeof calls.consulAcl>): Promise<unknown> => {
     const able = peers.list().filter(({ member, facts }) => member.alive && facts?.hasSource === true);
     let why = 'no live gateway has migration.source';
     for (const { member } of able) {
       try {
-        return await gateway.call(member.nodeName, topic, question, answerMsMax);
+        return await ask(gateway, member.nodeName, calls.consulAcl, question);
       } catch (error) {
         why = errorText(error);
       }
@@ -78,13 +65,13 @@ export function aclOfPeers(gateway: Pick<GatewayPort, 'call'>, peers: Pick<Peers
     throw new Error(why);
   };
   return {
-    acl: async () => z.enum(sourceAcls).parse(await ask({ what: 'acl', id: '' })),
-    verdicts: async (id, acl) => tokenVerdictsForm.parse(await ask({ what: 'verdicts', id, acl })),
+    acl: async () => z.enum(sourceAcls).parse(await askAny({ what: 'acl', id: '' })),
+    verdicts: async (id, acl) => tokenVerdictsForm.parse(await askAny({ what: 'verdicts', id, acl })),
     tokens: {
-      token: async (id) => tokenForm.parse(await ask({ what: 'token', id })),
-      policy: async (id) => policyForm.parse(await ask({ what: 'policy', id })),
-      role: async (id) => roleForm.parse(await ask({ what: 'role', id })),
-      keyListPolicy: async (id) => z.boolean().parse(await ask({ what: 'key-list-policy', id })),
+      token: async (id) => tokenForm.parse(await askAny({ what: 'token', id })),
+      policy: async (id) => policyForm.parse(await askAny({ what: 'policy', id })),
+      role: async (id) => roleForm.parse(await askAny({ what: 'role', id })),
+      keyListPolicy: async (id) => z.boolean().parse(await askAny({ what: 'key-list-policy', id })),
     },
   };
 }

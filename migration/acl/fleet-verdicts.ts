@@ -1,17 +1,12 @@
 import { z } from 'zod';
 import { errorText } from '../../src/kernel/error-text.ts';
-import { sourceAcls, type SourceAcl } from '../../src/state/migration/phases.ts';
+import type { SourceAcl } from '../../src/state/migration/phases.ts';
 import type { PartContext } from '../ports/parts.ts';
-import { callLong, serveLong } from '../fleet/long-call.ts';
 import { answerOf } from './ask-servers.ts';
 import { readSourceAcl } from './read-acl.ts';
-import {
-  checkMsMax,
-  findingsForm,
-  openingFirst,
-  type Disagreement,
-  type VerdictCheck,
-} from './verdict-check.ts';
+import { openingFirst, type Disagreement, type VerdictCheck } from './verdict-check.ts';
+import { askAll, failuresOf, repliesOf, serve } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
 
 /** How the verdicts of all gateways compare with Consul's. */
 export type VerdictsFact =
@@ -30,10 +25,8 @@ export type VerdictsFact =
       readonly isPartial: boolean;
     };
 
-const topic = 'acl-verdicts';
 /** How long one comparison serves the callers that accept an older one. */
 const sharedMs = 15_000;
-const callForm = z.object({ acl: z.enum(sourceAcls), ageMsMax: z.number().min(0) });
 const tokensForm = z.array(z.object({ AccessorID: z.string() }));
 
 export type AskVerdicts = (ageMsMax: number, without?: readonly string[]) => Promise<VerdictsFact>;
@@ -41,10 +34,7 @@ export type AskVerdicts = (ageMsMax: number, without?: readonly string[]) => Pro
 /** Serves this gateway's check to the others. Returns how to run the checks of all gateways but those in `without`. */
 export function openFleetVerdicts(context: PartContext, check: VerdictCheck): AskVerdicts {
   const { gateway, phases, consul } = context;
-  serveLong(gateway, topic, (body) => {
-    const { acl, ageMsMax } = callForm.parse(body);
-    return check.run(acl, ageMsMax);
-  });
+  serve(gateway, calls.aclVerdicts, ({ acl, ageMsMax }) => check.run(acl, ageMsMax));
 
   const compare = async (
     acl: SourceAcl,
@@ -55,19 +45,12 @@ export function openFleetVerdicts(context: PartContext, check: VerdictCheck): As
     const failures: string[] = [];
     const olderGateways: string[] = [];
     const asked = gateway.gateways().filter(({ alive, nodeName }) => alive && !without.includes(nodeName));
-    const answers = await Promise.all(
-      asked.map(async ({ nodeName }) => {
-        try {
-          const answer = await callLong(gateway, nodeName, topic, { acl, ageMsMax }, 1.5 * checkMsMax);
-          return [{ gateway: nodeName, ...findingsForm.parse(answer) }];
-        } catch (error) {
-          if (errorText(error).includes(`does not know "${topic}"`)) olderGateways.push(nodeName);
-          else failures.push(errorText(error));
-          return [];
-        }
-      }),
-    );
-    const found = answers.flat();
+    const answers = await askAll(gateway, asked, calls.aclVerdicts, { acl, ageMsMax });
+    for (const { nodeName, why } of failuresOf(answers)) {
+      if (why.includes(`does not know "${calls.aclVerdicts.topic}"`)) olderGateways.push(nodeName);
+      else failures.push(why);
+    }
+    const found = [...repliesOf(answers)].map(([name, findings]) => ({ gateway: name, ...findings }));
     for (const { gateway: name, failed } of found)
       failures.push(...failed.map(({ accessorId, why }) => `token ${accessorId} at ${name}: ${why}`));
     // Older gateways enforce what the fleet has stored, which an older copier takes from the asked agent.

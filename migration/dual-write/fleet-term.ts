@@ -1,27 +1,22 @@
-import { z } from 'zod';
 import { errorText } from '../../src/kernel/error-text.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { Phases } from '../ports/parts.ts';
 import type { RuleTerm } from '../consul/write/term-keys.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import type { WritePauses } from '../routing/write-pauses.ts';
+import { ask, serve, type ServingGateway } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
 
 // Where the gateways' token may not use the term keys at Consul, the other gateways tell whether this one missed a step. No
 // authority moves then, since that needs the term keys. So all that matters is what was decided before.
 
-const topic = 'rule-term';
-const askedSchema = z.object({ prefix: z.string().max(64 * 1024) });
-const toldSchema = z.object({ term: z.number(), isHeld: z.boolean() });
-const answerMsMax = 2000;
-
 /** Lets other gateways ask for the term of a rule here. */
 export function serveRuleTerms(
-  gateway: Pick<GatewayPort, 'serve'>,
+  gateway: ServingGateway,
   phases: Phases,
   pauses: Pick<WritePauses, 'pauseOf'>,
 ): void {
-  gateway.serve(topic, async (body) => {
-    const { prefix } = askedSchema.parse(body);
+  serve(gateway, calls.ruleTerm, ({ prefix }) => {
     if (!phases.known) throw new Error('it has just started');
     return {
       term: ruleAt(phases, 'kv', prefix)?.term ?? 0,
@@ -46,7 +41,7 @@ export async function fleetTermOf(gateway: GatewayPort, { prefix, term }: RuleTe
     gateway.gateways().map(async ({ nodeName, alive }): Promise<FleetTerm> => {
       if (!alive) return { kind: 'trouble', why: `${nodeName} is not reachable` };
       try {
-        const answer = toldSchema.parse(await gateway.call(nodeName, topic, { prefix }, answerMsMax));
+        const answer = await ask(gateway, nodeName, calls.ruleTerm, { prefix });
         if (answer.term > term) return { kind: 'stale', term: answer.term };
         return answer.isHeld ? { kind: 'trouble', why: 'a step is being made' } : { kind: 'present' };
       } catch (error) {

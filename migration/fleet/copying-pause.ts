@@ -1,27 +1,21 @@
-import { z } from 'zod';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { TailControl } from '../ports/parts.ts';
 import { NewestValue } from './newest-value.ts';
-
-const schema = z.object({
-  atMs: z.number(),
-  /** Why nothing is copied; null: copying goes on. */
-  reason: z.string().max(4096).nullable(),
-});
+import type { ReplyOf } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
 
 /** Whether copying is paused. Every gateway holds it, since any of them may be the next copier. */
 export class CopyingPause {
   readonly #gateway: GatewayPort;
   readonly #tail: Pick<TailControl, 'pause' | 'resume'> | undefined;
-  readonly #newest: NewestValue<z.infer<typeof schema>>;
+  readonly #newest: NewestValue<NonNullable<ReplyOf<typeof calls.replicationPause>>>;
 
   constructor(gateway: GatewayPort, tail: Pick<TailControl, 'pause' | 'resume'> | undefined) {
     this.#gateway = gateway;
     this.#tail = tail;
     this.#newest = new NewestValue(gateway, {
       key: 'pause',
-      topic: 'paused',
-      schema,
+      call: calls.replicationPause,
       onNew: ({ reason }) => this.#apply(reason),
     });
   }

@@ -1,36 +1,10 @@
-import { z } from 'zod';
 import { errorText } from '../../src/kernel/error-text.ts';
 import type { MigrationKind } from '../../src/state/migration/phases.ts';
 import type { GatewayMember, GatewayPort } from '../ports/gateway-port.ts';
 import type { Phases } from '../ports/parts.ts';
-
-/** What gateways tell each other of themselves. */
-const peerFactsSchema = z.object({
-  nodeId: z.string().max(64),
-  hasSource: z.boolean(),
-  /** Whether it enforces Consul's ACLs. Gateways of earlier releases do not, and do not say so. */
-  enforcesAcl: z.boolean().default(false),
-  /** Whether it copies prepared queries with the catalog. Gateways of earlier releases do not, and do not say so. */
-  copiesQueries: z.boolean().default(false),
-  /** Whether held locks cross a cutover at it. Gateways of earlier releases do not say so. */
-  keepsLocks: z.boolean().default(false),
-  /** Of the copier: Consul was told of all deregistrations below this index. Gateways of earlier releases do not say so. */
-  catalogTold: z.number().optional(),
-  /** The rules that the gateway acts on. */
-  rules: z
-    .array(
-      z.object({
-        of: z.enum(['kv', 'catalog']),
-        prefix: z.string().max(64 * 1024),
-        step: z.int().nonnegative(),
-        /** Requests under way that were routed before the rule was at this step. */
-        older: z.int().nonnegative(),
-      }),
-    )
-    .max(10_000),
-});
-
-export type PeerFacts = z.infer<typeof peerFactsSchema>;
+import { ask, serve } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
+import type { PeerFacts } from '../calls/schemas.ts';
 
 export interface Peer {
   readonly member: GatewayMember;
@@ -49,10 +23,8 @@ export interface PeersOptions {
   readonly catalogTold: () => number;
 }
 
-const topic = 'hello';
 /** Gateways are also asked whenever a rule or the membership changes. Guess. */
 const everyMs = 2000;
-const answerMsMax = 2000;
 
 /** The migrations of all gateways of the fleet, as they last told. */
 export class Peers {
@@ -67,7 +39,7 @@ export class Peers {
 
   constructor(options: PeersOptions) {
     this.#options = options;
-    options.gateway.serve(topic, () => Promise.resolve(this.#own()));
+    serve(options.gateway, calls.hello, () => this.#own());
   }
 
   #own(): PeerFacts {
@@ -113,10 +85,10 @@ export class Peers {
 
   start(): void {
     const { gateway, phases } = this.#options;
-    const ask = (): void => void this.ask();
-    this.#timer = setInterval(ask, everyMs);
-    this.#stops.push(gateway.onGatewaysChanged(ask), phases.onChange(ask));
-    ask();
+    const refresh = (): void => void this.ask();
+    this.#timer = setInterval(refresh, everyMs);
+    this.#stops.push(gateway.onGatewaysChanged(refresh), phases.onChange(refresh));
+    refresh();
   }
 
   stop(): void {
@@ -154,8 +126,8 @@ export class Peers {
 
   async #askOne({ nodeId, nodeName }: GatewayMember): Promise<void> {
     try {
-      const answer = await this.#options.gateway.call(nodeName, topic, null, answerMsMax);
-      this.#known.set(nodeId, { facts: peerFactsSchema.parse(answer), problem: undefined });
+      const facts = await ask(this.#options.gateway, nodeName, calls.hello, null);
+      this.#known.set(nodeId, { facts, problem: undefined });
     } catch (error) {
       const problem = errorText(error);
       this.#known.set(nodeId, { facts: this.#known.get(nodeId)?.facts, problem });

@@ -1,4 +1,3 @@
-import { z } from 'zod';
 import { phases, type MigrationKind, type Phase, type PhaseRule } from '../../src/state/migration/phases.ts';
 import type { CatalogExportPart } from '../reverse/catalog/catalog-export.ts';
 import type { KeyCopyBack } from '../reverse/keys/key-copy-back.ts';
@@ -9,7 +8,7 @@ import {
   type TailControl,
   type ConsulContext,
 } from '../ports/parts.ts';
-import { sumUncopied, uncopiedReasons } from '../consul/rules/uncopied-keys.ts';
+import { sumUncopied } from '../consul/rules/uncopied-keys.ts';
 import type { AskVerdicts } from '../acl/fleet-verdicts.ts';
 import { readSourceFit, readUnreadable } from './source-gates.ts';
 import type { ClientRequests } from '../client-requests.ts';
@@ -24,6 +23,9 @@ import { missingRights } from '../reverse/rights.ts';
 import { storedDatacenter } from '../consul/cluster/source-fit.ts';
 import type { Consul } from '../consul/consul.ts';
 import { mayReadPolicies, readSourceAcl } from '../acl/read-acl.ts';
+import { askAll, repliesOf } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
+import type { OwnGateFacts } from '../calls/schemas.ts';
 
 export interface GateFactParts {
   readonly peers: Peers;
@@ -51,59 +53,6 @@ export interface RuleBefore {
   readonly rule: PhaseRule | undefined;
 }
 
-/** JSON and MessagePack have null where a fact is missing. */
-const maybe = <T extends z.ZodType>(schema: T) =>
-  schema.nullish().transform((value): z.infer<T> | undefined => value ?? undefined);
-const text = z.string().max(4096);
-const uncopied = z.object({
-  count: z.number(),
-  some: z
-    .array(z.object({ key: z.string(), why: z.enum(uncopiedReasons) }))
-    .max(100)
-    .readonly(),
-});
-
-/** What one gateway knows of a rule, as gateways tell each other and `status` shows it. */
-const ownGateFactsSchema = z.object({
-  repairs: z.object({ keys: z.number(), oldestMs: z.number() }),
-  highestIndex: z.number(),
-  sourceIndex: z.number(),
-  /** DNS has no token, while Consul denies by default. */
-  dnsTokenless: z.boolean().optional(),
-  /** Why copying is paused. */
-  paused: maybe(text),
-  rehearsal: maybe(z.object({ atMs: z.number(), ok: z.boolean(), term: z.number() })),
-  reverse: maybe(
-    z.object({
-      pending: z.number(),
-      lagMs: z.number().or(z.literal(Infinity)),
-      /** Contested keys. */
-      quarantined: z.number(),
-      lost: z.boolean(),
-      uncopied: maybe(uncopied).optional(),
-      problem: maybe(text),
-    }),
-  ),
-  tail: maybe(
-    z.object({
-      backfilled: z.boolean(),
-      items: z.number(),
-      bytes: z.number(),
-      itemsTotal: maybe(z.number()),
-      itemsPerSecond: z.number(),
-      lagMs: z.number().or(z.literal(Infinity)),
-      etaMs: maybe(z.number()),
-      throttledBy: z.array(text).max(100).readonly(),
-      breaker: maybe(text),
-      problem: maybe(text),
-      verifiedThroughIndex: z.number(),
-      uncopied: maybe(uncopied).optional(),
-    }),
-  ),
-});
-
-export type OwnGateFacts = z.infer<typeof ownGateFactsSchema>;
-
 export function ownGateFacts(
   context: PartContext,
   { requests, tail, exported, reverse, rehearsals }: GateFactParts,
@@ -125,8 +74,6 @@ export function ownGateFacts(
     rehearsal: rehearsals.last(),
   };
 }
-
-const answerMsMax = 3000;
 
 /** Gathers from all gateways everything that the gates of a step are judged by. */
 export async function gatherGateFacts(
@@ -158,18 +105,10 @@ export async function gatherGateFacts(
   const evidence = startsServing ? await parts.evidence(of, prefix, to, evidenceMs) : [];
   await parts.peers.ask();
   const peers = parts.peers.list();
-  const told = new Map<string, OwnGateFacts>();
-  await Promise.all(
-    peers
-      .filter(({ member }) => member.alive && !without.includes(member.nodeName))
-      .map(async ({ member: { nodeName } }) => {
-        const answer = await gateway
-          .call(nodeName, 'facts', { of, prefix }, answerMsMax)
-          .catch(() => undefined);
-        const facts = ownGateFactsSchema.safeParse(answer);
-        if (facts.success) told.set(nodeName, facts.data);
-      }),
-  );
+  const asked = peers
+    .map(({ member }) => member)
+    .filter(({ alive, nodeName }) => alive && !without.includes(nodeName));
+  const told = repliesOf(await askAll(gateway, asked, calls.gateFacts, { of, prefix }));
   const all = [...told.values()];
   const isLeavingConsul = to === 'final' || (to === 'cutover' && before.phase !== 'final');
   const askConsul = async (own: ConsulContext): Promise<ConsulFacts> => {

@@ -1,5 +1,5 @@
 import { gateNames, type Gate } from './gates.ts';
-import type { StepOrder } from '../steps/step-messages.ts';
+import type { StepOrder } from '../steps/step-order.ts';
 
 // Which gates an operator's request passes although they are not green.
 

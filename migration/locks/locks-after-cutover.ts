@@ -8,6 +8,8 @@ import { lastMoveMs } from '../fleet/last-move.ts';
 import { grantAgeMsMax } from './lent-lock-delays.ts';
 import type { WantedLock } from './lock-refusal.ts';
 import type { Consul } from '../consul/consul.ts';
+import { ask } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
 
 /** How long a lock waits for Consul, and for the keeper. It must end within the write pause of a rollback. */
 const waitMs = 1000;
@@ -83,8 +85,7 @@ export class LocksAfterCutover {
     const ownerId = gateway.ownerOf(key);
     const owner = gateway.gateways().find(({ nodeId, alive }) => nodeId === ownerId && alive);
     if (owner === undefined) return true;
-    const answer = await gateway.call(owner.nodeName, 'kept', { key, waitMs }, 2 * waitMs).catch(() => true);
-    return answer !== false;
+    return ask(gateway, owner.nodeName, calls.untilKept, { key, waitMs }).catch(() => true);
   }
 
   #look(): void {

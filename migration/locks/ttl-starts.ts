@@ -4,13 +4,14 @@ import { getSession } from '../../src/state/sessions/sessions.ts';
 import type { SessionValue } from '../../src/state/values.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { SourceSessions } from './source-sessions.ts';
+import { askAll, failuresOf } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
 
 // A gateway that has not heard that a session has moved still renews it at Consul. If its TTL ran here meanwhile, its lock would
 // get a second holder. So a session moves with its TTL stopped. The TTL starts once every gateway has the moved session, which
 // needs no Consul, or else once the session is destroyed at Consul. The duty is in the session's register, and survives a crash.
 
 const waitMs = 5000;
-const marginMs = 2000;
 
 /** A session as this gateway writes it when it moves. */
 export function withStoppedTtl(session: SessionValue, { nodeId }: GatewayPort): SessionValue {
@@ -51,11 +52,5 @@ export async function startTtls(
 async function unawareGateways(gateway: GatewayPort): Promise<readonly string[]> {
   const body = { heads: [gateway.ownHead()], waitMs };
   const others = gateway.gateways().filter(({ nodeId }) => nodeId !== gateway.nodeId);
-  const unaware = others.map(({ nodeName }) =>
-    gateway.call(nodeName, 'heads', body, waitMs + marginMs).then(
-      () => [],
-      () => [nodeName],
-    ),
-  );
-  return (await Promise.all(unaware)).flat();
+  return failuresOf(await askAll(gateway, others, calls.untilSeen, body)).map(({ nodeName }) => nodeName);
 }

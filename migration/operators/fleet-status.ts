@@ -1,4 +1,3 @@
-import { errorText } from '../../src/kernel/error-text.ts';
 import { isRehearsalRule } from '../../src/state/migration/phases.ts';
 import { getAcl } from '../../src/state/acl/values.ts';
 import { isOver } from '../ports/is-over.ts';
@@ -6,15 +5,14 @@ import { hasConsul, type MigrationPart, type PartContext } from '../ports/parts.
 import { ownGateFacts, type GateFactParts } from '../gates/gate-facts.ts';
 import type { StepCoordinator } from '../steps/step-coordinator.ts';
 import { openHostCounts } from './hosts.ts';
+import { askAll, serve } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
 
 export interface FleetStatusParts extends GateFactParts {
   readonly coordinator: StepCoordinator;
   /** The parts that `status` shows, by the names that it shows. */
   readonly named: Readonly<Record<string, Pick<MigrationPart, 'status'>>>;
 }
-
-const topic = 'control-status';
-const answerMsMax = 5000;
 
 /** Serves the status of this gateway to the others. Answers how to read the status of the fleet, as `migrate status` shows it. */
 export function openFleetStatus(context: PartContext, parts: FleetStatusParts): () => Promise<object> {
@@ -43,23 +41,18 @@ export function openFleetStatus(context: PartContext, parts: FleetStatusParts): 
     parts: Object.fromEntries(Object.entries(parts.named).map(([name, part]) => [name, part.status()])),
     steps: parts.coordinator.status,
   });
-  gateway.serve(topic, () => Promise.resolve(own()));
+  serve(gateway, calls.status, own);
 
   const readHosts = openHostCounts(context);
 
   return async () => {
     const hosts = phases.rules.length === 0 || isOver(phases) ? null : readHosts();
-    const gateways = await Promise.all(
-      gateway.gateways().map(async ({ nodeName: name, alive }) => {
-        try {
-          const status = await gateway.call(name, topic, {}, answerMsMax);
-          return { name, alive, status, problem: null };
-        } catch (error) {
-          const problem = errorText(error);
-          return { name, alive, status: null, problem };
-        }
-      }),
-    );
+    const gateways = (await askAll(gateway, gateway.gateways(), calls.status, {})).map((answer) => ({
+      name: answer.member.nodeName,
+      alive: answer.member.alive,
+      status: answer.ok ? answer.reply : null,
+      problem: answer.ok ? null : answer.why,
+    }));
     return {
       source: phases.source ?? null,
       /** The fleet has taken Consul's ACLs over: its own count. */

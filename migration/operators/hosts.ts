@@ -1,20 +1,18 @@
-import { z } from 'zod';
 import { inTime } from '../ports/in-time.ts';
 import { lightAgentNames } from '../ports/names-here.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { readAgents } from '../consul/read/inventory.ts';
+import { ask, serve, type ReplyOf } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
 
 /** How far the hosts are swapped, as `migrate status` shows it. */
 export interface HostCounts {
   /** Light agents, failed ones included. */
   readonly swapped: number;
   /** Consul's client agents that are alive. Null: Consul does not tell. */
-  readonly left: z.infer<typeof leftForm>;
+  readonly left: ReplyOf<typeof calls.hostsLeft>;
 }
 
-const leftForm = z.nullable(z.object({ count: z.number(), names: z.array(z.string()) }));
-
-const topic = 'hosts-left';
 const namesMax = 1000;
 /** Pages ask every second, and Consul's list of members has 300 bytes for each host. Guess. */
 const keptMsPerHost = 1;
@@ -30,11 +28,10 @@ export function openHostCounts(context: PartContext): () => Promise<HostCounts> 
     if (agents?.ok !== true) return null;
     return { count: agents.value.clients.length, names: agents.value.clients.slice(0, namesMax) };
   };
-  gateway.serve(topic, readLeft);
+  serve(gateway, calls.hostsLeft, readLeft);
   const askCopier = async (): Promise<HostCounts['left']> => {
     if (copier.nodeName === undefined) return null;
-    const told = await gateway.call(copier.nodeName, topic, {}, answerMsMax).catch(() => null);
-    return leftForm.safeParse(told).data ?? null;
+    return ask(gateway, copier.nodeName, calls.hostsLeft, {}).catch(() => null);
   };
 
   // One question at a time: those that a silent Consul leaves open must not take the connections of clients.

@@ -14,11 +14,10 @@ import { keyTarget } from '../dual-write/write-target.ts';
 import { lacksForKeys, shownTo } from '../acl/shown-to.ts';
 import type { TakeOverCheck } from '../acl/take-over-check.ts';
 import type { CopyingPause } from '../fleet/copying-pause.ts';
-import { callLong, serveLong } from '../fleet/long-call.ts';
 import type { PanickedRules } from '../fleet/panicked-rules.ts';
 import type { ReplicaPhases } from '../fleet/replica-phases.ts';
 import { ownGateFacts } from '../gates/gate-facts.ts';
-import { ruleCall, stepOrder } from '../steps/step-messages.ts';
+import { stepOrder } from '../steps/step-order.ts';
 import type { FleetReport } from '../report/fleet/fleet-report.ts';
 import { hostOrder, readHostFacts } from './host-facts.ts';
 import { openFleetStatus, type FleetStatusParts } from './fleet-status.ts';
@@ -27,7 +26,6 @@ import {
   acceptSourceOrder,
   breakerOrder,
   keepHereOrder,
-  panicCall,
   panicOrder,
   pauseOrder,
   probeOrder,
@@ -43,6 +41,8 @@ import { planMigration, type PlanProgress } from './plan.ts';
 import { showRules } from '../report/fleet/rule-metrics.ts';
 import { rehearse } from './rehearse.ts';
 import { verify, type SweepRule } from '../report/fleet/verify.ts';
+import { ask, askAll, liveGateways, repliesOf, serve, type ReplyOf } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
 
 export interface OperatorPortParts extends FleetStatusParts {
   readonly phases: ReplicaPhases;
@@ -63,17 +63,19 @@ interface Asked {
   readonly handedOn: boolean;
 }
 
+/** What came of a command or a question. Only `status` and `body` reach the operator. */
+type Outcome = ReplyOf<typeof calls.operatorRequest>;
+
 const noSource: MigrationAnswer = { status: 409, body: 'no live gateway has migration.source' };
-const noOwner: MigrationAnswer = {
+const noOwner: Outcome = {
   status: 409,
+  isMisdirected: true,
   body: 'the gateway that owns the zone of this prefix is no member, or its group has no leader: see "grapevine status"',
 };
+/** Gateways of earlier releases recognise a misdirected request by this ending. */
 const takenOver = 'has taken over this task: try again';
 /** How long an order waits for a group to elect its leader, milliseconds. */
 const electionMsMax = 7000;
-/** For orders that read all of Consul, milliseconds. */
-const orderMsMax = 600_000;
-const answerMsMax = 5000;
 const contestedShown = 1000;
 
 const done = (body: unknown = {}): MigrationAnswer => ({ status: 200, body });
@@ -98,17 +100,17 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     what: MigrationOrder | MigrationQuestion,
     { body, handedOn }: Asked,
     here: () => Promise<MigrationAnswer>,
-  ): Promise<MigrationAnswer> => {
+  ): Promise<Outcome> => {
     if (nodeName === undefined) return noSource;
     if (nodeName === gateway.nodeName) return here();
     if (handedOn) {
       // Two gateways that each take the other for the right one must not hand an order to and fro. Any gateway with `migration.source`
       // may do what only reads.
       if (hasConsul(context) && (what === 'plan' || what === 'verify')) return here();
-      return { status: 409, body: `${nodeName} ${takenOver}` };
+      return { status: 409, body: `${nodeName} ${takenOver}`, isMisdirected: true };
     }
     try {
-      return (await callLong(gateway, nodeName, 'order', { what, body }, orderMsMax)) as MigrationAnswer;
+      return withMisdirected(await ask(gateway, nodeName, calls.operatorRequest, { what, body }));
     } catch (error) {
       return { status: 500, body: errorText(error) };
     }
@@ -120,14 +122,11 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     asked: Asked,
     here: () => Promise<MigrationAnswer>,
     dueMs = gateway.monoMs() + electionMsMax,
-  ): Promise<MigrationAnswer> => {
+  ): Promise<Outcome> => {
     const id = gateway.ownerOf(prefix);
     const owner = gateway.gateways().find(({ nodeId }) => nodeId === id)?.nodeName;
     const answer = owner === undefined ? noOwner : await doAt(owner, what, asked, here);
-    const { status, body } = answer;
-    const isUntaken =
-      status === 409 && typeof body === 'string' && (body === noOwner.body || body.endsWith(takenOver));
-    if (!isUntaken || asked.handedOn || gateway.monoMs() >= dueMs) return answer;
+    if (answer.isMisdirected !== true || asked.handedOn || gateway.monoMs() >= dueMs) return answer;
     await gateway.clock.sleep(100);
     return atOwner(prefix, what, asked, here, dueMs);
   };
@@ -213,15 +212,10 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
   /** Endpoints that clients of all gateways used and that are refused here, with how often. */
   const unsupportedEndpoints = async (): Promise<Readonly<Record<string, number>>> => {
     const sums: Record<string, number> = {};
-    const alive = gateway.gateways().filter((member) => member.alive);
-    await Promise.all(
-      alive.map(async ({ nodeName }) => {
-        const counts = await gateway.call(nodeName, 'used-endpoints', {}, answerMsMax).catch(() => ({}));
-        for (const [path, count] of Object.entries(counts as Record<string, number>)) {
-          sums[path] = (sums[path] ?? 0) + count;
-        }
-      }),
-    );
+    const answers = await askAll(gateway, liveGateways(gateway), calls.usedEndpoints, {});
+    for (const counts of repliesOf(answers).values()) {
+      for (const [path, count] of Object.entries(counts)) sums[path] = (sums[path] ?? 0) + count;
+    }
     return sums;
   };
 
@@ -256,24 +250,24 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     samples: (query, _, caller) => report.answer('samples', query, caller),
   };
 
-  serveLong(gateway, 'order', async (body) => {
-    const { what, body: inner } = body as { readonly what: string; readonly body: unknown };
-    if (Object.hasOwn(orders, what)) return orders[what as MigrationOrder]({ body: inner, handedOn: true });
+  const handleForwarded = (what: string, body: unknown): Promise<Outcome> => {
+    if (Object.hasOwn(orders, what)) return orders[what as MigrationOrder]({ body, handedOn: true });
     if (Object.hasOwn(questions, what)) {
-      return questions[what as MigrationQuestion]((inner ?? {}) as Query, true, unrestricted);
+      return questions[what as MigrationQuestion]((body ?? {}) as Query, true, unrestricted);
     }
     throw new Error('it does not know this order');
-  });
-  gateway.serve('panic', async (body) => {
-    panicHere(phases, parts.panicked, panicCall.parse(body).prefix);
+  };
+  serve(gateway, calls.operatorRequest, async ({ what, body }) => ({
+    isMisdirected: false,
+    ...(await handleForwarded(what, body)),
+  }));
+  serve(gateway, calls.panic, ({ prefix }) => {
+    panicHere(phases, parts.panicked, prefix);
     return {};
   });
-  gateway.serve('used-endpoints', async () => requests.interceptor.unsupportedEndpoints);
-  gateway.serve('head', async () => ({ groupHeads: await groupHeads(gateway), ...gateway.ownHead() }));
-  gateway.serve('facts', async (body) => {
-    const { of, prefix } = ruleCall.parse(body);
-    return ownGateFacts(context, parts, of, prefix);
-  });
+  serve(gateway, calls.usedEndpoints, () => requests.interceptor.unsupportedEndpoints);
+  serve(gateway, calls.head, async () => ({ groupHeads: await groupHeads(gateway), ...gateway.ownHead() }));
+  serve(gateway, calls.gateFacts, ({ of, prefix }) => ownGateFacts(context, parts, of, prefix));
 
   return {
     ask: async (what, query, caller) => shownTo(caller, what, await questions[what](query, false, caller)),
@@ -287,6 +281,14 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
       return shownTo(caller, what, answer);
     },
   };
+}
+
+/** Gateways of earlier releases do not send `isMisdirected`, so it is derived from their text. */
+function withMisdirected(reply: Outcome): Outcome {
+  const { status, body } = reply;
+  const byText =
+    status === 409 && typeof body === 'string' && (body === noOwner.body || body.endsWith(takenOver));
+  return { ...reply, isMisdirected: reply.isMisdirected ?? byText };
 }
 
 /** An order whose body has to fit a schema. */

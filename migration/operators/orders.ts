@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { evidenceDuration } from '../report/query.ts';
-import { kindSchema, prefixSchema, reasonSchema } from '../steps/step-messages.ts';
+import { kindSchema, prefixSchema, reasonSchema } from '../calls/schemas.ts';
 
 // The bodies of what operators order over HTTP, beside the step. Names are those of the command line's flags.
 
@@ -27,9 +27,6 @@ const reportScope = { prefix: prefixSchema.optional(), kind: kindSchema.optional
 export const restartOrder = z.strictObject({ ...reportScope, reason: z.string().trim().pipe(statedReason) });
 export const probeOrder = z.strictObject({ ...reportScope, evidence: evidenceDuration });
 export const keepHereOrder = z.strictObject({ keys: z.array(prefixSchema).min(1).max(10_000) });
-
-/** How a gateway tells the others of a panic. */
-export const panicCall = z.object({ prefix: prefixSchema, reason: reasonSchema });
 
 /** What is wrong with a body, in one line. */
 export function schemaProblem(error: z.ZodError): string {

@@ -1,12 +1,14 @@
 import type { MigrationAnswer } from '../../compat/routes/grapevine/migration-port.ts';
-import { errorText } from '../../src/kernel/error-text.ts';
 import { authorityOf, type PhaseRule } from '../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { PanickedRules } from '../fleet/panicked-rules.ts';
 import { ruleAt, type ReplicaPhases } from '../fleet/replica-phases.ts';
 import { indexFallsText } from '../steps/phase-order.ts';
+import { askAll, failuresOf, otherLiveGateways } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
 
-const answerMsMax = 5000;
+/** How often a gateway retries the steps that a panic could not store. */
+const retryMs = 5000;
 
 /**
  * Puts every rule below a prefix that Consul decides into passthrough: here at once, then at all other gateways, then
@@ -19,15 +21,8 @@ export async function panic(
   { prefix, reason }: { readonly prefix: string; readonly reason: string },
 ): Promise<MigrationAnswer> {
   const rules = panicHere(phases, panicked, prefix);
-  const others = gateway.gateways().filter(({ alive, nodeId }) => alive && nodeId !== gateway.nodeId);
-  const untold = await Promise.all(
-    others.map(({ nodeName }) =>
-      gateway.call(nodeName, 'panic', { prefix, reason }, answerMsMax).then(
-        () => undefined,
-        (error: unknown) => `${nodeName}: ${errorText(error)}`,
-      ),
-    ),
-  );
+  const answers = await askAll(gateway, otherLiveGateways(gateway), calls.panic, { prefix, reason });
+  const untold = failuresOf(answers).map(({ nodeName, why }) => `${nodeName}: ${why}`);
   const unstored = await Promise.all(rules.map((rule) => storePassthrough(gateway, rule, reason)));
   const here = phases.rules.filter(
     (rule) => rule.prefix.startsWith(prefix) && authorityOf(rule.phase) === 'here',
@@ -84,7 +79,7 @@ export function finishPanics(
       void storePassthrough(gateway, rule, 'a panic that could not be stored at once');
     }
     due = open;
-  }, answerMsMax);
+  }, retryMs);
   return () => clearInterval(timer);
 }
 

@@ -10,8 +10,10 @@ import { encodeKeyPath } from '../../compat/wire/key-path.ts';
 import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import type { StepCoordinator, StepResult } from '../steps/step-coordinator.ts';
-import type { StepOrder } from '../steps/step-messages.ts';
+import type { StepOrder } from '../steps/step-order.ts';
 import { Task } from '../ports/task.ts';
+import { askAll, otherLiveGateways } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
 
 export interface RehearsalReport {
   readonly ok: boolean;
@@ -208,11 +210,6 @@ async function forgetRule({ gateway, phases }: PartContext): Promise<void> {
   const expectStep = ruleAt(phases, 'kv', rehearsalPrefix)?.step ?? 0;
   await gateway.propose({ kind: 'migration-forget', of: 'kv', prefix: rehearsalPrefix, expectStep });
   const heads = [gateway.ownHead(), ...(gateway.leaderships?.() ?? []).map((each) => each.head())];
-  const others = gateway.gateways().filter(({ alive, nodeId }) => alive && nodeId !== gateway.nodeId);
   // A gateway that still had the rule would take the first step of the next rehearsal for one that it acts on already.
-  await Promise.all(
-    others.map(({ nodeName }) =>
-      gateway.call(nodeName, 'heads', { heads, waitMs: forgetMsMax }, forgetMsMax).catch(() => undefined),
-    ),
-  );
+  await askAll(gateway, otherLiveGateways(gateway), calls.untilSeen, { heads, waitMs: forgetMsMax });
 }

@@ -1,4 +1,3 @@
-import { z } from 'zod';
 import { parseJson, renderJson } from '../../compat/wire/go-json.ts';
 import { withQuery, type ApiRequest } from '../../compat/wire/http.ts';
 import type { Command } from '../../src/state/command.ts';
@@ -11,23 +10,15 @@ import { withSourceIndexes } from '../dual-write/client-txn.ts';
 import { isTree, pathOf, type WriteTarget } from '../dual-write/write-target.ts';
 import { inTime } from '../ports/in-time.ts';
 import type { PartContext } from '../ports/parts.ts';
+import { ask, serve, type RequestOf } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
 
-const writtenCall = z.object({
-  /** `stamp`: Consul's index of the write. Null: the writer does not know it, or the path is a deleted tree. */
-  paths: z.array(z.object({ path: z.string(), isTree: z.boolean(), stamp: z.number().nullable() })),
-  /** Null: the writer has not stored the write yet. */
-  head: z.object({ origin: z.string(), seq: z.number() }).nullable(),
-});
-type Written = z.infer<typeof writtenCall>;
-
-const indexesCall = z.array(z.object({ key: z.string(), index: z.number() }));
-type KeyIndex = z.infer<typeof indexesCall>[number];
+type Written = RequestOf<typeof calls.written>;
+type KeyIndex = RequestOf<typeof calls.consulIndexes>[number];
 
 /** A gateway's index is a time in microseconds, far above any index of Consul. */
 const consulIndexMax = 2n ** 50n;
 
-/** How long a server waits for another server of its group. */
-const answerMsMax = 1000;
 /** How long a server delays its answer for a write to arrive. After that Consul serves the key until the write is here. */
 const arrivalMsMax = 250;
 /** How long Consul serves a key whose write does not arrive. Replication from Consul brings it by then. */
@@ -40,7 +31,7 @@ const awaitedMsMax = 5000;
  * 2. Each server shows indexes of its own. A `?cas=` with another server's index is sent to Consul with the index that Consul
  *    gave that version, which only the other server can tell.
  *
- * A server that does not respond delays a write by `answerMsMax`, and may serve the older value until replication reaches it.
+ * A server that does not respond delays a write by the call's time limit, and may serve the older value until replication reaches it.
  */
 export class GroupPeers {
   readonly #context: PartContext;
@@ -49,10 +40,8 @@ export class GroupPeers {
   constructor(context: PartContext) {
     this.#context = context;
     const { gateway } = context;
-    gateway.serve('written', (body) => this.#expect(writtenCall.parse(body)));
-    gateway.serve('consul-indexes', async (body) =>
-      indexesCall.parse(body).map((each) => this.#consulIndex(each)),
-    );
+    serve(gateway, calls.written, (written) => this.#expect(written));
+    serve(gateway, calls.consulIndexes, (asked) => asked.map((each) => this.#consulIndex(each)));
   }
 
   /** Whether another server has acknowledged a write of the key that is not here yet. `below`: or of a longer key. */
@@ -73,9 +62,7 @@ export class GroupPeers {
       return { path, isTree: isTree(target), stamp: row?.stamp ?? null };
     });
     const written: Written = { paths, head: isStored ? gateway.ownHead() : null };
-    await Promise.allSettled(
-      this.#peers().map((name) => gateway.call(name, 'written', written, answerMsMax)),
-    );
+    await Promise.allSettled(this.#peers().map((name) => ask(gateway, name, calls.written, written)));
   }
 
   /** Rule 2: the request with Consul's indexes. Undefined: it has no index of another server. */
@@ -87,9 +74,7 @@ export class GroupPeers {
       .filter(({ key, index }) => getKv(gateway.view, key)?.modifyIndex !== index);
     if (foreign.length === 0) return undefined;
     const answers = this.#peers().map(async (name) => {
-      const told = z
-        .array(z.number())
-        .parse(await gateway.call(name, 'consul-indexes', foreign, answerMsMax));
+      const told = await ask(gateway, name, calls.consulIndexes, foreign);
       if (!told.some(Boolean)) throw new Error('this server has shown none of the indexes');
       return told;
     });

@@ -1,6 +1,6 @@
 import { errorText } from '../../src/kernel/error-text.ts';
 import type { MigrationKind, Phase, PhaseRule } from '../../src/state/migration/phases.ts';
-import { learnMs, type HoldAnswer, type LogPosition } from './step-messages.ts';
+import type { LogPosition, PauseReply } from '../calls/schemas.ts';
 
 // How authority moves: no gateway writes for a moment, every gateway gets everything, the term key at Consul rises, and
 // the step is made. Every hold ends by itself, so the coordinator may die at any point: then writes go on as before.
@@ -23,7 +23,7 @@ export interface MoveActions {
   /** Undefined: no gateway copies. */
   readonly copier: string | undefined;
   /** Lets a gateway hold writes, or prolongs the hold that it has under this id. */
-  hold(name: string, id: string, forMs: number): Promise<HoldAnswer>;
+  hold(name: string, id: string, forMs: number): Promise<PauseReply>;
   release(name: string, id: string): Promise<void>;
   /** Resolves once a gateway has these logs up to these places. */
   untilSeen(name: string, heads: readonly LogPosition[], waitMs: number): Promise<void>;
@@ -91,6 +91,8 @@ export type MoveOutcome =
       readonly heldMs: number;
     };
 
+/** How long writes stay paused after a step, until all gateways have received it, milliseconds. Guess. */
+export const learnMs = 1000;
 /** How long the work before the hold may take, milliseconds. A million keys take more than a minute. */
 const prepareMs = 300_000;
 /** The part of a hold that is kept for the step itself, milliseconds. Guess. */

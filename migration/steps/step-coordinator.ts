@@ -12,7 +12,6 @@ import type { Leadership } from '../ports/gateway-port.ts';
 import { leadershipOf } from '../ports/leadership.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { leaseMs } from '../dual-write/leased-writes.ts';
-import { callLong } from '../fleet/long-call.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import {
   moveAuthority,
@@ -25,17 +24,12 @@ import { gatherGateFacts, type GateFactParts, type RuleBefore } from '../gates/g
 import { gatesOf, heldLocks, writesPastGateways, type Gate } from '../gates/gates.ts';
 import { actionsOf, orderProblem } from './phase-order.ts';
 import { blockedText, isSkipped, skipProblem } from '../gates/skipped-gates.ts';
-import {
-  compareAnswer,
-  drainAnswer,
-  headAnswer,
-  holdAnswer,
-  holdMsOf,
-  type LogPosition,
-  type StepOrder,
-} from './step-messages.ts';
+import { holdMsOf, type StepOrder } from './step-order.ts';
 import { claimCutover, restoreTermKey } from './term-key-restore.ts';
-import { actMs, marginMs, untilApplied, type LateGateway } from './until-applied.ts';
+import { actMs, untilApplied, type LateGateway } from './until-applied.ts';
+import { ask } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
+import type { LogPosition } from '../calls/schemas.ts';
 
 /** What came of an order to make a step. */
 export interface StepReport {
@@ -288,8 +282,6 @@ export class StepCoordinator {
       return { kind: 'called-off', at: 'prepare', why, heldMs: 0 };
     }
     const isComplete = gateway.gateways().every(({ nodeName }) => participants.includes(nodeName));
-    const ask = async (name: string, topic: string, body: object, waitMs: number): Promise<unknown> =>
-      gateway.call(name, topic, body, waitMs + marginMs);
     // One gateway for the whole move: what it has of the logs is what it compares.
     const copierNow = copier.nodeName;
     const copierName = (): string => {
@@ -299,29 +291,27 @@ export class StepCoordinator {
     const actions: MoveActions = {
       participants,
       copier: copierNow,
-      hold: async (name, id, forMs) =>
-        holdAnswer.parse(await ask(name, 'hold', { id, of, prefix, step: from.step, forMs }, forMs)),
+      hold: (name, id, forMs) =>
+        ask(gateway, name, calls.pauseWrites, { id, of, prefix, step: from.step, forMs }),
       release: async (name, id) => {
-        await ask(name, 'release', { id }, marginMs);
+        await ask(gateway, name, calls.resumeWrites, { id });
       },
       untilSeen: async (name, heads, waitMs) => {
-        await ask(name, 'heads', { heads, waitMs }, waitMs);
+        await ask(gateway, name, calls.untilSeen, { heads, waitMs });
       },
       compare: async (waitMs, isHeld) =>
-        compareAnswer.parse(
-          await callLong(gateway, copierName(), 'compare', { of, prefix, waitMs, isHeld }, waitMs + marginMs),
-        ),
+        ask(gateway, copierName(), calls.compare, { of, prefix, waitMs, isHeld }),
       // Keys are copied back by the owner of their zone, which is this gateway, and the catalog by the copier.
       copyBack: async (waitMs, isHeld) => {
         const heads = isKv ? [] : await this.#heads(order.without);
         const name = isKv ? gateway.nodeName : copierName();
         const mayLoseLocks = overridden.includes(heldLocks);
         const body = { of, prefix, waitMs, heads, isHeld, mayLoseLocks };
-        return drainAnswer.parse(await ask(name, 'drain-back', body, waitMs));
+        return ask(gateway, name, calls.drainReverse, body);
       },
       pairHolders: async () => !isKv || this.#parts.pairHolders(prefix),
       keepLocks: async () => {
-        if (isKv) await ask(gateway.nodeName, 'keep-authority', { prefix }, marginMs);
+        if (isKv) await ask(gateway, gateway.nodeName, calls.keepAuthority, { prefix });
       },
       // Consul checks nothing when it takes a registration: a gateway that is left out still registers (docs/migration.md).
       raiseTermKey: async (waitMs) => {
@@ -385,9 +375,7 @@ export class StepCoordinator {
   async #heads(without: readonly string[]): Promise<readonly LogPosition[]> {
     const { gateway } = this.#context;
     const answers = await Promise.all(
-      this.#participants(without).map(async (name) =>
-        headAnswer.parse(await gateway.call(name, 'head', {}, marginMs)),
-      ),
+      this.#participants(without).map((name) => ask(gateway, name, calls.head, {})),
     );
     const heads = answers.flatMap(({ groupHeads, ...head }) => [head, ...groupHeads]);
     await Promise.all(heads.map(({ origin, seq }) => gateway.untilSeen(origin, seq, actMs)));

@@ -5,23 +5,13 @@ import type { KeyCopyBack } from '../reverse/keys/key-copy-back.ts';
 import { groupHeads } from '../ports/leadership.ts';
 import type { SessionPairs } from '../locks/session-pairs.ts';
 import type { PartContext, TailControl } from '../ports/parts.ts';
-import { serveLong } from '../fleet/long-call.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import type { PhaseInterceptor } from '../routing/phase-interceptor.ts';
 import type { WritePauses } from '../routing/write-pauses.ts';
-import {
-  actingCall,
-  compareCall,
-  drainCall,
-  headsCall,
-  keepAuthorityCall,
-  keptCall,
-  holdCall,
-  releaseCall,
-  learnMs,
-  type HoldAnswer,
-} from './step-messages.ts';
 import { until } from '../ports/task.ts';
+import { learnMs } from './authority-move.ts';
+import { serve } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
 
 /** The part of a hold in which writes that are under way may end. */
 const drainShare = 0.6;
@@ -49,8 +39,7 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
   >();
   const stepOf = (of: MigrationKind, prefix: string): number => ruleAt(phases, of, prefix)?.step ?? 0;
 
-  gateway.serve('acting', async (body) => {
-    const { of, prefix, step, waitMs } = actingCall.parse(body);
+  serve(gateway, calls.untilApplied, async ({ of, prefix, step, waitMs }) => {
     const acts = (): boolean => stepOf(of, prefix) >= step && interceptor.older(of, prefix, step) === 0;
     if (await until(gateway, acts, waitMs)) return {};
     throw new Error(
@@ -60,8 +49,7 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
     );
   });
 
-  gateway.serve('hold', async (body): Promise<HoldAnswer> => {
-    const { id, of, prefix, step, forMs } = holdCall.parse(body);
+  serve(gateway, calls.pauseWrites, async ({ id, of, prefix, step, forMs }) => {
     const now = stepOf(of, prefix);
     if (now !== step)
       throw new Error(`${ruleText(of, prefix)} is at step ${now} at this gateway, not at ${step}`);
@@ -88,28 +76,24 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
     };
   });
 
-  gateway.serve('release', (body) => {
-    const { id } = releaseCall.parse(body);
+  serve(gateway, calls.resumeWrites, ({ id }) => {
     pausedRules.delete(id);
     pauses.release(id);
-    return Promise.resolve({});
+    return {};
   });
 
-  gateway.serve('heads', async (body) => {
-    const { heads, waitMs } = headsCall.parse(body);
+  serve(gateway, calls.untilSeen, async ({ heads, waitMs }) => {
     await Promise.all(heads.map(({ origin, seq }) => gateway.untilSeen(origin, seq, waitMs)));
     return {};
   });
 
-  serveLong(gateway, 'compare', async (body) => {
-    const { of, prefix, waitMs, isHeld } = compareCall.parse(body);
+  serve(gateway, calls.compare, async ({ of, prefix, waitMs, isHeld }) => {
     if (tail === undefined) throw new Error('it has no migration.source');
     const found = await tail.compareNow(of, prefix, waitMs, isHeld);
     return { ...found, head: gateway.ownHead() };
   });
 
-  gateway.serve('drain-back', async (body) => {
-    const { of, prefix, waitMs, heads, isHeld, mayLoseLocks } = drainCall.parse(body);
+  serve(gateway, calls.drainReverse, async ({ of, prefix, waitMs, heads, isHeld, mayLoseLocks }) => {
     const startMs = gateway.monoMs();
     const leftMs = (): number => Math.max(0, waitMs - (gateway.monoMs() - startMs));
     if (of === 'catalog') {
@@ -127,15 +111,12 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
     return { drained, differing: 0, contested: reverse.state(prefix)?.quarantined ?? 0 };
   });
 
-  gateway.serve('keep-authority', (body) => {
-    reverse.keepAuthority(keepAuthorityCall.parse(body).prefix);
-    return Promise.resolve({});
+  serve(gateway, calls.keepAuthority, ({ prefix }) => {
+    reverse.keepAuthority(prefix);
+    return {};
   });
 
-  gateway.serve('kept', (body) => {
-    const { key, waitMs } = keptCall.parse(body);
-    return reverse.untilKept({ key }, waitMs);
-  });
+  serve(gateway, calls.untilKept, ({ key, waitMs }) => reverse.untilKept({ key }, waitMs));
 
   return phases.onChange(() => {
     for (const [id, { of, prefix, step }] of pausedRules) {

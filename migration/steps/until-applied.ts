@@ -1,6 +1,8 @@
 import { errorText } from '../../src/kernel/error-text.ts';
 import type { PhaseRule } from '../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
+import { ask } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
 
 export interface LateGateway {
   readonly gateway: string;
@@ -9,8 +11,6 @@ export interface LateGateway {
 
 /** How long gateways get to apply a step that was made, milliseconds. */
 export const actMs = 10_000;
-/** What the way of a call takes beside the wait that it asks for, milliseconds. */
-export const marginMs = 2000;
 
 /** Waits until the gateways have applied the step of a rule, and answer no older request. Returns those that have not. */
 export async function untilApplied(
@@ -23,7 +23,7 @@ export async function untilApplied(
     members.map(async ({ nodeName, alive }) => {
       if (!alive) return [{ gateway: nodeName, why: 'it is not reachable' }];
       try {
-        await gateway.call(nodeName, 'acting', { of, prefix, step, waitMs: actMs }, actMs + marginMs);
+        await ask(gateway, nodeName, calls.untilApplied, { of, prefix, step, waitMs: actMs });
         return [];
       } catch (error) {
         return [{ gateway: nodeName, why: errorText(error) }];

@@ -1,4 +1,3 @@
-import { z } from 'zod';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
@@ -6,6 +5,8 @@ import { gatewayKeys } from '../../consul/rules/gateway-keys.ts';
 import { FoundWrites, nameOf, type BypassWrite, type OpenWrite } from './found-writes.ts';
 import type { OwnWrite, OwnWrites } from './own-writes.ts';
 import { WatchedRules } from './watched-rules.ts';
+import { bypassBatchMax, calls } from '../../calls/table.ts';
+import { askAll, liveGateways, serve, type ReplyOf } from '../../calls/calls.ts';
 
 export interface BypassControl {
   /** Writes below a prefix that any gateway found in the last ten minutes, and not before `fromMs`, the newest first. */
@@ -37,22 +38,16 @@ interface UnexplainedWrite {
   dueMs: number;
 }
 
-const topic = 'bypass-known';
 /** A gateway may take so long from Consul's answer until it knows its own write. */
 const defaultGraceMs = 2000;
 /** How long a write is kept open for gateways that do not answer, or do not know the outcome of their own. */
 const defaultPatienceMs = 30_000;
-const askMs = 3000;
 const recentMs = 600_000;
 /** Bounds. Guesses. */
 const unexplainedMax = 100_000;
 const shownMax = 100;
-const batchMax = 500;
 
-const requestSchema = z.array(z.object({ key: z.string().max(65_536), index: z.number() })).max(batchMax);
-/** For each key of the request: the latest write of the asked gateway up to that index. */
-const replySchema = z.array(z.object({ index: z.number(), deleted: z.boolean(), open: z.boolean() }));
-type LatestWrite = z.infer<typeof replySchema>[number];
+type LatestWrite = ReplyOf<typeof calls.latestWrites>[number];
 
 /**
  * Finds clients that still write to Consul past the gateways. Whatever the copier brings from Consul must have been
@@ -87,29 +82,24 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
     return { index: row.stamp, deleted: row.value === null };
   };
 
-  gateway.serve(topic, (body) =>
-    Promise.resolve(
-      requestSchema.parse(body).map(({ key, index }): LatestWrite => {
-        const known = own?.latest(key, index);
-        const latest = (known?.index === index ? known : ownStored(key, index)) ?? known;
-        return { index: latest?.index ?? 0, deleted: latest?.deleted ?? false, open: isOpen(key) };
-      }),
-    ),
+  serve(gateway, calls.latestWrites, (asked) =>
+    asked.map(({ key, index }): LatestWrite => {
+      const known = own?.latest(key, index);
+      const latest = (known?.index === index ? known : ownStored(key, index)) ?? known;
+      return { index: latest?.index ?? 0, deleted: latest?.deleted ?? false, open: isOpen(key) };
+    }),
   );
 
   const recent = (): readonly BypassWrite[] => [...stored.found(), ...found];
   gateway.metrics.gauge('bypass.recent', () => recent().length);
 
   /** The replies of all live gateways. Undefined: a gateway did not answer. */
-  const ask = (writes: readonly UnexplainedWrite[]): Promise<(readonly LatestWrite[] | undefined)[]> => {
+  const ask = async (
+    writes: readonly UnexplainedWrite[],
+  ): Promise<(readonly LatestWrite[] | undefined)[]> => {
     const body = writes.map(({ key, index }) => ({ key, index }));
-    const alive = gateway.gateways().filter((member) => member.alive);
-    return Promise.all(
-      alive.map(async ({ nodeName }) => {
-        const reply = await gateway.call(nodeName, topic, body, askMs).catch(() => undefined);
-        return replySchema.length(writes.length).safeParse(reply).data;
-      }),
-    );
+    const answers = await askAll(gateway, liveGateways(gateway), calls.latestWrites, body);
+    return answers.map((each) => (each.ok && each.reply.length === writes.length ? each.reply : undefined));
   };
 
   const isGatewayAway = (nowMs: number): boolean =>
@@ -184,7 +174,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
         if (nowMs - lastMs >= patienceMs) lastAliveMs.delete(nodeId);
       const due: UnexplainedWrite[] = [];
       for (const write of unexplained.values()) {
-        if (due.length >= batchMax) break;
+        if (due.length >= bypassBatchMax) break;
         if (write.dueMs <= nowMs) due.push(write);
       }
       if (due.length > 0 && !signal.aborted) await explain(due);

@@ -1,35 +1,25 @@
-import { z } from 'zod';
 import { decode, encode } from '../../../src/kernel/codec.ts';
 import { prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
-
-const openWrite = z.object({ key: z.string().max(65_536), index: z.number(), deleted: z.boolean() });
-const bypassWrite = openWrite.extend({ atMs: z.number() });
-/** What one gateway has found. Only that gateway changes it, and each change raises `revision`. */
-const findings = z.object({
-  nodeId: z.string().max(64),
-  revision: z.number(),
-  found: z.array(bypassWrite).max(10_000).readonly(),
-  open: z.array(openWrite).max(10_000).readonly(),
-});
-type Findings = z.infer<typeof findings>;
+import { SharedValue } from '../../calls/shared-value.ts';
+import { otherLiveGateways } from '../../calls/calls.ts';
+import { calls } from '../../calls/table.ts';
+import type { BypassFindings } from '../../calls/schemas.ts';
 
 /** A write of which it is not known yet whose it is. */
-export type OpenWrite = Readonly<z.infer<typeof openWrite>>;
+export type OpenWrite = Readonly<BypassFindings['open'][number]>;
 
 /**
  * A write that a client made at Consul itself, while writes were to go through the gateways. `index`: Consul's
  * ModifyIndex; of a deletion an index at which the key was gone. `atMs`: when it was found (wall clock).
  */
-export type BypassWrite = Readonly<z.infer<typeof bypassWrite>>;
+export type BypassWrite = Readonly<BypassFindings['found'][number]>;
 
-const topic = 'bypass-found';
 const keyPrefix = 'bypass/';
 /** Writes of each sort that are kept and told, and how long their keys may be together. Guesses. */
 const keptMax = 500;
 const keyCharactersMax = 200_000;
-const answerMsMax = 3000;
 
 /**
  * What all gateways have found, at every gateway and over restarts: neither the end of the gateway that found a write nor a new
@@ -38,34 +28,26 @@ const answerMsMax = 3000;
 export class FoundWrites {
   readonly #gateway: GatewayPort;
   readonly #recentMs: number;
-  #stop: (() => void) | undefined;
+  readonly #shared: SharedValue<readonly BypassFindings[]>;
 
   /** `recentMs`: for how long a write is remembered. */
   constructor(gateway: GatewayPort, recentMs: number) {
     this.#gateway = gateway;
     this.#recentMs = recentMs;
-    gateway.serve(topic, async (body) => {
-      const told = findings.array().max(1000).safeParse(body);
-      if (told.success) await this.#take(told.data);
-      return this.#all();
+    this.#shared = new SharedValue(gateway, {
+      call: calls.bypassFound,
+      read: () => this.#all(),
+      merge: (theirs) => this.#take(theirs),
     });
   }
 
   /** From now on exchanges what was found with every gateway that comes, or comes back. */
   start(): void {
-    let met: readonly string[] = [];
-    const look = (): void => {
-      const others = this.#others();
-      const isNew = others.some(({ nodeId }) => !met.includes(nodeId));
-      met = others.map(({ nodeId }) => nodeId);
-      if (isNew) void this.#exchange();
-    };
-    this.#stop = this.#gateway.onGatewaysChanged(look);
-    look();
+    this.#shared.start();
   }
 
   stop(): void {
-    this.#stop?.();
+    this.#shared.stop();
   }
 
   /** What any gateway has found in the last time, the oldest first. */
@@ -78,7 +60,7 @@ export class FoundWrites {
 
   /** What was still to be explained when this gateway ended, or one that does not live now. */
   open(): readonly OpenWrite[] {
-    const alive = new Set(this.#others().map(({ nodeId }) => nodeId));
+    const alive = new Set(otherLiveGateways(this.#gateway).map(({ nodeId }) => nodeId));
     const sinceMs = this.#gateway.clock.now() - this.#recentMs;
     return this.#all()
       .filter(({ nodeId, revision }) => !alive.has(nodeId) && revision >= sinceMs)
@@ -101,7 +83,7 @@ export class FoundWrites {
     // It rises with time, so it also tells how old the open writes are.
     const revision = Math.max(clock.now(), (held?.revision ?? 0) + 1);
     await this.#take([{ nodeId, revision, ...now }]);
-    void this.#exchange();
+    void this.#shared.exchange();
   }
 
   #recent(found: readonly BypassWrite[]): readonly BypassWrite[] {
@@ -109,27 +91,12 @@ export class FoundWrites {
     return found.filter(({ atMs }) => atMs >= sinceMs);
   }
 
-  #others(): readonly { readonly nodeId: string; readonly nodeName: string }[] {
-    return this.#gateway.gateways().filter(({ alive, nodeId }) => alive && nodeId !== this.#gateway.nodeId);
-  }
-
-  #all(): readonly Findings[] {
+  #all(): readonly BypassFindings[] {
     const rows = this.#gateway.view.range(Kind.sharedValue, keyPrefix, prefixEnd(keyPrefix));
-    return [...rows].flatMap(({ value }) => (value === null ? [] : [decode(value) as Findings]));
+    return [...rows].flatMap(({ value }) => (value === null ? [] : [decode(value) as BypassFindings]));
   }
 
-  async #exchange(): Promise<void> {
-    const all = this.#all();
-    await Promise.all(
-      this.#others().map(async ({ nodeName }) => {
-        const answer = await this.#gateway.call(nodeName, topic, all, answerMsMax).catch(() => undefined);
-        const theirs = findings.array().max(1000).safeParse(answer);
-        if (theirs.success) await this.#take(theirs.data);
-      }),
-    );
-  }
-
-  async #take(told: readonly Findings[]): Promise<void> {
+  async #take(told: readonly BypassFindings[]): Promise<void> {
     const held = new Map(this.#all().map((each) => [each.nodeId, each.revision]));
     const puts = told
       .filter(({ nodeId, revision }) => revision > (held.get(nodeId) ?? -1))

@@ -1,10 +1,10 @@
 import { authorityOf, isDual, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { PartContext } from '../../ports/parts.ts';
+import { askAll, liveGateways } from '../../calls/calls.ts';
+import { calls } from '../../calls/table.ts';
 
 const retryMs = 1000;
 const stepWaitMs = 10_000;
-/** A little more than `stepWaitMs`, so that the other gateway answers first. */
-const callWaitMs = 12_000;
 
 /**
  * The rules under which writes past the gateways are looked for, while this gateway copies. Each has the index that
@@ -80,13 +80,9 @@ export class WatchedRules {
     const { gateway } = this.#context;
     const { signal } = this.#stopping;
     while (!signal.aborted) {
-      const alive = gateway.gateways().filter((member) => member.alive);
-      const acting = await Promise.allSettled(
-        alive.map(({ nodeName }) =>
-          gateway.call(nodeName, 'acting', { of, prefix, step, waitMs: stepWaitMs }, callWaitMs),
-        ),
-      );
-      const index = acting.every(({ status }) => status === 'fulfilled') ? await this.#sourceIndex() : 0;
+      const request = { of, prefix, step, waitMs: stepWaitMs };
+      const answers = await askAll(gateway, liveGateways(gateway), calls.untilApplied, request);
+      const index = answers.every(({ ok }) => ok) ? await this.#sourceIndex() : 0;
       if (index > 0) {
         if (this.#wanted.has(name)) this.#sinceIndexes.set(name, index);
         return;

@@ -1,24 +1,15 @@
-import { z } from 'zod';
 import type { Caller } from '../../../compat/acl/access-control.ts';
 import { readGroups } from '../../../src/state/groups.ts';
 import { rehearsalPrefix } from '../../../src/state/migration/phases.ts';
 import { externalNodes, readZones } from '../../../src/state/zones/zones.ts';
 import { firstSegment } from '../rules/redactor.ts';
 import { summarizeUsage, type GatewayUsage } from '../usage/summarize.ts';
-import { rowsMax, tiesMax, type UsageCounts } from '../usage/usage-counts.ts';
-import { usesModel, type UsageSummary } from '../usage/usage-model.ts';
+import type { UsageCounts } from '../usage/usage-counts.ts';
+import type { UsageSummary } from '../usage/usage-model.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { tokenDescriptions } from './report-clients.ts';
-
-const topic = 'usage';
-const answerMsMax = 5_000;
-const text = z.string().max(1_024);
-const usageSchema = z.object({
-  sinceMs: z.number(),
-  rows: z.array(z.object({ accessor: text, address: text, prefix: text, uses: usesModel })).max(2 * rowsMax),
-  ties: z.array(z.object({ prefixes: z.array(text), trees: z.array(text) })).max(2 * tiesMax),
-  isTieLost: z.boolean(),
-});
+import { askAll, liveGateways, repliesOf, serve } from '../../calls/calls.ts';
+import { calls } from '../../calls/table.ts';
 
 /**
  * Who uses which keys, over all gateways. Only `full` lists every client. `redacted` shows only the first segment of each prefix,
@@ -29,23 +20,18 @@ export type FleetUsage = (caller: Caller, form: 'full' | 'short' | 'redacted') =
 export function openFleetUsage(context: PartContext, counts: UsageCounts): FleetUsage {
   const { gateway } = context;
   const sinceMs = gateway.clock.now();
-  gateway.serve(topic, () => Promise.resolve({ sinceMs, ...counts.usage() }));
+  serve(gateway, calls.usage, () => ({ sinceMs, ...counts.usage() }));
 
   return async (caller, form) => {
     const members = gateway.gateways();
-    const told: GatewayUsage[] = [];
-    const notes: string[] = [];
-    await Promise.all(
-      members.map(async ({ nodeName, alive }) => {
-        const answer = alive
-          ? await gateway.call(nodeName, topic, null, answerMsMax).catch(() => undefined)
-          : undefined;
-        const usage = usageSchema.safeParse(answer);
-        if (usage.success) told.push({ gateway: nodeName, ...usage.data });
-        else
-          notes.push(`The clients of gateway ${nodeName} are missing: it is down, or of an earlier release.`);
-      }),
-    );
+    const replies = repliesOf(await askAll(gateway, liveGateways(gateway), calls.usage, null));
+    const told = [...replies].map(([name, usage]): GatewayUsage => ({ gateway: name, ...usage }));
+    const notes = members
+      .filter(({ nodeName }) => !replies.has(nodeName))
+      .map(
+        ({ nodeName }) =>
+          `The clients of gateway ${nodeName} are missing: it is down, or of an earlier release.`,
+      );
     const groups = [...readGroups(gateway.view).values()].filter(({ heirId }) => heirId === undefined);
     const names = new Map([
       ...members.map(({ nodeId, nodeName }) => [nodeId, nodeName] as const),

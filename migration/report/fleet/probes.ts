@@ -1,4 +1,3 @@
-import { z } from 'zod';
 import { plural } from '../../../compat/cli/terminal/format.ts';
 import { errorText } from '../../../src/kernel/error-text.ts';
 import type { MigrationKind } from '../../../src/state/migration/phases.ts';
@@ -8,9 +7,9 @@ import type { PartContext } from '../../ports/parts.ts';
 import { gatewayKey, gatewayKeys } from '../../consul/rules/gateway-keys.ts';
 import { kvAbsence } from '../../consul/rules/kv-record.ts';
 import { relay } from '../../dual-write/relay.ts';
-import { callLong, serveLong } from '../../fleet/long-call.ts';
-import { ruleCall } from '../../steps/step-messages.ts';
 import type { Consul } from '../../consul/consul.ts';
+import { ask, liveGateways, serve, type ReplyOf, type RequestOf } from '../../calls/calls.ts';
+import { calls } from '../../calls/table.ts';
 
 type Rule = { readonly of: MigrationKind; readonly prefix: string };
 
@@ -22,10 +21,6 @@ interface Round {
   ended?: { readonly atMs: number; readonly isClean: boolean; readonly problems: readonly string[] };
 }
 
-const topic = 'probe';
-const probeCall = ruleCall.extend({ sweep: z.boolean() });
-const probeAnswer = z.object({ isClean: z.boolean() });
-const roundMsMax = 540_000;
 /** A clean round is not repeated within the evidence that is asked for, nor within this time. */
 const freshMsMax = 600_000;
 /** Test writes of the whole fleet, and of each gateway at least. */
@@ -46,7 +41,7 @@ export class Probes {
   constructor(context: PartContext, shadow: Shadow) {
     this.#context = context;
     this.#shadow = shadow;
-    serveLong(context.gateway, topic, (body) => this.#probeHere(probeCall.parse(body)));
+    serve(context.gateway, calls.probe, (request) => this.#probeHere(request));
   }
 
   /** Has all gateways probe a rule, unless they did so lately and after `windowStartMs`. Returns what could not be done. */
@@ -84,25 +79,26 @@ export class Probes {
     const { gateway, copier } = this.#context;
     const problems: string[] = [];
     const answers = await Promise.all(
-      gateway
-        .gateways()
-        .filter(({ alive }) => alive)
-        .map(async ({ nodeName }) => {
-          try {
-            const body = { of, prefix, sweep: nodeName === copier.nodeName };
-            return probeAnswer.parse(await callLong(gateway, nodeName, topic, body, roundMsMax)).isClean;
-          } catch (error) {
-            problems.push(
-              `Gateway ${nodeName} made no probes; it may be of an earlier release (${errorText(error)}).`,
-            );
-            return false;
-          }
-        }),
+      liveGateways(gateway).map(async ({ nodeName }) => {
+        try {
+          const body = { of, prefix, sweep: nodeName === copier.nodeName };
+          return (await ask(gateway, nodeName, calls.probe, body)).isClean;
+        } catch (error) {
+          problems.push(
+            `Gateway ${nodeName} made no probes; it may be of an earlier release (${errorText(error)}).`,
+          );
+          return false;
+        }
+      }),
     );
     return { isClean: answers.every(Boolean), problems };
   }
 
-  async #probeHere({ of, prefix, sweep }: z.infer<typeof probeCall>): Promise<z.infer<typeof probeAnswer>> {
+  async #probeHere({
+    of,
+    prefix,
+    sweep,
+  }: RequestOf<typeof calls.probe>): Promise<ReplyOf<typeof calls.probe>> {
     const { gateway, consul } = this.#context;
     if (consul === undefined) return { isClean: true };
     const writes = emptyHistogram();
@@ -156,8 +152,9 @@ export class Probes {
     const problem = await relay(gateway, phases, [kvAbsence(key, reading.index)], rules);
     if (problem !== undefined) throw new Error(problem);
     const body = { heads: [gateway.ownHead()], waitMs: arriveMsMax };
-    const alive = gateway.gateways().filter((member) => member.alive);
-    await Promise.all(alive.map(({ nodeName }) => gateway.call(nodeName, 'heads', body, 2 * arriveMsMax)));
+    await Promise.all(
+      liveGateways(gateway).map(({ nodeName }) => ask(gateway, nodeName, calls.untilSeen, body)),
+    );
     return gateway.monoMs() - startMs;
   }
 }

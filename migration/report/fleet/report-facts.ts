@@ -1,4 +1,3 @@
-import { z } from 'zod';
 import { isCompared, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { KeyCopyBack } from '../../reverse/keys/key-copy-back.ts';
 import type { BypassControl } from '../bypass/bypass.ts';
@@ -10,6 +9,9 @@ import type { Peers } from '../../fleet/peers.ts';
 import { locksBelow } from '../../locks/held-locks.ts';
 import { lastMoveMs } from '../../fleet/last-move.ts';
 import type { LagSamples } from './lag-samples.ts';
+import { askAll, liveGateways, repliesOf, serve } from '../../calls/calls.ts';
+import { calls } from '../../calls/table.ts';
+import { problemLengthMax, type GatewayFacts } from '../../calls/schemas.ts';
 
 export interface ReportFactParts {
   readonly requests: ClientRequests;
@@ -26,32 +28,6 @@ export interface ReportFactParts {
   /** Of this program. */
   readonly version: string;
 }
-
-const topic = 'report-facts';
-const answerMsMax = 3000;
-const problemLengthMax = 4096;
-const prefixSchema = z.string().max(64 * 1024);
-
-/** What each gateway adds to a report beside its evidence. */
-const gatewayFactsSchema = z.object({
-  version: z.string().max(64),
-  repairs: z.object({ keys: z.number(), oldestMs: z.number() }),
-  /** Told by the copier alone, as the next two; null: by another gateway, or not known yet. */
-  lagP99Ms: z.number().nullable(),
-  heldLocks: z.number().nullable(),
-  /** Keys of the rules below the prefix whose reads are compared. Earlier releases leave it out. */
-  keys: z.number().nullish(),
-  /** Trouble with copying, of each rule. */
-  copyTroubles: z.array(z.string().max(problemLengthMax)).max(1000).nullish(),
-  usedEndpoints: z.record(z.string().max(1024), z.number()),
-  /** Contested keys. */
-  quarantined: z.number(),
-  /** Keys that were written at Consul past the gateways, while writes went to both sides, as any gateway found. */
-  bypass: z.number(),
-  rehearsals: z.array(z.object({ atMs: z.number(), ok: z.boolean(), term: z.number() })).max(100),
-});
-
-export type GatewayFacts = z.infer<typeof gatewayFactsSchema>;
 
 /** Answers how to gather the facts of all gateways about a prefix, by node name. */
 export function openReportFacts(
@@ -88,26 +64,15 @@ export function openReportFacts(
       heldLocks: copier.isHere ? locksBelow(context.gateway.view, prefix).length : null,
       keys: copier.isHere ? keysBelow(prefix) : null,
       copyTroubles: copier.isHere ? copyTroubles(prefix) : null,
-      usedEndpoints: Object.fromEntries(refused.map(([path, calls]) => [path, calls - (before[path] ?? 0)])),
+      usedEndpoints: Object.fromEntries(refused.map(([path, count]) => [path, count - (before[path] ?? 0)])),
       quarantined: parts.reverse.state(prefix)?.quarantined ?? 0,
       bypass: parts.bypass.bypass(prefix, startMs).count,
       rehearsals: last === undefined ? [] : [last],
     };
   };
-  gateway.serve(topic, async (body) => own(prefixSchema.parse(body)));
+  serve(gateway, calls.reportFacts, own);
 
-  return async (prefix) => {
-    const told = new Map<string, GatewayFacts>();
-    const alive = gateway.gateways().filter((member) => member.alive);
-    await Promise.all(
-      alive.map(async ({ nodeName }) => {
-        const answer = await gateway.call(nodeName, topic, prefix, answerMsMax).catch(() => undefined);
-        const facts = gatewayFactsSchema.safeParse(answer);
-        if (facts.success) told.set(nodeName, facts.data);
-      }),
-    );
-    return told;
-  };
+  return async (prefix) => repliesOf(await askAll(gateway, liveGateways(gateway), calls.reportFacts, prefix));
 }
 
 /** What the report shows of the operation of a migration. */

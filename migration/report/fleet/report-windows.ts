@@ -1,11 +1,8 @@
-import { z } from 'zod';
 import { isSameRule, restartedMs, type RuleRef, type WindowRestart } from '../evidence/window.ts';
-import { restartSchema } from '../shadow/evidence-schema.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { NewestValue } from '../../fleet/newest-value.ts';
-
-const restartsMax = 200;
-const restartsSchema = z.object({ atMs: z.number(), all: z.array(restartSchema).max(restartsMax) });
+import { calls, windowRestartsMax } from '../../calls/table.ts';
+import type { ReplyOf } from '../../calls/calls.ts';
 
 /**
  * The restarts of report windows, which every gateway holds. Of two that are made at the same moment through different gateways
@@ -13,7 +10,7 @@ const restartsSchema = z.object({ atMs: z.number(), all: z.array(restartSchema).
  */
 export class WindowRestarts {
   readonly #gateway: GatewayPort;
-  readonly #newest: NewestValue<z.infer<typeof restartsSchema>>;
+  readonly #newest: NewestValue<NonNullable<ReplyOf<typeof calls.windowRestarts>>>;
   readonly #onNew: (all: readonly WindowRestart[]) => void;
 
   constructor(gateway: GatewayPort, onNew: (all: readonly WindowRestart[]) => void) {
@@ -21,8 +18,7 @@ export class WindowRestarts {
     this.#onNew = onNew;
     this.#newest = new NewestValue(gateway, {
       key: 'windows',
-      topic: 'window-restarts',
-      schema: restartsSchema,
+      call: calls.windowRestarts,
       onNew: ({ all }) => onNew(all),
     });
   }
@@ -43,7 +39,7 @@ export class WindowRestarts {
     const atMs = Math.max(this.#gateway.clock.now(), (this.#newest.last()?.atMs ?? 0) + 1);
     const all = [...this.all(), { rule, atMs, reason, by: this.#gateway.nodeName }];
     // Restarts that a later one has replaced are only history, and make room first.
-    if (all.length > restartsMax)
+    if (all.length > windowRestartsMax)
       all.splice(
         Math.max(
           0,

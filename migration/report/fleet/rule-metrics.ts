@@ -1,7 +1,8 @@
 import { isRehearsalRule, phases as allPhases, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { PartContext } from '../../ports/parts.ts';
-import { ownGateFacts, type GateFactParts, type OwnGateFacts } from '../../gates/gate-facts.ts';
+import { ownGateFacts, type GateFactParts } from '../../gates/gate-facts.ts';
 import type { Overview } from '../../gates/gate-overview.ts';
+import type { OwnGateFacts } from '../../calls/schemas.ts';
 
 /**
  * Shows each rule in metrics: its phase, how far copying is, and the gates of its next step. Gates are facts of the whole

@@ -176,7 +176,7 @@ const probe = z.object({
 
 const seenHashes = z.object({ seen: z.array(count).max(1_000), compared: z.array(count).max(1_000) });
 
-const partSchema: z.ZodType<EvidencePart> = z.object({
+export const partSchema: z.ZodType<EvidencePart> = z.object({
   gateway: z.object({ id: text, name: text, region: text }),
   epoch: count,
   seq: count,
@@ -231,7 +231,11 @@ export const restartSchema = z.object({
 /** How one gateway asks another for its evidence. Earlier releases send null, and get that of all time. */
 export const evidenceRequestSchema = z
   .object({
-    window: z.object({ fromMs: count, toMs: count.nullable(), restarts: z.array(restartSchema).max(1_000) }),
+    window: z.object({
+      fromMs: count,
+      toMs: count.nullable(),
+      restarts: z.array(restartSchema).max(1_000).readonly(),
+    }),
     settleMs: count.max(60_000),
   })
-  .nullable();
+  .nullish();

@@ -1,13 +1,13 @@
-import { z } from 'zod';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { Redactor } from '../rules/redactor.ts';
+import { SharedValue } from '../../calls/shared-value.ts';
+import { otherLiveGateways } from '../../calls/calls.ts';
+import { calls } from '../../calls/table.ts';
 
-/** Earlier releases do not date their secret, and never change it: it counts as the oldest. */
-const secretSchema = z.object({ secret: z.string().regex(/^[0-9a-f]{64}$/), madeMs: z.number().default(0) });
-export type DatedSecret = z.infer<typeof secretSchema>;
-
-const topic = 'evidence-secret';
-const waitMs = 2_000;
+export interface DatedSecret {
+  readonly secret: string;
+  readonly madeMs: number;
+}
 
 /**
  * Gives all gateways one secret for redaction, so that a key has one hash in every report. Each pair of gateways exchanges
@@ -18,6 +18,7 @@ export class FleetSecret {
   readonly #gateway: GatewayPort;
   readonly #redactor: Redactor;
   readonly #onChanged: () => void;
+  readonly #shared: SharedValue<DatedSecret>;
   /** Node ids of the gateways with which the present secret was exchanged. */
   readonly #met = new Set<string>();
   #own: DatedSecret;
@@ -30,11 +31,13 @@ export class FleetSecret {
     this.#onChanged = onChanged;
     this.#own = { secret: Buffer.from(redactor.secret).toString('hex'), madeMs: gateway.clock.now() };
     // Gateways that may ask hold the keys themselves: the secret hides nothing from them.
-    gateway.serve(topic, (body) => {
-      const told = secretSchema.safeParse(body);
-      if (told.success) this.#offer(told.data);
-      // Earlier releases require `settled`.
-      return Promise.resolve({ ...this.#own, settled: true });
+    this.#shared = new SharedValue<DatedSecret>(gateway, {
+      call: calls.evidenceSecret,
+      read: () => ({ ...this.#own, settled: true }),
+      merge: ({ secret, madeMs }, repliedBy) => {
+        this.#offer({ secret, madeMs });
+        if (repliedBy !== undefined) this.#met.add(repliedBy.nodeId);
+      },
     });
   }
 
@@ -65,18 +68,8 @@ export class FleetSecret {
 
   /** Exchanges secrets with the live gateways that have not been met yet. Never rejects. */
   async exchange(): Promise<void> {
-    const gateway = this.#gateway;
-    const strangers = gateway
-      .gateways()
-      .filter(({ alive, nodeId }) => alive && nodeId !== gateway.nodeId && !this.#met.has(nodeId));
-    await Promise.all(
-      strangers.map(async ({ nodeId, nodeName }) => {
-        const reply = await gateway.call(nodeName, topic, this.#own, waitMs).catch(() => undefined);
-        const told = secretSchema.safeParse(reply);
-        if (!told.success) return;
-        this.#offer(told.data);
-        this.#met.add(nodeId);
-      }),
+    await this.#shared.exchange(
+      otherLiveGateways(this.#gateway).filter(({ nodeId }) => !this.#met.has(nodeId)),
     );
   }
 }

@@ -27,7 +27,6 @@ import type { Question } from './answers/question.ts';
 import { Comparisons } from './comparisons.ts';
 import { DifferenceWatch } from './difference-watch.ts';
 import { DistinctReads } from './distinct-reads.ts';
-import { evidenceRequestSchema, parsePart } from './evidence-schema.ts';
 import { loadEvidence, saveEvidence, type EvidenceStore } from './evidence-store.ts';
 import { FleetSecret } from './fleet-secret.ts';
 import { ClientGuarantees } from './guarantees/client-guarantees.ts';
@@ -42,6 +41,8 @@ import { AgreementProbe } from './versions/agreement-probe.ts';
 import { GatewayVersions } from './versions/gateway-versions.ts';
 import { SourceVersions } from './versions/source-versions.ts';
 import { VisibilityProbe } from './versions/visibility-probe.ts';
+import { askAll, failuresOf, repliesOf, serve } from '../../calls/calls.ts';
+import { calls } from '../../calls/table.ts';
 
 export interface ShadowOptions {
   readonly routes: readonly Route[];
@@ -82,8 +83,6 @@ export interface Shadow extends MigrationPart, EvidenceSink {
   idle(): Promise<void>;
 }
 
-const evidenceTopic = 'evidence';
-const gatherWaitMs = 5_000;
 const tickMs = 250;
 /** How long counting waits at most until the gateways have agreed on a secret. */
 const secretWaitMs = 2_500;
@@ -275,10 +274,9 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     }
     return { ...ownEvidence({ ...window, toMs }), distinct: distinct.within(window) };
   };
-  gateway.serve(evidenceTopic, async (body) => {
-    const asked = evidenceRequestSchema.parse(body ?? null);
-    return asked === null ? ownEvidence() : settledEvidence(asked.window, asked.settleMs);
-  });
+  serve(gateway, calls.evidence, (asked) =>
+    asked ? settledEvidence(asked.window, asked.settleMs) : ownEvidence(),
+  );
 
   const save = (): Promise<void> => {
     const saved = { secret: fleetSecret.own, part: ownEvidence(), periods: evidence.periods(clock.now()) };
@@ -387,26 +385,13 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     },
     ownEvidence,
     gatherEvidence: async (window = allTime, settleMs = 0) => {
-      const absent: string[] = [];
-      const ask = async (nodeName: string): Promise<EvidencePart | undefined> => {
-        try {
-          return parsePart(
-            await gateway.call(nodeName, evidenceTopic, { window, settleMs }, gatherWaitMs + settleMs),
-          );
-        } catch {
-          absent.push(nodeName);
-          return undefined;
-        }
-      };
       const others = gateway.gateways().filter(({ nodeId }) => nodeId !== gateway.nodeId);
-      const parts = await Promise.all([
+      const [ownPart, answers] = await Promise.all([
         settledEvidence(window, settleMs),
-        ...others.map(({ nodeName }) => ask(nodeName)),
+        askAll(gateway, others, calls.evidence, { window, settleMs }),
       ]);
-      return snapshotOf(
-        parts.filter((part) => part !== undefined),
-        absent,
-      );
+      const absent = failuresOf(answers).map(({ nodeName }) => nodeName);
+      return snapshotOf([ownPart, ...repliesOf(answers).values()], absent);
     },
     splitAt: (times) => {
       restartsMs = times;

@@ -38,7 +38,10 @@ async function resolved(
   const access = new SourceAccess({
     gateway: { datacenter: 'dc1', monoMs: () => 0, clock: { now: () => 0, sleep: () => Promise.resolve() } },
     phases: { known, rules, source: { id: 'dc1:test', timeline: 0, ...acl } } as unknown as Phases,
-    origin: proxy === undefined ? aclOfPeers({ call }, peers) : aclOfSource(consulOver(proxy)),
+    origin:
+      proxy === undefined
+        ? aclOfPeers(Object.assign(new LiveGateway(), { call }), peers)
+        : aclOfSource(consulOver(proxy)),
     hasSource: () => proxy !== undefined || someoneHasSource(peers),
     acl: { ...defaultAclSettings, recoveryToken: 'recover' },
   });

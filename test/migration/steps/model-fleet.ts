@@ -1,5 +1,5 @@
 import type { MoveActions } from '../../../migration/steps/authority-move.ts';
-import type { LogPosition } from '../../../migration/steps/step-messages.ts';
+import type { LogPosition } from '../../../migration/calls/schemas.ts';
 import type { Phase } from '../../../src/state/migration/phases.ts';
 import { ruleOf } from '../../support/live-gateway.ts';
 

@@ -1,15 +1,10 @@
 import { createHash } from 'node:crypto';
-import { z } from 'zod';
 import { Kind } from '../../../../src/state/kinds.ts';
 import type { GatewayPort } from '../../../ports/gateway-port.ts';
 import type { Evidence } from '../../evidence/evidence.ts';
 import type { ScopeKey } from '../../evidence/snapshot.ts';
-
-const requestSchema = z.object({ key: z.string().max(64 * 1024) });
-const replySchema = z.object({ digest: z.string().max(64) });
-
-const topic = 'key-digest';
-const waitMs = 2_000;
+import { askAll, serve } from '../../../calls/calls.ts';
+import { calls } from '../../../calls/table.ts';
 
 /** Measures φ (Facebook's TAO): how often all gateways would answer a read of a key alike. */
 export class AgreementProbe {
@@ -19,7 +14,7 @@ export class AgreementProbe {
   constructor(gateway: GatewayPort, evidence: Evidence) {
     this.#gateway = gateway;
     this.#evidence = evidence;
-    gateway.serve(topic, (body) => Promise.resolve({ digest: this.#digest(requestSchema.parse(body).key) }));
+    serve(gateway, calls.keyDigest, ({ key }) => ({ digest: this.#digest(key) }));
   }
 
   /** Asks all gateways for the version of a key, and counts whether they agree. Never rejects. */
@@ -29,9 +24,10 @@ export class AgreementProbe {
     const others = members.filter((member) => member !== own);
     if (own === undefined || others.length === 0) return;
     const digest = this.#digest(key);
-    const replies = await Promise.all(
-      others.map(async ({ nodeName, region }) => ({ region, digest: await this.#askOne(nodeName, key) })),
-    );
+    const replies = (await askAll(this.#gateway, others, calls.keyDigest, { key })).map((answer) => ({
+      region: answer.member.region,
+      digest: answer.ok ? answer.reply.digest : undefined,
+    }));
     const hasChanged = digest !== this.#digest(key);
     const count = (where: 'zone' | 'all', asked: typeof replies): void => {
       if (asked.length === 0) return;
@@ -44,14 +40,6 @@ export class AgreementProbe {
       'zone',
       replies.filter(({ region }) => region === own.region),
     );
-  }
-
-  async #askOne(nodeName: string, key: string): Promise<string | undefined> {
-    try {
-      return replySchema.parse(await this.#gateway.call(nodeName, topic, { key }, waitMs)).digest;
-    } catch {
-      return undefined;
-    }
   }
 
   /** Covers what every replica holds of a key. Indexes differ by gateway, and are left out. */

@@ -1,25 +1,11 @@
-import { z } from 'zod';
 import type { GatewayMember, GatewayPort } from '../../../ports/gateway-port.ts';
 import type { Evidence } from '../../evidence/evidence.ts';
 import type { ScopeKey } from '../../evidence/snapshot.ts';
 import { shadowLimits } from '../limits.ts';
 import type { GatewayVersions } from './gateway-versions.ts';
+import { ask, otherLiveGateways, serve } from '../../../calls/calls.ts';
+import { calls } from '../../../calls/table.ts';
 
-const requestSchema = z.object({
-  keys: z
-    .array(z.object({ key: z.string().max(64 * 1024), version: z.number().nonnegative() }))
-    .max(shadowLimits.watchedMax),
-});
-
-/** One entry for each key of the request. */
-const replySchema = z.object({
-  keys: z
-    .array(z.object({ here: z.boolean(), sinceMs: z.number().nonnegative().nullable() }))
-    .max(shadowLimits.watchedMax),
-});
-
-const topic = 'peek';
-const waitMs = 2_000;
 /** When the other gateways are asked, counted from the acknowledgement. */
 const askAfterMs = [250, 1_000, 5_000, 20_000, 60_000] as const;
 
@@ -49,10 +35,9 @@ export class VisibilityProbe {
   constructor(gateway: GatewayPort, evidence: Evidence, versions: GatewayVersions) {
     this.#gateway = gateway;
     this.#evidence = evidence;
-    gateway.serve(topic, (body) => {
-      const { keys } = requestSchema.parse(body);
-      return Promise.resolve({ keys: keys.map(({ key, version }) => versions.since(key, version)) });
-    });
+    serve(gateway, calls.peek, ({ keys }) => ({
+      keys: keys.map(({ key, version }) => versions.since(key, version)),
+    }));
   }
 
   get watched(): number {
@@ -62,7 +47,7 @@ export class VisibilityProbe {
   /** False: too many writes are watched already. */
   watch(at: ScopeKey, key: string, version: number, ackMs: number): boolean {
     if (this.#watched.size >= shadowLimits.watchedMax) return false;
-    const missing = new Map(this.#others().map(({ nodeName }) => [nodeName, 0]));
+    const missing = new Map(otherLiveGateways(this.#gateway).map(({ nodeName }) => [nodeName, 0]));
     if (missing.size > 0) this.#watched.add({ at, key, version, ackMs, round: 0, missing });
     return true;
   }
@@ -81,7 +66,7 @@ export class VisibilityProbe {
     const nowMs = this.#gateway.monoMs();
     const due = [...this.#watched].filter(({ ackMs, round }) => nowMs - ackMs >= (askAfterMs[round] ?? 0));
     if (due.length === 0) return;
-    const others = this.#others();
+    const others = otherLiveGateways(this.#gateway);
     await Promise.all(
       others.map((member) =>
         this.#askOne(
@@ -107,12 +92,8 @@ export class VisibilityProbe {
     const { monoMs } = this.#gateway;
     const body = { keys: writes.map(({ key, version }) => ({ key, version })) };
     const askedMs = monoMs();
-    let reply: z.infer<typeof replySchema>;
-    try {
-      reply = replySchema.parse(await this.#gateway.call(nodeName, topic, body, waitMs));
-    } catch {
-      return;
-    }
+    const reply = await ask(this.#gateway, nodeName, calls.peek, body).catch(() => undefined);
+    if (reply === undefined) return;
     const heardMs = monoMs();
     for (const [at, write] of writes.entries()) {
       const answer = reply.keys[at];
@@ -134,10 +115,5 @@ export class VisibilityProbe {
     this.#evidence.visible(at, 'all', lowMs, highMs);
     const own = this.#gateway.gateways().find(({ nodeId }) => nodeId === this.#gateway.nodeId);
     if (region === own?.region) this.#evidence.visible(at, 'zone', lowMs, highMs);
-  }
-
-  #others(): readonly GatewayMember[] {
-    const { nodeId } = this.#gateway;
-    return this.#gateway.gateways().filter((member) => member.alive && member.nodeId !== nodeId);
   }
 }

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { holdMsOf, stepOrder } from '../../../migration/steps/step-messages.ts';
+import { holdMsOf, stepOrder } from '../../../migration/steps/step-order.ts';
 
 test('an order may set how long its step holds writes, within what gateways accept', () => {
   const order = { prefix: 'app/', phase: 'cutover' };

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { callLong, CalleeEnded, serveLong } from '../../../migration/fleet/long-call.ts';
+import { callLong, CalleeEnded, serveLong } from '../../../migration/calls/long-call.ts';
 import type { GatewayPort } from '../../../migration/ports/gateway-port.ts';
 import { LiveGateway } from '../../support/live-gateway.ts';
 

@@ -1,0 +1,96 @@
+import type { z } from 'zod';
+import { errorText } from '../../src/kernel/error-text.ts';
+import type { GatewayMember, GatewayPort } from '../ports/gateway-port.ts';
+import { callLong, serveLong } from './long-call.ts';
+
+// Calls between the migrations of gateways. Each call is declared once, in table.ts, with its topic, the schemas of its
+// request and reply, and its time limit. `serve` validates every request and `ask` every reply, so no handler and no caller
+// sees an unchecked message. A gateway may be down or of an earlier release: each caller decides what a missing reply means.
+
+export interface Call<Request extends z.ZodType = z.ZodType, Reply extends z.ZodType = z.ZodType> {
+  /** The name on the wire. */
+  readonly topic: string;
+  readonly request: Request;
+  readonly reply: Reply;
+  /** How long the caller waits for the reply. */
+  limitMs(request: z.input<Request>): number;
+  /** The call may take minutes, and fails early if the called gateway stops or restarts (long-call.ts). */
+  readonly isLong?: true;
+}
+
+export type RequestOf<C extends Call> = z.output<C['request']>;
+export type ReplyOf<C extends Call> = z.output<C['reply']>;
+
+/** The reply of one gateway, or the reason why there is none. */
+export type Answer<Reply> = { readonly member: GatewayMember } & (
+  | { readonly ok: true; readonly reply: Reply }
+  | { readonly ok: false; readonly why: string }
+);
+
+export type CallingGateway = Pick<GatewayPort, 'call' | 'clock' | 'gateways' | 'nodeId' | 'random'>;
+export type ServingGateway = Pick<GatewayPort, 'serve' | 'clock' | 'random'>;
+
+/** Handles a call at this gateway. An error that the handler throws reaches the caller with its message. */
+export function serve<Request extends z.ZodType, Reply extends z.ZodType>(
+  gateway: ServingGateway,
+  call: Call<Request, Reply>,
+  handler: (request: z.output<Request>) => z.input<Reply> | Promise<z.input<Reply>>,
+): void {
+  const checked = async (body: unknown): Promise<unknown> => handler(call.request.parse(body));
+  if (call.isLong) serveLong(gateway, call.topic, checked);
+  else gateway.serve(call.topic, checked);
+}
+
+/** Calls one gateway, which may be this one. Rejects if the call fails, times out, or the reply is malformed. */
+export async function ask<Request extends z.ZodType, Reply extends z.ZodType>(
+  gateway: CallingGateway,
+  nodeName: string,
+  call: Call<Request, Reply>,
+  request: z.input<Request>,
+): Promise<z.output<Reply>> {
+  const limitMs = call.limitMs(request);
+  const reply = call.isLong
+    ? await callLong(gateway, nodeName, call.topic, request, limitMs)
+    : await gateway.call(nodeName, call.topic, request, limitMs);
+  return call.reply.parse(reply);
+}
+
+/** Calls several gateways at once, and returns an answer for each, in their order. Never rejects. */
+export function askAll<Request extends z.ZodType, Reply extends z.ZodType>(
+  gateway: CallingGateway,
+  members: readonly GatewayMember[],
+  call: Call<Request, Reply>,
+  request: z.input<Request>,
+): Promise<readonly Answer<z.output<Reply>>[]> {
+  return Promise.all(
+    members.map((member) =>
+      ask(gateway, member.nodeName, call, request).then(
+        (reply) => ({ member, ok: true, reply }) as const,
+        (error: unknown) => ({ member, ok: false, why: errorText(error) }) as const,
+      ),
+    ),
+  );
+}
+
+/** The replies among these answers, by node name. */
+export function repliesOf<Reply>(answers: readonly Answer<Reply>[]): ReadonlyMap<string, Reply> {
+  return new Map(answers.flatMap((each) => (each.ok ? [[each.member.nodeName, each.reply] as const] : [])));
+}
+
+/** The gateways among these answers that did not reply, with the reason. */
+export function failuresOf(
+  answers: readonly Answer<unknown>[],
+): readonly { readonly nodeName: string; readonly why: string }[] {
+  return answers.flatMap((each) => (each.ok ? [] : [{ nodeName: each.member.nodeName, why: each.why }]));
+}
+
+/** All live gateways, including this one. */
+export function liveGateways(gateway: Pick<GatewayPort, 'gateways'>): readonly GatewayMember[] {
+  return gateway.gateways().filter(({ alive }) => alive);
+}
+
+export function otherLiveGateways(
+  gateway: Pick<GatewayPort, 'gateways' | 'nodeId'>,
+): readonly GatewayMember[] {
+  return liveGateways(gateway).filter(({ nodeId }) => nodeId !== gateway.nodeId);
+}

@@ -1,0 +1,325 @@
+import { z } from 'zod';
+import { sourceAcls } from '../../src/state/migration/phases.ts';
+import { checkMsMax, findingsForm } from '../acl/verdict-check.ts';
+import { evidenceRequestSchema, partSchema, restartSchema } from '../report/shadow/evidence-schema.ts';
+import { shadowLimits } from '../report/shadow/limits.ts';
+import { rowsMax, tiesMax } from '../report/usage/usage-counts.ts';
+import { usesModel } from '../report/usage/usage-model.ts';
+import type { Call } from './calls.ts';
+import {
+  bypassFindingsSchema,
+  gatewayFactsSchema,
+  headsSchema,
+  kindSchema,
+  logPosition,
+  ownGateFactsSchema,
+  pauseReplySchema,
+  peerFactsSchema,
+  prefixSchema,
+  reasonSchema,
+  rehearsalSchema,
+} from './schemas.ts';
+import type { Exchange } from './shared-value.ts';
+
+// Every call between the migrations of gateways. Topics and fields are on the wire, and a fleet may mix releases: never rename
+// one, and give each new field a default.
+
+function call<Request extends z.ZodType, Reply extends z.ZodType>(
+  declared: Call<Request, Reply>,
+): Call<Request, Reply> {
+  return declared;
+}
+
+/** The call of a `SharedValue`. A malformed value counts as none. */
+function exchange<T>(topic: string, limitMs: number, value: z.ZodType<T>): Exchange<T> {
+  const told = value.nullable().catch(null);
+  return { topic, request: told, reply: told, limitMs: () => limitMs };
+}
+
+/** The body of a request or reply that carries no information. */
+const nothing = z.unknown();
+const rule = z.object({ of: kindSchema, prefix: prefixSchema });
+const key = z.string().max(64 * 1024);
+const count = z.int().nonnegative();
+const pauseId = z.string().max(128);
+const label = z.string().max(1024);
+/** How long the called gateway waits before it gives up. */
+const waitMs = z.number().min(0).max(600_000);
+/** How much longer the caller waits than the called gateway, to allow for the network. */
+const marginMs = 2000;
+const waitAndMargin = (request: { readonly waitMs: number }): number => request.waitMs + marginMs;
+
+export const bypassBatchMax = 500;
+export const windowRestartsMax = 200;
+
+export const calls = {
+  // The fleet
+
+  /** What a gateway can do, and the steps that it has applied. */
+  hello: call({ topic: 'hello', request: nothing, reply: peerFactsSchema, limitMs: () => 2000 }),
+  /** Why replication from Consul is paused; null: it runs. */
+  replicationPause: exchange(
+    'paused',
+    3000,
+    z.object({ atMs: z.number(), reason: z.string().max(4096).nullable() }),
+  ),
+  rehearsed: exchange('rehearsed', 3000, rehearsalSchema),
+
+  // Steps
+
+  gateFacts: call({ topic: 'facts', request: rule, reply: ownGateFactsSchema, limitMs: () => 3000 }),
+  /** Replies once the gateway has applied a step, and serves no request that was routed before it. */
+  untilApplied: call({
+    topic: 'acting',
+    request: rule.extend({ step: count, waitMs }),
+    reply: nothing,
+    limitMs: waitAndMargin,
+  }),
+  /** Pauses the writes under a rule, or extends the pause that has this id. */
+  pauseWrites: call({
+    topic: 'hold',
+    request: rule.extend({ id: pauseId, step: count, forMs: z.number().min(1).max(10_000) }),
+    reply: pauseReplySchema,
+    limitMs: ({ forMs }) => forMs + marginMs,
+  }),
+  resumeWrites: call({
+    topic: 'release',
+    request: z.object({ id: pauseId }),
+    reply: nothing,
+    limitMs: () => 2 * marginMs,
+  }),
+  /** The head of the gateway's log, and those of the groups that it leads. */
+  head: call({
+    topic: 'head',
+    request: nothing,
+    reply: logPosition.extend({ groupHeads: headsSchema.default([]) }),
+    limitMs: () => marginMs,
+  }),
+  /** Replies once the gateway has these logs up to these positions. */
+  untilSeen: call({
+    topic: 'heads',
+    request: z.object({ heads: headsSchema, waitMs }),
+    reply: nothing,
+    limitMs: waitAndMargin,
+  }),
+  /** The copier compares a rule with Consul, and stores what differs. `isHeld`: writes are paused. */
+  compare: call({
+    topic: 'compare',
+    request: rule.extend({ waitMs, isHeld: z.boolean().default(false) }),
+    reply: z.object({ entries: count, changed: count, head: logPosition }),
+    limitMs: waitAndMargin,
+    isLong: true,
+  }),
+  /** Waits until reverse replication has written everything under a rule to Consul. */
+  drainReverse: call({
+    topic: 'drain-back',
+    request: z.object({
+      of: kindSchema.default('kv'),
+      prefix: prefixSchema,
+      waitMs,
+      /** Logs that must have arrived before it is known what has to be replicated. */
+      heads: headsSchema.default([]),
+      /** Writes are paused, so Consul takes over the locks now. */
+      isHeld: z.boolean().default(false),
+      /** The operator accepts that locks are lost. */
+      mayLoseLocks: z.boolean().default(false),
+    }),
+    reply: z.object({
+      drained: z.boolean(),
+      /** Always 0. The first release requires it. */
+      differing: z.number().optional(),
+      /** Keys that were written directly at Consul. */
+      contested: count.default(0),
+    }),
+    limitMs: waitAndMargin,
+  }),
+  /** A rollback was aborted: the keeper takes back the locks at Consul. */
+  keepAuthority: call({
+    topic: 'keep-authority',
+    request: z.object({ prefix: prefixSchema }),
+    reply: nothing,
+    limitMs: () => 2 * marginMs,
+  }),
+
+  // Clients' writes
+
+  /** The term of a rule at the gateway. `isHeld`: its writes are paused. */
+  ruleTerm: call({
+    topic: 'rule-term',
+    request: z.object({ prefix: prefixSchema }),
+    reply: z.object({ term: z.number(), isHeld: z.boolean() }),
+    limitMs: () => 2000,
+  }),
+  /** Whether the keeper has taken over the lock of a key at Consul. */
+  untilKept: call({
+    topic: 'kept',
+    request: z.object({ key, waitMs }),
+    reply: z.boolean(),
+    limitMs: (request) => 2 * request.waitMs,
+  }),
+  /** Announces a write to the other servers of a group. */
+  written: call({
+    topic: 'written',
+    request: z.object({
+      /** `stamp`: Consul's index of the write. Null: the writer does not know it, or the path is a deleted tree. */
+      paths: z.array(z.object({ path: z.string(), isTree: z.boolean(), stamp: z.number().nullable() })),
+      /** Null: the writer has not stored the write yet. */
+      head: z.object({ origin: z.string(), seq: z.number() }).nullable(),
+    }),
+    reply: nothing,
+    limitMs: () => 1000,
+  }),
+  /** Consul's index for each index that the gateway has shown. 0: it does not show that index for the key. */
+  consulIndexes: call({
+    topic: 'consul-indexes',
+    request: z.array(z.object({ key: z.string(), index: z.number() })),
+    reply: z.array(z.number()),
+    limitMs: () => 1000,
+  }),
+
+  // Consul's ACLs
+
+  /** A gateway without `migration.source` asks one that has it. The reply depends on `what` (acl/acl-of-peers.ts). */
+  consulAcl: call({
+    topic: 'source-acl',
+    request: z.object({
+      what: z.enum(['acl', 'token', 'policy', 'role', 'key-list-policy', 'verdicts']),
+      /** The secret of a token, or the id of a policy or role; else ''. */
+      id: z.string().max(4096),
+      acl: z.enum(sourceAcls).optional(),
+    }),
+    reply: z.unknown(),
+    limitMs: () => 5000,
+  }),
+  /** Compares what tokens may do at the gateway with what they may do at Consul. */
+  aclVerdicts: call({
+    topic: 'acl-verdicts',
+    request: z.object({ acl: z.enum(sourceAcls), ageMsMax: z.number().min(0) }),
+    reply: findingsForm,
+    limitMs: () => 1.5 * checkMsMax,
+    isLong: true,
+  }),
+
+  // Operators
+
+  /** Forwards a command or a question to the gateway that is responsible for it. Some commands read all of Consul. */
+  operatorRequest: call({
+    topic: 'order',
+    request: z.object({ what: z.string(), body: z.unknown() }),
+    reply: z.object({
+      status: z.number(),
+      body: z.unknown(),
+      /** The gateway is not responsible, and did nothing: the request may be repeated. Earlier releases leave it out. */
+      isMisdirected: z.boolean().optional(),
+    }),
+    limitMs: () => 600_000,
+    isLong: true,
+  }),
+  panic: call({
+    topic: 'panic',
+    request: z.object({ prefix: prefixSchema, reason: reasonSchema }),
+    reply: nothing,
+    limitMs: () => 5000,
+  }),
+  /** It is shown as it is, so that fields of a later release are not lost. */
+  status: call({ topic: 'control-status', request: nothing, reply: z.custom<object>(), limitMs: () => 5000 }),
+  /** How often clients used each endpoint that the gateways refuse. */
+  usedEndpoints: call({
+    topic: 'used-endpoints',
+    request: nothing,
+    reply: z.record(z.string(), z.number()),
+    limitMs: () => 5000,
+  }),
+  /** Consul's client agents that are alive. Null: Consul does not tell. */
+  hostsLeft: call({
+    topic: 'hosts-left',
+    request: nothing,
+    reply: z.object({ count: z.number(), names: z.array(z.string()) }).nullable(),
+    limitMs: () => 1000,
+  }),
+
+  // Reports
+
+  reportFacts: call({
+    topic: 'report-facts',
+    request: prefixSchema,
+    reply: gatewayFactsSchema,
+    limitMs: () => 3000,
+  }),
+  evidence: call({
+    topic: 'evidence',
+    request: evidenceRequestSchema,
+    reply: partSchema,
+    limitMs: (request) => 5000 + (request?.settleMs ?? 0),
+  }),
+  /** The secret for redaction. Earlier releases require `settled`, and do not date their secret, which then counts as the oldest. */
+  evidenceSecret: exchange(
+    'evidence-secret',
+    2000,
+    z.object({
+      secret: z.string().regex(/^[0-9a-f]{64}$/),
+      madeMs: z.number().default(0),
+      settled: z.boolean().optional(),
+    }),
+  ),
+  windowRestarts: exchange(
+    'window-restarts',
+    3000,
+    z.object({ atMs: z.number(), all: z.array(restartSchema).max(windowRestartsMax) }),
+  ),
+  /** The gateway gathers evidence actively. `sweep`: it also compares every entry. */
+  probe: call({
+    topic: 'probe',
+    request: rule.extend({ sweep: z.boolean() }),
+    reply: z.object({ isClean: z.boolean() }),
+    limitMs: () => 540_000,
+    isLong: true,
+  }),
+  /** Which clients use which prefixes. */
+  usage: call({
+    topic: 'usage',
+    request: nothing,
+    reply: z.object({
+      sinceMs: z.number(),
+      rows: z
+        .array(z.object({ accessor: label, address: label, prefix: label, uses: usesModel }))
+        .max(2 * rowsMax)
+        .readonly(),
+      ties: z
+        .array(z.object({ prefixes: z.array(label).readonly(), trees: z.array(label).readonly() }))
+        .max(2 * tiesMax)
+        .readonly(),
+      isTieLost: z.boolean(),
+    }),
+    limitMs: () => 5000,
+  }),
+  /** A digest of the gateway's version of a key. */
+  keyDigest: call({
+    topic: 'key-digest',
+    request: z.object({ key }),
+    reply: z.object({ digest: z.string().max(64) }),
+    limitMs: () => 2000,
+  }),
+  /** For each key: whether the gateway has this version, and for how long. */
+  peek: call({
+    topic: 'peek',
+    request: z.object({
+      keys: z.array(z.object({ key, version: z.number().nonnegative() })).max(shadowLimits.watchedMax),
+    }),
+    reply: z.object({
+      keys: z
+        .array(z.object({ here: z.boolean(), sinceMs: z.number().nonnegative().nullable() }))
+        .max(shadowLimits.watchedMax),
+    }),
+    limitMs: () => 2000,
+  }),
+  /** For each key: the latest write that the gateway made at Consul, up to the index. */
+  latestWrites: call({
+    topic: 'bypass-known',
+    request: z.array(z.object({ key, index: z.number() })).max(bypassBatchMax),
+    reply: z.array(z.object({ index: z.number(), deleted: z.boolean(), open: z.boolean() })),
+    limitMs: () => 3000,
+  }),
+  /** The writes that bypassed the gateways, by the gateway that found them. */
+  bypassFound: exchange('bypass-found', 3000, bypassFindingsSchema.array().max(1000).readonly()),
+};

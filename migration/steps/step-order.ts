@@ -1,0 +1,44 @@
+import { z } from 'zod';
+import { parseGoDuration } from '../../compat/wire/go-duration.ts';
+import { phases } from '../../src/state/migration/phases.ts';
+import { evidenceDuration } from '../report/query.ts';
+import { kindSchema, prefixSchema, reasonSchema } from '../calls/schemas.ts';
+
+// An operator's command to make a step.
+
+/** Milliseconds; undefined: no duration that a hold may have. */
+export function holdMsOf(text: string): number | undefined {
+  const parsed = parseGoDuration(text);
+  const ms = parsed.ok ? parsed.value / 1e6 : 0;
+  return ms >= 100 && ms <= 10_000 ? ms : undefined;
+}
+
+export const stepOrder = z.strictObject({
+  prefix: prefixSchema,
+  phase: z.enum(phases),
+  kind: kindSchema.default('kv'),
+  dryRun: z.boolean().default(false),
+  reason: reasonSchema.default(''),
+  /** Names of gates that do not block the step. */
+  skip: z.array(z.string().max(256)).max(64).default([]),
+  /** Skips all gates but those that say otherwise (`Gate.passedBy`). */
+  override: z.boolean().default(false),
+  /** What the step may leave open to everybody, as the gate `access-control` names it. */
+  opens: z
+    .string()
+    .max(64 * 1024)
+    .optional(),
+  /** Names of gateways that the step does not wait for. */
+  without: z.array(z.string().max(256)).max(1000).default([]),
+  /** How long writes may be held, as `limits.hold`, in place of it. */
+  hold: z
+    .string()
+    .max(64)
+    .refine((text) => holdMsOf(text) !== undefined, 'a hold takes 100ms to 10s')
+    .optional(),
+  /** How much evidence a cutover needs, in place of `report_window`. The gateways then gather it actively. */
+  evidence: evidenceDuration.optional(),
+  /** The rule's step as the operator saw it; left out: whatever it is. */
+  expectStep: z.int().nonnegative().optional(),
+});
+export type StepOrder = z.infer<typeof stepOrder>;
