@@ -28,6 +28,8 @@ interface Gap {
   partialAnswers: number;
   /** The peer that sent an entry from behind the gap. It most likely has the missing ones. */
   source: Endpoint | undefined;
+  /** Whether a request has waited for these entries. */
+  isAwaited?: boolean;
 }
 
 /** How long a missing entry may merely be late, because packets overtook each other. */
@@ -138,6 +140,7 @@ export class GapRepair {
     // Many missing entries are left to the sync that fetches them.
     if (gap === undefined || countSeqs(gap.asked) > wantSeqsMax) return;
     gap.source = source;
+    gap.isAwaited = true;
     gap.attempts = 0;
     if (gap.dueMs > nowMs + awaitedMs) this.#arm(gap, nowMs + awaitedMs);
   }
@@ -208,7 +211,8 @@ export class GapRepair {
         context,
       };
       const bulk = lane === 'stream';
-      outbox.send('repair', { kind: 'send', to: from, lane, bulk, message: reply }, bytes, nowMs);
+      const way = message.isAwaited === true ? 'stream' : lane;
+      outbox.send('repair', { kind: 'send', to: from, lane: way, bulk, message: reply }, bytes, nowMs);
     }
     broadcast.sentInRepair(message.by, message.origin, first.seq, last.seq, nowMs);
   }
@@ -249,8 +253,11 @@ export class GapRepair {
     this.#arm(gap, nowMs + waitMs);
     if (to === undefined) return;
     stats.wantsSent += 1;
-    outbox.sendNow(to, 'packet', {
+    // The first attempt asks the gateway whose message has just come over the stream. Later ones try packets.
+    const isAwaited = gap.isAwaited === true && gap.attempts === 1;
+    outbox.sendNow(to, isAwaited ? 'stream' : 'packet', {
       kind: 'want',
+      ...(isAwaited && { isAwaited }),
       by: topology.self.id,
       origin,
       // The newest, where there are very many.

@@ -79,6 +79,8 @@ export interface WantMessage extends OriginRanges {
   readonly by: string;
   /** `Stability.safeS` of the asker. A gateway that has collected tombstones beyond it must not answer with entries. */
   readonly safeStampS: number;
+  /** A request waits for the entries, so they are to come over the stream: packets may not reach the asker. Earlier releases ignore it. */
+  readonly isAwaited?: boolean;
 }
 
 export interface Head {
@@ -265,7 +267,13 @@ export const replicationMessage: Schema<ReplicationMessage> = union<ReplicationM
     ),
   ],
   ack: [33, struct<Omit<AckMessage, 'kind'>>({ by: uint32, tags: list(uint16, tagsMax) })],
-  want: [34, struct<Omit<WantMessage, 'kind'>>({ by: nodeId, origin: originId, ranges, safeStampS: uint32 })],
+  want: [
+    34,
+    extended<Omit<WantMessage, 'kind'>>(
+      { by: nodeId, origin: originId, ranges, safeStampS: uint32 },
+      { isAwaited: flag },
+    ),
+  ],
   heads: [
     35,
     extended<Omit<HeadsMessage, 'kind'>>(

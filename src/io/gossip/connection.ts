@@ -66,6 +66,8 @@ export class Connection {
   usedAtMs: number;
   /** Infinity: no ping waits for its response. */
   pingedAtMs = Infinity;
+  /** When the first message was sent since anything was last received; Infinity for none. */
+  unansweredAtMs = Infinity;
   state: 'greeting' | 'open' | 'closed' = 'greeting';
   readonly #options: ConnectionOptions;
   readonly #events: ConnectionEvents;
@@ -132,6 +134,7 @@ export class Connection {
     this.#send(frame);
     this.#options.counters.counts.messagesOut += frame.length;
     this.usedAtMs = performance.now();
+    this.unansweredAtMs = Math.min(this.unansweredAtMs, this.usedAtMs);
     return frame.length;
   }
 
@@ -186,7 +189,7 @@ export class Connection {
   #take(chunk: Buffer): void {
     if (!this.#accepts) return;
     this.heardAtMs = performance.now();
-    this.pingedAtMs = Infinity;
+    this.pingedAtMs = this.unansweredAtMs = Infinity;
     this.#options.counters.counts.streamBytesIn += chunk.length;
     this.#reader.push(chunk);
     if (!this.#reading) this.#readFrames();

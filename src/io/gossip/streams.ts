@@ -34,6 +34,8 @@ export interface StreamsOptions extends ConnectionOptions {
 const greetingsMax = 256;
 const backoff = { firstMs: 100, ceilingMs: 3000 };
 const sweepMsMax = 1000;
+/** See `#doubt`. Twice this is less than a group's leader waits for its majority. */
+const doubtMs = 200;
 /** Messages wait for others to share their frame until so many bytes are queued. */
 const gatheredBytesMax = 64 * 1024;
 
@@ -226,6 +228,7 @@ export class Streams {
     if (peer.queueAt === peer.queue.length) return;
     const connection = freshest(peer.connections);
     if (connection === undefined) return this.#dial(peer);
+    this.#doubt(peer, connection);
     while (peer.queueAt < peer.queue.length && connection.hasRoom) {
       const taken = connection.write(peer.queue, peer.queueAt);
       for (let i = peer.queueAt; i < peer.queueAt + taken; i++) {
@@ -241,6 +244,19 @@ export class Streams {
     }
   }
 
+  /**
+   * A firewall may block the connections that one side has dialled, and let those of the other side pass. So when messages get no
+   * response, all connections of the peer are pinged, and the one that responds becomes the freshest. If none does and all were
+   * dialled by the peer, this side dials too. Nothing is closed: the peer may only be slow.
+   */
+  #doubt(peer: Peer, used: Connection): void {
+    const nowMs = performance.now();
+    if (nowMs - used.unansweredAtMs < doubtMs) return;
+    for (const connection of peer.connections) connection.ping();
+    const hasDialled = [...peer.connections].some(({ role }) => role === 'initiator');
+    if (!hasDialled && nowMs - used.pingedAtMs >= doubtMs && !this.#closed) this.#dial(peer);
+  }
+
   #dial(peer: Peer): void {
     if (peer.dialling !== undefined || peer.retry !== undefined) return;
     const waitMs = peer.retryAtMs - performance.now();
@@ -252,6 +268,7 @@ export class Streams {
       return;
     }
     if (this.#connections.size >= this.#options.streamsMax) {
+      if (peer.connections.size > 0) return;
       this.#options.counters.dropped('streams-limit');
       return this.#dropQueue(peer, 'streams-limit');
     }
@@ -277,7 +294,7 @@ export class Streams {
       this.#options.counters.counts.connectsFailed++;
       peer.retryAtMs = performance.now() + backoffMs(peer.failures, backoff, Math.random());
       peer.failures++;
-      this.#dropQueue(peer, 'unreachable');
+      if (peer.connections.size === 0) this.#dropQueue(peer, 'unreachable');
     } else if (this.#closed) {
       this.#dropQueue(peer, 'closed');
     } else {

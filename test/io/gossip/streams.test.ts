@@ -116,6 +116,19 @@ describe('streams', () => {
     expect(b.texts()).toEqual(['before', 'after']);
   });
 
+  test('one that the peer has dialled, and that is blocked, gives way to one in the other direction', async () => {
+    const options = { keyring: keyring(), silenceMsMax: 600_000 };
+    const [a, b] = [await station(options), await station(options)];
+    const between = await relay(b.transport.local);
+    a.transport.send(between.at, 'stream', bytesOf('before'));
+    await b.until(() => b.received.length === 1);
+    between.stall();
+    const heartbeats = setInterval(() => b.transport.send(a.transport.local, 'stream', bytesOf('beat')), 50);
+    cleanups.push(() => clearInterval(heartbeats));
+    await a.until(() => a.texts().includes('beat'));
+    expect(b.transport.stats()).toMatchObject({ connects: 1, streamsOpen: 2, dropped: {} });
+  });
+
   test('silent ones that are alive stay open', async () => {
     // A busy machine may take 100 ms for an answer: the stream is closed after 400 ms without one.
     const [a, b] = [await station({ silenceMsMax: 200 }), await station()];
