@@ -166,7 +166,10 @@ export class Group {
     // Rule 10: the message may be for the database that this server had before.
     if (message.group !== server.groupId || message.to !== server.self.id || !server.port.isReady()) return;
     this.#noteSilence(message);
-    if (message.ballot > server.ballot) this.#enterBallot(message.ballot, null);
+    if (message.ballot > server.ballot) {
+      this.#leading?.deposed();
+      this.#enterBallot(message.ballot, null);
+    }
     // Rule 3.
     if (message.ballot === server.ballot) this.#handle(message);
     else if (message.kind !== 'outdated') server.send(message.from, { kind: 'outdated' });

@@ -3,7 +3,15 @@ import type { Held } from './messages.ts';
 import type { Server } from './server.ts';
 import { endOf, hasMajority, isSeated, seatsOf, type Seat, type Seating, type Slot } from './slot.ts';
 import { Spares } from './spares.ts';
-import { heartbeatMs, idleMsMax, majorityMsMax, noticeMs, presentMs, silenceMsMin } from './timing.ts';
+import {
+  heartbeatMs,
+  idleMsMax,
+  leaderlessMsMax,
+  majorityMsMax,
+  noticeMs,
+  presentMs,
+  silenceMsMin,
+} from './timing.ts';
 
 /** What the leader knows of another server, from its answers in this ballot. */
 interface Progress {
@@ -179,15 +187,32 @@ export class Leader {
     for (const other of this.#others.values()) if (other.round === 0) other.heardMs = clock.ms;
     const isFaster = ({ seat, round, diskMs }: Progress): boolean =>
       round > 0 && this.#isPresent(seat.id) && fasterMin * diskMs < waitedMs;
+    // A server that this one does not hear may still reach the others, which refuse it their votes while they get heartbeats.
+    const countsSilent = waitedMs >= leaderlessMsMax * patience.multiplier;
+    const mayBeFaster = (id: string): boolean =>
+      isFaster(must(this.#others.get(id))) || (countsSilent && !this.#isPresent(id));
     const isOutrun =
       waitedMs >= silenceMsMin * patience.multiplier &&
-      hasMajority(this.#slot.seating, (id) => id !== self.id && isFaster(must(this.#others.get(id))));
+      hasMajority(this.#slot.seating, (id) => id !== self.id && mayBeFaster(id));
     const successor = isOutrun ? this.#successors().find(isFaster) : undefined;
     if (successor !== undefined) {
       this.#hasResigned = true;
       this.#handOver(successor);
       for (const { done } of this.#reads.splice(0)) done(false);
     } else if (clock.ms >= this.#nextRoundMs) this.#sendHeartbeats();
+  }
+
+  /**
+   * A later ballot has begun. If this server was silent, it was only slow, and the election was needless. A last heartbeat tells the
+   * others so, and all become more patient: see `Patience`.
+   */
+  deposed(): void {
+    const { clock, patience, presentMs: silentMsMin } = this.#server;
+    const silentMs = clock.realMs - (this.#confirmedAtMs ?? Infinity);
+    if (this.#hasResigned || silentMs < silentMsMin) return;
+    patience.silenceEnded(silentMs);
+    for (const { seat, round, told: chosen } of this.#others.values())
+      this.#server.send(seat, { kind: 'offer', round, chosen, acknowledged: 0, slot: null });
   }
 
   /** Called once, when this server no longer leads. */

@@ -11,7 +11,7 @@ export const presentMs = silenceMsMin - heartbeatMs;
 export const majorityMsMax = 1000;
 /** An idle leader offers an empty batch this often, so that the group's stamp keeps up with the time. */
 export const idleMsMax = 3000;
-/** After this long without a leader, a standby serves default reads alone. */
+/** After this long without a leader, a server reports that it is not ready, and its questions for the head end. */
 export const leaderlessMsMax = 2000;
 
 /** Waits double with each failed election: a vote costs two flushes, so slow disks would otherwise never elect. */

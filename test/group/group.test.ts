@@ -148,6 +148,41 @@ test('a stall of its own loop does not make a leader step down', () => {
   expect([region.leaders, region.at(0).group.ballot]).toEqual([[0], 1]);
 });
 
+/** Stalls whoever leads for 1.3 s, lets the group recover, and returns whether there was an election. */
+function stallLeader(region: Region): boolean {
+  const leader = region.at(must(region.leaders[0]));
+  const { ballot } = leader.group;
+  region.busyUntilMs.set(leader, region.nowMs + 1300);
+  region.pass(4000);
+  return leader.group.ballot > ballot;
+}
+
+function failoverMs(region: Region): number {
+  const old = must(region.leaders[0]);
+  region.isolate(old);
+  return region.until(() => region.leaders.some((index) => index !== old));
+}
+
+test('after needless elections the servers wait for a leader that stalls, and much later fail over in a second again', () => {
+  const region = Region.serving();
+  const elections = Array.from({ length: 14 }, () => stallLeader(region));
+  expect([elections[0], elections.slice(6).includes(true)]).toEqual([true, false]);
+  region.pass(25 * 60_000);
+  expect(failoverMs(region)).toBeLessThan(1200);
+});
+
+test('with a raft_multiplier of 5 a stall of a second causes no election, and a failover takes 3 to 5 s', () => {
+  const region = new Region(3);
+  for (const server of region.servers) {
+    server.multiplier = 5;
+    server.restart();
+  }
+  region.pass(250);
+  expect(stallLeader(region)).toBe(false);
+  const ms = failoverMs(region);
+  expect([ms > 2900, ms < 5100]).toEqual([true, true]);
+});
+
 test('servers with disks so slow that a vote takes longer than the first wait still elect', () => {
   const region = Region.serving();
   region.flushMs = 1500;

@@ -40,6 +40,8 @@ export class ModelServer {
   isReady = true;
   mayLead = true;
   hasLostSlot = false;
+  /** It counts from the next `restart` on. */
+  multiplier = 1;
   /** Writes that wait for a batch. */
   queue: string[] = [];
   #drafted: string[] = [];
@@ -69,7 +71,13 @@ export class ModelServer {
     this.#drafted = [];
     this.#afterFlush = [];
     const options = { id: groupId, self: this.seat, random: this.#random, nowMs: this.nowMs };
-    return (this.group = new Group({ ...options, vote, slot, port: this.#port() }));
+    return (this.group = new Group({
+      ...options,
+      multiplier: this.multiplier,
+      vote,
+      slot,
+      port: this.#port(),
+    }));
   }
 
   /** One transaction of the drive loop. Returns what is left to do when it is on disk. */
