@@ -59,6 +59,19 @@ tests:
               summary: 'The group us tolerates no further failure'
               description: '`grapevine group list` names the missing servers. Start or replace them.'
       - { eval_time: 10m, alertname: GrapevineGroupElections }
+  - name: a clock that is ten minutes behind, as two gateways see it
+    interval: 30s
+    input_series:
+      - { series: 'grapevine_clock_offset_ms{instance="eu:8500", node="us-1"}', values: '-600000x10' }
+      - { series: 'grapevine_clock_offset_ms{instance="us:8500", node="us-1"}', values: '-600000x10' }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: GrapevineClockWrong
+        exp_alerts:
+          - exp_labels: { severity: warning, node: us-1 }
+            exp_annotations:
+              summary: 'The clock of us-1 is wrong by 10m 0s'
+              description: 'The gateways do not use it. Correct it; no restart is needed.'
   - name: a migration that nobody copies for
     interval: 30s
     input_series:

@@ -44,6 +44,13 @@ groups:
         annotations:
           summary: 'Gateways in {{ $labels.region }} are gone'
           description: 'Start them again, or let what will not be back leave: `grapevine force-leave`.'
+      - alert: GrapevineClockWrong
+        expr: max by (node) (abs(grapevine_clock_offset_ms)) / 1000 > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The clock of {{ $labels.node }} is wrong by {{ $value | humanizeDuration }}'
+          description: 'The gateways do not use it. Correct it; no restart is needed.'
       - alert: GrapevineHostsLost
         expr: grapevine_light_agents_mass_failure > 0
         labels: { severity: critical }
