@@ -203,7 +203,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     config: () => config,
     gateway,
     view: store,
-    propose: (command, done) => loop.propose(command, done),
+    propose: fleet.port.propose,
     onCommit: (listener) => loop.onCommit(listener),
     log,
     registrations: {
@@ -320,7 +320,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       sessionTtlMsMin: config.sessionTtlMsMin,
       waits: { defaultMs: config.http.waitMsDefault, maxMs: config.http.waitMsMax },
     },
-    nowMs: Date.now,
+    nowMs: () => fleet.port.nowMs(),
     monoMs,
     newId: randomUUID,
     freshness: (scope) => fleet.port.freshness(scope),

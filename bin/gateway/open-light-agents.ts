@@ -5,6 +5,7 @@ import { systemPorts } from '../../compat/checks/runner-ports.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import type { AskRemote } from '../../compat/dns/remote-catalog.ts';
 import type { FleetPort } from '../../compat/fleet/fleet-port.ts';
+import type { GossipFleet } from '../../compat/fleet/gossip-fleet.ts';
 import { isLive } from '../../compat/fleet/member-status.ts';
 import type { Interceptor } from '../../compat/http/interceptor.ts';
 import type { NameSearch } from '../../compat/light/light-agents-port.ts';
@@ -22,7 +23,7 @@ export interface LightAgentParts {
   readonly view: ReadView;
   readonly replica: Replica;
   readonly loop: DriveLoop;
-  readonly fleet: FleetPort;
+  readonly fleet: GossipFleet;
   readonly agent: BuiltAgent;
   readonly access: AccessControl;
   readonly interceptor: Interceptor;
@@ -64,7 +65,7 @@ export function openLightAgents(parts: LightAgentParts): LightAgents {
     massFailureShare: config.massFailurePercent / 100,
     criticalMsMax: config.join.reconnectMsMax,
     newId: randomUUID,
-    wallMs: Date.now,
+    wallMs: () => fleet.nowMs(),
     ports: systemPorts,
     log,
   });

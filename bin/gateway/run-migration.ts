@@ -98,7 +98,7 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
     datacenter: gateway.datacenter,
     view: replica.view,
     keepBody: parts.keepBody,
-    propose: (command) => new Promise((resolve) => loop.propose(command, resolve)),
+    propose: (command) => new Promise((resolve) => port.propose(command, resolve)),
     onCommit: (listener) => loop.onCommit(listener),
     gateways: () =>
       port

@@ -143,7 +143,7 @@ export function openAcl(parts: AclParts): Acl {
     },
     downPolicy: config.acl.downPolicy,
     keyListPolicy: config.acl.keyListPolicy,
-    nowMs: Date.now,
+    nowMs: () => fleet.nowMs(),
     staleLimit,
     // Another server may already take a token of which this one is about to hear.
     untilComplete: () =>
@@ -213,7 +213,7 @@ export function openAcl(parts: AclParts): Acl {
       const isAdopted = !isOn && defaultPolicy !== config.fleetAcl.defaultPolicy;
       return writeProblem(fleet, isEncrypted) ?? (isAdopted ? adoptionProblem(fleet) : undefined);
     },
-    loginMethods: () => (loginMethods ??= openLoginMethods(store)),
+    loginMethods: () => (loginMethods ??= openLoginMethods(parts)),
     ...resetFile(config),
   };
   const run = async (): Promise<void> => {
@@ -234,7 +234,7 @@ export function openAcl(parts: AclParts): Acl {
   const expire = async (): Promise<void> => {
     const over =
       rootLeaderId(fleet) === gateway.nodeId
-        ? await scheduler.run('looking for expired tokens', tokensOver(store, Date.now()))
+        ? await scheduler.run('looking for expired tokens', tokensOver(store, fleet.nowMs()))
         : [];
     while (over.length > 0 && !stopped.signal.aborted)
       await propose({ kind: 'acl-expire', ids: over.splice(-expiredAtOnce) });
@@ -299,12 +299,16 @@ function catchUpWithHome({ store, home }: AclParts, here: CatchUp): Pick<CatchUp
 }
 
 /** Their code is loaded with the first login: few gateways ever see one. */
-async function openLoginMethods(store: Store): ReturnType<AclPort['loginMethods']> {
+async function openLoginMethods({ store, fleet }: AclParts): ReturnType<AclPort['loginMethods']> {
   const [{ LoginMethods }, { askJson }] = await Promise.all([
     import('./login/login-methods.ts'),
     import('./login/ask-json.ts'),
   ]);
-  return new LoginMethods(askJson, Date.now, (stored) => unseal(store, stored));
+  return new LoginMethods(
+    askJson,
+    () => fleet.nowMs(),
+    (stored) => unseal(store, stored),
+  );
 }
 
 /** Whether the fleet's own ACLs are in force, rather than those of a source that it is moved away from. */

@@ -16,7 +16,6 @@ import { LocalAgent, type LocalAgentOptions } from './local-agent.ts';
 import { MembershipCatalog } from './membership-catalog.ts';
 import type { MetricSink } from './metric-sink.ts';
 import { Metrics } from './metrics.ts';
-import { withOwnerNames } from './owner-names.ts';
 import { OwnCoordinate } from './own-coordinate.ts';
 import { processMetrics } from './process-metrics.ts';
 import type { AgentPort, ControlPort, LogPort } from './agent-port.ts';
@@ -85,7 +84,7 @@ export function buildAgent(options: BuildAgentOptions): BuiltAgent {
     sink: metricSink,
   });
   addRuntimeGauges(metrics);
-  const timed = timedWrites(metrics, () => performance.now(), withOwnerNames(fleet, propose));
+  const timed = timedWrites(metrics, () => performance.now(), propose);
   const blocked = {
     service: metrics.counter('acl.blocked.service.registration'),
     check: metrics.counter('acl.blocked.check.registration'),

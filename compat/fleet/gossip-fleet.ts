@@ -4,7 +4,7 @@ import type { CallService } from '../../src/node/requests/rpc-messages.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import { isLive, type Member } from '../../src/swim/member.ts';
 import type { CallResult } from '../../src/node/requests/calls.ts';
-import type { Command, Propose } from '../../src/state/command.ts';
+import type { Command, CommandOutcome, Propose } from '../../src/state/command.ts';
 import type { Coordinate } from '../../src/state/catalog/coordinates.ts';
 import { externalNodes, zoneOfKey } from '../../src/state/zones/zones.ts';
 import type { Swim } from '../../src/swim/swim.ts';
@@ -13,7 +13,7 @@ import type { ReadScope } from '../wire/read-scope.ts';
 import { notOwnedText } from '../wire/refusal-reply.ts';
 import { dropConflicts, replayConflicts, type ConflictContext } from './conflict-replay.ts';
 import type { UserEvent } from '../events/user-event.ts';
-import { LeaderCatchUp } from './leader-catch-up.ts';
+import { LeaderCatchUp, stalledText, type LeadersWord } from './leader-catch-up.ts';
 import type { PeerServices } from './peer-services.ts';
 import { packEvent } from './peer-services.ts';
 import { runKeyringOperation, type KeyringPeers } from './keyring-operations.ts';
@@ -127,6 +127,11 @@ export class GossipFleet implements FleetPort {
     return machine.clock.read(now());
   }
 
+  /** The fleet's time, in milliseconds since the epoch: a wrong clock of this gateway does not show in it. */
+  nowMs(): number {
+    return Math.floor(this.now().wallUs / 1000);
+  }
+
   /** Whether this server may have missed that a group has gone on without it. */
   #isOutOfTouch(ownerId: string): boolean {
     const { machine, loop, now } = this.#options;
@@ -166,7 +171,7 @@ export class GossipFleet implements FleetPort {
 
   get unfit(): string {
     const { machine, loop } = this.#options;
-    if (loop.isStalled) return 'the disk of this gateway has stalled';
+    if (loop.isStalled) return stalledText;
     const group = machine.groups.leaderlessGroup();
     return group === undefined ? '' : `this server hears no leader of its group ${group}`;
   }
@@ -219,7 +224,7 @@ export class GossipFleet implements FleetPort {
   asCatalogLeader(): Propose | undefined {
     const { machine, loop } = this.#options;
     const leadership = machine.groups.leadership(this.#catalogOwnerId);
-    return leadership && ((command, done) => loop.proposeAs(leadership, command, done));
+    return leadership && ((command, done) => loop.proposeAs(leadership, command, this.#naming(done)));
   }
 
   get #catalogOwnerId(): string {
@@ -252,7 +257,7 @@ export class GossipFleet implements FleetPort {
   }
 
   /** See `LeaderCatchUp.of`. */
-  catchUp(scopes: readonly ReadScope[]): Promise<boolean> | undefined {
+  catchUp(scopes: readonly ReadScope[]): Promise<LeadersWord> | undefined {
     return this.#leaderCatchUp.of(scopes);
   }
 
@@ -322,20 +327,29 @@ export class GossipFleet implements FleetPort {
   }
 
   get #conflictOrders(): ConflictContext {
-    const { machine, loop } = this.#options;
-    return { view: machine.replica.view, propose: (command, done) => loop.propose(command, done) };
+    return { view: this.#options.machine.replica.view, propose: this.propose };
+  }
+
+  /** As `DriveLoop.propose`. A refusal has the name of the gateway or group that owns the zone, if that is known, in place of its id. */
+  readonly propose: Propose = (command, done) => this.#options.loop.propose(command, this.#naming(done));
+
+  #naming(done: (outcome: CommandOutcome) => void): (outcome: CommandOutcome) => void {
+    return (outcome) =>
+      done(
+        outcome.kind === 'not-owned'
+          ? { ...outcome, owner: nodeNameOf(this.#options.machine, outcome.owner) }
+          : outcome,
+      );
   }
 
   #order(command: Command): Promise<FleetOutcome> {
     return new Promise((resolve) => {
-      this.#options.loop.propose(command, (outcome) => {
+      this.propose(command, (outcome) => {
         switch (outcome.kind) {
           case 'refused':
             return resolve(outcome);
-          case 'not-owned': {
-            const owner = nodeNameOf(this.#options.machine, outcome.owner);
-            return resolve({ kind: 'refused', status: 500, message: notOwnedText({ ...outcome, owner }) });
-          }
+          case 'not-owned':
+            return resolve({ kind: 'refused', status: 500, message: notOwnedText(outcome) });
           default:
             return resolve({ kind: 'done' });
         }

@@ -1,6 +1,8 @@
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
+import { noLeaderText } from '../../src/node/groups/group-leader.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
+import type { Unconfirmed } from './fleet-port.ts';
 import { isOfEveryGateway, zonesInScope } from './zones-in-scope.ts';
 
 /** The questions to one group's leader. One is under way at a time, and reads that come meanwhile share the next one. */
@@ -11,16 +13,33 @@ interface Questions {
   giveUp?: () => void;
 }
 
+/** True: leaders have vouched for all of a read. False: it is served from this server's copy, which may be old. Else it is refused. */
+export type LeadersWord = boolean | Unconfirmed;
+
+export const stalledText = 'the disk of this gateway has stalled';
+
+/** The pause before a question that no leader has answered is repeated. */
+const againMs = 100;
+
 /**
  * Lets a standby of a group serve default reads as its leader would, so that behind a load balancer any server will do. It asks
  * the leader how far the group's log goes, and waits until that is here. A leader that has not heard from a majority for a moment
- * asks too, since it may have been replaced. Nobody waits for a disk that has stalled.
+ * asks too, since it may have been replaced.
+ *
+ * If no leader answers, or this server's disk has stalled, the group may be taking writes without this server:
+ *
+ * - While most of its servers count as alive, a read of keys or sessions waits as a write does, and is then refused.
+ * - Once most count as failed, reads are served from this copy. A server that is cut off from all gateways cannot be told from
+ *   that, but it has by then reported for seconds that it is not ready.
+ * - A read of the catalog is always served. Every gateway writes a part of it, so no leader could vouch for all of it.
  */
 export class LeaderCatchUp {
   readonly #machine: GatewayMachine;
   readonly #loop: DriveLoop;
   readonly #nowMs: () => number;
   readonly #questions = new Map<string, Questions>();
+  /** Shared by all reads that wait to ask again. */
+  #pause: Promise<void> | undefined;
 
   constructor(machine: GatewayMachine, loop: DriveLoop, nowMs: () => number) {
     this.#machine = machine;
@@ -29,19 +48,40 @@ export class LeaderCatchUp {
     loop.onStall(() => this.#questions.forEach(({ giveUp }) => giveUp?.()));
   }
 
-  /** Undefined: there is nothing to wait for. Resolves with whether leaders have vouched for all that the scopes cover. */
-  of(scopes: readonly ReadScope[]): Promise<boolean> | undefined {
+  /** Undefined: there is nothing to wait for. */
+  of(scopes: readonly ReadScope[]): Promise<LeadersWord> | undefined {
     const { groups, replica } = this.#machine;
     const followed = groups.followed(this.#nowMs());
     if (followed.length === 0) return undefined;
-    const owners = scopes.flatMap((scope) =>
-      zonesInScope(replica.zones, scope).map(({ ownerId }) => ownerId),
-    );
+    const zones = scopes.flatMap((scope) => zonesInScope(replica.zones, scope));
+    const owners = zones.map(({ ownerId }) => ownerId);
     const hasSessions = scopes.some(({ kind }) => kind === 'sessions');
     const asked = followed.filter((id) => hasSessions || owners.includes(id));
     if (asked.length === 0) return undefined;
     const isAll = !scopes.some(isOfEveryGateway) && owners.every((id) => asked.includes(id));
-    return Promise.all(asked.map((id) => this.#ask(id))).then((all) => isAll && !all.includes(false));
+    const isCatalog = scopes.every(({ kind }) => kind === 'catalog');
+    const words = asked.map((id) =>
+      isCatalog ? this.#ask(id) : this.#insist(id, zones.find(({ ownerId }) => ownerId === id)?.prefix ?? ''),
+    );
+    return Promise.all(words).then(
+      (all) => all.find((word) => typeof word !== 'boolean') ?? (isAll && !all.includes(false)),
+    );
+  }
+
+  async #insist(groupId: string, zone: string): Promise<LeadersWord> {
+    const machine = this.#machine;
+    const dueMs = this.#nowMs() + machine.holdMs;
+    // oxlint-disable-next-line no-await-in-loop -- one question after the other
+    while (!(await this.#ask(groupId))) {
+      if (!machine.groups.hasMajority(groupId)) return false;
+      if (this.#nowMs() >= dueMs) {
+        const reason = this.#loop.isStalled ? stalledText : noLeaderText;
+        return { kind: 'unconfirmed', zone, owner: machine.ownerName(groupId) ?? groupId, reason };
+      }
+      // oxlint-disable-next-line no-await-in-loop -- as above
+      await (this.#pause ??= this.#loop.sleep(againMs).then(() => (this.#pause = undefined)));
+    }
+    return true;
   }
 
   #ask(groupId: string): Promise<boolean> {

@@ -74,7 +74,8 @@ export function placeZones(fleet: RunningFleet, rules: readonly ZoneRule[], log:
       busy = false;
       if (outcome.kind === 'refused' || outcome.kind === 'not-owned') return;
       if (command.kind === 'group-create') log.info({ group: command.group.name }, 'group created by rule');
-      else log.info({ prefix: command.prefix, to: command.toNodeId }, 'zone placed by rule');
+      else
+        log.info({ prefix: command.prefix, to: machine.ownerName(command.toNodeId) }, 'zone placed by rule');
       look();
     });
   };

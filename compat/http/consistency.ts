@@ -1,4 +1,5 @@
 import type { Confirmation, Freshness, Unconfirmed } from '../fleet/fleet-port.ts';
+import type { LeadersWord } from '../fleet/leader-catch-up.ts';
 import type { Read } from '../wire/http.ts';
 import { backendHeader, unansweredHeaders } from '../wire/query-meta.ts';
 import type { ReadOptions } from '../wire/read-options.ts';
@@ -13,7 +14,7 @@ export interface FreshnessPort {
   /** Resolves when this replica has all that the owners had. Left out: this gateway owns everything. */
   readonly confirm?: (scope: ReadScope) => Promise<Confirmation>;
   /** See `LeaderCatchUp.of`. Left out: this gateway is no standby of a group. */
-  readonly catchUp?: (scopes: readonly ReadScope[]) => Promise<boolean> | undefined;
+  readonly catchUp?: (scopes: readonly ReadScope[]) => Promise<LeadersWord> | undefined;
 }
 
 /** Where an answer came from. */
@@ -50,7 +51,7 @@ export function leadersWord(
   { catchUp }: FreshnessPort,
   scopes: readonly ReadScope[],
   options: ReadOptions | undefined,
-): Promise<boolean> | undefined {
+): Promise<LeadersWord> | undefined {
   return options?.consistency === 'default' && !options.cached ? catchUp?.(scopes) : undefined;
 }
 

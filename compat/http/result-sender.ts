@@ -4,6 +4,7 @@ import type { Propose } from '../../src/state/command.ts';
 import type { AccessControl } from '../acl/access-control.ts';
 import type { DefaultPolicy } from '../acl/authorizer.ts';
 import type { Unconfirmed } from '../fleet/fleet-port.ts';
+import type { LeadersWord } from '../fleet/leader-catch-up.ts';
 import { waitMsMax } from '../watch/index-trust.ts';
 import { endsWait, type LiveQueries, type SharedAnswer } from '../watch/live-queries.ts';
 import type { Waiter } from '../watch/memo.ts';
@@ -93,7 +94,8 @@ export class ResultSender {
         return this.reply(exchange, result);
       case 'write': {
         const word = result.scopes && leadersWord(this.#options, result.scopes, options);
-        if (word !== undefined) return this.#after(exchange, word, () => this.#write(exchange, result));
+        if (word !== undefined)
+          return this.#afterWord(exchange, word, [], () => this.#write(exchange, result));
         const scopes = scopesToConfirm(this.#options, result.scopes ?? noScopes, options);
         return this.#afterConfirmation(exchange, scopes, [], () => this.#write(exchange, result));
       }
@@ -164,12 +166,24 @@ export class ResultSender {
   ): void {
     const { confirm } = this.#options;
     if (scopes.length === 0 || confirm === undefined) return work();
-    const answer = (problem: Unconfirmed | undefined): void => {
-      if (problem === undefined) return work();
-      const refusal = failure(500, notOwnedText({ ...problem, kind: 'not-owned' }));
-      return this.reply(exchange, refusal, failureHeaders);
-    };
-    return this.#after(exchange, confirmAll(confirm, scopes), answer);
+    return this.#after(exchange, confirmAll(confirm, scopes), (problem) =>
+      problem === undefined ? work() : this.#refuse(exchange, problem, failureHeaders),
+    );
+  }
+
+  #afterWord(
+    exchange: Exchange,
+    word: Promise<LeadersWord>,
+    failureHeaders: FlatHeaders,
+    work: (isCurrent: boolean) => void,
+  ): void {
+    this.#after(exchange, word, (said) =>
+      typeof said === 'boolean' ? work(said) : this.#refuse(exchange, said, failureHeaders),
+    );
+  }
+
+  #refuse(exchange: Exchange, problem: Unconfirmed, headers: FlatHeaders): void {
+    this.reply(exchange, failure(500, notOwnedText({ ...problem, kind: 'not-owned' })), headers);
   }
 
   /** Goes on with a request once a promise has resolved, unless the client has left. */
@@ -207,7 +221,7 @@ export class ResultSender {
     if (!mayAskOwners(options)) {
       const word = leadersWord(this.#options, readScopes(read), options);
       if (word === undefined) return this.#readHere(exchange, read, options, afterWait);
-      return this.#after(exchange, word, (isCurrent) =>
+      return this.#afterWord(exchange, word, failedHeaders(read), (isCurrent) =>
         this.#readHere(exchange, read, options, afterWait, isCurrent),
       );
     }

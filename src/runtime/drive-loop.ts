@@ -155,6 +155,11 @@ export class DriveLoop {
     this.#stallListeners.add(listener);
   }
 
+  /** Resolves after so many milliseconds, also while the disk has stalled. */
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => void this.#timers.after(ms, resolve));
+  }
+
   /** Resolves when the store shows all that the machine knows now. */
   flushed(): Promise<void> {
     return new Promise((resolve) =>

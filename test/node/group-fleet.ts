@@ -1,5 +1,5 @@
 import { must } from '../../src/kernel/assert.ts';
-import { planGroup } from '../../src/node/groups/group-forming.ts';
+import { defaultGroupSettings, planGroup, type GroupSettings } from '../../src/node/groups/group-forming.ts';
 import type { ConfirmScope } from '../../src/node/machine-port.ts';
 import type { Confirmation } from '../../src/node/requests/confirmation.ts';
 import { getKv, kvEntry } from '../../src/state/kv/kv.ts';
@@ -17,8 +17,9 @@ export class GroupFleet {
     this.quiet = quiet;
   }
 
-  static async start(gateways = 4, seed = '1'): Promise<GroupFleet> {
-    const quiet = await QuietFleet.start(gateways, 1, seed);
+  static async start(gateways = 4, seed = '1', settings?: Partial<GroupSettings>): Promise<GroupFleet> {
+    const groups = { ...defaultGroupSettings, ...settings };
+    const quiet = await QuietFleet.start(gateways, 1, seed, { groups });
     const fleet = new GroupFleet(quiet);
     const first = quiet.at(0);
     const { swim, replica } = first.process.machine;

@@ -124,12 +124,14 @@ test('a restore goes in parts at the leader, and says that it must be repeated a
   });
   await fleet.elected(leader);
   await quiet.pass(100);
+  const isHalfRestored = (): unknown => fleet.leader.process.machine.groups.status()[0]?.isHalfRestored;
+  expect(isHalfRestored()).toBe(true);
   const before = countAt(fleet.leader);
   expect(await quiet.do(fleet.leader, restore(fleet.leader))).toMatchObject({
     kind: 'restored',
     written: keys - before,
   });
-  expect([before < keys, countAt(fleet.leader)]).toEqual([true, keys]);
+  expect([before < keys, countAt(fleet.leader), isHalfRestored()]).toEqual([true, keys, false]);
 });
 
 test('a restore with a key that no standby could take is refused, and the group goes on', async () => {

@@ -91,6 +91,19 @@ describe('a session of a group', () => {
     expect(quiet.fleet.up.map((gateway) => holder(gateway, 'lock'))).toEqual([id, id, id]);
   });
 
+  test('is renewed at once, under the same leader, while writes wait for slow disks at all servers', async () => {
+    await start();
+    await create(fleet.leader);
+    await quiet.pass(100);
+    const { leader, standbys } = fleet;
+    for (const server of [leader, ...standbys]) quiet.fleet.slowDown(server, 1e6, 60_000);
+    for (const server of [leader, ...standbys]) void quiet.send(server, put(server.name, 'v'));
+    await quiet.pass(1500);
+    const beganMs = quiet.fleet.nowMs;
+    expect(await Promise.all([leader, ...standbys].map(renew))).toEqual([true, true, true]);
+    expect([quiet.fleet.nowMs - beganMs < 300, fleet.leader.name]).toEqual([true, leader.name]);
+  });
+
   test('gets its whole time from a new leader, and then expires', async () => {
     await start();
     await create(outsider, { behavior: 'delete' });

@@ -81,14 +81,65 @@ describe('a group', () => {
     expect(leader.process.port.catchUp(scopes)).toBeUndefined();
   });
 
-  it('lets a standby without a leader serve default reads alone, and say so', async () => {
+  it('lets a standby serve default reads alone once most servers have failed, and say so', async () => {
     const fleet = await GroupFleet.start(3);
     const { quiet, leader, standbys } = fleet;
     const { port } = must(standbys[0]).process;
     for (const server of [leader, must(standbys[1])]) server.crash('killed');
     const scope = { kind: 'key', key: 'k' } as const;
+    await quiet.pass(2000);
     expect(await quiet.result(port.catchUp([scope]))).toBe(false);
     expect(port.freshness(scope).knownLeader).toBe(false);
+  });
+
+  it.each([
+    ['is cut from its peers', 'leader'],
+    ['has a hung disk', 'disk'],
+  ])(
+    'refuses default reads of keys and sessions at a server that %s, and serves the catalog',
+    async (_, cause) => {
+      const fleet = await GroupFleet.start(4);
+      const { quiet, leader, standbys } = fleet;
+      if (cause === 'disk') quiet.fleet.slowDown(leader, 1e6, 60_000);
+      else quiet.cut(leader, ...standbys);
+      void quiet.send(leader, put('other', 'v'));
+      await fleet.elected(leader);
+      const { port } = leader.process;
+      const words = [{ kind: 'key', key: 'k' }, { kind: 'sessions' }, { kind: 'catalog' }] as const;
+      const refusal = {
+        kind: 'unconfirmed',
+        zone: '',
+        owner: 'group main',
+        reason: expect.stringContaining(cause),
+      };
+      const asked = Promise.all(words.map((scope) => must(port.catchUp([scope]))));
+      expect(await quiet.result(asked)).toEqual([refusal, refusal, false]);
+    },
+  );
+
+  it('holds a default read through seconds without a leader, and then has the newest write', async () => {
+    const { quiet, leader, standbys } = await GroupFleet.start(4);
+    const standby = must(standbys[0]);
+    standby.pausedUntilMs = quiet.fleet.nowMs + 100;
+    await quiet.do(leader, put('k', 'new'));
+    for (const other of [leader, must(standbys[1])]) other.pausedUntilMs = quiet.fleet.nowMs + 3500;
+    const read = standby.process.port.catchUp([{ kind: 'key', key: 'k' }]);
+    expect([await quiet.result(read), textAt(standby, 'k')]).toEqual([true, 'new']);
+  });
+
+  it('is named in the refusal of a write, as is a gateway', async () => {
+    const { quiet, leader, standbys } = await GroupFleet.start(5);
+    const [asked, other] = [quiet.at(3), quiet.at(4)];
+    await quiet.do(leader, { kind: 'zone-delegate', prefix: 'far/', toNodeId: other.nodeId });
+    await quiet.pass(500);
+    for (const each of [leader, ...standbys, other]) each.crash('killed');
+    const refusals = ['k', 'far/k'].map(
+      (key) => new Promise((resolve) => asked.process.port.propose(put(key, 'v'), resolve)),
+    );
+    expect(await quiet.result(Promise.all(refusals))).toMatchObject([
+      { owner: 'group main' },
+      { owner: 'g4' },
+    ]);
   });
 
   it.each(['the group', 'a server of the group', 'a gateway outside the group'] as const)(

@@ -3,11 +3,11 @@ import { must } from '../../src/kernel/assert.ts';
 import { noteLostRows } from '../../src/node/startup/damage.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { epochUs } from '../sim/lib/clock.ts';
-import { GroupFleet, groupId, textAt } from './group-fleet.ts';
+import { GroupFleet, textAt } from './group-fleet.ts';
 import { put } from './machine.ts';
 
 test.each([-2, 2])(
-  "a leader's clock that is wrong by %i days gets into no index, and is named",
+  "a leader's clock that is wrong by %i days gets into no index and no expiry, and is named",
   async (days) => {
     const { quiet, leader, standbys } = await GroupFleet.start(3);
     const standby = must(standbys[0]);
@@ -16,6 +16,8 @@ test.each([-2, 2])(
     expect(await quiet.do(standby, put('k', 'v'))).toMatchObject({ applied: true });
     const offsetUs = must(standby.store.get(Kind.kv, 'k')).modifyIndex - epochUs - quiet.fleet.nowMs * 1000;
     expect(Math.abs(offsetUs)).toBeLessThan(1e6);
+    // By this time tokens expire.
+    expect(Math.abs(leader.process.port.nowMs() - epochUs / 1000 - quiet.fleet.nowMs)).toBeLessThan(1000);
     expect(standby.process.port.wrongClocks().map(({ name }) => name)).toEqual([leader.name]);
   },
 );
@@ -27,6 +29,16 @@ test('a leader whose disk hangs makes way within two seconds, and no longer call
   void quiet.send(leader, put('k', 'v'));
   expect(await fleet.elected(leader)).toBeLessThan(2000);
   expect(leader.process.port.freshness({ kind: 'key', key: 'k' }).knownLeader).toBe(false);
+});
+
+test('a leader whose disk hangs makes way although it hears only one of its standbys', async () => {
+  const fleet = await GroupFleet.start(3);
+  const { quiet, leader, standbys } = fleet;
+  quiet.cut(leader, must(standbys[0]));
+  await quiet.pass(1000);
+  quiet.fleet.slowDown(leader, 1e6, 60_000);
+  void quiet.send(leader, put('k', 'v'));
+  expect(await fleet.elected(leader)).toBeLessThan(4000);
 });
 
 test('a server that has lost a row is incomplete until it has the row from a peer', async () => {
@@ -54,10 +66,47 @@ test('a spare replaces a failed server, and the group grows and shrinks by comma
   await quiet.until(() => leader.process.machine.swim.memberById(dead.nodeId)?.state === 'left', 40_000);
   expect([fleet.servers.length, fleet.servers.includes(dead.name)]).toEqual([3, false]);
   for (const size of [5, 3]) {
-    await quiet.do(must(fleet.standbys[0]), { kind: 'group-resize', id: groupId, size });
+    expect(await quiet.result(must(fleet.standbys[0]).process.port.groups.resize('main', size))).toEqual({
+      kind: 'done',
+    });
     await quiet.pass(2000);
     expect(fleet.servers).toHaveLength(size);
   }
+});
+
+test('a resize to another size than 3 or 5, beyond the servers of the region, or of an unknown group is refused', async () => {
+  const { leader } = await GroupFleet.start(4);
+  const { groups } = leader.process.port;
+  const outcomes = await Promise.all([
+    groups.resize('main', 4),
+    groups.resize('main', 5),
+    groups.resize('other', 3),
+  ]);
+  expect(outcomes).toMatchObject([{ status: 400 }, { status: 409 }, { status: 404 }]);
+});
+
+test.each([
+  ['with cleanup_dead_servers = false', { replacesFailed: false }, [true, true]],
+  ['until a spare has responded for server_stabilization_time', { stableMs: 30_000 }, [true, false]],
+])('a failed server keeps its seat %s', async (_, settings, seated) => {
+  const fleet = await GroupFleet.start(4, '1', settings);
+  const dead = must(fleet.standbys[0]);
+  dead.crash('for ever');
+  const isSeatedAfter = (ms: number): Promise<boolean> =>
+    fleet.quiet.pass(ms).then(() => fleet.servers.includes(dead.name));
+  expect([await isSeatedAfter(28_000), await isSeatedAfter(7000)]).toEqual(seated);
+});
+
+test('a failed server that owns a zone alone loses its seat, and stays a member', async () => {
+  const fleet = await GroupFleet.start(4);
+  const { quiet, leader } = fleet;
+  const dead = must(fleet.standbys[0]);
+  await quiet.do(leader, { kind: 'zone-delegate', prefix: 'own/', toNodeId: dead.nodeId });
+  await quiet.pass(500);
+  dead.crash('for ever');
+  await quiet.until(() => !fleet.servers.includes(dead.name), 40_000);
+  await quiet.pass(2000);
+  expect(leader.process.machine.swim.memberById(dead.nodeId)?.state).toBe('failed');
 });
 
 test('after a power cut a server serves nothing until it has again the write that it had shown', async () => {
@@ -84,4 +133,16 @@ test('the locks of a session with large values are released in small batches', a
   await quiet.pass(200);
   expect(quiet.fleet.up.flatMap(({ store }) => store.keysByIndex(Kind.kv, id))).toEqual([]);
   expect(new Set(keys.map((key) => leader.store.get(Kind.kv, key)?.stamp)).size).toBe(4);
+});
+
+test("a leader that gets no packets takes a standby's write that follows one in the standby's own log", async () => {
+  const { quiet, standbys } = await GroupFleet.start(3);
+  const standby = must(standbys[0]);
+  await quiet.do(standby, { kind: 'zone-delegate', prefix: 'own/', toNodeId: standby.nodeId });
+  await quiet.pass(500);
+  for (const each of standbys) quiet.fleet.network.withoutPackets.add(each);
+  await quiet.do(standby, put('own/k', 'v'));
+  const write = quiet.send(standby, put('k', 'v'));
+  await quiet.until(() => textAt(standby, 'k') === 'v', 200);
+  expect(await quiet.result(write)).toMatchObject({ applied: true });
 });

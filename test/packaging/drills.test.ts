@@ -6,9 +6,9 @@ const msMax = 480_000;
 
 describeAsRoot('the drills', () => {
   test(
-    'with the leader killed, no write is lost, no lock doubled, and nobody has to act',
+    'with the leader killed or cut from its peers, no write is lost, no lock doubled, and nobody has to act',
     async () => {
-      const names = ['leader-killed'];
+      const names = ['leader-killed', 'leader-cut-from-peers'];
       const args = ['--import=tsx', 'bench/drills/run.ts', '--only=grapevine', ...names];
       const { code, stdout, stderr } = await runCommand(process.execPath, args, { cwd: projectRoot() });
       expect({ code, said: code === 0 ? '' : stdout + stderr }).toEqual({ code: 0, said: '' });

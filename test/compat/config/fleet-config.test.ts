@@ -190,3 +190,13 @@ describe('joining other gateways', () => {
     expect((await loadJson({ grapevine: { region: 'eu-1' } })).region).toBe('eu-1');
   });
 });
+
+test("raft_multiplier and autopilot's settings reach the group", async () => {
+  const autopilot = { cleanup_dead_servers: false, server_stabilization_time: '30s' };
+  expect((await loadJson({})).groups).toEqual({ multiplier: 1, replacesFailed: true, stableMs: 10_000 });
+  expect((await loadJson({ performance: { raft_multiplier: 5 }, autopilot })).groups).toEqual({
+    multiplier: 5,
+    replacesFailed: false,
+    stableMs: 30_000,
+  });
+});

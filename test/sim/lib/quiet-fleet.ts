@@ -1,6 +1,7 @@
 import { SessionRenewals } from '../../../compat/fleet/session-renewals.ts';
 import { sessionTtlMs } from '../../../compat/routes/session/decode.ts';
 import { must } from '../../../src/kernel/assert.ts';
+import type { MachineOptions } from '../../../src/node/machine-port.ts';
 import type { Command, CommandOutcome } from '../../../src/state/command.ts';
 import { SessionTimers } from '../../../src/state/sessions/timers.ts';
 import { Fleet } from './fleet.ts';
@@ -13,19 +14,24 @@ import { afterPromises } from './run-seed.ts';
 export class QuietFleet {
   readonly fleet: Fleet;
 
-  constructor(seed: string, regions: number) {
+  constructor(seed: string, regions: number, options: Partial<MachineOptions> = {}) {
     const rng = new Rng(seed);
     const drawn = planOf(seed, rng.split('plan'), { faults: ['restore-backup'] });
     this.fleet = new Fleet({
       rng,
       plan: { ...drawn, regions, clientsPerGateway: 0, skewMs: 0, flushMs: 0.5 },
-      mutation: { name: 'with TTLs', options: (options) => ({ ...options, ttlMsOf: sessionTtlMs }) },
+      mutation: { name: 'with TTLs', options: (given) => ({ ...given, ttlMsOf: sessionTtlMs, ...options }) },
     });
   }
 
   /** Starts so many gateways, and lets them meet. */
-  static async start(count: number, regions: number, seed = '1'): Promise<QuietFleet> {
-    const quiet = new QuietFleet(seed, regions);
+  static async start(
+    count: number,
+    regions: number,
+    seed = '1',
+    options?: Partial<MachineOptions>,
+  ): Promise<QuietFleet> {
+    const quiet = new QuietFleet(seed, regions, options);
     for (let i = 0; i < count; i++) quiet.fleet.addGateway();
     await quiet.pass(4000);
     return quiet;

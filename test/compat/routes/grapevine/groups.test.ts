@@ -71,10 +71,17 @@ describe('grapevine status', () => {
     [{ tolerates: 0 }, ['c'], 'the group eu tolerates 0 more failures: start c'],
     [{ tolerates: -1, leaderId: undefined }, ['b', 'c'], 'the group eu has no majority: start b, c'],
     [{ leaderId: undefined }, [], 'the group eu has no leader'],
+    [{ isHalfRestored: true }, [], 'a restore in the group eu was cut short'],
     [{ size: 5 }, [], 'the group eu has 3 of 5 servers'],
   ])('asks for attention to a group with %j', async (over, failed, line) => {
     withGroup(over, failed);
     expect(await status()).toEqual({ attention: true, text: expect.stringContaining(`! ${line}`) });
+  });
+
+  test('names a gateway whose clock is wrong, and its offset', async () => {
+    Object.assign(fleet, { wrongClocks: () => [{ name: 'c', offsetMs: -600_000 }] });
+    const text = expect.stringContaining('! the clock of c is 600 s behind the majority');
+    expect(await status()).toEqual({ attention: true, text });
   });
 
   test('warns about round trips above 10 ms in a group', async () => {
