@@ -112,6 +112,7 @@ export class WriteScope {
   readonly stamp: Stamp;
   readonly index: GatewayIndex;
   readonly #keyIndex: GatewayIndex;
+  readonly #freshIndex: GatewayIndex;
   /** The highest index that a written row got; 0 before the first one. */
   highestGiven = 0;
   /** The wall clock, milliseconds: for times that people read. */
@@ -123,10 +124,9 @@ export class WriteScope {
     this.#context = context;
     const { highest, clock = highest, keysAbove = highest, lane = 0, now, mergedStamp } = context;
     this.stamp = (mergedStamp ?? nextStamp(Math.max(highest, clock), now.wallUs)) as Stamp;
+    this.#freshIndex = freshIndex(Math.max(highest, this.stamp), now.wallUs, lane);
     const indexAbove = (shown: number): GatewayIndex =>
-      (this.stamp > shown
-        ? this.stamp
-        : freshIndex(Math.max(highest, this.stamp), now.wallUs, lane)) as GatewayIndex;
+      this.stamp > shown ? (this.stamp as number as GatewayIndex) : this.#freshIndex;
     this.index = indexAbove(highest);
     this.#keyIndex = indexAbove(keysAbove);
     this.nowMs = Math.floor(now.wallUs / 1000);
@@ -404,6 +404,14 @@ export class WriteScope {
     });
   }
 
+  /**
+   * A key that this gateway copies from Consul keeps Consul's index as its stamp, and gets a fresh index. The scope's stamp would
+   * look like an index that holds at every gateway, and another server could give the same one to the key's next version.
+   */
+  #indexOfKey({ stamp }: Version, dot: LogEntryRef | undefined): GatewayIndex {
+    return dot === undefined && stamp !== this.stamp ? this.#freshIndex : this.#keyIndex;
+  }
+
   #store(
     kind: Kind,
     key: string,
@@ -417,7 +425,7 @@ export class WriteScope {
     const replicated = dot === undefined && isReplicated(kind);
     const { born, of: earlier } = life;
     const sameLife = earlier !== undefined && earlier.value !== null && earlier.born === born;
-    const index = kind === Kind.kv ? this.#keyIndex : this.index;
+    const index = kind === Kind.kv ? this.#indexOfKey(version, dot) : this.index;
     this.highestGiven = Math.max(this.highestGiven, index);
     let row: Row = {
       kind,

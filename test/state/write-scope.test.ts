@@ -103,15 +103,15 @@ describe('a write scope', () => {
     expect(store.get(Kind.kv, 'a')).toMatchObject({ value: null, ix: 's1' });
   });
 
-  test('stores the version of another writer under an index of this gateway, if it is higher', () => {
+  test('stores the version of another writer under a fresh index of this gateway, if it is higher', () => {
     const store = new MemoryStore();
     const version = { term: 0, timeline: 1, stamp: 7 };
     store.transact(() => scopeOn(store).putVersion(Kind.kv, 'a', version, bytes, null, 5));
     expect(store.get(Kind.kv, 'a')).toMatchObject({
       ...version,
       born: 5,
-      modifyIndex: 102,
-      createIndex: 102,
+      modifyIndex: 121,
+      createIndex: 121,
     });
     store.transact(() => {
       const scope = scopeOn(store, 200);
@@ -120,11 +120,11 @@ describe('a write scope', () => {
       );
       scope.putVersion(Kind.kv, 'a', { ...version, stamp: 8 }, new Uint8Array([2]), null, 5);
     });
-    expect(store.get(Kind.kv, 'a')).toMatchObject({ stamp: 8, createIndex: 102, modifyIndex: 202 });
+    expect(store.get(Kind.kv, 'a')).toMatchObject({ stamp: 8, createIndex: 121, modifyIndex: 221 });
     // Born anew at the source: another life of the key, so another CreateIndex.
     store.transact(() =>
       scopeOn(store, 300).putVersion(Kind.kv, 'a', { ...version, stamp: 12 }, new Uint8Array([2]), null, 11),
     );
-    expect(store.get(Kind.kv, 'a')).toMatchObject({ createIndex: 302, modifyIndex: 302 });
+    expect(store.get(Kind.kv, 'a')).toMatchObject({ createIndex: 321, modifyIndex: 321 });
   });
 });

@@ -132,6 +132,7 @@ export class ReplicaCore implements Writer {
       headSeq: this.origins.headSeq,
       highest: this.#highest,
       clock: Math.max(this.#clock, above),
+      lane: this.#lane,
       now,
       start: this.#startAt(now),
       rights: this.#rights,
