@@ -63,6 +63,8 @@ async function swap(config: AgentConfig, options: SwapOptions): Promise<number> 
   const moving = `${plural(services.length, 'service')} and ${plural(checks.length, 'check')}`;
   if (dryRun) return done(`${config.nodeName} can be swapped, with ${moving}.`);
   if (!config.log.json) say(`==> Swapping ${config.nodeName}, with ${moving}`);
+  // The light agent opens its ports last. Until then nothing else keeps the process running while it waits for a gateway.
+  setInterval(() => undefined, 60_000);
   return runAgent(config, (started) =>
     takeOver(started, { ...sides, inspection, isConsulRunning, isForced, timeoutMs }),
   );

@@ -8,6 +8,7 @@ import type { Phase } from '../../../src/state/migration/phases.ts';
 import { startConsulHost, type ConsulHost } from '../../support/consul-host.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { FleetProcess, type FleetGateway } from '../../support/fleet-process.ts';
+import { takePortBlock } from '../../support/port-block.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 import { until } from '../../support/until.ts';
 
@@ -36,6 +37,7 @@ describeRealConsul("the swap of Consul's agents for light agents", () => {
   let atConsul: FleetClient;
   let fleet: FleetProcess;
   let gateway: FleetGateway;
+  let unused: Awaited<ReturnType<typeof takePortBlock>>;
   const hosts = new Map<string, ConsulHost>();
 
   /** A request to the agent of a host, on a new connection, as a program makes it. */
@@ -135,6 +137,7 @@ describeRealConsul("the swap of Consul's agents for light agents", () => {
   };
 
   beforeAll(async () => {
+    unused = await takePortBlock();
     server = await startRealConsul({
       config: { acl: { ...acl, tokens: { master: root, agent: root, default: root } } },
     });
@@ -161,6 +164,7 @@ describeRealConsul("the swap of Consul's agents for light agents", () => {
     await Promise.all([...hosts.values()].map((host) => host.stop()));
     await fleet.close();
     await server.stop();
+    await unused.release();
   });
 
   test('names a wrong configuration, a sidecar and a session, and then has changed nothing', async () => {
@@ -200,8 +204,12 @@ describeRealConsul("the swap of Consul's agents for light agents", () => {
         host: { dns: host.consul.ports.dns },
       }),
     };
+    // One host also names gateways that are down, and most likely tries one of those first.
+    const down = (phase === 'dual' ? [0, 1, 2] : []).map(
+      (n) => `-gateway=http://127.0.0.1:${unused.port(n)}`,
+    );
     const gaps = await gapsDuring(service, sides, async () => {
-      await host.swap();
+      await host.swap(...down);
       expect(await host.consul.exited()).toBe(0);
       if (phase === 'final') return;
       // In so small a pool its goodbye may reach only agents that have left, and Consul would keep the node as failed.
