@@ -43,7 +43,7 @@ export function decodeService(fields: GoFields, node: string): ServiceValue {
   const service = fields.string('Service');
   return {
     node,
-    id: nameOf(fields, 'ID') || service,
+    id: nameOf(fields, 'ID') || nameOf(fields, 'Service'),
     service,
     tags: fields.strings('Tags'),
     address: fields.string('Address'),
@@ -95,7 +95,7 @@ export function decodeCheck(fields: GoFields, node: string, typed: boolean): Che
   const { definition, definitionType } = decodeDefinition(fields);
   return {
     node: nameOf(fields, 'Node') || node,
-    checkId: nameOf(fields, 'CheckID') || name,
+    checkId: nameOf(fields, 'CheckID') || nameOf(fields, 'Name'),
     name,
     status: fields.string('Status') || 'critical',
     notes: fields.string('Notes'),

@@ -12,6 +12,7 @@ import type { ReadMeta } from '../../consul/read/consul-reader.ts';
 import type { CatalogKind } from '../../consul/rules/canonical.ts';
 import { mirrorDigest } from '../../consul/rules/digest.ts';
 import { gatewayNodeMeta } from '../../consul/rules/gateway-names.ts';
+import { isNodeNameMirrored } from '../../consul/rules/key-rules.ts';
 import { absenceIndex } from '../rules/catalog-decision.ts';
 import type { Stored } from '../rules/stored.ts';
 import type { TailReader } from '../reader/tail-reader.ts';
@@ -48,22 +49,25 @@ export interface CatalogReading {
   readonly meta: ReadMeta;
 }
 
-/** Reads Consul's catalog without the nodes that are not copied. */
+/** Reads Consul's catalog without the nodes that are not copied. `oddNodes` are left out because of their names. */
 export async function readCatalog(
   reader: TailReader,
   instances: Instances,
   isCopied: (node: string) => boolean,
   signal: AbortSignal,
-): Promise<ByKind<CatalogReading>> {
+): Promise<ByKind<CatalogReading> & { readonly oddNodes: readonly string[] }> {
   const services = await instances.read(signal);
   const checks = await reader.checks({ signal });
   const nodes = await reader.nodes({ signal });
+  const oddNodes: string[] = [];
   function* copied(): Steps<ByKind<readonly CatalogEntry[]>> {
     const entries = byKind((): CatalogEntry[] => []);
     // The nodes were read last. An entry without its node was just registered or removed, and is seen the next time.
     const known = new Set<string>();
     yield* entriesOf('node', nodes.items, (entry) => {
-      if (isOfGateway(entry.value) || !isCopied(entry.node)) return;
+      if (isOfGateway(entry.value)) return;
+      if (!isNodeNameMirrored(entry.node)) oddNodes.push(entry.node);
+      if (!isCopied(entry.node)) return;
       known.add(entry.node);
       entries.node.push(entry);
     });
@@ -77,7 +81,12 @@ export async function readCatalog(
   }
   const entries = await scheduler.run(task, copied(), signal);
   const metas = { node: nodes.meta, service: services.meta, check: checks.meta };
-  return byKind((kind) => ({ entries: entries[kind], meta: metas[kind], index: absenceIndex(metas[kind]) }));
+  const readings = byKind((kind) => ({
+    entries: entries[kind],
+    meta: metas[kind],
+    index: absenceIndex(metas[kind]),
+  }));
+  return { ...readings, oddNodes };
 }
 
 /** What this replica has of the nodes that are copied. `term`: what `SourceTermOf` says of the catalog. */

@@ -22,11 +22,15 @@ import {
   storedCatalog,
   readCatalog,
   type ByKind,
+  type CatalogReading,
 } from './both-catalogs.ts';
 import { hiddenEntries } from './hidden-entries.ts';
 import { Instances } from './instances.ts';
 import { PreparedQueryCopy } from './prepared-query-copy.ts';
 import { catalogRecords, type CatalogPlan, type CatalogRecords } from './catalog-records.ts';
+
+const namedMax = 5;
+const oddNameText = 'the name does not fit in a URL';
 
 const filteredText =
   'Consul hides some nodes, services or checks from the migration token, so the gateways lack them: give it read on all ' +
@@ -55,6 +59,8 @@ export class CatalogTail {
   withheld = 0;
   /** Consul said that it left entries out of the last reading. They may never have been copied. */
   #isFiltered = false;
+  /** The entries of the last reading that cannot be copied, each with the reason. */
+  #uncopied: readonly string[] = [];
   readonly #deps: TailDeps;
   readonly #commits: Committer;
   readonly #instances: Instances;
@@ -96,12 +102,12 @@ export class CatalogTail {
 
   /** Why the copy may differ from Consul although Consul answers. Undefined: it does not. */
   get uncertainty(): string | undefined {
-    const { unreadable } = this.#instances;
-    if (unreadable.length > 0) {
-      const names = unreadable.slice(0, 5).map((name) => JSON.stringify(name));
+    const uncopied = this.#uncopied;
+    if (uncopied.length > 0) {
+      const more = uncopied.length > namedMax ? `; and ${uncopied.length - namedMax} more` : '';
       return (
-        `${plural(unreadable.length, 'service')} cannot be copied, because Consul refuses the name in a URL: ` +
-        `${names.join(', ')}. Rename or deregister these services at Consul. All other services are copied`
+        `${plural(uncopied.length, 'entry', 'entries')} of the catalog cannot be copied: ` +
+        `${uncopied.slice(0, namedMax).join('; ')}${more}. Rename or deregister them at Consul. Everything else is copied`
       );
     }
     if (this.withheld === 0) return this.#isFiltered ? filteredText : this.#queries.uncertainty;
@@ -219,12 +225,19 @@ export class CatalogTail {
     const stored = await storedCatalog(gateway.view, term, isCopied, signal);
     const startMs = gateway.monoMs();
     const first = await readCatalog(reader, this.#instances, isCopied, signal);
+    const uncopied = [
+      ...first.oddNodes.map(
+        (name) =>
+          `node ${JSON.stringify(name)} with all its services and checks (${oddNameText}, or has a slash)`,
+      ),
+      ...this.#instances.unreadable.map((name) => `service ${JSON.stringify(name)} (${oddNameText})`),
+    ];
     this.#isFiltered = catalogKinds.some((kind) => first[kind].meta.filtered);
     for (const kind of catalogKinds) this.#indexes[kind] = first[kind].meta.index ?? 0;
     const differences = await byKindInSteps((kind) =>
       compareCatalog(timeline, term, stored[kind], first[kind].entries),
     );
-    let readings = first;
+    let readings: ByKind<CatalogReading> = first;
     let plan = byKind((kind): CatalogPlan => ({ difference: differences[kind], deletes: [] }));
     if (
       catalogKinds.some((kind) => differences[kind].absent.length + differences[kind].suspects.length > 0)
@@ -272,9 +285,13 @@ export class CatalogTail {
     const records = await scheduler.run(
       'replicating the catalog',
       catalogRecords(allowed, readings, stored, gatewayNodes, (kind, key, why) =>
-        gateway.log.warn({ kind, key, why }, 'left at Consul'),
+        uncopied.push(`${kind} ${JSON.stringify(key)} (${why})`),
       ),
     );
+    const known = new Set(this.#uncopied);
+    for (const entry of uncopied.filter((each) => !known.has(each)))
+      gateway.log.warn({ entry }, 'an entry of the catalog cannot be copied');
+    this.#uncopied = uncopied;
     if (!mayGoOn()) return;
     await this.#commit(timeline, records);
     this.#allowed = 0;

@@ -38,8 +38,9 @@ export class Instances {
     const before = this.#kept;
     // The names come first. An instance of a service that is registered after them is missing here, but is newer than their index.
     const { names, meta } = await this.#reader.serviceNames({ signal });
-    this.unreadable = names.filter((name) => !fitsInPath(name));
-    const wanted = names.filter((name) => name !== 'consul' && fitsInPath(name));
+    // Consul accepts any name in a registration, but refuses or redirects a URL with a control character, `..` or `//`.
+    this.unreadable = names.filter((name) => !isPathSafe(name));
+    const wanted = names.filter((name) => name !== 'consul' && isPathSafe(name));
     const services = await this.#unchanged(before, meta, signal);
     const changed = wanted.filter((name) => !services.has(name));
     let { filtered, knownLeader } = meta;
@@ -78,11 +79,6 @@ export class Instances {
     if (now === undefined || index === null || index < (names.index ?? Infinity)) return new Map();
     return scheduler.run('replicating the catalog', unchangedServices(kept, now.versions));
   }
-}
-
-/** Consul accepts any name in a registration, but refuses or redirects a URL with a control character, `..` or `//`. */
-function fitsInPath(name: string): boolean {
-  return isPathSafe(name) && !/[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u.test(name);
 }
 
 function* unchangedServices(
