@@ -73,7 +73,7 @@ const forms: Partial<Record<MigrationQuestion | MigrationOrder, (body: never, ca
 
 /** Whether a problem of replication names services or keys, some of which the caller may not read. */
 function hidesIn(problem: string, caller: Caller): boolean {
-  return /refuses the (name in a URL|value of)/.test(problem) && !readsEverything(caller);
+  return /of the catalog cannot be copied|refuses the value of/.test(problem) && !readsEverything(caller);
 }
 
 function withoutNames(text: string): string {
@@ -87,6 +87,18 @@ function planShown(plan: Plan, caller: Caller): Plan {
     ...(plan.needs && { needs: plan.needs.map((need) => ({ ...need, what: shown(need.what) })) }),
     ...(plan.leftBehind && !readsCatalog(caller) && { leftBehind: plan.leftBehind.map(withoutNames) }),
     prefixes: plan.prefixes.filter(({ prefix }) => sees(caller, prefix)),
+    ...(plan.locks && {
+      locks: {
+        ...plan.locks,
+        some: plan.locks.some
+          .filter(({ key }) => sees(caller, key))
+          .map((lock) =>
+            caller.rights.allows('session', lock.node, 'read')
+              ? lock
+              : { ...lock, node: hidden, sessionName: hidden, ttl: '' },
+          ),
+      },
+    }),
     remarks: plan.remarks.map((remark) => ({
       ...remark,
       some: remark.some.filter((key) => sees(caller, key)),

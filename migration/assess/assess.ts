@@ -7,15 +7,14 @@ import type { Clock } from '../ports/clock.ts';
 import type { SourceContext } from '../ports/parts.ts';
 import { enterpriseProblem } from '../consul/cluster/source-fit.ts';
 import { ConnectionError, type Requester } from '../consul/http/connection.ts';
-import type { ConsulReader, KvEntry } from '../consul/read/consul-reader.ts';
+import type { KvEntry } from '../consul/read/consul-reader.ts';
 import { bodyText, ConsulRequests } from '../consul/read/consul-requests.ts';
-import { stringOf } from '../consul/read/decode.ts';
 import { defaultBounds, HttpConsulReader } from '../consul/read/http-consul-reader.ts';
 import { countUncopied, uncopiedKey, uncopiedText, type UncopiedKey } from '../consul/rules/uncopied-keys.ts';
 import { countChanges } from './changes.ts';
 import { clientOf, makeContact, type AssessedConsul } from './contact.ts';
 import { distancesOf, networkForms, type Network } from './distances.ts';
-import type { Assessment, HeldLock, PrefixUse } from './model.ts';
+import type { Assessment, PrefixUse } from './model.ts';
 import { lackText } from './permissions.ts';
 import { verdictOf } from './verdict.ts';
 
@@ -33,14 +32,12 @@ export interface AssessOptions {
 /** So many prefixes are watched: those that were written last. */
 export const watchedMax = 20;
 const prefixesShown = 30;
-const locksShown = 100;
 
 /** Reads all of a Consul once, then counts changes for a while. Rejects with a ConnectionError. */
 export async function assess(options: AssessOptions): Promise<Assessment> {
   const { consul, clock, signal, onProgress } = options;
   const { datacenter, acl, lacking } = await makeContact(consul);
   const requester = consul.withToken(consul.token);
-  const reader = new HttpConsulReader(requester);
   const context: SourceContext = {
     gateway: { datacenter, nodeName: '', monoMs: clock.now },
     phases: { rules: [], source: undefined },
@@ -56,7 +53,6 @@ export async function assess(options: AssessOptions): Promise<Assessment> {
   );
   const [left, enterprise] = await Promise.all([readLeftBehind(context), enterpriseProblem(requester)]);
   const distances = distancesOf(await readNetwork(requester, datacenter));
-  const locks = await describeLocks(reader, keys.locks.slice(0, locksShown));
   const unwatched: string[] = [];
   const prefixes = await watchPrefixes(options, [...keys.prefixes.values()], unwatched);
   if (signal.aborted) throw new ConnectionError('aborted', 'interrupted');
@@ -103,7 +99,7 @@ export async function assess(options: AssessOptions): Promise<Assessment> {
     watchedMs: options.watchMs,
     prefixes: prefixes.slice(0, prefixesShown),
     prefixesOmitted: Math.max(0, prefixes.length - prefixesShown),
-    locks: { count: keys.locks.length, some: locks },
+    locks: plan.locks ?? { count: 0, some: [] },
     distances,
     notSeen: [
       ...(lacking?.map(lackText) ?? ['this Consul does not tell what the token may read']),
@@ -126,17 +122,15 @@ interface PrefixTally {
 /** What an assessment keeps of the keys that the plan reads. It keeps no value. */
 class KeyTally {
   readonly prefixes = new Map<string, PrefixTally>();
-  readonly locks: Pick<KvEntry, 'key' | 'session'>[] = [];
   readonly uncopied: UncopiedKey[] = [];
 
-  add({ key, value, session, modifyIndex }: KvEntry): void {
+  add({ key, value, modifyIndex }: KvEntry): void {
     const prefix = key.slice(0, key.indexOf('/') + 1);
     const tally = this.prefixes.get(prefix) ?? { prefix, keys: 0, bytes: 0, newestIndex: 0 };
     this.prefixes.set(prefix, tally);
     tally.keys += 1;
     tally.bytes += value.length;
     tally.newestIndex = Math.max(tally.newestIndex, modifyIndex);
-    if (session !== '') this.locks.push({ key, session });
     const uncopied = uncopiedKey(key, value.length);
     if (uncopied !== undefined) this.uncopied.push(uncopied);
   }
@@ -170,19 +164,6 @@ async function watchPrefixes(
   }
   over.abort();
   return (await Promise.all(uses)).toSorted((a, b) => (b.changes ?? 0) - (a.changes ?? 0) || b.keys - a.keys);
-}
-
-async function describeLocks(reader: ConsulReader, locks: KeyTally['locks']): Promise<readonly HeldLock[]> {
-  const sessions = new Map((await reader.sessions()).map((each) => [stringOf(each, 'ID'), each]));
-  return locks.map(({ key, session: id }) => {
-    const session = sessions.get(id) ?? {};
-    return {
-      key,
-      node: stringOf(session, 'Node'),
-      sessionName: stringOf(session, 'Name'),
-      ttl: stringOf(session, 'TTL'),
-    };
-  });
 }
 
 async function readNetwork(consul: Requester, datacenter: string): Promise<Network> {

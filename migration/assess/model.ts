@@ -1,3 +1,5 @@
+import type { PlannedLock } from '../operators/plan.ts';
+
 /** What `grapevine assess` found. It is also the JSON that the command prints: later versions only add fields. */
 export interface Assessment {
   readonly schema: 'assessment/1';
@@ -29,7 +31,7 @@ export interface Assessment {
   /** By the first segment of the keys: those that change most, then the largest. */
   readonly prefixes: readonly PrefixUse[];
   readonly prefixesOmitted: number;
-  readonly locks: { readonly count: number; readonly some: readonly HeldLock[] };
+  readonly locks: { readonly count: number; readonly some: readonly PlannedLock[] };
   readonly distances: Distances;
   /** What the token could not see, and what could not be read. */
   readonly notSeen: readonly string[];
@@ -48,14 +50,6 @@ export interface PrefixUse {
   readonly bytes: number;
   /** A lower bound, since changes in quick succession count as one. Null: the prefix was not watched. */
   readonly changes: number | null;
-}
-
-export interface HeldLock {
-  readonly key: string;
-  /** Of the session that holds it. Empty where the token may not read the session. */
-  readonly node: string;
-  readonly sessionName: string;
-  readonly ttl: string;
 }
 
 /** Estimated from Consul's network coordinates. All times are round trips in milliseconds. */

@@ -133,12 +133,13 @@ function locks({ locks: { count: held, some } }: Assessment): Section {
     title: 'Held locks',
     lines: [held === 0 ? 'None was seen.' : swapOrderText],
     table: {
-      columns: ['Key', 'Node', 'Session', 'TTL'].map((head) => ({ head })),
-      rows: some.map(({ key, node, sessionName, ttl }) => [
+      columns: ['Key', 'Node', 'Session', 'TTL', 'Swap'].map((head) => ({ head })),
+      rows: some.map(({ key, node, sessionName, ttl, endsInSwap }) => [
         key,
         node || '(not seen)',
         sessionName || '-',
         ttl || '-',
+        endsInSwap ? 'needs a switchover' : '-',
       ]),
       omitted: held - some.length,
     },

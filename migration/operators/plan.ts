@@ -8,6 +8,7 @@ import { screenKv } from '../replication/rules/screening.ts';
 import { bodyText, metaOf } from '../consul/read/consul-requests.ts';
 import { decodeObjects, stringOf } from '../consul/read/decode.ts';
 import { defaultBounds } from '../consul/read/http-consul-reader.ts';
+import { readAgents } from '../consul/read/inventory.ts';
 import { queriesPath } from '../consul/read/read-queries.ts';
 import { nameOfQuery } from '../consul/rules/prepared-query.ts';
 import { queryRemark } from '../consul/rules/query-remarks.ts';
@@ -25,6 +26,16 @@ import { leftBehindLines } from '../steps/left-behind.ts';
 import type { KvEntry } from '../consul/read/consul-reader.ts';
 import { isTrial, type SourceContext } from '../ports/parts.ts';
 
+/** A key with the session that holds its lock. The session's fields are empty where the token may not read it. */
+export interface PlannedLock {
+  readonly key: string;
+  readonly node: string;
+  readonly sessionName: string;
+  readonly ttl: string;
+  /** Whether a Consul client agent runs on the node, so that a swap ends the session. */
+  readonly endsInSwap: boolean;
+}
+
 /** What there is to move at Consul, as far as the gateway's token may see it. */
 export interface Plan {
   readonly source: { readonly address: string; readonly datacenter: string; readonly version: string };
@@ -41,6 +52,8 @@ export interface Plan {
   readonly nodes: number;
   readonly sessions: number;
   readonly preparedQueries: number;
+  /** `some`: the first hundred, beginning with those that a swap releases. Left out by earlier releases. */
+  readonly locks?: { readonly count: number; readonly some: readonly PlannedLock[] };
   /** What steps need that is not so yet, in the order of the steps. Gateways of earlier releases do not say it. */
   readonly needs?: readonly { readonly phase: Phase; readonly what: string }[];
   /** What no step moves, and what to do about it. Gateways of earlier releases do not say it. */
@@ -67,6 +80,7 @@ const bytesAim = 1024 * 1024;
 const namesMax = 4096;
 const prefixesShown = 20;
 const someShown = 5;
+const locksShown = 100;
 
 /** How many keys were read, of how many that are known by now. */
 export interface PlanProgress {
@@ -108,7 +122,7 @@ export async function planMigration(
   let keys = 0;
   const byPrefix = new Map<string, number>();
   const sample = { keys: 0, bytes: 0, tookMs: 0 };
-  let locks = 0;
+  const locks: Pick<KvEntry, 'key' | 'session'>[] = [];
   let total = 0;
   const sizer = new LeafSizer(bytesAim, namesMax);
   const startMs = gateway.monoMs();
@@ -116,7 +130,7 @@ export async function planMigration(
     onEntry(entry);
     sample.keys += 1;
     sample.bytes += entry.value.length;
-    if (entry.session !== '') locks += 1;
+    if (entry.session !== '') locks.push({ key: entry.key, session: entry.session });
     const oddities = new Set<string>(keyOddities(entry.key));
     for (const remark of screenKv(entry, copiedValueBytesMax).remarks)
       if (!oddities.has(remark)) note(remark, entry.key);
@@ -182,8 +196,9 @@ export async function planMigration(
     nodes: nodes.length,
     sessions: sessions.length,
     preparedQueries: queries.length,
+    locks: { count: locks.length, some: await describeLocks(context, locks, sessions) },
     needs: await needsOf(context, {
-      locks,
+      locks: locks.length,
       prefixes: [...byPrefix.keys()].slice(0, prefixesShown),
       acl: self.aclsEnabled,
     }),
@@ -195,6 +210,27 @@ export async function planMigration(
     backfillMsEstimated: Math.round(sample.tookMs * share),
     blind,
   };
+}
+
+async function describeLocks(
+  { consul }: SourceContext,
+  locks: readonly Pick<KvEntry, 'key' | 'session'>[],
+  sessions: readonly JsonObject[],
+): Promise<readonly PlannedLock[]> {
+  if (locks.length === 0) return [];
+  const byId = new Map(sessions.map((each) => [stringOf(each, 'ID'), each]));
+  // `leftBehind` says so if the agents cannot be read.
+  const agents = await readAgents(consul);
+  const clients = new Set(agents.ok ? agents.value.clients : []);
+  return locks
+    .map(({ key, session: id }) => {
+      const session = byId.get(id) ?? {};
+      const node = stringOf(session, 'Node');
+      const [sessionName, ttl] = [stringOf(session, 'Name'), stringOf(session, 'TTL')];
+      return { key, node, sessionName, ttl, endsInSwap: clients.has(node) };
+    })
+    .toSorted((a, b) => Number(b.endsInSwap) - Number(a.endsInSwap))
+    .slice(0, locksShown);
 }
 
 /** What is to be done before a step, beside what its gates tell when it is there. */
@@ -212,7 +248,7 @@ async function needsOf(
   for (const { state, detail } of [judgeDatacenter(fit), judgeEdition(fit)])
     if (state === 'red') needs.push({ phase: 'mirror', what: detail });
   if (locks > 0) {
-    const what = `${plural(locks, 'lock')} held by a session (held-lock): each holder must use a gateway by then. The cutover keeps these locks, but a swap of the holder's host does not`;
+    const what = `${plural(locks, 'lock')} held: each holder must use a gateway or a swapped host by then. The cutover keeps these locks, but a swap of the holder's host does not`;
     needs.push({ phase: 'cutover', what });
   }
   if (!acl || isTrial(context)) return needs;

@@ -12,6 +12,7 @@ import {
   type Verification,
 } from '../../../migration/report/fleet/verification.ts';
 import type { Gate } from '../../../migration/gates/gates.ts';
+import type { KvRemark } from '../../../migration/replication/rules/screening.ts';
 import { usageLines } from '../../../migration/report/usage/usage-text.ts';
 import { uncopiedText, type UncopiedKeys } from '../../../migration/consul/rules/uncopied-keys.ts';
 import { duration, shellWord } from '../../../compat/cli/terminal/format.ts';
@@ -300,11 +301,23 @@ function progressOf({ name, tail, repairs, reverse, phase }: RuleStatus & { read
   return parts.length === 0 ? '' : `${name}: ${parts.join(', ')}`;
 }
 
-/** For remarks whose names do not explain themselves. */
+const notInUrls = '(they are copied, but Consul accepts no URL with such a name)';
+
+/** Remarks about prepared queries are sentences already. */
 const remarkTexts: Readonly<Record<string, string>> = {
-  'refused-by-1.21.5': 'keys with characters that Consul 1.21.5 refuses in URLs (the gateways accept them)',
+  'not-utf8': 'keys whose name is not UTF-8 (they cannot be copied)',
+  'non-printable': `keys with a control character ${notInUrls}`,
+  'leading-slash': `keys that begin with a slash ${notInUrls}`,
+  'double-slash': `keys with "//" ${notInUrls}`,
+  'dot-segment': `keys with a segment "." or ".." ${notInUrls}`,
   'outer-space': 'keys that begin or end with a space',
-};
+  'refused-by-1.21.5': 'keys with characters that Consul 1.21.5 refuses in URLs (the gateways accept them)',
+  'held-lock': 'held locks',
+  'free-lock': 'locks that nobody holds now',
+  'semaphore-with-holders': 'semaphores with holders (move all their contenders to the gateways first)',
+  'free-semaphore': 'semaphores that nobody holds now',
+  'value-too-large': 'keys whose value is too large (they cannot be copied)',
+} satisfies Record<KvRemark, string>;
 
 export function renderPlan(plan: Plan): string {
   const { source, sample } = plan;
@@ -332,9 +345,7 @@ export function renderPlan(plan: Plan): string {
       : ['Who uses what:', ...usageLines(plan.usage, 5).map((line) => `  ${printable(line)}`)]),
     'Biggest prefixes:',
     ...plan.prefixes.map(({ prefix, keys }) => `  ${String(keys).padStart(9)}  ${printable(prefix)}`),
-    ...(plan.sessions === 0
-      ? []
-      : [`Locks: ${swapOrderText} "grapevine assess" lists the locks with their hosts.`]),
+    ...lockLines(plan),
     `Names: ${nodeNameText('NAME')}.`,
     ...(plan.access.some((line) => line.startsWith('Consul has ACLs'))
       ? [`Default token: ${defaultTokenAdvice}.`]
@@ -345,7 +356,7 @@ export function renderPlan(plan: Plan): string {
           'Needs attention:',
           ...plan.remarks.map(
             ({ what, count: n, some }) =>
-              `  ${remarkTexts[what] ?? what}: ${n}, ${some.map(printable).join(', ')}`,
+              `  ${remarkTexts[what] ?? what}: ${n}${some.length === 0 ? '' : `, such as ${some.map(printable).join(', ')}`}`,
           ),
         ]),
     ...(Object.keys(plan.refusedEndpoints).length === 0
@@ -358,6 +369,19 @@ export function renderPlan(plan: Plan): string {
       ? []
       : ['Hidden from the migration token:', ...plan.blind.map((each) => `  ${each}`)]),
   ].join('\n');
+}
+
+/** The locks that a swap releases. A gateway of an earlier release does not list them. */
+function lockLines({ sessions, locks }: Plan): readonly string[] {
+  if (sessions === 0) return [];
+  const released = locks?.some.filter(({ endsInSwap }) => endsInSwap) ?? [];
+  const rows = released.map(({ key, node, sessionName }) => [key, node, sessionName || '-'].map(printable));
+  const omitted = locks === undefined ? 0 : locks.count - locks.some.length;
+  return [
+    `Locks: ${swapOrderText}`,
+    ...(rows.length === 0 ? [] : columns([['Key', 'Host', 'Session'], ...rows]).split('\n')),
+    ...(omitted > 0 ? [`${count(omitted, 'further lock')} not listed`] : []),
+  ].map((line, at) => (at === 0 ? line : `  ${line}`));
 }
 
 function megabytes(bytes: number): string {

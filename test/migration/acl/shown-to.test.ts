@@ -26,6 +26,13 @@ test.each([
       keys: 9,
       prefixes: [{ prefix: 'app/' }, { prefix: 'secret/' }],
       remarks: [{ what: 'held-lock', count: 2, some: ['app/a', 'secret/b'] }],
+      locks: {
+        count: 2,
+        some: [
+          { key: 'app/a', node: 'secret', sessionName: 'secret' },
+          { key: 'secret/b', node: 'n', sessionName: '' },
+        ],
+      },
       blind: ['keys below "secret/": 403'],
     },
   ],

@@ -61,6 +61,10 @@ describeRealConsul('a plan of a migration', () => {
     const made = await plan((progress) => told.push(progress));
     expect(made).toMatchObject({ keys: 9001, sample: { keys: 9001 } });
     expect(made.remarks).toContainEqual({ what: 'held-lock', count: 1, some: ['app/45/lock'] });
+    // The session is on Consul's server, which no swap replaces.
+    expect(made.locks?.some).toMatchObject([
+      { key: 'app/45/lock', node: consul.nodeName, endsInSwap: false },
+    ]);
     expect(told.length).toBeGreaterThan(1);
     expect(told.at(-1)).toEqual({ done: 9001, total: 9001 });
     expect(made.needs).toContainEqual({ phase: 'cutover', what: expect.stringContaining('1 lock held') });
