@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { MigrationDay, TokenClient } from '../../test/migration/proof/day.ts';
 import { until } from '../../test/support/until.ts';
 import {
   leads,
@@ -10,6 +9,7 @@ import {
   type Contender,
   type Program,
 } from '../drills/leader-programs.ts';
+import { MigrationDay, TokenClient } from './day.ts';
 
 // `npm run chaos -- migration-day`: real Patroni and Vault must keep their leaders through the day of docs/runbook.md. Their sessions begin
 // at Consul. Each has a standby that moves to a gateway with its leader, and a contender that keeps trying at Consul. At the end the leaders are

@@ -1,32 +1,48 @@
 import type { Observations, Place } from './observations.ts';
 
-const key = 'eu/counter';
-
 /** A counter that clients raise with `?cas=`. It is the list of its increments, so that each can be looked for afterwards. */
 export class Counter {
+  /** How many conditional writes were refused. With a single client, each of them had the current index. */
+  refused = 0;
   readonly #seen: Observations;
+  readonly #key: string;
   readonly #acknowledged: string[] = [];
 
-  constructor(seen: Observations) {
+  constructor(seen: Observations, key = 'eu/counter') {
     this.#seen = seen;
+    this.#key = key;
   }
 
+  get value(): number {
+    return this.#acknowledged.length;
+  }
+
+  /** The client writes with `?cas=` and with a transaction in turn. */
   addClient(place: Place): void {
+    const key = this.#key;
+    // Only a consistent read is promised the latest write of another region's key.
+    const mode = /^(eu|us)\//.test(key) && !key.startsWith(place.region) ? '?consistent' : '';
     let count = 0;
     this.#seen.repeat(400, async () => {
-      const read = await this.#seen.ask(place, 'GET', `kv/${key}`);
+      const read = await this.#seen.ask(place, 'GET', `kv/${key}${mode}`);
       if (read === undefined) return;
       const [entry] = JSON.parse(read.text || '[]') as { Value: string; ModifyIndex: number }[];
       const id = `${place.name}:${count++}`;
       const value = `${Buffer.from(entry?.Value ?? '', 'base64').toString()} ${id}`;
-      const written = await this.#seen.ask(place, 'PUT', `kv/${key}?cas=${entry?.ModifyIndex ?? 0}`, value);
-      if (written?.text.trim() === 'true') this.#acknowledged.push(id);
+      const index = entry?.ModifyIndex ?? 0;
+      const txn = JSON.stringify([{ KV: { Verb: 'cas', Key: key, Value: btoa(value), Index: index } }]);
+      const written = await (count % 2 === 0
+        ? this.#seen.ask(place, 'PUT', 'txn', txn)
+        : this.#seen.ask(place, 'PUT', `kv/${key}?cas=${index}`, value));
+      if (written === undefined) return;
+      if (written.status === 200 && written.text.trim() !== 'false') this.#acknowledged.push(id);
+      else this.refused += 1;
     });
   }
 
   /** An increment is missing if a later `?cas=` succeeded over it unseen. */
   async check({ client }: Place): Promise<void> {
-    const counted = new Set((await client.key(key, 'consistent'))?.value.split(' '));
+    const counted = new Set((await client.key(this.#key, 'consistent'))?.value.split(' '));
     if (this.#acknowledged.length === 0) throw new Error('the counter was never raised');
     for (const id of this.#acknowledged)
       if (!counted.has(id)) this.#seen.wrong.push(`the counter lacks ${id}`);

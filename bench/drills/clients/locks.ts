@@ -15,6 +15,7 @@ class Contender {
   readonly #place: Place;
   readonly #key: string;
   #session: string | undefined;
+  #isYielding = false;
 
   constructor(seen: Observations, place: Place, key: string) {
     this.#seen = seen;
@@ -30,7 +31,7 @@ class Contender {
     const beganMs = performance.now();
     // On a host the session also depends on the node's health. Elsewhere that node would be a server.
     const checks = this.#place.kind === 'host' ? {} : { Checks: [], NodeChecks: [] };
-    const request = JSON.stringify({ TTL: `${ttlMs / 1000}s`, ...checks });
+    const request = JSON.stringify({ Name: this.#place.name, TTL: `${ttlMs / 1000}s`, ...checks });
     const session = (this.#session ??= bodyOf(await this.#ask('PUT', 'session/create', request))?.ID);
     if (session === undefined) return;
     const renewed = await this.#ask('PUT', `session/renew/${session}`);
@@ -43,9 +44,20 @@ class Contender {
     const read = await this.#ask('GET', `kv/${this.#key}?consistent`);
     if (read === undefined) return;
     const holder = bodyOf(read)?.Session;
-    if (holder !== session) this.believesUntilMs = 0;
+    if (holder !== session || this.#isYielding) this.believesUntilMs = 0;
+    if (this.#isYielding) {
+      if (holder === session) await this.#ask('PUT', `kv/${this.#key}?release=${session}`);
+      return;
+    }
     const taken = holder === undefined && (await this.#ask('PUT', `kv/${this.#key}?acquire=${session}`));
     if (holder === session || (taken && taken.text.trim() === 'true')) this.believesUntilMs = beganMs + ttlMs;
+  }
+
+  /** Releases the lock, and does not take it until the other contender has it. */
+  async yieldTo(other: Contender): Promise<void> {
+    this.#isYielding = true;
+    await until(() => other.believes);
+    this.#isYielding = false;
   }
 
   #ask(method: string, path: string, body?: string): Promise<FleetAnswer | undefined> {
@@ -53,26 +65,42 @@ class Contender {
   }
 }
 
+export interface HeldLock {
+  readonly key: string;
+  /** Hands the lock to the contender that waits, as `patronictl switchover` does. */
+  switchOver(): Promise<void>;
+}
+
 /** Has a client at `place` take a lock, and one at `rivalPlace` wait for it. Resolves when the lock is held. */
-export async function holdLock(seen: Observations, place: Place, rivalPlace: Place): Promise<void> {
+export async function holdLock(seen: Observations, place: Place, rivalPlace: Place): Promise<HeldLock> {
   const key = `${place.region}/locks/${place.name}`;
-  const holder = new Contender(seen, place, key);
-  const rival = new Contender(seen, rivalPlace, key);
-  seen.repeat(1500, () => holder.round());
-  await until(() => holder.believes);
-  seen.repeat(2000, () => rival.round());
-  let [isLost, isDoubled] = [false, false];
+  const [first, second] = [new Contender(seen, place, key), new Contender(seen, rivalPlace, key)];
+  seen.repeat(1500, () => first.round());
+  await until(() => first.believes);
+  seen.repeat(2000, () => second.round());
+  /** Undefined during a switchover, and after the lock was lost. */
+  let holder: Contender | undefined = first;
+  let isDoubled = false;
   seen.repeat(20, () => {
-    if (!isLost && !holder.believes) {
-      isLost = true;
+    if (holder?.believes === false) {
       const why = holder.believesUntilMs === 0 ? 'it was taken away' : 'no renewal for a TTL';
-      if (seen.isHealthy(place)) seen.lostLocks.push(`${key}: ${why}`);
+      if (seen.isHealthy(holder === first ? place : rivalPlace)) seen.lostLocks.push(`${key}: ${why}`);
+      holder = undefined;
     }
-    if (!isDoubled && holder.believes && rival.believes) {
+    if (!isDoubled && first.believes && second.believes) {
       isDoubled = true;
       seen.doubledLocks.push(key);
     }
   });
+  return {
+    key,
+    async switchOver() {
+      const [from, to] = first.believes ? [first, second] : [second, first];
+      holder = undefined;
+      await from.yieldTo(to);
+      holder = to;
+    },
+  };
 }
 
 /** The body of a created session, or the entry of a key. */

@@ -39,6 +39,7 @@ export class Observations {
     try {
       const response = await place.client.ask(method, `/v1/${path}`, body, AbortSignal.timeout(timeoutMs));
       if (response.status === 200 || response.status === 404) return response;
+      if (response.status === 409 && response.text.includes('index is stale')) return response;
       this.failed(place, `${response.status} ${response.text.slice(0, 120)}`);
     } catch (error) {
       this.failed(place, (error as Error).name === 'AbortError' ? 'no response in 10 s' : String(error));

@@ -1,46 +1,44 @@
+import { Resolver } from 'node:dns/promises';
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, expect, test } from '@jest/globals';
+import { leaderOf } from '../../../bench/drills/leader.ts';
 import { must } from '../../../src/kernel/assert.ts';
-import { runCommand } from '../../support/agent-process.ts';
-import { FleetClient } from '../../support/fleet-client.ts';
+import { projectRoot, runCommand } from '../../support/agent-process.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
-import { eventually, ReferenceFleet } from '../../support/reference/fleet.ts';
+import { ReferenceFleet } from '../../support/reference/fleet.ts';
 import type { Machine } from '../../support/reference/machine.ts';
+import { until } from '../../support/until.ts';
+import { ConsulLock, DayClients } from './day-clients.ts';
 
-const lockKey = 'service/pg/leader';
+const lockKey = 'app/leader/.lock';
 
 describeRealConsul('the day of the runbook on the reference fleet, with two regions and zones', () => {
   let consul: ReferenceFleet;
   let fleet: ReferenceFleet;
-  let balanced: FleetClient;
+  let clients: DayClients;
+  const locks: ConsulLock[] = [];
+  /** What the operator has typed, without the swaps on the hosts. */
+  const commands: string[] = [];
   afterAll(async () => {
-    balanced?.close();
+    for (const { child } of locks) child.kill('SIGKILL');
+    await clients?.close();
     await fleet?.close();
     await consul?.close();
   }, 120_000);
 
-  /** Each request goes to the next server. Every write is read at once, and every `?cas=` has the current index. */
-  async function countThroughBalancer(phase: string): Promise<void> {
-    for (const key of ['counter', 'eu/counter', 'us/counter']) {
-      await balanced.putKey(key, '0');
-      for (let n = 0; n < 6; n++) {
-        // Across regions only a consistent read is promised the latest write, once the gateways own the key.
-        const isRemote = key.startsWith('us/') && phase !== 'local-reads';
-        const read = await balanced.key(key, isRemote ? 'consistent' : '');
-        const txn = [{ KV: { Verb: 'cas', Key: key, Value: btoa(String(n + 1)), Index: read?.modifyIndex } }];
-        const written =
-          n % 2 === 0
-            ? (await balanced.put(`/v1/kv/${key}?cas=${read?.modifyIndex}`, String(n + 1))).text === 'true'
-            : (await balanced.put('/v1/txn', JSON.stringify(txn))).status === 200;
-        expect([phase, key, read?.value, written]).toEqual([phase, key, String(n), true]);
-      }
-    }
+  const lock = (url: string): ConsulLock =>
+    must(locks[locks.push(new ConsulLock(url, consul.tokens.app)) - 1]);
+
+  function type(...args: readonly string[]): Promise<string> {
+    commands.push(args.join(' '));
+    return fleet.run(args);
   }
 
-  async function sessionOn(host: Machine): Promise<string> {
-    const session = { Name: `pg-${host.name}`, TTL: '1h', LockDelay: '1ms' };
-    return (await host.client(consul.tokens.app).json<{ ID: string }>('/v1/session/create', session)).ID;
+  async function refused(why: string, ...args: readonly string[]): Promise<void> {
+    const { code, stdout, stderr } = await fleet.command(['migrate', ...args]);
+    expect([code, stdout + stderr]).toEqual([1, expect.stringContaining(why)]);
   }
 
   function dryRun(host: Machine): ReturnType<typeof runCommand> {
@@ -49,73 +47,120 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     return runCommand(must(program), [...args, '-dry-run'], { cwd: host.directory, env });
   }
 
-  test('needs no -force, no -skip, and one switchover', async () => {
+  test('needs no -force, no -skip and one switchover, and no client loses a request, a write or its lock', async () => {
     consul = await ReferenceFleet.start({ system: 'consul', layout: 'one region', hosts: ['eu', 'eu'] });
-    const [leader, standby] = [consul.machine('web-1'), consul.machine('web-2')];
-    const first = await sessionOn(leader);
-    await sessionOn(standby);
-    expect((await leader.api.put(`/v1/kv/${lockKey}?acquire=${first}`)).text).toBe('true');
     fleet = await ReferenceFleet.start({ source: consul });
-    balanced = new FleetClient(fleet.balancer.url, {
-      token: consul.tokens.app,
-      ca: readFileSync(fleet.caFile, 'utf8'),
-    });
+    const [leader, standby] = [consul.machine('web-1'), consul.machine('web-2')];
+    const from = `-from=${must(consul.servers[0]).url}`;
+    const eu1 = fleet.machine('eu-1');
+    const resolver = new Resolver({ timeout: 10_000 });
+    resolver.setServers([`${eu1.address}:8600`]);
+    clients = new DayClients(consul);
+    const hostLock = await clients.start();
+    const { client: balanced } = clients.balancer;
 
-    expect(await fleet.run(['migrate', 'plan'])).toContain('standbys first');
-    expect(await fleet.run(['migrate', 'run', '-to=local-reads'])).toContain(
+    fleet.takeOver(consul.balancer);
+    const holder = lock(consul.balancer.url);
+    await until(() => holder.output !== '');
+    const held = must(await balanced.key(lockKey, 'consistent'));
+    const pids = fleet.servers.map(({ process }) => process.pid);
+
+    /** `refusedMax`: how many conditional writes of each counter may have been refused since the last part. */
+    const after = async (part: string, refusedMax = 0): Promise<void> => {
+      const { harm, refused: times } = await clients.noticed();
+      expect([part, harm, times.filter((each) => each > refusedMax)]).toEqual([part, [], []]);
+      const { session, lockIndex } = must(await balanced.key(lockKey, 'consistent'));
+      expect([part, session, lockIndex, holder.output]).toEqual([part, held.session, 1, 'leading\n']);
+      expect([part, await resolver.resolve4('eu-1.node.consul')]).toEqual([part, [eu1.address]]);
+      expect([part, new Set(await resolver.resolve4('web.service.consul'))]).toEqual([
+        part,
+        new Set([leader.address, standby.address]),
+      ]);
+    };
+
+    await type('acl', 'set-agent-token', 'dns', consul.tokens.dns);
+    expect(await type('migrate', 'plan')).toMatch(/standbys first.*eu\/locks\/web-1 +web-1 +web-1/s);
+    await refused('Not cut over yet', 'finish', '-yes');
+    await after('passthrough');
+    expect(await type('migrate', 'run', '-to=local-reads')).toContain(
       'keys below "us/": shadow -> local-reads',
     );
-    await countThroughBalancer('local-reads');
+    await after('local-reads');
 
     expect(await dryRun(leader)).toMatchObject({
       code: 3,
-      stderr: expect.stringMatching(/Loss: session "pg-web-1".*"service\/pg\/leader"/),
+      stderr: expect.stringMatching(/Loss: session "web-1".*"eu\/locks\/web-1"/),
     });
     expect(await dryRun(standby)).toMatchObject({
       code: 0,
-      stderr: expect.stringContaining('Warning: session "pg-web-2"'),
+      stderr: expect.stringContaining('Warning: session "web-2"'),
     });
-    await fleet.swap(standby);
-    const second = await sessionOn(standby);
-    expect((await leader.api.put(`/v1/kv/${lockKey}?release=${first}`)).text).toBe('true');
-    await eventually(
-      async () => (await standby.api.put(`/v1/kv/${lockKey}?acquire=${second}`)).text === 'true',
-    );
-    await fleet.swap(leader);
+    await clients.during(standby, () => fleet.swap(standby));
+    await hostLock.switchOver();
+    await clients.during(leader, () => fleet.swap(leader));
+    await after('the swaps');
 
-    const holder = async (): Promise<string | undefined> =>
-      (await balanced.key(lockKey, 'consistent'))?.session;
-    const cutOver = (): Promise<string> =>
-      fleet.run(['migrate', 'run', '-to=cutover', '-evidence=2s', '-yes']);
+    commands.push('snapshot save');
+    await consul.run(['snapshot', 'save', join(leader.directory, 'consul.snap')], eu1);
+    await type('migrate', 'report', '-evidence=2s');
+    const cutOver = (): Promise<string> => type('migrate', 'run', '-to=cutover', '-evidence=2s', '-yes');
     await cutOver();
-    await countThroughBalancer('cutover');
-    expect(await holder()).toBe(second);
+    await refused('-from', 'finish', '-yes');
+    await refused('Stopped before final', 'finish', from);
+    await after('the cutover');
 
     // The rollback waits for the leader of the group us, which restarts meanwhile.
-    const groups = await must(fleet.servers[0]).api.json<{ Name: string; Leader: string }[]>(
-      '/v1/grapevine/groups',
-    );
-    const usLeader = fleet.machine(must(groups.find(({ Name }) => Name === 'us')).Leader);
+    expect(fleet.servers.map(({ process }) => process.pid)).toEqual(pids);
+    const usLeader = await leaderOf(fleet, 'us');
     await usLeader.kill();
     await Promise.all([
-      fleet.run(['migrate', 'run', '-to=local-reads']),
+      type('migrate', 'run', '-to=local-reads'),
       delay(2000).then(() => usLeader.restart()),
     ]);
-    await countThroughBalancer('local-reads');
-    expect(await holder()).toBe(second);
+    await after('the rollback', 1);
 
     await cutOver();
-    const finished = await fleet.run(['migrate', 'finish', '-yes', `-from=${must(consul.servers[0]).url}`]);
-    expect(finished).toMatch(/Delete the migration token.*Consul can be turned off/s);
+    await after('the second cutover');
+    expect(await type('migrate', 'finish', '-yes', from)).toMatch(
+      /Delete the migration token.*Consul can be turned off/s,
+    );
     await Promise.all(consul.servers.map((server) => server.kill()));
-    for (const back of [
-      ['run', '-to=local-reads'],
-      ['phase', '', 'cutover'],
-    ])
-      expect((await fleet.command(['migrate', ...back])).code).toBe(1);
-    expect(await fleet.run(['migrate', 'status'])).toContain('The migration is finished');
+    await refused('finished', 'run', '-to=local-reads');
+    await refused('finished', 'phase', '', 'cutover');
+    expect(await type('migrate', 'status')).toContain('The migration is finished');
     expect(await fleet.run(['zone', 'list'])).not.toContain('_gw/rehearsal');
-    await countThroughBalancer('final');
-    expect(await holder()).toBe(second);
+    await after('Consul is off');
+    expect(await clients.audit(fleet.servers)).toEqual([]);
+    expect(commands.length).toBeLessThanOrEqual(12);
+
+    // Nothing asks for Consul, and the lock passes on.
+    const status = await eu1.api.get('/v1/grapevine/migration/status');
+    expect(status.text).not.toMatch(/"problem":"|"running":true/);
+    const next = lock(standby.url);
+    holder.child.stdin?.end();
+    await until(() => next.output === 'leading\n');
   }, 900_000);
+
+  test('has run every command in the shell blocks of the runbook', () => {
+    const runbook = readFileSync(join(projectRoot(), 'docs/runbook.md'), 'utf8');
+    const lines = [...runbook.matchAll(/^```sh\n(.*?)\n```/gms)].flatMap(([, block = '']) =>
+      block.split('\n'),
+    );
+    const printed = lines.map(
+      (line) => /^(?:grapevine|consul) ([a-z]+(?: [a-z][a-z-]+)?)/.exec(line)?.[1] ?? line,
+    );
+    const run = ['swap', ...commands];
+    expect(printed.length).toBeGreaterThan(6);
+    expect(printed.filter((command) => !run.some((each) => each.startsWith(command)))).toEqual([]);
+  });
+
+  test("can be finished again without Consul, and a restarted server keeps Consul's ACLs", async () => {
+    expect(await fleet.command(['migrate', 'finish'])).toMatchObject({ code: 0 });
+    const server = fleet.machine('eu-2');
+    expect((await server.api.get('/v1/catalog/nodes')).text).not.toContain('consul-eu');
+    await server.restart();
+    await fleet.untilWhole();
+    expect((await server.client().get(`/v1/kv/${lockKey}`)).status).toBe(403);
+    expect((await server.api.put('/v1/acl/token', '{}')).text).toContain('SecretID');
+  }, 240_000);
 });

@@ -4,15 +4,15 @@ import { connect, type AddressInfo } from 'node:net';
 import { pipeline } from 'node:stream';
 import { createServer, type Server } from 'node:tls';
 import { randomUUID } from 'node:crypto';
-import { runCommand, type CommandResult } from '../../support/agent-process.ts';
-import { TestAuthority } from '../../support/certificates.ts';
-import { startConsulHost, type ConsulHost } from '../../support/consul-host.ts';
-import { FleetClient, type FleetAnswer } from '../../support/fleet-client.ts';
-import { FleetProcess } from '../../support/fleet-process.ts';
-import { consulBinary } from '../../support/real-consul.ts';
-import { gatewayCommand } from '../../support/gateway-process.ts';
-import { SourceCluster } from '../../support/source-cluster.ts';
-import { until } from '../../support/until.ts';
+import { runCommand, type CommandResult } from '../../test/support/agent-process.ts';
+import { TestAuthority } from '../../test/support/certificates.ts';
+import { startConsulHost, type ConsulHost } from '../../test/support/consul-host.ts';
+import { FleetClient, type FleetAnswer } from '../../test/support/fleet-client.ts';
+import { FleetProcess } from '../../test/support/fleet-process.ts';
+import { consulBinary } from '../../test/support/real-consul.ts';
+import { gatewayCommand } from '../../test/support/gateway-process.ts';
+import { SourceCluster } from '../../test/support/source-cluster.ts';
+import { until } from '../../test/support/until.ts';
 import { Balancer } from './balancer.ts';
 
 const write = (...resources: readonly string[]): string =>

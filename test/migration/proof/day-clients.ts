@@ -1,0 +1,101 @@
+import { spawn, type ChildProcess } from 'node:child_process';
+import { Counter } from '../../../bench/drills/clients/counter.ts';
+import { Discovery } from '../../../bench/drills/clients/discovery.ts';
+import { Ledger } from '../../../bench/drills/clients/ledger.ts';
+import { holdLock, type HeldLock } from '../../../bench/drills/clients/locks.ts';
+import { Observations, type Place } from '../../../bench/drills/clients/observations.ts';
+import { must } from '../../../src/kernel/assert.ts';
+import { FleetClient } from '../../support/fleet-client.ts';
+import { consulBinary } from '../../support/real-consul.ts';
+import type { ReferenceFleet } from '../../support/reference/fleet.ts';
+import type { Machine } from '../../support/reference/machine.ts';
+import { until } from '../../support/until.ts';
+
+/** A real `consul lock`. Its program says when it runs, and runs until the lock is lost or its input ends. */
+export class ConsulLock {
+  output = '';
+  readonly child: ChildProcess;
+
+  constructor(url: string, token: string) {
+    const flags = ['-pass-stdin', `-http-addr=${url}`, `-token=${token}`];
+    this.child = spawn(consulBinary(), ['lock', ...flags, 'app/leader', 'echo leading; exec cat']);
+    for (const stream of [this.child.stdout, this.child.stderr])
+      stream?.on('data', (data: Buffer) => (this.output += String(data)));
+  }
+}
+
+/**
+ * The clients of the drills, started at a Consul that is about to be migrated. A leader and its standby use the agents of the
+ * first two hosts. Behind the balancer are a lock with its contender, a writer that reads its own writes, and a counter in each zone.
+ */
+export class DayClients {
+  readonly seen = new Observations();
+  readonly balancer: Place;
+  readonly #hosts: readonly Place[];
+  readonly #ledger = new Ledger(this.seen);
+  readonly #discovery: Discovery;
+  readonly #counters = ['counter', 'eu/counter', 'us/counter'].map((key) => new Counter(this.seen, key));
+
+  constructor({ balancer, hosts, tokens }: ReferenceFleet) {
+    const client = new FleetClient(balancer.url, { token: tokens.app });
+    this.balancer = { name: 'balancer', kind: 'balancer', region: 'eu', client };
+    this.#hosts = hosts.map((machine) => {
+      const { name, region } = machine;
+      return { name, region, machine, kind: 'host', client: machine.client(tokens.app) };
+    });
+    this.#discovery = new Discovery(this.seen, hosts);
+  }
+
+  /** Returns the lock that the first host holds. */
+  async start(): Promise<HeldLock> {
+    const { seen, balancer } = this;
+    for (const counter of this.#counters) counter.addClient(balancer);
+    this.#ledger.addWriter(balancer, 'eu');
+    for (const place of [balancer, ...this.#hosts]) this.#discovery.addWatcher(place);
+    await holdLock(seen, balancer, balancer);
+    return holdLock(seen, must(this.#hosts[0]), must(this.#hosts[1]));
+  }
+
+  /** Requests on this host may fail meanwhile: its agent is replaced. */
+  async during(host: Machine, work: () => Promise<void>): Promise<void> {
+    this.seen.harmed.add(host);
+    await work();
+    this.seen.harmed.delete(host);
+  }
+
+  /** Lets every client work for some rounds. Returns what they have noticed so far, and the refusals of each counter since the last call. */
+  async noticed(): Promise<{ readonly harm: readonly string[]; readonly refused: readonly number[] }> {
+    const goals = this.#counters.map(({ value }) => value + 4);
+    await until(() => this.#counters.every(({ value }, i) => value >= must(goals[i])));
+    await until(() => this.#discovery.showsAllPassing);
+    const refused = this.#counters.map((counter) => counter.refused);
+    for (const counter of this.#counters) counter.refused = 0;
+    return { harm: this.#harm(), refused };
+  }
+
+  /** Stops the clients. Returns what they have noticed, and the acknowledged writes that a server lacks. */
+  async audit(servers: readonly Machine[]): Promise<readonly string[]> {
+    await this.seen.stop();
+    for (const counter of this.#counters) await counter.check(this.balancer);
+    // A consistent read brings the server's copy up to date.
+    for (const { api } of servers) await api.keys('eu/ledger/', 'recurse&consistent');
+    const missing = await Promise.all(servers.map((server) => this.#ledger.missingAt(server, 'eu')));
+    return [...this.#harm(), ...missing.flat().map((key) => `${key} is lost`)];
+  }
+
+  async close(): Promise<void> {
+    await this.seen.stop();
+    this.balancer.client.close();
+  }
+
+  #harm(): readonly string[] {
+    const { failures, wrong, lostLocks, doubledLocks } = this.seen;
+    return [
+      ...[...failures].map(([text, times]) => `${text} (${times} times)`),
+      ...wrong,
+      ...lostLocks,
+      ...doubledLocks.map((key) => `two holders of ${key}`),
+      ...[...this.#discovery.wronglyCritical].map((host) => `${host} was not shown as passing`),
+    ];
+  }
+}
