@@ -73,6 +73,7 @@ export function openConsul(
   { token, requestsPerSecondMax }: Pick<SourceSettings, 'token' | 'requestsPerSecondMax'>,
 ): Consul {
   const budget = new RequestBudget(gateway, requestsPerSecondMax);
+  link.onClientLimited?.(() => budget.yieldToClients());
   return new Consul({ gateway, link, token, budget, names: new UrlNames() }, {});
 }
 

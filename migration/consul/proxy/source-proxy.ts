@@ -57,6 +57,8 @@ export interface SourceAsker {
   /** The address in use, for messages. */
   readonly address?: string | undefined;
   ask(question: SourceQuestion): Promise<SourceAnswer | NoAnswer>;
+  /** Calls the listener whenever Consul refuses a client's request for its rate limit. */
+  onClientLimited?(listener: () => void): void;
 }
 
 /** Longer answers are passed on piece by piece: no shadow read needs them. */
@@ -108,6 +110,7 @@ export class SourceProxy {
   readonly #count: Readonly<Record<'requests' | 'crowded', (by?: number) => void>>;
   readonly #isReadOnly: boolean;
   #highWater = 0;
+  #onClientLimited = (): void => undefined;
 
   constructor(gateway: GatewayPort, settings: SourceSettings) {
     this.#gateway = gateway;
@@ -175,7 +178,33 @@ export class SourceProxy {
    * in Consul's words.
    */
   pass(request: UpstreamRequest, signal: AbortSignal): Promise<ProxiedReply> {
-    return this.#waits.join(request, signal) ?? this.#passAlone(request, signal);
+    return (
+      this.#waits.join(request, signal) ??
+      this.#despiteRateLimit(request, signal, () => this.#passAlone(request, signal))
+    );
+  }
+
+  onClientLimited(listener: () => void): void {
+    this.#onClientLimited = listener;
+  }
+
+  /**
+   * Sends a client's request again while Consul refuses it for its rate limit. Consul has done nothing then, and the migration's
+   * own requests may have used up the limit. They slow down meanwhile.
+   */
+  async #despiteRateLimit<T extends ProxiedReply | SourceAnswer | NoAnswer>(
+    request: UpstreamRequest,
+    signal: AbortSignal,
+    send: () => Promise<T>,
+  ): Promise<T> {
+    const isRepeatable = request.body === undefined || request.body instanceof Uint8Array;
+    for (let attempt = 0; ; attempt += 1) {
+      const answer = await send();
+      if (!isLimitedByConsul(answer)) return answer;
+      this.#onClientLimited();
+      if (attempt + 1 >= limitedAttempts || !isRepeatable || signal.aborted) return answer;
+      await this.#gateway.clock.sleep(backoffMs(attempt, backoffs.forClient, this.#gateway.random()), signal);
+    }
   }
 
   async #passAlone(request: UpstreamRequest, signal: AbortSignal): Promise<ProxiedReply> {
@@ -256,24 +285,12 @@ export class SourceProxy {
   }
 
   /** As `passWhole`, for a caller that reads the body itself. */
-  async passAndRead<T extends Pick<SourceAnswer, 'body'>>(
+  passAndRead<T extends Pick<SourceAnswer, 'body'>>(
     request: UpstreamRequest,
     signal: AbortSignal,
     read: (stream: Readable) => Promise<T>,
   ): Promise<(SourceAnswer & T) | NoAnswer> {
-    const isRepeatable = request.body === undefined || request.body instanceof Uint8Array;
-    for (let attempt = 0; ; attempt += 1) {
-      const answer = await this.#passOnce(request, signal, read);
-      const isOver = attempt + 1 >= limitedAttempts || !isRepeatable || signal.aborted;
-      if (
-        answer.kind !== 'answer' ||
-        isOver ||
-        !isRateLimit(answer.status, answer.body.toString('utf8', 0, 200))
-      ) {
-        return answer;
-      }
-      await this.#gateway.clock.sleep(backoffMs(attempt, backoffs.forClient, this.#gateway.random()), signal);
-    }
+    return this.#despiteRateLimit(request, signal, () => this.#passOnce(request, signal, read));
   }
 
   async #passOnce<T extends Pick<SourceAnswer, 'body'>>(
@@ -336,4 +353,11 @@ export class SourceProxy {
 async function waitForSlot(slots: Slots, signal: AbortSignal, waitMs: number): Promise<Release | undefined> {
   if (slots.waiting >= queue.lengthMax) return undefined;
   return slots.take(signal, AbortSignal.timeout(Math.ceil(waitMs)));
+}
+
+/** The gateway's own 429, for a full queue, does not count. */
+function isLimitedByConsul(answer: ProxiedReply | SourceAnswer | NoAnswer): boolean {
+  if (!('status' in answer) || answer.status < 400 || !(answer.body instanceof Uint8Array)) return false;
+  const text = Buffer.from(answer.body.subarray(0, 200)).toString();
+  return isRateLimit(answer.status, text) && !text.startsWith(tooMany);
 }

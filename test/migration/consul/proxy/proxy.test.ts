@@ -47,6 +47,15 @@ test('a request goes to the source as it came: method, path, query, body and the
   ]);
 });
 
+test('a request that Consul refuses for its rate limit is sent again, and the client gets the later response', async () => {
+  source.bend = () =>
+    source.seen.length <= 2
+      ? { status: 503, body: 'rate limit exceeded, try again later' }
+      : { status: 200, body: 'true' };
+  const { status, text } = await migrating.http.request('/v1/kv/a', { method: 'PUT', body: 'x' });
+  expect([status, text, source.seen.map(({ body }) => body)]).toEqual([200, 'true', ['x', 'x', 'x']]);
+});
+
 test('the client gets the source’s status, headers and body unchanged', async () => {
   source.bend = (_, res) => {
     res.writeHead(409, {
