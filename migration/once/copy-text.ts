@@ -71,7 +71,7 @@ function forkLine(summary: CopySummary): string {
   const where = first === undefined ? '' : ` (first seen at ${shownKey(first.key)})`;
   return (
     `Consul's history was replaced, by a restored snapshot or a rebuilt cluster${where}: everything was copied ` +
-    `again as timeline ${summary.timeline}.`
+    'again.'
   );
 }
 

@@ -47,7 +47,7 @@ export const noticeTexts: Readonly<Record<NoticeCode, string>> = {
   'gateway-node': "nodes that bear a gateway's name",
   'odd-node-name': 'nodes whose name has a slash, a dot segment or a non-printable character',
   'mesh-service': 'services of the mesh, copied as plain services',
-  'delete-withheld': 'deletes held back by the mass-delete breaker: --allow-deletes lets them through',
+  'delete-withheld': 'deletes held back by the mass-delete breaker: -allow-deletes lets them through',
   'delete-unproved': 'absent at Consul, without proof that it was deleted',
   'filtered-by-acl': 'lists shortened by ACLs: the token does not see everything, nothing was deleted there',
   'written-here': 'entries written at the gateway under its own authority',

@@ -34,7 +34,7 @@ export const stepOrder = z.strictObject({
   hold: z
     .string()
     .max(64)
-    .refine((text) => holdMsOf(text) !== undefined, 'a hold takes 100ms to 10s')
+    .refine((text) => holdMsOf(text) !== undefined, 'the write pause may be 100ms to 10s')
     .optional(),
   /** How much evidence a cutover needs, in place of `report_window`. The gateways then gather it actively. */
   evidence: evidenceDuration.optional(),

@@ -5,16 +5,18 @@ import type { Command } from 'commander';
 import { buildProgram } from '../../bin/cli/main.ts';
 import { projectRoot } from '../support/agent-process.ts';
 
-/** The commands that messages and comments put in quotes, such as "grapevine migrate run -to cutover". */
+/** `"grapevine migrate run -to cutover"`, `Next: grapevine migrate status`, `$ grapevine zone list` and `"migrate finish"`. */
+const suggested =
+  /(?:(?:["`']|: |\$ )grapevine |["`](?=(?:migrate|zone|group) [a-z-]+(?: -[^"`\n]*)?\\?["`]))([a-z](?:(?!  )[^"`'\n|&])*)/g;
+
+/** The commands that messages, help texts and comments suggest. */
 function suggestions(): readonly string[] {
   const files = ['bin', 'compat', 'migration', 'src'].flatMap((folder) =>
     readdirSync(join(projectRoot(), folder), { recursive: true, encoding: 'utf8' })
       .filter((name) => name.endsWith('.ts'))
       .map((name) => join(projectRoot(), folder, name)),
   );
-  const found = files.flatMap((file) => [
-    ...readFileSync(file, 'utf8').matchAll(/["`]grapevine ([a-z][^"`\n']*)/g),
-  ]);
+  const found = files.flatMap((file) => [...readFileSync(file, 'utf8').matchAll(suggested)]);
   return [
     ...new Set(
       found.map(([, words = '']) =>
@@ -46,8 +48,8 @@ function problemOf(program: Command, line: string): string | undefined {
 
 test('every command that a message suggests exists, with its flags', async () => {
   const program = await buildProgram();
-  // These are the name of a session, a sentence, and lists of subcommands.
-  const lines = suggestions().filter((line) => !/^keeper|^needs Node|\|/.test(line));
+  // These are the name of a session, a sentence, a key's value, and inputs of hashes.
+  const lines = suggestions().filter((line) => !/^keeper|^needs Node|^canary|^gossip:/.test(line));
   expect(lines.length).toBeGreaterThan(30);
   expect(problemOf(program, 'migrate run -source-id x')).toBe('no flag -source-id');
   expect(

@@ -15,7 +15,7 @@ import type { Gate } from '../../../migration/gates/gates.ts';
 import type { KvRemark } from '../../../migration/replication/rules/screening.ts';
 import { usageLines } from '../../../migration/report/usage/usage-text.ts';
 import { uncopiedText, type UncopiedKeys } from '../../../migration/consul/rules/uncopied-keys.ts';
-import { duration, shellWord } from '../../../compat/cli/terminal/format.ts';
+import { bytes, duration, shellWord } from '../../../compat/cli/terminal/format.ts';
 import { phases } from '../../../src/state/migration/phases.ts';
 import { columns, count, printable } from '../../../compat/cli/shared/table.ts';
 
@@ -146,7 +146,7 @@ export function renderStatus(body: StatusBody, nowMs: number): string {
       ? ['The migration is finished. The gateways do not use Consul, and there is no rollback.']
       : []),
     `Consul: ${body.source === null ? 'not identified yet' : body.source.id + (body.source.timeline === 0 ? '' : `, restored or replaced ${count(body.source.timeline, 'time')}`)}`,
-    `Copier: ${body.runner ?? 'none: no gateway that is alive has migration.source'}`,
+    `Replicates from Consul: ${body.runner ?? 'nobody, because no live gateway has migration.source'}`,
     `Rehearsed: ${rehearsed(body.rehearsal, nowMs)}`,
     ...hostLines(body.hosts),
     ...rightsLines(body),
@@ -161,7 +161,7 @@ export function renderStatus(body: StatusBody, nowMs: number): string {
     const progress = told.map(progressOf).filter((each) => each !== '');
     return [
       `${rule.kind} ${shownPrefix(rule.prefix)}${rule.rehearsal === true ? ' (of a rehearsal)' : ''}  ` +
-        `${rule.phase}, step ${rule.step}, since ${duration(nowMs - rule.sinceMs)}, ${acts} of ` +
+        `${rule.phase} for ${duration(nowMs - rule.sinceMs)} (step ${rule.step}), ${acts} of ` +
         `${body.gateways.length} gateways have applied it${progress.length === 0 ? '' : `; ${progress.join('; ')}`}`,
       ...(rule.overridden.length === 0
         ? []
@@ -169,7 +169,7 @@ export function renderStatus(body: StatusBody, nowMs: number): string {
     ];
   });
   const gateways = columns([
-    ['Gateway', 'State', 'Source', 'Note'],
+    ['Gateway', 'State', 'Has migration.source', 'Note'],
     ...body.gateways.map(({ name, alive, problem, status }) => [
       printable(name),
       alive ? 'alive' : 'not reachable',
@@ -324,7 +324,7 @@ export function renderPlan(plan: Plan): string {
   return [
     `Consul: ${source.address}, datacenter ${source.datacenter}, Consul ${source.version}`,
     ...plan.access.map((sentence) => `Access control: ${sentence}`),
-    `${count(plan.keys, 'key')}, about ${megabytes(plan.bytesEstimated)}; ${count(plan.services, 'service')} on ` +
+    `${count(plan.keys, 'key')}, about ${bytes(plan.bytesEstimated)}; ${count(plan.services, 'service')} on ` +
       `${count(plan.nodes, 'node')}; ${count(plan.sessions, 'session')}; ` +
       count(plan.preparedQueries, 'prepared query', 'prepared queries'),
     `Initial copy: about ${Math.ceil(plan.backfillMsEstimated / 1000)} s (${sample.keys} keys took ${sample.tookMs} ms)`,
@@ -344,7 +344,9 @@ export function renderPlan(plan: Plan): string {
       ? []
       : ['Who uses what:', ...usageLines(plan.usage, 5).map((line) => `  ${printable(line)}`)]),
     'Biggest prefixes:',
-    ...plan.prefixes.map(({ prefix, keys }) => `  ${String(keys).padStart(9)}  ${printable(prefix)}`),
+    ...plan.prefixes.map(
+      ({ prefix, keys }) => `  ${String(keys).padStart(9)}  ${printable(prefix) || '(no prefix)'}`,
+    ),
     ...lockLines(plan),
     `Names: ${nodeNameText('NAME')}.`,
     ...(plan.access.some((line) => line.startsWith('Consul has ACLs'))
@@ -382,10 +384,6 @@ function lockLines({ sessions, locks }: Plan): readonly string[] {
     ...(rows.length === 0 ? [] : columns([['Key', 'Host', 'Session'], ...rows]).split('\n')),
     ...(omitted > 0 ? [`${count(omitted, 'further lock')} not listed`] : []),
   ].map((line, at) => (at === 0 ? line : `  ${line}`));
-}
-
-function megabytes(bytes: number): string {
-  return `${(bytes / 1024 / 1024).toFixed(1)} MiB`;
 }
 
 export function renderVerification({ of, catalog, ...found }: Verification): string {

@@ -38,7 +38,7 @@ function registerCopy(migrate: Command): void {
       .addOption(
         boolFlag(
           'allow-deletes',
-          'Let deletes of more than 50 entries and 5 % of a leaf through without asking.',
+          'Let deletes of more than 50 entries and 5 % of a branch through without asking.',
         ),
       )
       .addOption(boolFlag('start-over', 'Do not resume an interrupted run.'))

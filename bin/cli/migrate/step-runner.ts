@@ -15,7 +15,7 @@ import { indexFallsText } from '../../../migration/steps/phase-order.ts';
 import type { ZoneRow } from '../../../compat/fleet/fleet-json.ts';
 import { systemClock } from '../../../migration/ports/clock.ts';
 import { duration, terminalText } from '../../../compat/cli/terminal/format.ts';
-import { phases, type Phase } from '../../../src/state/migration/phases.ts';
+import { authorityOf, phases, type Phase } from '../../../src/state/migration/phases.ts';
 import type { ClientFlags } from '../../../compat/cli/shared/client-flags.ts';
 import { CommandFailure, during, exitCodeOf } from '../../../compat/cli/shared/failure.ts';
 import { Api } from '../../../compat/cli/shared/api.ts';
@@ -106,6 +106,9 @@ export class StepRunner {
     }
     const { from } = await this.untilGreen(next.value);
     if (phases.indexOf(from) < phases.indexOf(to)) await this.confirm(next.value.phase, subjects);
+    // These steps compare all data first, which takes minutes in a large store.
+    if (authorityOf(from) !== authorityOf(next.value.phase))
+      this.say(`${subjectText(next.value)}: comparing both sides, and then pausing writes for the step`);
     await this.#make(next.value);
     return true;
   }
@@ -253,7 +256,11 @@ function stopped(step: RuleAt, gates: readonly Gate[], advice: string): CommandF
   const next = `${advice} and run this command again, or accept a gate's risk with "-skip GATE -reason TEXT".`;
   return new Stopped(
     terminalText(
-      [`Stopped: ${subjectText(step)} cannot go to ${step.phase}.`, ...gates.map(gateLine), next].join('\n'),
+      [
+        `Stopped: these gates block the step of ${subjectText(step)} to ${step.phase}.`,
+        ...gates.map(gateLine),
+        next,
+      ].join('\n'),
     ),
   );
 }

@@ -81,7 +81,7 @@ test('a dry run names what cannot be taken over and what could not return, and s
     '  tokens that are local to eu: Consul does not have them',
     '  auth method cloud: gateways have no aws-iam',
     '  auth method sso: gateways have no oidc',
-    'This cannot be rolled back: Consul accepts neither policies with a given ID (0 of them) nor tokens of auth methods (1).',
+    'The import cannot be rolled back: Consul could not recreate the policies (0) with their IDs, nor the tokens of auth methods (1).',
   ]);
 });
 

@@ -141,8 +141,8 @@ function reportText({ lists, left, primary, others }: Reading, isDryRun: boolean
 function noWayBack({ Policies, Tokens }: Lists): string {
   const logins = Tokens.filter((token) => 'AuthMethod' in token).length;
   return (
-    `This cannot be rolled back: Consul accepts neither policies with a given ID (${count(Policies.length)} of ` +
-    `them) nor tokens of auth methods (${count(logins)}).`
+    `The import cannot be rolled back: Consul could not recreate the policies (${count(Policies.length)}) with their ` +
+    `IDs, nor the tokens of auth methods (${count(logins)}).`
   );
 }
 
