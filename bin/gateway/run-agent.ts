@@ -6,6 +6,7 @@ import { StartupError } from '../../src/kernel/startup-error.ts';
 import { Logging, type Log } from '../../src/io/host/logging.ts';
 import { collectOrphans } from '../../src/io/host/orphans.ts';
 import { openServiceManager } from '../../src/io/host/service-manager.ts';
+import { shortageOf } from '../../src/io/host/shortage.ts';
 import { fatalDatabaseError, UnusableDatabaseError } from '../../src/io/store/sqlite/open.ts';
 import { packageVersion } from '../cli/package-version.ts';
 import type { GatewayOptions, RunningAgent } from './gateway.ts';
@@ -13,6 +14,8 @@ import { sourceStack } from './source-stack.ts';
 
 /** Runs the gateway until it is told to stop, and ends the process: 0 after a stop, 1 after a failure. */
 export async function runAgent(config: AgentConfig, start = startByConfig): Promise<never> {
+  // An agent's timers do not keep Node running. Before its ports are open, as during a swap, nothing else may either.
+  setInterval(() => undefined, 3_600_000);
   // Whatever still has a timer or a file open then must not hold up the end.
   process.exit(await run(config, start));
 }
@@ -109,8 +112,8 @@ async function run(config: AgentConfig, start: typeof startByConfig): Promise<nu
   if (stopping !== undefined) void gateway.stop(leaves(stopping)).then(() => finish(0));
   const { pidFile } = config;
   // Not before it runs: a start that fails must not touch the file of the one that does run.
-  const hasPidFile = pidFile !== undefined && writePidFile(pidFile, log);
-  if (pidFile !== undefined && !hasPidFile) {
+  const mayRun = pidFile === undefined || writePidFile(pidFile, log);
+  if (!mayRun) {
     await gateway.stop(false);
     finish(1);
   } else if (stopping === undefined) {
@@ -127,7 +130,7 @@ async function run(config: AgentConfig, start: typeof startByConfig): Promise<nu
     setTimeout(flushCompileCache, keepCompiledMs).unref();
   }
   const code = await finished;
-  if (hasPidFile) rmSync(pidFile, { force: true });
+  if (mayRun && pidFile !== undefined) rmSync(pidFile, { force: true });
   await logging.close();
   return code;
 }
@@ -137,13 +140,14 @@ const keepCompiledMs = 2000;
 
 const leaveRequested = 'leave requested over HTTP';
 
+/** Returns whether the agent may run. A full disk is no reason to stop: the host would lose its DNS and API. */
 function writePidFile(path: string, log: Log): boolean {
   try {
     writeFileSync(path, String(process.pid));
     return true;
   } catch (error) {
     log.error(`pid_file ${JSON.stringify(path)} cannot be written: ${(error as Error).message}`);
-    return false;
+    return shortageOf(error) !== undefined;
   }
 }
 

@@ -62,8 +62,9 @@ export class AgentTokens {
 
   set(name: AgentTokenName, secret: string): void {
     this.#set.set(name, secret);
-    if (this.#file !== undefined) replaceFile(this.#file, JSON.stringify(Object.fromEntries(this.#set)));
+    // The token is in use also if a full disk refuses the file, and the caller gets that error.
     this.onSet();
+    if (this.#file !== undefined) replaceFile(this.#file, JSON.stringify(Object.fromEntries(this.#set)));
   }
 
   /** Takes the tokens of a reloaded configuration. As in Consul, tokens that were set over HTTP stay only if they are persisted. */

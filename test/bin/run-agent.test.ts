@@ -1,9 +1,10 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { projectRoot, runCommand } from '../support/agent-process.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
 import { takePortBlock, type PortBlock } from '../support/port-block.ts';
 
@@ -141,6 +142,32 @@ describe('grapevine agent', () => {
     expect(await (await fetch(url('agent/services'))).json()).toHaveProperty('web');
     agent.signal('SIGTERM');
     expect(await agent.exited).toBe(0);
+  });
+
+  test('runs although a full disk refuses its pid file, and says so', async () => {
+    const pid_file = join(dir, 'pid');
+    symlinkSync('/dev/full', pid_file);
+    const agent = new Agent({ pid_file });
+    await agent.printed('gateway is running');
+    expect(agent.output).toMatch(/pid_file .* cannot be written: ENOSPC/);
+    expect((await fetch(url('agent/self'))).status).toBe(200);
+  });
+
+  test('goes on with a start that waits only for timers, as a swap does before it opens ports', async () => {
+    const script = join(dir, 'start.mts');
+    const module = (path: string): string => JSON.stringify(join(projectRoot(), path));
+    writeFileSync(
+      script,
+      `import { runAgent } from ${module('bin/gateway/run-agent.ts')};
+      import { loadAgentConfig } from ${module('compat/config/load-config.ts')};
+      import { noOptions } from ${module('compat/config/load-options.ts')};
+      const loaded = await loadAgentConfig({ ...noOptions, flags: { data_dir: ${JSON.stringify(dir)}, bind_addr: '127.0.0.1' } });
+      void runAgent(loaded.value, () => new Promise((_, fail) => setTimeout(fail, 200, new Error('the timer ended')).unref()));`,
+    );
+    const { code, stdout } = await runCommand(process.execPath, ['--import=tsx', script], {
+      cwd: projectRoot(),
+    });
+    expect([code, stdout]).toEqual([1, expect.stringContaining('the timer ended')]);
   });
 
   test('that cannot run ends with 1, a sentence, and the files of the one that runs untouched', async () => {

@@ -16,6 +16,12 @@ describe('a line of the log', () => {
     );
   });
 
+  test('has no control character of a name or reason, as text and as JSON', () => {
+    const hostile = 'a\u001b[2J\u0007\u009b\u007fb';
+    for (const render of [renderLogText, renderLogJson])
+      expect(render({ ...line, message: hostile, fields: { node: hostile } })).toMatch(/^[ -~]+$/);
+  });
+
   test('ends with its message when there are no fields', () => {
     expect(renderLogText({ ...line, level: 'error', fields: {} })).toBe(
       '2026-11-22T15:54:50.865Z [ERROR] agent: two lines',

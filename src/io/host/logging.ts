@@ -61,6 +61,15 @@ export class Logging {
   static async open(options: LoggingOptions): Promise<Logging> {
     const logging = new Logging(options);
     if (options.file !== undefined) logging.#file = await openFile(options, options.file);
+    // A full disk must not end the agent.
+    logging.#file?.on('error', ({ message: why }) => {
+      if (logging.#file === undefined) return;
+      logging.#file = undefined;
+      logging.log.error(
+        { why },
+        'log_file cannot be written: until a restart, the log goes only to standard output',
+      );
+    });
     const { syslogFacility } = options;
     if (syslogFacility !== undefined) {
       const lost = (why: string): void => logging.log.warn({ why }, 'syslog does not get the log');
@@ -186,7 +195,5 @@ async function openFile(options: LoggingOptions, file: string): Promise<Rotating
       reject(problem(error));
     });
   });
-  // A full disk must not end the gateway: the log goes on on standard output.
-  stream.on('error', () => undefined);
   return stream;
 }

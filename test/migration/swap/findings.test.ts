@@ -3,7 +3,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { readConsulFiles, writeConsulFiles } from '../../../migration/swap/consul-files.ts';
-import { checkFindings, runningFindings, unmovableFindings } from '../../../migration/swap/findings.ts';
+import {
+  checkFindings,
+  runningFindings,
+  servingFindings,
+  unmovableFindings,
+} from '../../../migration/swap/findings.ts';
 import { hostRegistrations, probeOnce } from '../../../migration/swap/host.ts';
 import type { Running, Self } from '../../../migration/swap/running-agent.ts';
 import type { AgentConfig } from '../../../compat/config/agent-config.ts';
@@ -85,5 +90,17 @@ test("a check that fails only in this process is named, and one that fails at Co
   ] as const);
   expect(texts(checkFindings(atConsul, here))).toEqual([
     expect.stringMatching(/^check "here" is passing at Consul's agent, but fails here/),
+  ]);
+});
+
+test.each([
+  ['auto_encrypt { tls = true } ports { https = 8501 }', 'the HTTPS port 8501 closes'],
+  ['ports { grpc = 8502 }', 'the gRPC port 8502 closes'],
+  ['ui_config { enabled = true }', "this host's UI goes away"],
+])('with %s the swap names a loss', async (hcl, text) => {
+  const light = 'grapevine { gateways = ["https://127.0.0.1:1"] }';
+  expect(servingFindings(await configOf(light))).toEqual([]);
+  expect(servingFindings(await configOf(`${light} ${hcl}`))).toEqual([
+    { level: 'loses', text: expect.stringContaining(text) },
   ]);
 });
