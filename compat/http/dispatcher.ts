@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { callerWith, unrestricted, type Caller } from '../acl/access-control.ts';
 import { authorizerOf } from '../acl/authorizer.ts';
 import { answerHere } from '../routes/answer-here.ts';
-import { isOtherDatacenter, noPathToDatacenter } from '../routes/datacenter.ts';
+import { isOtherDatacenter, noPathToDatacenter, withDatacenterOfBody } from '../routes/datacenter.ts';
 import { untilComplete } from '../routes/readiness.ts';
 import { callerOf, renewed, withCaller } from '../routes/rights.ts';
 import type { Route } from '../routes/route.ts';
@@ -171,7 +171,7 @@ export class Dispatcher {
           caller,
           identify,
         );
-        this.#answer(exchange, route, request);
+        this.#answer(exchange, route, withDatacenterOfBody(request, route, context));
       });
     };
     if (route === unknownRoute && method !== 'GET' && req instanceof PlainRequest) return answer(req.body);
@@ -241,9 +241,9 @@ export class Dispatcher {
       if (intercepted !== undefined) return this.#sender.send(exchange, intercepted, options);
       this.#sender.observers.begin(exchange.res, interceptor, request, route);
     }
+    // The other datacenter checks a write itself. A read must be evaluated first: it may concern this agent alone.
+    if (forward !== undefined && request.method !== 'GET') return this.#forward(exchange, request, forward);
     if (route.common !== 'none' && isOtherDatacenter(request, context)) {
-      // The other datacenter checks a write itself. A read must be evaluated first: it may concern this agent alone.
-      if (forward !== undefined && request.method !== 'GET') return this.#forward(exchange, request, forward);
       // A token may have other rights there than here, and that datacenter looks at them.
       const asked = request.method === 'GET' ? withCaller(request, unrestricted) : request;
       const there = answerHere({ request: asked, route, context });
@@ -318,7 +318,8 @@ export class Dispatcher {
   #forwarderOf(route: Route, request: ApiRequest): ForwardRequest | undefined {
     const { context, datacenterForwarder } = this.#options;
     // The agent's endpoints concern this agent, whatever `?dc=` says.
-    if (route.common === 'none' || request.path.startsWith('/v1/agent/')) return undefined;
+    const takesDatacenter = route.common !== 'none' || route.datacenterInBody === true;
+    if (!takesDatacenter || request.path.startsWith('/v1/agent/')) return undefined;
     return isOtherDatacenter(request, context) ? datacenterForwarder?.(request.query.get('dc')) : undefined;
   }
 

@@ -25,6 +25,8 @@ export interface Route {
    * `read`: dc, ns, partition, stale, consistent, cached, max_stale, index, wait; `dc`: dc, ns, partition; `none`.
    */
   readonly common: 'read' | 'dc' | 'none';
+  /** The field `Datacenter` of the body names the datacenter. `?dc=` wins over it, unless `common` is `none`. */
+  readonly datacenterInBody?: true;
   /** What happens to the Enterprise parameters `ns` and `partition`. Default: refused. */
   readonly enterprise?: EnterpriseParameters;
   /** Whether Consul answers `?cached` from its agent's cache here. The answer then has the header X-Cache. */

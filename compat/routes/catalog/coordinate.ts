@@ -122,7 +122,8 @@ function updateRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const fields = body.value;
   const node = fields.string('Node');
   const segment = fields.string('Segment');
-  const datacenter = fields.string('Datacenter');
+  const inBody = fields.string('Datacenter');
+  const datacenter = request.query.get('dc') || inBody;
   const coordinate = fields.object('coordinate.Coordinate', 'Coord');
   const decoded = coordinate && decodeCoordinate(coordinate, node, segment);
   const problem = coordinate?.problem ?? fields.problem;
@@ -190,6 +191,7 @@ export const coordinateRoutes: readonly Route[] = [
     path: '/v1/coordinate/update',
     methods: { PUT: updateRoute },
     common: 'dc',
+    datacenterInBody: true,
     enterprise: 'partition-refused',
     state: 'differs',
     note: 'Takes effect at once, where Consul gathers updates for five seconds.',
