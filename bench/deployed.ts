@@ -3,41 +3,36 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { runCommand, type AgentProcess } from '../test/support/agent-process.ts';
-import { TestAuthority } from '../test/support/certificates.ts';
-import { appToken, Deployment, httpsUrl, type Place } from './deployment.ts';
-import { seconds, sideBySide, warmUp } from './side-by-side.ts';
+import { runCommand } from '../test/support/agent-process.ts';
+import type { ReferenceFleet } from '../test/support/reference/fleet.ts';
+import type { Machine } from '../test/support/reference/machine.ts';
+import { deploy, machineAt, type Place } from './deployment.ts';
+import { seconds, type Side, sideBySide, warmUp } from './side-by-side.ts';
 import { printHead, printRow } from './table.ts';
 import { putScript, wrk } from './wrk.ts';
 
-// The first part of `npm run bench`: gateways and Consul as they are deployed. It needs wrk and dnsperf.
+// The first part of `npm run bench`: gateways and Consul in the reference fleet. It needs wrk, dnsperf and strace.
 //
 //   GRAPEVINE_BENCH_ROWS    only rows whose name matches this regular expression
 
 const directory = mkdtempSync(join(tmpdir(), 'bench-'));
 
-type Load = (agent: AgentProcess) => Promise<number>;
+type Load = (machine: Machine, token: string) => Promise<number>;
 
 function http(path: string, connections: number, script?: string): Load {
-  const headers = { 'X-Consul-Token': appToken };
-  return async (agent) =>
-    (
-      await wrk({
-        url: `${httpsUrl(agent)}${path}`,
-        connections,
-        seconds,
-        headers,
-        ...(script && { script }),
-      })
-    ).perSecond;
+  return async ({ url }, token) => {
+    const headers = { 'X-Consul-Token': token };
+    return (await wrk({ url: url + path, connections, seconds, headers, ...(script && { script }) }))
+      .perSecond;
+  };
 }
 
 function dns(type: string): Load {
-  return async ({ ports }) => {
+  return async ({ address }) => {
     // dnsperf repeats its input only if that is a file.
     const file = join(directory, type);
     writeFileSync(file, `web.service.consul ${type}\n`);
-    const args = `-s 127.0.0.1 -p ${ports.dns} -l ${seconds} -q 32 -t 1 -d`.split(' ');
+    const args = `-s ${address} -p 8600 -l ${seconds} -q 32 -t 1 -d`.split(' ');
     const { stdout, stderr } = await runCommand('dnsperf', [...args, file]).catch(() => {
       throw new Error('dnsperf is not installed: "apt-get install dnsperf", then run this again');
     });
@@ -54,41 +49,70 @@ const loads = {
   'DNS, A': dns('A'),
   'DNS, SRV': dns('SRV'),
 };
-/** At the leader, in times as fast as Consul. */
-const goals: Readonly<Record<keyof typeof loads, number>> = {
-  'GET, 64 connections': 1.3,
-  'health of 31 instances': 5,
-  'PUT, 64 connections': 1.3,
-  'PUT, 1 connection': 0.55,
-  'DNS, A': 4,
-  'DNS, SRV': 4,
+
+interface Measurement {
+  readonly name: string;
+  readonly place: Place;
+  readonly load: Load;
+}
+
+/** In times as fast as Consul. */
+const goals: Readonly<Record<string, number>> = {
+  'leader: GET, 64 connections': 1.6,
+  'leader: health of 31 instances': 5,
+  'leader: PUT, 64 connections': 1.3,
+  'leader: PUT, 1 connection': 0.55,
+  'leader: PUT, 1 connection, flushes of 2 ms': 1.2,
+  'leader: DNS, A': 4,
+  'leader: DNS, SRV': 4,
+  'standby: PUT, 64 connections': 1.1,
+  'agent: GET, 64 connections': 1.5,
+  'agent: PUT, 64 connections': 1.1,
 };
-const places: readonly Place[] = ['leader', 'standby', 'agent'];
 const wanted = new RegExp(process.env['GRAPEVINE_BENCH_ROWS'] ?? '');
+
+/** Starts both systems, prints the rows that are wanted, and stops them. */
+async function measure(flushDelayMs: number, all: readonly Measurement[]): Promise<void> {
+  const measurements = all.filter(({ name }) => wanted.test(name));
+  if (measurements.length === 0) return;
+  const setting = { statsdPort: statsd.address().port, flushDelayMs };
+  const started: ReferenceFleet[] = [];
+  const start = async (side: Side): Promise<ReferenceFleet> => {
+    const fleet = await deploy(side, setting);
+    started.push(fleet);
+    return fleet;
+  };
+  try {
+    const fleets = { gateway: await start('gateway'), consul: await start('consul') };
+    for (const { name, place, load } of measurements) {
+      const rate = async (side: Side): Promise<number> =>
+        load(await machineAt(fleets[side], place), fleets[side].tokens.app);
+      for (const side of ['gateway', 'consul'] as const) await warmUp(() => rate(side));
+      const figures = await sideBySide('/s', 1, rate);
+      const timesConsul = goals[name];
+      const goal = timesConsul !== undefined && { goal: { timesConsul } };
+      if (!printRow({ name, unit: '/s', ...figures, ...goal })) process.exitCode = 1;
+    }
+  } finally {
+    await Promise.all(started.map((fleet) => fleet.close()));
+  }
+}
 
 const statsd = createSocket('udp4').bind(0, '127.0.0.1');
 await once(statsd, 'listening');
-const authority = new TestAuthority();
-const setting = { ...authority.issue('bench'), statsdPort: statsd.address().port };
-const sides = { gateway: new Deployment('gateway', setting), consul: new Deployment('consul', setting) };
 try {
-  await Promise.all([sides.gateway.start(), sides.consul.start()]);
-  console.log('As deployed: three servers and an agent each, TLS, a token under default deny, statsd.\n');
+  console.log('As deployed: three servers and a host each, TLS, a token under default deny, statsd.\n');
   printHead();
-  for (const place of places) {
-    for (const work of Object.keys(loads) as (keyof typeof loads)[]) {
-      const name = `${place}: ${work}`;
-      if (!wanted.test(name)) continue;
-      for (const side of Object.values(sides)) await warmUp(async () => loads[work](await side.at(place)));
-      const figures = await sideBySide('/s', 1, async (side) => loads[work](await sides[side].at(place)));
-      const goal = place === 'leader' && { goal: { timesConsul: goals[work] } };
-      if (!printRow({ name, unit: '/s', ...figures, ...goal })) process.exitCode = 1;
-    }
-  }
+  await measure(
+    0,
+    (['leader', 'standby', 'agent'] as const).flatMap((place) =>
+      Object.entries(loads).map(([work, load]) => ({ name: `${place}: ${work}`, place, load })),
+    ),
+  );
+  const load = loads['PUT, 1 connection'];
+  await measure(2, [{ name: 'leader: PUT, 1 connection, flushes of 2 ms', place: 'leader', load }]);
   console.log();
 } finally {
-  await Promise.all([sides.gateway.stop(), sides.consul.stop()]);
-  authority.remove();
   rmSync(directory, { recursive: true });
   statsd.close();
 }

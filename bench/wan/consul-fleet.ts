@@ -5,13 +5,17 @@ import { consulBinary, withoutGrpc } from '../../test/support/real-consul.ts';
 import { type Fleet, type Setup, logsOf, startServer, untilAll } from './fleet.ts';
 import { ports, type Region, regions } from './network.ts';
 
-const names = { A: 'consul-a', B: 'consul-b', C: 'consul-c' } as const;
-
-/** Three Consul servers that elect their leader, with the timing that Consul has by default. */
-export async function startConsulFleet(setup: Setup): Promise<Fleet> {
+/**
+ * A Consul server in each region, with the timing that Consul has by default. They form one datacenter, or with `isFederated`
+ * a datacenter each. Such a datacenter has one server, so its writes wait for no second disk.
+ */
+export async function startConsulFleet(setup: Setup, isFederated: boolean): Promise<Fleet> {
   const { network, clients, resources } = setup;
+  const own = isFederated ? ports.regional : { ...ports.consul, serfWan: -1 };
+  const prefix = isFederated ? 'federated' : 'consul';
+  const names = { A: `${prefix}-a`, B: `${prefix}-b`, C: `${prefix}-c` };
   const binary = consulBinary();
-  const configFile = join(resources.place, 'consul.json');
+  const configFile = join(resources.place, `${prefix}.json`);
   writeFileSync(
     configFile,
     JSON.stringify({
@@ -19,10 +23,10 @@ export async function startConsulFleet(setup: Setup): Promise<Fleet> {
       encrypt: randomBytes(32).toString('base64'),
       limits: { http_max_conns_per_client: 15_000 },
       ports: {
-        http: ports.consul.http,
-        server: ports.consul.server,
-        serf_lan: ports.consul.serfLan,
-        serf_wan: -1,
+        http: own.http,
+        server: own.server,
+        serf_lan: own.serfLan,
+        serf_wan: own.serfWan,
         dns: -1,
         ...withoutGrpc(),
       },
@@ -30,12 +34,12 @@ export async function startConsulFleet(setup: Setup): Promise<Fleet> {
     // It holds a key.
     { mode: 0o600 },
   );
-  const server = (region: Region) => ({ host: network.bindAddress(region), port: ports.consul.http });
+  const server = (region: Region) => ({ host: network.bindAddress(region), port: own.http });
   const start = (region: Region) =>
     startServer(setup, region, names[region], binary, (dataDir) => [
       'agent',
       '-server',
-      `-bootstrap-expect=${regions.length}`,
+      ...(isFederated ? ['-bootstrap', `-datacenter=${region.toLowerCase()}`] : ['-bootstrap-expect=3']),
       `-config-file=${configFile}`,
       `-node=${names[region]}`,
       `-data-dir=${dataDir}`,
@@ -44,7 +48,11 @@ export async function startConsulFleet(setup: Setup): Promise<Fleet> {
       `-client=${network.bindAddress(region)}`,
       ...regions
         .filter((other) => other !== region)
-        .map((other) => `-retry-join=${network.advertiseAddress(other)}:${ports.consul.serfLan}`),
+        .map((other) => network.advertiseAddress(other))
+        .map((address) =>
+          isFederated ? `-retry-join-wan=${address}:${own.serfWan}` : `-retry-join=${address}:${own.serfLan}`,
+        ),
+      '-retry-interval-wan=1s',
       '-log-level=warn',
     ]);
   const servers = { A: start('A'), B: start('B'), C: start('C') };
@@ -53,15 +61,24 @@ export async function startConsulFleet(setup: Setup): Promise<Fleet> {
     if (status !== 200) throw new Error(`${names[region]}: ${path}: ${status} ${body}`);
     return body;
   };
+  const parts = { server, logs: () => logsOf(servers) };
+  if (isFederated) {
+    const queryFor = (region: Region): string => `dc=${region.toLowerCase()}`;
+    await untilAll(servers, 'federated with the others', 60_000, async (region) => {
+      await Promise.all(regions.map((other) => ask(region, `/v1/catalog/nodes?${queryFor(other)}`)));
+      return true;
+    });
+    const describe = (): Promise<string> => Promise.resolve('a datacenter of one server in each region');
+    return { ...parts, name: 'Federated Consul', queryFor, describe };
+  }
   await untilAll(servers, 'one of three with a leader', 60_000, async (region) => {
     const leader = JSON.parse(await ask(region, '/v1/status/leader')) as string;
     const peers = JSON.parse(await ask(region, '/v1/status/peers')) as string[];
     return leader !== '' && peers.length === regions.length;
   });
   return {
+    ...parts,
     name: 'Consul',
-    server,
-    logs: () => logsOf(servers),
     describe: async () => {
       const leader = JSON.parse(await ask('A', '/v1/status/leader')) as string;
       const region = regions.find((name) => leader.startsWith(`${network.advertiseAddress(name)}:`));

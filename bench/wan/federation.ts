@@ -237,25 +237,25 @@ export async function measureFederation(setup: Setup, samples: number, only: str
     key: 'its key, ?stale',
     dns: 'its service by DNS',
   };
+  const systems = ['Grapevine', 'Consul'];
   const rows = Object.entries(names) as readonly (readonly [Read, string])[];
-  printHead(`Another datacenter, ${roundTripMs / 2} ms away`);
+  printHead(`Another datacenter, ${roundTripMs / 2} ms away`, systems);
   for (const [read, name] of rows) {
     const p50Max = Math.floor((theirs?.reads[read].p50 ?? roundTripMs) / 20);
-    printTimes(name, ours?.reads[read], theirs?.reads[read], { p50Max });
+    printTimes(name, [ours?.reads[read], theirs?.reads[read]], { p50Max });
   }
-  const arrival = { p50Max: 4 * roundTripMs, p99Max: 4 * roundTripMs };
-  printTimes('a change of its key reaches a blocking query', ours?.change, theirs?.change, arrival);
-  printTimes('a token that it revokes is refused', ours?.revocation, theirs?.revocation, {
+  const arrival = { p50Max: roundTripMs / 2 + 50, p99Max: 4 * roundTripMs };
+  printTimes('a change of its key reaches a blocking query', [ours?.change, theirs?.change], arrival);
+  printTimes('a token that it revokes is refused', [ours?.revocation, theirs?.revocation], {
     p50Max: 2000,
     p99Max: 2000,
   });
 
   await setup.network.cutOff(home);
   await sleep(10_000);
-  printHead('That datacenter is cut off, answered well');
+  printHead('That datacenter is cut off, answered well', systems);
   for (const [read, name] of rows) {
-    const [gateway, consul] = await Promise.all(both.map(async (each) => each?.read(read, 40)));
-    printShare(name, gateway, consul, 'all');
+    printShare(name, await Promise.all(both.map(async (each) => each?.read(read, 40))), 'all');
   }
   await setup.network.heal(home);
 }

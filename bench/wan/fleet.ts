@@ -6,10 +6,13 @@ import type { RunResources } from './run-resources.ts';
 import { type Region, regions, type WanNetwork } from './network.ts';
 import type { Server } from './region-orders.ts';
 
-/** Three servers, one in each region, that make one datacenter. */
+/** The servers of one system in all three regions. */
 export interface Fleet {
-  readonly name: 'Grapevine' | 'Consul';
+  /** `Consul` is one datacenter over all regions. `Federated Consul` has a datacenter in each region. */
+  readonly name: 'Grapevine' | 'Consul' | 'Federated Consul';
   server(region: Region): Server;
+  /** The query with which clients in other regions reach the keys of `region`, such as `dc=b`. */
+  queryFor?(region: Region): string;
   /** What a reader of the figures has to know about the fleet, in one line. */
   describe(): Promise<string>;
   /** What its servers printed last. */

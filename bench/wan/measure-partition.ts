@@ -37,12 +37,16 @@ export const kinds = {
   writesOwn: 'writes to its own keys',
 } as const;
 
-function requestsIn(region: Region): readonly RepeatedRequest[] {
+function requestsIn(fleet: Fleet, region: Region): readonly RepeatedRequest[] {
   const other = regions.find((name) => name !== region) ?? region;
   const own = prefixOf(region);
   return [
     { name: kinds.readsOwn, method: 'GET', path: `/v1/kv/${own}known` },
-    { name: kinds.readsOthers, method: 'GET', path: `/v1/kv/${prefixOf(other)}known` },
+    {
+      name: kinds.readsOthers,
+      method: 'GET',
+      path: `/v1/kv/${prefixOf(other)}known?${fleet.queryFor?.(other) ?? ''}`,
+    },
     { name: kinds.readsStale, method: 'GET', path: `/v1/kv/${own}known?stale` },
     { name: kinds.writesOwn, method: 'PUT', path: `/v1/kv/${own}cut-{n}`, body: 'value-{n}' },
   ];
@@ -57,7 +61,7 @@ export async function prepareCut({ clients }: Setup, fleet: Fleet): Promise<void
   for (const region of regions) {
     const server = fleet.server(region);
     for (const other of regions) {
-      const path = `/v1/kv/${prefixOf(other)}known?stale`;
+      const path = `/v1/kv/${prefixOf(other)}known?stale&${fleet.queryFor?.(other) ?? ''}`;
       while ((await clients[region].order('ask', { server, path })).status !== 200) await sleep(50);
     }
   }
@@ -67,7 +71,7 @@ export async function prepareCut({ clients }: Setup, fleet: Fleet): Promise<void
 export async function measureCut({ clients }: Setup, fleet: Fleet, forMs: number): Promise<CutOff> {
   const fared = await Promise.all(
     regions.map(async (region) => {
-      const load = { server: fleet.server(region), requests: requestsIn(region), everyMs, limitMs };
+      const load = { server: fleet.server(region), requests: requestsIn(fleet, region), everyMs, limitMs };
       return [
         region,
         await clients[region].order('load', { ...load, forMs: Math.max(everyMs, forMs - limitMs) }),

@@ -19,6 +19,7 @@ export async function measureOwnPuts(
       const answer = await clients[region].order('put', {
         server: fleet.server(region),
         prefix,
+        query: '',
         count,
         pauseMs: 10,
         warmMs,
@@ -41,6 +42,7 @@ export async function measureForeignPuts(
       const answer = await clients[from].order('put', {
         server: fleet.server(from),
         prefix,
+        query: fleet.queryFor?.(to) ?? '',
         count,
         pauseMs: 10,
         warmMs: 0,
@@ -87,6 +89,7 @@ async function measureChangesOf(
       { at, query: '', watch: `${fleet.name} ${from} ${at}` },
       { at, query: 'stale', watch: `${fleet.name} ${from} ${at} stale` },
     ]);
+  const there = fleet.queryFor?.(from);
   const seenAtMs = new Map<string, Map<string, number>>();
   let check = (): void => {};
   const saw = ({ watch, value, atMs }: Seen): void => {
@@ -97,7 +100,7 @@ async function measureChangesOf(
     seenAtMs.set(watch, new Map());
     clients[at].onSeen(saw);
     const server = fleet.server(at);
-    await clients[at].order('watch', { server, key, query, watch });
+    await clients[at].order('watch', { server, key, query: [query, there].filter(Boolean).join('&'), watch });
   }
   const startedMs = new Map<string, number>();
   for (let n = 0; n < count; n++) {

@@ -20,6 +20,8 @@ export const directions: readonly (readonly [Region, Region])[] = regions.flatMa
 export const ports = {
   echo: 17_007,
   consul: { http: 18_500, server: 18_300, serfLan: 18_301 },
+  /** Of Consul with a datacenter in each region. */
+  regional: { http: 18_520, server: 18_320, serfLan: 18_321, serfWan: 18_322 },
   grapevine: { http: 28_500, server: 28_300, serfLan: 28_301 },
   /** Of the two other servers of a region's group. */
   standbys: [
@@ -38,6 +40,8 @@ export const portsBetweenRegions: readonly number[] = [
   ports.echo,
   ports.consul.server,
   ports.consul.serfLan,
+  ports.regional.server,
+  ports.regional.serfWan,
   ports.grapevine.server,
   ports.grapevine.serfLan,
   ...ports.standbys.map(({ serfLan }) => serfLan),

@@ -16,10 +16,10 @@ const watches = new Map<string, AbortController>();
 let echo: Socket | undefined;
 
 const handlers: Handlers = {
-  async put({ server, prefix, count, pauseMs, warmMs }) {
+  async put({ server, prefix, query, count, pauseMs, warmMs }) {
     const client = await WireClient.open(server);
     const write = async (key: string, value: string): Promise<void> => {
-      const answer = await client.put(`/v1/kv/${key}`, value);
+      const answer = await client.put(`/v1/kv/${key}${query && `?${query}`}`, value);
       if (!isTrue(answer)) throw failed(key, answer);
     };
     const warmAtMs = nowMs() + warmMs;

@@ -33,7 +33,7 @@ export interface Outcomes {
 export interface Orders {
   /** PUTs to `prefix` and a number, one after the other. Those of the first `warmMs` are not in the answer. */
   put: {
-    ask: { server: Server; prefix: string; count: number; pauseMs: number; warmMs: number };
+    ask: { server: Server; prefix: string; query: string; count: number; pauseMs: number; warmMs: number };
     answer: { readonly tookMs: readonly number[] };
   };
   write: { ask: { server: Server; key: string; value: string }; answer: Written };

@@ -20,10 +20,18 @@ import { measureForeignPuts, measureOwnPuts, measureVisibility, type Visibility 
 import { openNamespaces } from './namespaces.ts';
 import { delayMs, directions, ports, type Region, regions, type WanNetwork } from './network.ts';
 import { openRelays } from './relays.ts';
-import { printAside, printHead, printShare, printText, printTimes, printUntil, shortened } from './table.ts';
+import {
+  printAside,
+  printHead,
+  printShare,
+  printCounts,
+  printTimes,
+  printUntil,
+  shortened,
+} from './table.ts';
 import { measureFederation } from './federation.ts';
 
-// `npm run bench -- wan`: three Consul servers and three groups of gateways in three regions, with the delays of a wide area network
+// `npm run bench -- wan`: three groups of gateways, one Consul datacenter, and three federated ones, in three regions, with the delays of a wide area network
 // between them, do the same work in one run. Regions are network namespaces for root, and else relays on loopback.
 //
 //   GRAPEVINE_BENCH_SAMPLES   how many writes are measured for each figure (200)
@@ -42,11 +50,15 @@ const only = process.env['GRAPEVINE_BENCH_ONLY'] ?? '';
 const part = process.env['GRAPEVINE_BENCH_PART'] ?? '';
 const asRoot = process.getuid?.() === 0 && process.env['GRAPEVINE_BENCH_NETWORK'] !== 'relays';
 
+const systems = ['Grapevine', 'Consul', 'Federated Consul'] as const;
+
 /** What was measured of one fleet. */
 interface Measured {
   ownPuts?: Readonly<Record<Region, Percentiles>>;
   visibility?: ReadonlyMap<string, Visibility>;
   foreignPuts?: ReadonlyMap<string, Percentiles>;
+  /** The load of `cut`, before any region is cut off. */
+  reads?: CutOff;
   cut?: CutOff;
   healed?: Healed;
 }
@@ -93,51 +105,69 @@ async function run(kept: RunResources, wan: WanNetwork): Promise<void> {
 }
 
 async function measureRegions(setup: Setup): Promise<void> {
-  const { gateway, consul } = await startFleets(setup);
+  const fleets = await startFleets(setup);
   try {
-    await measure(setup, gateway, consul);
+    await measure(setup, fleets);
   } catch (error) {
-    for (const fleet of [gateway, consul]) if (fleet !== undefined) console.log(fleet.logs());
+    for (const fleet of fleets) console.log(fleet.logs());
     throw error;
   }
 }
 
-async function measure(setup: Setup, gateway: Fleet | undefined, consul: Fleet | undefined): Promise<void> {
-  const fleets = [gateway, consul].filter((fleet) => fleet !== undefined);
+async function measure(setup: Setup, fleets: readonly Fleet[]): Promise<void> {
   for (const fleet of fleets) console.log(`${fleet.name}: ${await fleet.describe()}.`);
   console.log('Times are p50 / p99.');
-  const measured: Record<Fleet['name'], Measured> = { Grapevine: {}, Consul: {} };
-  const of = { gateway: measured.Grapevine, consul: measured.Consul };
+  const measured: Record<Fleet['name'], Measured> = { Grapevine: {}, Consul: {}, 'Federated Consul': {} };
+  const columns = systems.map((system) => measured[system]);
 
-  printHead('PUT');
+  printHead('PUT', systems);
   for (const fleet of fleets) measured[fleet.name].ownPuts = await measureOwnPuts(setup, fleet, samples);
   for (const region of regions) {
-    const name = `in ${region}, to keys that it owns`;
-    printTimes(name, of.gateway.ownPuts?.[region], of.consul.ownPuts?.[region], { p50Max: 10 });
+    const figures = columns.map(({ ownPuts }) => ownPuts?.[region]);
+    printTimes(`in ${region}, to keys that it owns`, figures, { p50Max: 10 });
   }
-  if (gateway !== undefined) {
-    of.gateway.foreignPuts = await measureForeignPuts(setup, gateway, Math.ceil(samples / 2));
-  }
+  // In one datacenter of Consul no region owns keys: all PUTs of a region are alike.
+  for (const fleet of fleets.filter(({ name }) => name !== 'Consul'))
+    measured[fleet.name].foreignPuts = await measureForeignPuts(setup, fleet, Math.ceil(samples / 2));
   for (const [from, to] of directions) {
-    // In Consul no region owns keys: all PUTs of a region are alike.
     const name = `in ${from}, to keys that ${to} owns (${2 * delayMs(from, to)} ms there and back)`;
-    const p50Max = 2 * delayMs(from, to) + 10;
-    printTimes(name, of.gateway.foreignPuts?.get(`${from} ${to}`), of.consul.ownPuts?.[from], { p50Max });
+    const figures = columns.map(
+      ({ foreignPuts, ownPuts }) => foreignPuts?.get(`${from} ${to}`) ?? ownPuts?.[from],
+    );
+    printTimes(name, figures, { p50Max: 2 * delayMs(from, to) + 10 });
   }
 
-  printHead('A change, from its PUT to the blocking query there');
+  printHead("GET of another region's key", systems);
+  for (const fleet of fleets) await prepareCut(setup, fleet);
+  for (const fleet of fleets) measured[fleet.name].reads = await measureCut(setup, fleet, 10_000);
+  for (const region of regions) {
+    const figures = columns.map(({ reads }) => reads?.fared[region][kinds.readsOthers]?.tookMs);
+    printAside(
+      `in ${region}`,
+      figures.map((tookMs) => tookMs && percentilesOf(tookMs)),
+    );
+  }
+
+  printHead('A change, from its PUT to the blocking query there', systems);
   for (const fleet of fleets)
     measured[fleet.name].visibility = await measureVisibility(setup, fleet, samples);
   for (const [from, to] of directions) {
     const oneWayMs = delayMs(from, to);
-    const [ours, theirs] = [of.gateway, of.consul].map(({ visibility }) => visibility?.get(`${from} ${to}`));
+    const seen = columns.map(({ visibility }) => visibility?.get(`${from} ${to}`));
     const goal = { p50Max: oneWayMs + 10, p99Max: oneWayMs + 40 };
-    printTimes(`of ${from}, seen in ${to} (${oneWayMs} ms away)`, ours?.usual, theirs?.usual, goal);
-    printAside('    by a query with ?stale', ours?.stale, theirs?.stale);
+    printTimes(
+      `of ${from}, seen in ${to} (${oneWayMs} ms away)`,
+      seen.map((each) => each?.usual),
+      goal,
+    );
+    printAside(
+      '    by a query with ?stale',
+      seen.map((each) => each?.stale),
+    );
   }
 
   await measureCutOff(setup, fleets, measured);
-  printCutOff(of.gateway, of.consul);
+  printCutOff(columns);
   for (const fleet of fleets) console.log(`\n${fleet.name}: ${await fleet.describe()}.`);
 }
 
@@ -172,24 +202,22 @@ function printDisk(place: string): void {
   console.log(`The disk takes 4 KiB for good in ${p50.toFixed(1)} / ${p99.toFixed(1)} ms.`);
 }
 
-async function startFleets(setup: Setup): Promise<{ gateway: Fleet | undefined; consul: Fleet | undefined }> {
+async function startFleets(setup: Setup): Promise<readonly Fleet[]> {
   const binary = findConsulBinary();
   if ('missing' in binary && only !== 'gateway') console.log(`Without a Consul beside it: ${binary.missing}`);
   const withConsul = only !== 'gateway' && 'path' in binary;
-  const [consul, gateway] = await Promise.all([
-    withConsul ? startConsulFleet(setup) : undefined,
-    only === 'consul' ? undefined : startGatewayFleet(setup),
+  return Promise.all([
+    ...(only === 'consul' ? [] : [startGatewayFleet(setup)]),
+    ...(withConsul ? [startConsulFleet(setup, false), startConsulFleet(setup, true)] : []),
   ]);
-  return { gateway, consul };
 }
 
-/** Cuts a region off, once for both fleets, which are in the same regions. */
+/** Cuts a region off, once for all fleets, which are in the same regions. */
 async function measureCutOff(
   setup: Setup,
   fleets: readonly Fleet[],
   measured: Record<Fleet['name'], Measured>,
 ): Promise<void> {
-  for (const fleet of fleets) await prepareCut(setup, fleet);
   await setup.network.cutOff(cutOff);
   await Promise.all(
     fleets.map(async (fleet) => {
@@ -197,44 +225,42 @@ async function measureCutOff(
     }),
   );
   const taken = new Map<Fleet, Healed['taken']>();
-  for (const fleet of fleets) taken.set(fleet, await changeBothSides(setup, fleet, cutOff, changes));
+  // Federated datacenters exchange no keys, so they have nothing to heal.
+  const replicating = fleets.filter(({ name }) => name !== 'Federated Consul');
+  for (const fleet of replicating) taken.set(fleet, await changeBothSides(setup, fleet, cutOff, changes));
   await setup.network.heal(cutOff);
   await Promise.all(
-    fleets.map(async (fleet) => {
+    replicating.map(async (fleet) => {
       const written = taken.get(fleet) ?? { cutOff: 0, others: 0 };
       measured[fleet.name].healed = await measureHealing(setup, fleet, cutOff, written);
     }),
   );
 }
 
-function printCutOff(gateway: Measured, consul: Measured): void {
-  const [ours, theirs] = [gateway.cut?.fared, consul.cut?.fared];
+function printCutOff(columns: readonly Measured[]): void {
   for (const region of [cutOff, ...regions.filter((name) => name !== cutOff)]) {
     const where =
       region === cutOff ? `${cutOff} is cut off for ${seconds} s: in ${cutOff}` : `meanwhile in ${region}`;
-    printHead(`${where}, answered well`);
-    for (const kind of Object.values(kinds)) {
-      printShare(kind, ours?.[region][kind], theirs?.[region][kind], 'all');
+    printHead(`${where}, answered well`, systems);
+    for (const kind of Object.values(kinds))
+      printShare(
+        kind,
+        columns.map(({ cut }) => cut?.fared[region][kind]),
+        'all',
+      );
+    for (const [n, { cut }] of columns.entries()) {
+      const failed = Object.entries(cut?.fared[region] ?? {}).find(([, { failure }]) => failure !== '');
+      if (failed !== undefined)
+        console.log(`    ${systems[n]}, ${failed[0]}: ${shortened(failed[1].failure)}`);
     }
-    const failed = Object.entries(theirs?.[region] ?? {}).find(([, { failure }]) => failure !== '');
-    if (failed !== undefined) console.log(`    Consul's ${failed[0]}: ${shortened(failed[1].failure)}`);
   }
-  printHead(`${cutOff} is back`);
-  const taken = ({ healed }: Measured, side: 'cutOff' | 'others'): string | undefined =>
-    healed === undefined ? undefined : String(healed.taken[side]);
-  printText(
-    `changes that ${cutOff} took while it was cut off`,
-    taken(gateway, 'cutOff'),
-    taken(consul, 'cutOff'),
-  );
-  printText('changes that the others took', taken(gateway, 'others'), taken(consul, 'others'));
-  const until = ({ healed }: Measured, what: 'firstMs' | 'equalMs' | 'writableMs') =>
-    healed === undefined ? undefined : { ms: healed[what] };
-  printUntil(
-    `${cutOff} has the first of the others' changes after`,
-    until(gateway, 'firstMs'),
-    until(consul, 'firstMs'),
-  );
-  printUntil('all servers hold the same after', until(gateway, 'equalMs'), until(consul, 'equalMs'), 5);
-  printUntil(`${cutOff} takes a write after`, until(gateway, 'writableMs'), until(consul, 'writableMs'));
+  printHead(`${cutOff} is back`, systems);
+  const taken = (side: 'cutOff' | 'others') => columns.map(({ healed }) => healed?.taken[side]);
+  printCounts(`changes that ${cutOff} took while it was cut off`, taken('cutOff'));
+  printCounts('changes that the others took', taken('others'));
+  const until = (what: 'firstMs' | 'equalMs' | 'writableMs') =>
+    columns.map(({ healed }) => healed && { ms: healed[what] });
+  printUntil(`${cutOff} has the first of the others' changes after`, until('firstMs'));
+  printUntil('all servers hold the same after', until('equalMs'), 5);
+  printUntil(`${cutOff} takes a write after`, until('writableMs'));
 }

@@ -1,22 +1,25 @@
 import type { Percentiles } from '../percentiles.ts';
 import type { Outcomes } from './region-orders.ts';
 
-// Prints a row for each figure: Grapevine's, Consul's, the goal, and whether Grapevine reached it.
+// Prints a row for each figure: Grapevine's, that of each layout of Consul, the goal, and whether Grapevine reached it.
 
-const widths = [50, 18, 18, 24] as const;
+const widths = { name: 50, figure: 18, goal: 24 };
 
-export function printHead(title: string): void {
+/** Grapevine's figure, and then those of Consul. Undefined: not measured. */
+type Figures<T> = readonly (T | undefined)[];
+
+export function printHead(title: string, systems: readonly string[]): void {
   console.log();
-  printLine(title, 'Grapevine', 'Consul', 'goal', '');
+  printLine(title, systems, 'goal', '');
 }
 
 /** Prints times with the most milliseconds that p50, and p99, may be. */
 export function printTimes(
   name: string,
-  gateway: Percentiles | undefined,
-  consul: Percentiles | undefined,
+  figures: Figures<Percentiles>,
   goal: { readonly p50Max: number; readonly p99Max?: number },
 ): void {
+  const [gateway] = figures;
   const { p50Max, p99Max } = goal;
   const goalText = p99Max === undefined ? `p50 ≤ ${p50Max} ms` : `p50 ≤ ${p50Max}, p99 ≤ ${p99Max} ms`;
   const missed: string[] = [];
@@ -25,33 +28,24 @@ export function printTimes(
     if (p99Max !== undefined && !(gateway.p99 <= p99Max))
       missed.push(`p99 by ${overBy(gateway.p99, p99Max)}`);
   }
-  printLine(name, times(gateway), times(consul), goalText, verdict(gateway !== undefined, missed));
+  printLine(name, figures.map(times), goalText, verdict(gateway !== undefined, missed));
 }
 
 /** Prints times without a goal. */
-export function printAside(
-  name: string,
-  gateway: Percentiles | undefined,
-  consul: Percentiles | undefined,
-): void {
-  printLine(name, times(gateway), times(consul), '', '');
+export function printAside(name: string, figures: Figures<Percentiles>): void {
+  printLine(name, figures.map(times), '', '');
 }
 
 /** Prints the share of requests that succeeded. `goal`: whether all of them should. */
-export function printShare(
-  name: string,
-  gateway: Outcomes | undefined,
-  consul: Outcomes | undefined,
-  goal: 'all' | 'none',
-): void {
+export function printShare(name: string, figures: Figures<Outcomes>, goal: 'all' | 'none'): void {
+  const [gateway] = figures;
   const missed =
     gateway !== undefined && goal === 'all' && gateway.failed > 0
       ? [`${gateway.failed} of ${gateway.failed + gateway.succeeded}: ${shortened(gateway.failure)}`]
       : [];
   printLine(
     name,
-    share(gateway),
-    share(consul),
+    figures.map(share),
     goal === 'all' ? '100 %' : '',
     goal === 'all' ? verdict(gateway !== undefined, missed) : '',
   );
@@ -60,10 +54,10 @@ export function printShare(
 /** Prints how long something took. `ms` undefined: it did not happen. */
 export function printUntil(
   name: string,
-  gateway: { readonly ms: number | undefined } | undefined,
-  consul: { readonly ms: number | undefined } | undefined,
+  figures: Figures<{ readonly ms: number | undefined }>,
   secondsMax?: number,
 ): void {
+  const [gateway] = figures;
   const seconds = (it: { readonly ms: number | undefined } | undefined): string => {
     if (it === undefined) return '-';
     return it.ms === undefined ? 'not in 120 s' : `${(it.ms / 1000).toFixed(1)} s`;
@@ -75,16 +69,19 @@ export function printUntil(
       : [gateway?.ms === undefined ? 'it never was' : `it took longer`];
   printLine(
     name,
-    seconds(gateway),
-    seconds(consul),
+    figures.map(seconds),
     secondsMax === undefined ? '' : `≤ ${secondsMax} s`,
     secondsMax === undefined ? '' : verdict(gateway !== undefined, missed),
   );
 }
 
-/** Prints figures that are text already. */
-export function printText(name: string, gateway: string | undefined, consul: string | undefined): void {
-  printLine(name, gateway ?? '-', consul ?? '-', '', '');
+export function printCounts(name: string, figures: Figures<number>): void {
+  printLine(
+    name,
+    figures.map((figure) => String(figure ?? '-')),
+    '',
+    '',
+  );
 }
 
 /** The first line of an error, cut to fit. */
@@ -93,14 +90,9 @@ export function shortened(text: string): string {
   return line.length > 90 ? `${line.slice(0, 87)}...` : line;
 }
 
-function printLine(name: string, gateway: string, consul: string, goal: string, said: string): void {
-  const columns = [
-    name.padEnd(widths[0]),
-    gateway.padStart(widths[1]),
-    consul.padStart(widths[2]),
-    goal.padStart(widths[3]),
-    said,
-  ];
+function printLine(name: string, figures: readonly string[], goal: string, said: string): void {
+  const cells = figures.map((figure) => figure.padStart(widths.figure));
+  const columns = [name.padEnd(widths.name), ...cells, goal.padStart(widths.goal), said];
   console.log(columns.join('  ').trimEnd());
 }
 
