@@ -1,5 +1,5 @@
 import { Resolver } from 'node:dns/promises';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
@@ -353,4 +353,29 @@ describe('a light agent whose gateway has ACLs and TLS', () => {
       });
     });
   });
+});
+
+test('verify_outgoing refuses plain HTTP at a new agent. An agent that has attached before warns, also in status', async () => {
+  const gateway = await startGateway();
+  const client = new FleetClient(gateway.url);
+  const place = mkdtempSync(join(tmpdir(), 'grapevine-test-light-'));
+  const file = join(place, 'tls.json');
+  const options = { args: [`-config-file=${file}`], config: { node_name: 'plain' } };
+  let agent: AgentProcess | undefined;
+  try {
+    writeFileSync(file, '{}');
+    agent = await startLightAgent([gateway.url], options);
+    writeFileSync(file, '{"verify_outgoing": true}');
+    const problem = 'tokens would travel over plain HTTP';
+    await expect(startLightAgent([gateway.url], options)).rejects.toThrow(problem);
+    await agent.kill();
+    await agent.restart();
+    expect(agent.output()).toContain(problem);
+    expect(await client.json('/v1/grapevine/status')).toHaveProperty('PlaintextHosts', ['plain']);
+  } finally {
+    client.close();
+    await agent?.stop();
+    await gateway.stop();
+    rmSync(place, { recursive: true });
+  }
 });
