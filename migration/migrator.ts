@@ -56,6 +56,7 @@ import { serveStepCalls } from './steps/step-participant.ts';
 import { openTermKeyRestore } from './steps/term-key-restore.ts';
 import { untilApplied } from './steps/until-applied.ts';
 import { openConsul } from './consul/consul.ts';
+import { ConsulIdentity } from './consul/cluster/consul-identity.ts';
 
 /** The migration of one gateway. */
 export interface Migrator {
@@ -118,6 +119,7 @@ export function openMigrator(
     copier,
     consul,
     proxy,
+    identity: new ConsulIdentity(gateway, phases, settings.sourceId),
     datacenters,
     openGateways: openPeers(phases, peers),
     callerOf: (secret) => {

@@ -7,7 +7,6 @@ import type { Zones } from '../../src/state/zones/zones.ts';
 import { OwnWrites } from '../report/bypass/own-writes.ts';
 import type { PartContext, ConsulContext } from '../ports/parts.ts';
 import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
-import { ClusterCheck } from '../consul/cluster/same-cluster.ts';
 import { TermKeys } from '../consul/write/term-keys.ts';
 import type { IntentLog } from './intent-log.ts';
 import { KeyMutexes } from './key-mutexes.ts';
@@ -69,7 +68,7 @@ export class DualWriter {
     this.#proxy = proxy;
     this.#intents = intents;
     this.#planContext = { gateway, phases, zones };
-    this.termKeys = new TermKeys(consul, new ClusterCheck(consul, () => phases.source));
+    this.termKeys = new TermKeys(consul, context.identity);
     const refuseMissedStep = refuseMissedSteps(gateway);
     const writes = { gateway, phases, consul, proxy, termKeys: this.termKeys, refuseMissedStep };
     const txns = new TermCheckedTxns(writes);

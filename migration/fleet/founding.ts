@@ -3,8 +3,6 @@ import { getAcl } from '../../src/state/acl/values.ts';
 import type { Command } from '../../src/state/command.ts';
 import type { MigrationPart, PartContext, ConsulContext } from '../ports/parts.ts';
 import { isFinished } from '../ports/is-over.ts';
-import { isKnownCluster, serverIds } from '../consul/cluster/same-cluster.ts';
-import { sourceIdentity } from '../consul/cluster/cluster-id.ts';
 import { storedDatacenter } from '../consul/cluster/source-fit.ts';
 import { ruleAt } from './replica-phases.ts';
 import { readSourceAcl } from '../acl/read-acl.ts';
@@ -19,14 +17,18 @@ const checkEveryMs = 15_000;
  * goes on to check that Consul which it has configured is the one that the fleet agreed on.
  */
 export function openFounding(context: ConsulContext): MigrationPart {
-  const { gateway, phases, settings, copier, consul } = context;
-  const { reader } = consul;
+  const { gateway, phases, copier, consul, identity } = context;
   let seenId: string | undefined;
 
   const hasOwnAcls = (): boolean => getAcl(gateway.view, 'bootstrap', '') !== undefined;
 
+  const record = async (source: MigrationSource): Promise<void> => {
+    const problem = await identity.record(source);
+    if (problem !== undefined) throw new Error(problem);
+  };
+
   const found = async (): Promise<void> => {
-    const id = settings.sourceId ?? (await sourceIdentity(reader, await reader.self()));
+    const { id, agreed, isAgreed } = await identity.identify(consul.reader);
     const datacenter = storedDatacenter({ id, timeline: 0 }) ?? gateway.datacenter;
     if (id !== seenId && datacenter !== gateway.datacenter) {
       gateway.log.warn(
@@ -35,21 +37,18 @@ export function openFounding(context: ConsulContext): MigrationPart {
       );
     }
     seenId = id;
-    const agreed = phases.source;
-    const isAgreed =
-      agreed?.id === id || isKnownCluster(agreed?.servers ?? [], serverIds(await reader.servers()));
     // Imported ACLs keep the default policy that they had.
     const known =
       agreed === undefined || (isAgreed && !hasOwnAcls()) ? await readSourceAcl(consul) : agreed.acl;
     if (agreed === undefined) {
-      await propose(context, { kind: 'migration-source', source: withAcl({ id, timeline: 0 }, known) });
+      await record(withAcl({ id, timeline: 0 }, known));
     } else if (!isAgreed) {
       throw new Error(
         `migration.source names the cluster ${id}, but this fleet migrates from ${agreed.id}: correct ` +
           'migration.source, or keep the identity with migration.source_id if only servers were replaced',
       );
     } else if (agreed.acl !== known) {
-      await propose(context, { kind: 'migration-source', source: withAcl(agreed, known) });
+      await record(withAcl(agreed, known));
     }
     for (const kind of ['kv', 'catalog'] as const) {
       if ((ruleAt(phases, kind, '')?.step ?? 0) > 0) continue;

@@ -6,6 +6,7 @@ import type { GatewayPort, SourceSettings } from './gateway-port.ts';
 import type { UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
 import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
 import type { Consul } from '../consul/consul.ts';
+import type { ConsulIdentity } from '../consul/cluster/consul-identity.ts';
 
 // What the parts of a migration share, and ask of each other.
 
@@ -78,6 +79,7 @@ export interface PartContext {
   readonly consul: Consul | undefined;
   /** Forwards the requests of clients. */
   readonly proxy: SourceProxy | undefined;
+  readonly identity: ConsulIdentity;
   /** The other datacenters that Consul knows. */
   readonly datacenters?: { names(): Promise<readonly string[]> } | undefined;
   readonly evidence: EvidenceSink;

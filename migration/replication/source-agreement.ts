@@ -1,17 +1,15 @@
 import { backoffMs } from '../../src/kernel/backoff.ts';
-import { Kind } from '../../src/state/kinds.ts';
-import { mirrorState } from '../../src/state/migration/mirror.ts';
 import type { MigrationSource } from '../../src/state/migration/phases.ts';
 import { backoffs } from '../consul/http/retry-policy.ts';
 import type { ForkEvidence } from './rules/leaf-decision.ts';
-import { sourceIdentity } from '../consul/cluster/cluster-id.ts';
-import { isKnownCluster, serverIds } from '../consul/cluster/same-cluster.ts';
 import type { TailReader } from './reader/tail-reader.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { EvidenceSink, Phases } from '../ports/parts.ts';
 import type { SourceFacts } from './deps.ts';
 import type { Throttles } from './throttles.ts';
 import { describe } from './errors.ts';
+import type { ConsulIdentity } from '../consul/cluster/consul-identity.ts';
+import { Task } from '../ports/task.ts';
 
 export interface SourceAgreementOptions {
   readonly gateway: GatewayPort;
@@ -20,8 +18,7 @@ export interface SourceAgreementOptions {
   readonly evidence: EvidenceSink;
   readonly throttles: Throttles;
   readonly tokenGiven: boolean;
-  /** An operator's name for Consul, instead of the id that is made of its servers. */
-  readonly sourceId: string | undefined;
+  readonly identity: ConsulIdentity;
   readonly signal: AbortSignal;
   readonly identityMs: number;
   /** Called when a new timeline begins: everything is to be compared anew. */
@@ -35,12 +32,10 @@ export interface OtherCluster {
   readonly sinceMs: number;
 }
 
-/** The name of the cursor that has the servers' ids. */
-const serversCursor = 'tail-servers';
-/** Servers that gateways tell each other, at most. */
-const serversMax = 64;
-
-/** Which cluster the fleet has agreed on as the Consul to migrate, and which timeline it is in. Copying pauses while that is in doubt. */
+/**
+ * Lets replication run only while the agreed cluster responds (rule I1 of ConsulIdentity), and begins a new timeline when Consul's
+ * history was replaced.
+ */
 export class SourceAgreement {
   readonly #options: SourceAgreementOptions;
   #facts: SourceFacts | undefined;
@@ -50,11 +45,13 @@ export class SourceAgreement {
   problem: string | undefined;
   #isInDoubt = false;
   #accepted: string | undefined;
-  #wake: () => void = () => undefined;
+  #failures = 0;
+  readonly #task: Task;
   readonly #waiting: (() => void)[] = [];
 
   constructor(options: SourceAgreementOptions) {
     this.#options = options;
+    this.#task = new Task(options.gateway, { round: () => this.#round(), retryMs: options.identityMs });
   }
 
   get isReached(): boolean {
@@ -88,7 +85,7 @@ export class SourceAgreement {
   acceptOther(): boolean {
     if (this.other === undefined) return false;
     this.#accepted = this.other.found;
-    this.#wake();
+    this.#task.wake();
     return true;
   }
 
@@ -96,30 +93,33 @@ export class SourceAgreement {
   recheck(): void {
     if (this.#facts === undefined || this.#isInDoubt) return;
     this.#isInDoubt = true;
-    this.#wake();
+    this.#task.wake();
   }
 
-  /** Looks regularly which cluster answers. */
-  async run(): Promise<void> {
-    const { gateway, signal, identityMs } = this.#options;
-    let tries = 0;
-    while (!signal.aborted) {
-      const wake = new AbortController();
-      this.#wake = () => wake.abort();
-      try {
-        await this.#look();
-        this.problem = undefined;
-        tries = 0;
-      } catch (error) {
-        if (signal.aborted) break;
-        this.problem = describe(error);
-        tries += 1;
-      }
-      const span =
-        this.#facts === undefined || tries > 0 ? backoffMs(tries, backoffs.background) : identityMs;
-      await gateway.clock.sleep(span * (0.75 + gateway.random() / 2), AbortSignal.any([signal, wake.signal]));
-    }
+  /** From now on checks regularly which cluster responds. */
+  start(): void {
+    this.#task.start();
+  }
+
+  async stop(): Promise<void> {
+    await this.#task.stop();
     for (const resolve of this.#waiting.splice(0)) resolve();
+  }
+
+  async #round(): Promise<number> {
+    const { gateway, signal, identityMs } = this.#options;
+    try {
+      await this.#look();
+      this.problem = undefined;
+      this.#failures = 0;
+    } catch (error) {
+      if (!signal.aborted) this.problem = describe(error);
+      this.#failures += 1;
+    }
+    const isRetry = this.#facts === undefined || this.#failures > 0;
+    return (
+      (isRetry ? backoffMs(this.#failures, backoffs.background) : identityMs) * (0.75 + gateway.random() / 2)
+    );
   }
 
   /** To be called when Consul contradicts what it said in a timeline. Resolves when the next one is agreed on. */
@@ -153,25 +153,20 @@ export class SourceAgreement {
   }
 
   async #look(): Promise<void> {
-    const { reader, phases, sourceId, tokenGiven } = this.#options;
-    const self = await reader.self();
-    const listed = await reader.servers();
-    const servers = serverIds(listed);
-    const id = sourceId ?? (await sourceIdentity(reader, self));
-    const agreed = phases.source;
-    const isSame = agreed === undefined || agreed.id === id || this.#knowsOneOf(agreed, servers);
-    if (!isSame && servers.length < listed.length) {
+    const { reader, identity, tokenGiven } = this.#options;
+    const { id, self, servers, lacksServerIds, agreed, isAgreed } = await identity.identify(reader);
+    if (!isAgreed && lacksServerIds) {
       // A node may lack its id in the catalog for a moment. Then nobody can tell whose server it is.
       if (this.isReached) return;
       throw new Error('servers of Consul are in its catalog without their ids: waiting for them');
     }
-    if (!isSame && this.#accepted !== id) {
+    if (agreed !== undefined && !isAgreed && this.#accepted !== id) {
       this.#isOther(agreed.id, id);
       return;
     }
     // The first timeline is 0 whoever writes it: the fleet's founding does so at the same time.
     const accepted = { id, timeline: agreed === undefined ? 0 : agreed.timeline + 1 };
-    const source = isSame ? (agreed ?? accepted) : accepted;
+    const source = isAgreed ? (agreed ?? accepted) : accepted;
     if (source !== agreed) {
       const failed = await this.#set(source);
       if (failed !== undefined) throw new Error(`Consul could not be identified: ${failed}`);
@@ -187,7 +182,7 @@ export class SourceAgreement {
       this.#options.onTimeline();
     }
     for (const resolve of this.#waiting.splice(0)) resolve();
-    await this.#rememberServers(servers);
+    await identity.noteServers(source.id, () => this.#timeline, servers);
   }
 
   #isOther(expected: string, found: string): void {
@@ -201,43 +196,10 @@ export class SourceAgreement {
     evidence.mark('other-cluster', `expected ${expected}, found ${found}`);
   }
 
-  /** A cluster replaces its servers one by one. One known server is enough for the same cluster. */
-  #knowsOneOf(agreed: MigrationSource, servers: readonly string[]): boolean {
-    return isKnownCluster([...(agreed.servers ?? []), ...this.#servers(agreed.id)], servers);
-  }
-
-  #servers(id: string): readonly string[] {
-    const row = this.#options.gateway.view.get(Kind.copyProgress, id);
-    const text = mirrorState(row?.value ?? null, id).cursors[serversCursor] ?? '';
-    return text === '' ? [] : text.split('\n');
-  }
-
-  async #rememberServers(servers: readonly string[]): Promise<void> {
-    const { id } = this.facts;
-    const text = servers.join('\n');
-    if (text === '') return;
-    const { source } = this.#options.phases;
-    const told = servers.slice(0, serversMax);
-    if (source?.id === id && source.servers?.join('\n') !== told.join('\n')) {
-      // Where it fails the next look tells them.
-      await this.#set({ id, timeline: source.timeline, servers: told });
-    }
-    if (this.#servers(id).join('\n') === text) return;
-    await this.#options.gateway.propose({
-      kind: 'mirror-apply',
-      source: id,
-      timeline: this.#timeline,
-      records: [],
-      cursors: { [serversCursor]: text },
-    });
-  }
-
   /** Has the fleet agree on Consul. Resolves to why it did not, or to undefined. */
   async #set(source: MigrationSource): Promise<string | undefined> {
-    const outcome = await this.#options.gateway.propose({ kind: 'migration-source', source });
-    if (outcome.kind === 'migration') return undefined;
+    const problem = await this.#options.identity.record(source);
     const stored = this.#options.phases.source;
-    if (stored?.id === source.id && stored.timeline >= source.timeline) return undefined;
-    return 'message' in outcome ? outcome.message : outcome.kind;
+    return stored?.id === source.id && stored.timeline >= source.timeline ? undefined : problem;
   }
 }

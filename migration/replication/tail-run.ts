@@ -53,7 +53,7 @@ export class TailRun {
   constructor(options: TailRunOptions) {
     this.#options = options;
     const { context, limits, throttles, tokenGiven } = options;
-    const { gateway, phases, evidence, settings } = context;
+    const { gateway, phases, evidence, identity } = context;
     const { signal } = this.#stop;
     // Every request under way listens to it.
     setMaxListeners(0, signal);
@@ -67,7 +67,7 @@ export class TailRun {
       throttles,
       tokenGiven,
       signal,
-      sourceId: settings.sourceId,
+      identity,
       identityMs: limits.identityMs,
       onTimeline: () => this.#rebase(),
     });
@@ -110,12 +110,14 @@ export class TailRun {
       gateway.onCommit((touched) => this.#onCommit(touched)),
       phases.onChange(() => this.#onPhases()),
     );
-    this.#running = Promise.all([this.agreement.run(), this.#afterReached()]).then(() => undefined);
+    this.agreement.start();
+    this.#running = this.#afterReached();
   }
 
   async stop(): Promise<void> {
     this.#stop.abort();
     for (const end of this.#ended.splice(0)) end();
+    await this.agreement.stop();
     await this.#running;
     await this.#changing;
     await Promise.all(this.tails.map((tail) => tail.stop()));

@@ -33,6 +33,7 @@ export type Bend = (
 
 /** As much of Consul's KV as dual writes use, in memory, with answers that a test can bend. */
 export class FakeSource {
+  serverIds: readonly string[] = ['one', 'two', 'three'];
   readonly entries = new Map<string, Entry>();
   readonly seen: Seen[] = [];
   index = 10;
@@ -96,6 +97,13 @@ export class FakeSource {
       return;
     }
     const url = new URL(seen.url, this.address);
+    if (url.pathname === '/v1/catalog/service/consul')
+      return json(
+        res,
+        200,
+        this.serverIds.map((ID) => ({ ID, Node: `node-${ID}` })),
+        this.index,
+      );
     if (url.pathname === '/v1/txn') return this.#txn(req, res, body, bent === 'lost');
     const key = decodeURIComponent(url.pathname.slice('/v1/kv/'.length));
     const at = Number(url.searchParams.get('index') ?? 0);

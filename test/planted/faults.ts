@@ -16,7 +16,7 @@ export interface PlantedFault {
 
 const move = 'migration/steps/authority-move.ts';
 const keyRouter = 'migration/routing/key-router.ts';
-const agreement = 'migration/replication/source-agreement.ts';
+const identity = 'migration/consul/cluster/consul-identity.ts';
 const scenarios = 'sim/scenarios';
 const bypassTest = 'migration/report/bypass/bypass';
 const tailTest = 'migration/replication/keys/key-tail';
@@ -265,13 +265,13 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'a server without its id is another cluster',
-    file: agreement,
+    file: identity,
     change: ['servers.length < listed.length', 'false'],
     caughtBy: [tailTest, 'without its id'],
   },
   {
     name: 'a new copier takes replaced servers for another cluster',
-    file: agreement,
+    file: identity,
     change: ['...(agreed.servers ?? []), ', ''],
     caughtBy: [tailTest, 'by a new copier'],
   },

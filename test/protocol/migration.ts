@@ -31,6 +31,7 @@ import { currentZones } from '../../migration/fleet/current-zones.ts';
 import type { SmallFleet } from './small-fleet.ts';
 import { keepBody } from '../support/keep-body.ts';
 import { openConsul } from '../../migration/consul/consul.ts';
+import { ConsulIdentity } from '../../migration/consul/cluster/consul-identity.ts';
 
 /** One way between a gateway and the source, in ms. */
 const sourceMs = 2;
@@ -115,6 +116,7 @@ export class Migration {
     const [first] = this.#fleet.all;
     const copierName = first?.name;
     const context: PartContext = {
+      identity: new ConsulIdentity(gateway, rules, undefined),
       gateway,
       phases: rules,
       proxy,

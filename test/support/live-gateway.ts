@@ -9,6 +9,7 @@ import { StateFixture } from './state.ts';
 import { keepBody } from './keep-body.ts';
 import { SourceProxy, type SourceAsker } from '../../migration/consul/proxy/source-proxy.ts';
 import { openConsul, type Consul } from '../../migration/consul/consul.ts';
+import { ConsulIdentity } from '../../migration/consul/cluster/consul-identity.ts';
 
 /** A rule as tests need it: what they do not say is as at its first step. */
 export function ruleOf(
@@ -164,6 +165,7 @@ export function partContext(
     phases,
     proxy,
     consul: openConsul(gateway, proxy, source),
+    identity: new ConsulIdentity(gateway, phases, settings.sourceId),
     settings: { acl: defaultAclSettings, sourceId: undefined, ...limits, ...shadow, ...settings, source },
     copier: { isHere: true, nodeName: gateway.nodeName, onChange: () => () => {} },
     evidence: { observed: () => {}, acknowledged: () => {}, mark: () => {} },

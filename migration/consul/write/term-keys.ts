@@ -1,9 +1,9 @@
-import type { ClusterCheck } from '../cluster/same-cluster.ts';
 import type { IndexCheck } from './consul-txn.ts';
 import type { Consul } from '../consul.ts';
 import { gatewayKey } from '../rules/gateway-keys.ts';
 import { ConnectionError } from '../http/connection.ts';
 import { errorText } from '../../../src/kernel/error-text.ts';
+import type { ConsulIdentity } from '../cluster/consul-identity.ts';
 
 /** A rule for a prefix, as of one term. */
 export interface RuleTerm {
@@ -29,17 +29,17 @@ const attemptsMax = 5;
  */
 export class TermKeys {
   readonly #consul: Consul;
-  readonly #cluster: ClusterCheck | undefined;
+  readonly #identity: ConsulIdentity | undefined;
   /** By prefix: the term and the index that its key has, as far as is known. */
   readonly #indexes = new Map<string, { readonly term: number; readonly index: number }>();
   /** By prefix: the highest index that its key ever had. */
   readonly #newest = new Map<string, number>();
   readonly #establishing = new Map<string, Promise<TermKeyOutcome>>();
 
-  /** `cluster`: asked before a term key that is missing, or older than it was, is set again. */
-  constructor(consul: Consul, cluster?: ClusterCheck) {
+  /** `identity`: is asked before a term key that is missing, or older than it was, is set again. */
+  constructor(consul: Consul, identity?: ConsulIdentity) {
     this.#consul = consul;
-    this.#cluster = cluster;
+    this.#identity = identity;
   }
 
   /** The index that a write has to check. Undefined: it must be read with `check`. */
@@ -82,7 +82,7 @@ export class TermKeys {
       if (reading.kind === 'trouble') return reading;
       const index = reading.kind === 'entry' ? reading.entry.modifyIndex : 0;
       if (index < (this.#newest.get(of.prefix) ?? Infinity)) {
-        const why = await this.#cluster?.problem();
+        const why = await this.#clusterProblem();
         if (why !== undefined) return { kind: 'trouble', why, denied: false };
       }
       if (reading.kind === 'entry') {
@@ -94,6 +94,17 @@ export class TermKeys {
       if (outcome !== undefined) return outcome;
     }
     return { kind: 'trouble', why: `${key} keeps changing`, denied: false };
+  }
+
+  /** Why no term key may be set at the cluster that responds (rule I2 of ConsulIdentity). */
+  async #clusterProblem(): Promise<string | undefined> {
+    try {
+      const cluster = await this.#identity?.check(this.#consul.reader);
+      return cluster?.kind === 'other' ? cluster.why : undefined;
+    } catch (error) {
+      if (!(error instanceof ConnectionError)) throw error;
+      return `it is not known which cluster responds: ${error.message}`;
+    }
   }
 
   /** Sets the term key if it still has this index (0: is missing). Undefined: it has another one by now. */

@@ -263,9 +263,11 @@ class CatalogExport implements CatalogExportPart {
 
   /** `phase`: undefined while the catalog has no rule. Light agents are exported even then, or a swap would lose the host. */
   async #reconcile(phase: Phase | undefined): Promise<void> {
-    const { gateway } = this.#context;
+    const { gateway, identity, consul } = this.#context;
     const isDue = gateway.monoMs() - this.#verifiedMs >= verifyMs;
     if (this.#onlyHosts && !isDue && this.#entries.refusals.size === 0) return this.#hosts.round();
+    const cluster = await identity.check(consul.reader);
+    if (cluster.kind === 'other') throw new Error(cluster.why);
     this.#onlyHosts = true;
     const all = phase === 'cutover';
     const changed = all

@@ -107,7 +107,7 @@ export function openKeyCopyBack(
       isMadeHere: rule.byNode === gateway.nodeId || isLedSince,
       untilApplied: () => untilApplied(rule),
       agreed: () => phases.source,
-      isNamed: settings.sourceId !== undefined,
+      identity: context.identity,
       keysMax: settings.reverseKeysMax,
       onContested: (why) => {
         counters.contested();

@@ -1,13 +1,6 @@
 import type { MigrationSource, PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort, Leadership } from '../../ports/gateway-port.ts';
 import { allSettle } from '../../ports/leadership.ts';
-import {
-  isKnownCluster,
-  isOtherCluster,
-  otherClusterText,
-  serverIds,
-} from '../../consul/cluster/same-cluster.ts';
-import { ConnectionError } from '../../consul/http/connection.ts';
 import type { IndexCheck } from '../../consul/write/consul-txn.ts';
 import type { TermKeys } from '../../consul/write/term-keys.ts';
 import { readMarks } from './contested-marks.ts';
@@ -23,6 +16,7 @@ import {
 import { stopEarlierOwners } from './earlier-owners.ts';
 import type { Consul } from '../../consul/consul.ts';
 import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
+import type { ConsulIdentity } from '../../consul/cluster/consul-identity.ts';
 
 /** Thrown where a round cannot go on. The next round begins from what is known then. */
 export class Trouble extends Error {}
@@ -41,8 +35,7 @@ export interface SourceContinuityOptions {
   readonly isMadeHere: boolean;
   /** The Consul cluster that the fleet has agreed on. */
   readonly agreed: () => MigrationSource | undefined;
-  /** An operator named Consul, so that its servers do not tell which cluster it is. */
-  readonly isNamed: boolean;
+  readonly identity: ConsulIdentity;
   /** Called when Consul was restored or replaced, and everything is to be compared anew. */
   readonly onRestored: (why: string) => void;
 }
@@ -210,22 +203,11 @@ export class SourceContinuity {
 
   /** @throws Trouble where they are another cluster's, which the fleet has not agreed on */
   async #servers(): Promise<readonly string[]> {
-    const { consul, store, rule, agreed, isNamed } = this.#options;
-    const servers = await consul.reader.servers().then(serverIds, (error: unknown): readonly string[] => {
-      // The token may not see them. Then they tell nothing.
-      if (error instanceof ConnectionError && error.kind === 'denied') return [];
-      throw error;
-    });
-    const known = store.source(rule.prefix);
-    if (known === undefined || !isOtherCluster(known.servers, servers)) return servers;
-    const source = agreed();
-    if (!isNamed && known.sourceId === (source?.id ?? '')) {
-      // All servers may have been replaced, one by one, since this gateway last looked.
-      if (isKnownCluster(source?.servers ?? [], servers)) return servers;
-      throw new Trouble(otherClusterText(known.servers, servers));
-    }
-    this.#broken = replaced;
-    return servers;
+    const { consul, store, rule, identity } = this.#options;
+    const cluster = await identity.checkSince(consul.reader, () => store.source(rule.prefix));
+    if (cluster.kind === 'other') throw new Trouble(cluster.why);
+    if (cluster.kind === 'replaced') this.#broken = replaced;
+    return cluster.servers;
   }
 
   #progress(): Promise<number> {

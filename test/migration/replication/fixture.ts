@@ -14,6 +14,7 @@ import type { MigrationKind, Phase } from '../../../src/state/migration/phases.t
 import { decodeKv } from '../../../src/state/values.ts';
 import { StateFixture } from '../../support/state.ts';
 import { openConsul } from '../../../migration/consul/consul.ts';
+import { ConsulIdentity } from '../../../migration/consul/cluster/consul-identity.ts';
 
 export const fastLimits: Partial<TailLimits> = {
   hotMinMs: 1,
@@ -85,6 +86,7 @@ export class TailFixture {
     const context: Partial<PartContext> = {
       gateway,
       consul: openConsul(gateway, new SourceProxy(gateway, source), source),
+      identity: new ConsulIdentity(gateway, this.phases, undefined),
       phases: this.phases,
       settings,
       copier: {
