@@ -9,7 +9,7 @@ import {
 } from '../replication/rules/leaf-decision.ts';
 import { isUnnameable } from '../consul/http/connection.ts';
 import { hasTrueName } from '../consul/rules/key-rules.ts';
-import { isDone, splitLeaves, type Leaf, type PlannedLeaf } from '../consul/rules/leaves.ts';
+import { isDone, type Leaf, type PlannedLeaf } from '../consul/rules/leaves.ts';
 import type { Stored } from '../replication/rules/stored.ts';
 import { screenKv } from '../replication/rules/screening.ts';
 import { valueBytesMax } from './batch.ts';
@@ -17,7 +17,8 @@ import type { ConsulReader, KvEntry, ReadMeta } from '../consul/read/consul-read
 import { storedUnder, type HeldEntry, type MirrorTarget } from './target.ts';
 import { done, type CopyRun, type LeafEnd } from './copy-run.ts';
 import { inOrder } from '../consul/read/in-order.ts';
-import { LeafSizer, namesOfReader, planLeaves, type NameSource } from '../consul/read/plan-leaves.ts';
+import { LeafSizer, namesOfReader, type NameSource } from '../consul/read/plan-leaves.ts';
+import { walkLeaves } from '../consul/read/walk-leaves.ts';
 
 /** What a leaf should come to. Consul builds each answer whole in memory. */
 const leafBytesAim = 1.5 * 1024 * 1024;
@@ -25,64 +26,35 @@ const leafNamesMax = 8192;
 /** More names of the target are read in pieces. */
 const namesPerPlanMax = 400_000;
 
-type Fetched =
-  | { readonly kind: 'too-large'; readonly leaf: PlannedLeaf }
-  /** No request can name the leaf's keys (`hasTrueName`), or Consul takes none that does. */
-  | { readonly kind: 'nameless'; readonly leaf: PlannedLeaf }
-  | {
-      readonly kind: 'leaf';
-      readonly leaf: PlannedLeaf;
-      readonly stored: readonly Stored[];
-      readonly answer: LeafAnswer;
-      readonly entries: ReadonlyMap<string, KvEntry>;
-      /** The token may not read the one key of this leaf. */
-      readonly denied: boolean;
-    };
+/** Both sides of a leaf. */
+interface Fetched {
+  readonly stored: readonly Stored[];
+  readonly answer: LeafAnswer;
+  readonly entries: ReadonlyMap<string, KvEntry>;
+  /** The token may not read the one key of this leaf. */
+  readonly denied: boolean;
+}
 
 /** Copies the selected keys, leaf by leaf in bytewise order. */
 export async function copyKv(run: CopyRun): Promise<LeafEnd> {
-  const { source, target, sourceId } = run.options;
+  const { source, target, sourceId, prefixes, leavesAhead = 4 } = run.options;
   const sizer = new LeafSizer(leafBytesAim, leafNamesMax);
   const tally = { done: 0, total: 0 };
   const startedAt = run.position;
-  const sides = [namesOfReader(source), namesOfTarget(target, sourceId)].map((side) =>
-    undone(side, startedAt),
-  );
-  const leaves = async function* (): AsyncGenerator<PlannedLeaf, void, undefined> {
-    for (const prefix of run.options.prefixes) {
-      yield* planLeaves(prefix, sides, sizer.namesMax, (count) => (tally.total += count));
-    }
-  };
-  return copyLeaves({ run, sizer, tally, startedAt }, leaves());
-}
-
-type KvWork = {
-  readonly run: CopyRun;
-  readonly sizer: LeafSizer;
-  readonly tally: { done: number; readonly total: number };
-  /** The last leaf of the interrupted run that this one goes on from. Its keys are done, and counted. */
-  readonly startedAt: Leaf | null;
-};
-
-async function copyLeaves(
-  work: KvWork,
-  leaves: AsyncIterable<PlannedLeaf> | Iterable<PlannedLeaf>,
-): Promise<LeafEnd> {
-  const { run, tally } = work;
-  const leavesAhead = run.options.leavesAhead ?? 4;
-  for await (const fetched of inOrder(leaves, leavesAhead, (leaf) => fetchLeaf(work, leaf))) {
+  const leaves = walkLeaves({
+    prefixes,
+    sides: [namesOfReader(source), namesOfTarget(target, sourceId)].map((side) => undone(side, startedAt)),
+    sizer,
+    ahead: leavesAhead,
+    read: async (leaf) => (hasTrueName(leaf.prefix) ? readBoth(run, leaf, sizer, startedAt) : 'not-utf8'),
+    onNames: (count) => (tally.total += count),
+  });
+  for await (const walked of leaves) {
     if (run.interrupted) return done;
-    const { leaf } = fetched;
-    if (fetched.kind === 'too-large') {
-      const pieces = splitLeaves(leaf.prefix, leaf.names, () => Math.ceil(leaf.names.length / 4));
-      const single = { prefix: leaf.names[0] ?? leaf.prefix, tree: false, names: leaf.names };
-      const end = await copyLeaves(work, leaf.names.length === 1 ? [single] : pieces);
-      if (end.kind === 'fork') return end;
-      continue;
-    }
-    if (fetched.kind === 'nameless') leaveBehind(run, leaf);
+    const { leaf } = walked;
+    if (walked.kind === 'unnameable' || walked.value === 'not-utf8') leaveBehind(run, leaf);
     else {
-      const end = await copyLeaf(run, fetched);
+      const end = await copyLeaf(run, leaf, walked.value);
       if (end.kind === 'fork') return end;
     }
     tally.done += leaf.names.length;
@@ -99,20 +71,17 @@ async function copyLeaves(
   return done;
 }
 
-/** Reads what the target holds first: then all of it was there before Consul answered, and may be held against the answer. */
-async function fetchLeaf(work: KvWork, leaf: PlannedLeaf): Promise<Fetched> {
-  try {
-    return await readBoth(work, leaf);
-  } catch (error) {
-    if (!isUnnameable(error)) throw error;
-    return { kind: 'nameless', leaf };
-  }
-}
-
-async function readBoth(work: KvWork, leaf: PlannedLeaf): Promise<Fetched> {
-  const { run, sizer, startedAt } = work;
+/**
+ * Reads the target first, so that all of its entries are older than Consul's response and can be judged by it. `startedAt`: the
+ * last leaf of an interrupted run, whose keys are copied and counted already. Null: the leaf is too large.
+ */
+async function readBoth(
+  run: CopyRun,
+  leaf: PlannedLeaf,
+  sizer: LeafSizer,
+  startedAt: Leaf | null,
+): Promise<Fetched | null> {
   const { source, target, sourceId } = run.options;
-  if (!hasTrueName(leaf.prefix)) return { kind: 'nameless', leaf };
   const timeline = run.timeline;
   const stored: Stored[] = [];
   for await (const entry of storedUnder(target, { source: sourceId, kind: 'kv', prefix: leaf.prefix })) {
@@ -121,15 +90,12 @@ async function readBoth(work: KvWork, leaf: PlannedLeaf): Promise<Fetched> {
   }
   if (!leaf.tree) return fetchKey(source, leaf, stored, timeline);
   const list = await source.list(leaf.prefix);
-  if (list.kind === 'too-large') {
-    sizer.learn(leaf.names.length, 16 * 1024 * 1024);
-    return { kind: 'too-large', leaf };
-  }
+  if (list.kind === 'too-large') return null;
   sizer.learn(list.entries.length, list.bytes);
   const found = list.entries.filter((entry) => !isDone(startedAt, entry.key));
   const answer = leafAnswer(timeline, list.meta, list.indexIsTable, found);
   const entries = new Map(found.map((entry) => [entry.key, entry]));
-  return { kind: 'leaf', leaf, stored, answer, entries, denied: false };
+  return { stored, answer, entries, denied: false };
 }
 
 /** Keys that no request can name are not copied. The summary has the names that Consul listed for them. */
@@ -151,7 +117,7 @@ async function fetchKey(
   const found = read.kind === 'read' && read.entry !== null ? [read.entry] : [];
   const answer = leafAnswer(timeline, meta, true, found);
   const entries = new Map(found.map((entry) => [entry.key, entry]));
-  return { kind: 'leaf', leaf, stored, answer, entries, denied: read.kind === 'denied' };
+  return { stored, answer, entries, denied: read.kind === 'denied' };
 }
 
 function leafAnswer(
@@ -180,8 +146,8 @@ type Outcome =
       readonly detail?: string;
     };
 
-async function copyLeaf(run: CopyRun, fetched: Extract<Fetched, { kind: 'leaf' }>): Promise<LeafEnd> {
-  const { leaf, stored, answer } = fetched;
+async function copyLeaf(run: CopyRun, leaf: PlannedLeaf, fetched: Fetched): Promise<LeafEnd> {
+  const { stored, answer } = fetched;
   const decision = decideLeaf({
     timeline: run.timeline,
     termOf: () => 0,

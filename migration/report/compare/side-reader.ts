@@ -17,9 +17,6 @@ export type SideReaderOptions = {
   readonly reveal: boolean;
 };
 
-/** An answer that was too large is this large at least. */
-const tooLargeBytes = 16 * 1024 * 1024;
-
 /** Reads entries of one side as a comparison needs them. */
 export class SideReader {
   readonly #options: SideReaderOptions;
@@ -55,10 +52,7 @@ export class SideReader {
   async leaf(leaf: PlannedLeaf, sizer?: LeafSizer): Promise<Entries | null> {
     if (!leaf.tree) return this.#keys([leaf.prefix]);
     const list = await this.#options.reader.list(leaf.prefix);
-    if (list.kind === 'too-large') {
-      sizer?.learn(leaf.names.length, tooLargeBytes);
-      return null;
-    }
+    if (list.kind === 'too-large') return null;
     sizer?.learn(list.entries.length, list.bytes);
     this.#filtered ||= list.meta.filtered;
     const sideOf = await this.#sideOf(list.entries);

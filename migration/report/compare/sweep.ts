@@ -4,15 +4,16 @@ import type { Clock } from '../../ports/clock.ts';
 import { ConnectionError, isUnnameable } from '../../consul/http/connection.ts';
 import type { ConsulReader } from '../../consul/read/consul-reader.ts';
 import { inOrder } from '../../consul/read/in-order.ts';
-import { LeafSizer, namesOfReader, planLeaves } from '../../consul/read/plan-leaves.ts';
+import { LeafSizer, namesOfReader } from '../../consul/read/plan-leaves.ts';
 import { hasTrueName, isNodeNameMirrored } from '../../consul/rules/key-rules.ts';
-import { splitLeaves, type PlannedLeaf } from '../../consul/rules/leaves.ts';
+import type { PlannedLeaf } from '../../consul/rules/leaves.ts';
 import type { MirrorKind } from '../../consul/rules/canonical.ts';
 import type { LeftOut } from '../rules/ignore-rules.ts';
 import { startRecheck } from '../rules/recheck.ts';
 import { differenceOf, judgeLook, lookAgain, type Difference, type Look } from './look.ts';
 import { SideReader, type Entries } from './side-reader.ts';
 import { Tally } from './tally.ts';
+import { walkLeaves } from '../../consul/read/walk-leaves.ts';
 
 export type SweepOptions = {
   readonly source: ConsulReader;
@@ -117,53 +118,29 @@ export class Sweep {
   }
 
   async #sweepKv(): Promise<void> {
-    const { source, target, prefixes } = this.#options;
+    const { prefixes, leavesAhead = 4 } = this.#options;
     const sizer = new LeafSizer(leafBytesAim, leafNamesMax);
-    const sides = [namesOfReader(source), namesOfReader(target)];
-    for (const prefix of prefixes) {
-      const leaves = planLeaves(prefix, sides, sizer.namesMax, (count) => (this.#total += count));
-      await this.#sweepLeaves(leaves, sizer);
-    }
-  }
-
-  async #sweepLeaves(
-    leaves: AsyncIterable<PlannedLeaf> | Iterable<PlannedLeaf>,
-    sizer: LeafSizer,
-  ): Promise<void> {
-    const read = async (
-      leaf: PlannedLeaf,
-    ): Promise<{ leaf: PlannedLeaf; source: Entries | null; target: Entries | null; isLeftOut?: true }> => {
-      if (!hasTrueName(leaf.prefix)) return { leaf, source: null, target: null };
-      try {
-        const source = await this.#sides.source.leaf(leaf, sizer);
-        const target = source === null ? null : await this.#sides.target.leaf(leaf, sizer);
-        return { leaf, source, target };
-      } catch (error) {
-        if (!isUnnameable(error)) throw error;
-        return { leaf, source: null, target: null, isLeftOut: true };
-      }
-    };
-    for await (const { leaf, source, target, isLeftOut } of inOrder(
-      leaves,
-      this.#options.leavesAhead ?? 4,
-      read,
-    )) {
+    const leaves = walkLeaves({
+      prefixes,
+      sides: [namesOfReader(this.#options.source), namesOfReader(this.#options.target)],
+      sizer,
+      ahead: leavesAhead,
+      read: async (leaf) => (hasTrueName(leaf.prefix) ? this.#readBoth(leaf, sizer) : 'not-utf8'),
+      onNames: (count) => (this.#total += count),
+    });
+    for await (const walked of leaves) {
       this.#stopIfAborted();
-      if (isLeftOut === true) {
+      const { leaf } = walked;
+      if (walked.kind === 'unnameable') {
         this.#ignore('unnameable-keys', leaf.names.length);
         this.#done += leaf.names.length;
         continue;
       }
-      if (!hasTrueName(leaf.prefix)) {
+      if (walked.value === 'not-utf8') {
         await this.#judgeNameless(leaf);
         continue;
       }
-      if (source === null || target === null) {
-        const single = [{ prefix: leaf.names[0] ?? leaf.prefix, tree: false, names: leaf.names }];
-        const pieces = splitLeaves(leaf.prefix, leaf.names, () => Math.ceil(leaf.names.length / 4));
-        await this.#sweepLeaves(leaf.names.length <= 1 ? single : pieces, sizer);
-        continue;
-      }
+      const { source, target } = walked.value;
       await this.#judgeLeaf({ kind: 'kv', leaf }, source, target, async () => {
         const again = await this.#sides.source.leaf(leaf, sizer);
         return again ?? source;
@@ -171,6 +148,13 @@ export class Sweep {
       this.#done += leaf.names.length;
       this.#progress('kv');
     }
+  }
+
+  /** Null: the leaf is too large on either side. */
+  async #readBoth(leaf: PlannedLeaf, sizer: LeafSizer): Promise<Record<Side, Entries> | null> {
+    const source = await this.#sides.source.leaf(leaf, sizer);
+    const target = source && (await this.#sides.target.leaf(leaf, sizer));
+    return source && target && { source, target };
   }
 
   /** Keys that were listed and cannot be asked for. One that no read finds is at Consul, and not at the target. */
@@ -299,7 +283,7 @@ export class Sweep {
           group.map(async (open) => ({ open, look: await this.#lookAtKey(open.key) })),
         );
       } catch (error) {
-        // The list that it was in still has it.
+        // Consul refuses the name of a key in a URL. The list of its leaf, which is read below, includes that key.
         if (!isUnnameable(error)) throw error;
       }
     }

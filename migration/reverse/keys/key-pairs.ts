@@ -1,11 +1,11 @@
 import { batchesOf } from '../../../src/kernel/batches.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { ReadView } from '../../../src/state/store.ts';
-import { isUnnameable } from '../../consul/http/connection.ts';
 import type { ConsulReader, KvEntry, ReadMeta } from '../../consul/read/consul-reader.ts';
-import { LeafSizer, namesOfReader, planLeaves, type NameSource } from '../../consul/read/plan-leaves.ts';
+import { LeafSizer, namesOfReader, type NameSource } from '../../consul/read/plan-leaves.ts';
 import type { PlannedLeaf } from '../../consul/rules/leaves.ts';
 import { namesHere } from '../../ports/names-here.ts';
+import { walkLeaves } from '../../consul/read/walk-leaves.ts';
 
 /** A key that Consul or this replica has. */
 export interface KeyPair {
@@ -36,42 +36,40 @@ export async function* keyPairs(
     names: (below) => namesHere(view, below),
     children: (below) => namesHere(view, below, '/'),
   };
-  const sides = [namesOfReader(reader), here];
-  for await (const leaf of planLeaves(prefix, sides, sizer.namesMax, () => {})) {
-    try {
-      const pairs = await pairsOf(reader, view, leaf, sizer);
-      yield* scheduler.paced(batchesOf(pairs, Math.min(pairsAtOnce, sizer.namesMax())));
-    } catch (error) {
-      // Nobody can write such keys there, this gateway neither.
-      if (!isUnnameable(error)) throw error;
-    }
+  const leaves = walkLeaves({
+    prefixes: [prefix],
+    sides: [namesOfReader(reader), here],
+    sizer,
+    ahead: 1,
+    read: (leaf) => pairsOf(reader, view, leaf, sizer),
+  });
+  for await (const walked of leaves) {
+    // Keys that no URL can name cannot be written at Consul either.
+    if (walked.kind === 'unnameable') continue;
+    yield* scheduler.paced(batchesOf(walked.value, Math.min(pairsAtOnce, sizer.namesMax())));
   }
 }
 
+/** Null: the leaf is too large. */
 async function pairsOf(
   reader: ConsulReader,
   view: ReadView,
   leaf: PlannedLeaf,
   sizer: LeafSizer,
-): Promise<readonly KeyPair[]> {
-  if (leaf.tree) {
-    const answer = await reader.list(leaf.prefix);
-    if (answer.kind === 'list') {
-      const index = reliableIndex(answer.meta);
-      sizer.learn(answer.entries.length, answer.bytes);
-      const there = new Map(answer.entries.map((entry) => [entry.key, entry]));
-      const keys = new Set([...there.keys(), ...(await namesHere(view, leaf.prefix))]);
-      return [...keys].map((key) => ({ key, there: there.get(key), index }));
-    }
+): Promise<readonly KeyPair[] | null> {
+  if (!leaf.tree) {
+    const read = await reader.get(leaf.prefix);
+    if (read.kind === 'denied') throw new Error('the token may not read all keys below the prefix');
+    sizer.learn(1, read.entry?.value.length ?? 0);
+    return [{ key: leaf.prefix, there: read.entry ?? undefined, index: reliableIndex(read.meta) }];
   }
-  const pairs: KeyPair[] = [];
-  for (const key of leaf.names) {
-    const answer = await reader.get(key);
-    if (answer.kind === 'denied') throw new Error('the token may not read all keys below the prefix');
-    sizer.learn(1, answer.entry?.value.length ?? 0);
-    pairs.push({ key, there: answer.entry ?? undefined, index: reliableIndex(answer.meta) });
-  }
-  return pairs;
+  const list = await reader.list(leaf.prefix);
+  if (list.kind === 'too-large') return null;
+  const index = reliableIndex(list.meta);
+  sizer.learn(list.entries.length, list.bytes);
+  const there = new Map(list.entries.map((entry) => [entry.key, entry]));
+  const keys = new Set([...there.keys(), ...(await namesHere(view, leaf.prefix))]);
+  return [...keys].map((key) => ({ key, there: there.get(key), index }));
 }
 
 function reliableIndex(meta: ReadMeta): number {
