@@ -276,6 +276,27 @@ export const plantedFaults: readonly PlantedFault[] = [
     caughtBy: [tailTest, 'by a new copier'],
   },
   {
+    name: "a group's new leader replicates into another cluster",
+    file: identity,
+    change: [
+      'const other = otherCluster([...(source?.servers ?? []), ...(isSameId',
+      'const other = otherCluster([...(isSameId',
+    ],
+    caughtBy: ['sim/other-consul', 'next leader'],
+  },
+  {
+    name: 'the catalog is exported into another cluster',
+    file: 'migration/reverse/catalog/catalog-export.ts',
+    change: ["cluster.kind === 'other'", 'false'],
+    caughtBy: ['sim/other-consul', 'no registration'],
+  },
+  {
+    name: "deregistrations after the catalog's cutover do not reach Consul",
+    file: 'migration/reverse/catalog/catalog-export.ts',
+    change: ['of [true, false])', 'of [true])'],
+    caughtBy: 'simulator',
+  },
+  {
     name: 'a rebuilt host is refused for good',
     file: 'src/swim/push-pull-exchange.ts',
     change: ['core.replaced(holder);', ';'],

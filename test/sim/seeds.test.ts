@@ -40,11 +40,23 @@ describe('a Consul that is migrated under load and all kinds of faults, there an
     expect(lines.filter((line) => /[;,] way back \d/.test(line)).length).toBeGreaterThan(4);
   }, 900_000);
 
+  test.concurrent('passes the same checks in fleets of 3 to 9 gateways', async () => {
+    const { output } = await simulate('--lent', '--seconds', '8', '--seeds', '3', '--keep-going');
+    const others = output.split('\n').filter((line) => !/^seed \d+: ok/.test(line));
+    expect(others.join('\n')).toMatch(/^3 seeds, 0 failed.*\n$/);
+  }, 900_000);
+
   test.concurrent('stands faults that aim at each stage of its moves', async () => {
     const { output } = await simulate('--moves', '--gateways', '3', '--seeds', '25', '--keep-going');
     const others = output.split('\n').filter((line) => !/^seed \d+: ok/.test(line));
     expect(others.join('\n')).toMatch(/^25 seeds, 0 failed.*\n$/);
-    for (const what of ['way back', 'killed in a move', 'step missed', 'zone below delegated'])
+    for (const what of [
+      'way back',
+      'killed in a move',
+      'step missed',
+      'zone below delegated',
+      'catalog rollback',
+    ])
       expect(output).toContain(what);
   }, 900_000);
 });

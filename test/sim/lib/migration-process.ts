@@ -21,6 +21,7 @@ export interface MigrationProcessOptions {
   readonly time: VirtualTime;
   readonly log: (fields: object, text: string) => void;
   readonly holdMsMax: number;
+  readonly shadowPercent: number;
 }
 
 /** What a client was answered. */
@@ -64,8 +65,8 @@ export class MigrationProcess {
             holdMsMax: options.holdMsMax,
             lagMsMax: 60_000,
             reverseKeysMax: 10_000,
-            shadowPercent: 0,
-            shadowRequestsPerSecondMax: 1,
+            shadowPercent: options.shadowPercent,
+            shadowRequestsPerSecondMax: 50,
             reportWindowMs: 0,
             acl: defaultAclSettings,
           },
@@ -93,7 +94,7 @@ export class MigrationProcess {
 
   /** An operator's order; calls `done` with the answer, unless the process ends before. */
   order(
-    what: 'step' | 'panic' | 'pause' | 'quarantine-drop',
+    what: 'step' | 'panic' | 'pause' | 'quarantine-drop' | 'accept-source',
     body: object,
     done: (status: number, body: unknown) => void,
   ): void {

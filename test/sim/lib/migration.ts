@@ -1,4 +1,3 @@
-import { writesPastGateways } from '../../../migration/gates/gates.ts';
 import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import { zoneOfKey } from '../../../src/state/zones/zones.ts';
 import { isLive } from '../../../src/swim/member.ts';
@@ -15,6 +14,8 @@ import type { Rng } from './rng.ts';
 import { SimSource } from './sim-source.ts';
 import { SourceLinks } from './source-links.ts';
 import { VirtualTime, type Life } from './virtual-time.ts';
+import { openGates } from './gates.ts';
+import { CatalogMigration } from './catalog-migration.ts';
 
 const stepEveryMs = 150;
 const pastEveryMs = 500;
@@ -24,8 +25,6 @@ const lateMsMax = 5000;
 /** After this time without an answer the operator goes on. */
 const operatorPatienceMs = 5000;
 const holdMsMax = 2000;
-/** Gates that a simulation of some seconds cannot satisfy. */
-const cannotBeGreen = /^(report|rollback-rehearsed|mirror-lag)/;
 
 /**
  * A live migration of some prefixes from a source Consul, with the gateways' real code: an operator walks them through the
@@ -39,6 +38,7 @@ export class Migration {
   readonly prefixes: readonly string[];
   readonly clients: MigrationClients;
   readonly leaders: Leaders;
+  readonly catalog: CatalogMigration;
   /** How often each kind of thing happened. */
   readonly counts = new Map<string, number>();
   /** Is told when a stage of a move begins. */
@@ -69,6 +69,7 @@ export class Migration {
     });
     this.clients = new MigrationClients(fleet, this, rng.split('clients'));
     this.leaders = new Leaders(fleet, this, rng.split('leaders'));
+    this.catalog = new CatalogMigration(fleet, rng.split('catalog'));
   }
 
   get isOn(): boolean {
@@ -78,9 +79,15 @@ export class Migration {
   /** Whether `prepare` has done its work. */
   get isReady(): boolean {
     const [gateway] = this.#fleet.up;
-    return this.prefixes.every(
-      (prefix) => gateway === undefined || this.phaseOf(gateway, prefix) === 'local-reads',
+    if (gateway === undefined) return true;
+    return (
+      this.prefixes.every((prefix) => this.phaseOf(gateway, prefix) === 'local-reads') &&
+      !this.#isCatalogBehind(gateway)
     );
+  }
+
+  #isCatalogBehind(gateway: SimGateway): boolean {
+    return this.#fleet.plan.migratesCatalog && this.catalog.phaseOf(gateway) !== 'local-reads';
   }
 
   /** Replaces what the program reaches of the machine. Answers how to put it back. */
@@ -101,10 +108,20 @@ export class Migration {
     gateway.enter = (work) => this.time.run(life, work);
     const log = (fields: object, text: string): void => {
       this.#fleet.log(`${gateway.name} says: ${text} ${JSON.stringify(fields)}`);
-      if (text === 'the authority moves') this.onStage(gateway, fields as StageBegun);
+      if (text === 'the authority moves' && (fields as StageBegun).of === 'kv')
+        this.onStage(gateway, fields as StageBegun);
       if (text === 'a lock is not granted yet after the cutover') this.clients.wasCautious(gateway);
     };
-    this.#processes.set(gateway, new MigrationProcess({ life, time: this.time, log, holdMsMax }));
+    this.#processes.set(
+      gateway,
+      new MigrationProcess({
+        life,
+        time: this.time,
+        log,
+        holdMsMax,
+        shadowPercent: this.#fleet.plan.shadowPercent,
+      }),
+    );
   }
 
   /** The migration of a gateway; undefined while its process does not run. */
@@ -122,8 +139,10 @@ export class Migration {
     const walk = (): void => {
       const [gateway] = this.#fleet.up;
       const prefix = this.prefixes.find((each) => gateway && this.phaseOf(gateway, each) !== 'local-reads');
-      if (this.#isRunning || gateway === undefined || prefix === undefined) return;
-      this.step(gateway, prefix, () => this.#fleet.queue.after(rng.exponential(stepEveryMs), walk));
+      if (this.#isRunning || gateway === undefined) return;
+      const next = (): void => this.#fleet.queue.after(rng.exponential(stepEveryMs), walk);
+      if (prefix !== undefined) this.step(gateway, prefix, next);
+      else if (this.#isCatalogBehind(gateway)) this.catalog.step(gateway, next);
     };
     walk();
   }
@@ -134,6 +153,7 @@ export class Migration {
     this.onStage = (coordinator, begun) => this.#moves.begun(coordinator, begun);
     this.clients.begin();
     this.leaders.begin();
+    if (this.#fleet.plan.migratesCatalog) this.catalog.begin();
     const rng = this.#rng;
     this.#operate(rng.split('operator'));
     this.#every(pastEveryMs, rng.split('past'), (own) => this.#writePast(own));
@@ -151,6 +171,7 @@ export class Migration {
     this.onStage = () => {};
     this.clients.stop();
     this.leaders.stop();
+    this.catalog.stop();
     this.links.heal();
   }
 
@@ -211,7 +232,7 @@ export class Migration {
         if (value !== there) return `${key} is ${value} in phase ${phase}, and ${there} at the source`;
       }
     }
-    return undefined;
+    return this.catalog.difference(gateway);
   }
 
   // ---- the operator, and others ----
@@ -236,6 +257,7 @@ export class Migration {
     if (up.length === 0) return next();
     queue.after(operatorPatienceMs, next);
     const asked = rng.pick(up);
+    if (this.#fleet.plan.migratesCatalog && rng.chance(0.5)) return this.catalog.step(asked, next);
     const prefix = rng.pick(this.prefixes);
     if (rng.chance(0.03) && authorityOf(this.phaseOf(asked, prefix)) === 'source') {
       this.count('panic');
@@ -286,7 +308,7 @@ export class Migration {
     };
     process?.order('step', { ...order, dryRun: true }, (status, body) => {
       if (status !== 200) return end('refused', body);
-      const open = this.#openGates(body as StepReport);
+      const open = openGates(body as StepReport);
       if (open.length > 0) return end('blocked', open);
       return process.order('step', { ...order, override: true }, (code, answer) => {
         if (code !== 200) return end('refused', answer);
@@ -299,14 +321,6 @@ export class Migration {
         return end(result === 'done' || result === 'waiting' ? made : result, message);
       });
     });
-  }
-
-  #openGates({ gates }: StepReport): readonly string[] {
-    return gates
-      .filter(
-        ({ state, name }) => state !== 'green' && !cannotBeGreen.test(name) && name !== writesPastGateways,
-      )
-      .map(({ name, detail }) => `${name} (${detail})`);
   }
 
   /** Somebody writes at the source past the gateways: as is usual up to a cutover, and now and then after it. */

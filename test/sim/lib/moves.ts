@@ -1,5 +1,5 @@
 import type { MoveStage } from '../../../migration/steps/authority-move.ts';
-import type { Phase } from '../../../src/state/migration/phases.ts';
+import type { Phase, MigrationKind } from '../../../src/state/migration/phases.ts';
 import { readReplica } from './clients.ts';
 import type { Fleet } from './fleet.ts';
 import type { SimGateway } from './gateway.ts';
@@ -7,6 +7,7 @@ import type { Rng } from './rng.ts';
 
 /** What the coordinator of a move logs when a stage begins. */
 export interface StageBegun {
+  readonly of: MigrationKind;
   readonly prefix: string;
   readonly to: Phase;
   readonly stage: MoveStage;

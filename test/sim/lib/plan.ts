@@ -64,6 +64,10 @@ export interface Plan {
   readonly roams: boolean;
   /** How many further zones are lent to a source Consul and taken back. */
   readonly lentZones: number;
+  /** Whether the catalog is migrated beside those zones. */
+  readonly migratesCatalog: boolean;
+  /** The share of reads that the migration compares with Consul. */
+  readonly shadowPercent: number;
   /** How many of the first gateways are a group; 0 for none. */
   readonly groupSize: number;
 }
@@ -133,6 +137,9 @@ export function planOf(seed: string, rng: Rng, limits: PlanLimits = {}): Plan {
     groupSize: 0,
     valueBytes: rng.pick([0, 0, 2000, 300_000]),
     roams: rng.chance(0.5),
+    // Other plans have clients that register without HTTP, and would not expect Consul to own the catalog.
+    migratesCatalog: limits.moves === true && rng.split('catalog').chance(0.5),
+    shadowPercent: rng.split('shadow').pick([0, 100]),
     ...(limits.moves === true && {
       lentZones: 1,
       zones: 0,

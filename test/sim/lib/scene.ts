@@ -4,6 +4,7 @@ import type { Message } from '../../../src/node/message.ts';
 import type { Fleet } from './fleet.ts';
 import type { SimGateway } from './gateway.ts';
 import { runSeed } from './run-seed.ts';
+import type { Plan } from './plan.ts';
 
 export const prefix = 'lent-0/';
 export const ttlMs = 60_000;
@@ -21,12 +22,21 @@ export interface Scene {
 export async function play(
   script: (scene: Scene) => Promise<void>,
   groupSize = 0,
+  plan: Partial<Plan> = {},
 ): Promise<Readonly<Record<string, number>>> {
   const { problems, migration } = await runSeed('1', {
     limits: { moves: true, gatewaysMax: 3, faults: ['restore-backup'] },
     mutation: {
       name: 'one region, and sessions with a TTL',
-      plan: { regions: 1, skewMs: 0, settleMs: 60_000, groupSize },
+      plan: {
+        regions: 1,
+        skewMs: 0,
+        settleMs: 60_000,
+        groupSize,
+        migratesCatalog: false,
+        shadowPercent: 0,
+        ...plan,
+      },
       options: (options) => ({ ...options, ttlMsOf: () => ttlMs }),
     },
     script: async (fleet, pass) => {

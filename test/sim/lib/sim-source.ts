@@ -11,6 +11,8 @@ import { keyOfTopic, topic } from '../../../src/state/topics.ts';
 import { waitAbove } from '../../support/live-queries.ts';
 import { apiRequest, StateFixture } from '../../support/state.ts';
 import type { EventQueue } from './event-queue.ts';
+import type { Command } from '../../../src/state/command.ts';
+import type { ReadView } from '../../../src/state/store.ts';
 
 /** A version of a key at the source; null for a deletion. */
 interface Version {
@@ -24,8 +26,17 @@ export interface SourceReply {
   readonly body: Uint8Array;
 }
 
+/** A cluster at one moment: its server, and the commands that it has applied. */
+export interface ConsulSnapshot {
+  readonly serverId: string;
+  readonly log: readonly { readonly nowUs: number; readonly command: Command }[];
+}
+
 const router = new Router(routeTable);
-const nodeId = '5eed0000-0000-4000-8000-000000000001';
+const serverIds = {
+  own: '5eed0000-0000-4000-8000-000000000001',
+  other: '5eed0000-0000-4000-8000-000000000002',
+};
 /** Where its indexes begin: far below the clocks of the gateways, as those of a Consul are. */
 const firstIndex = 1000;
 
@@ -35,7 +46,11 @@ const firstIndex = 1000;
  */
 export class SimSource {
   readonly #queue: EventQueue;
-  readonly #state = new StateFixture({}, firstIndex);
+  #serverId = serverIds.own;
+  #state = emptyCluster(serverIds.own);
+  #log: ConsulSnapshot['log'][number][] = [];
+  /** Each ends a blocking query. */
+  readonly #waiting = new Set<() => void>();
   readonly #versions = new Map<string, Version[]>();
   /** When sessions have ended, by id. */
   readonly endedMs = new Map<string, number>();
@@ -44,9 +59,37 @@ export class SimSource {
 
   constructor(queue: EventQueue) {
     this.#queue = queue;
-    const node = { Node: 'gateway', Address: '192.0.2.1', ID: nodeId };
-    const Service = { ID: 'consul', Service: 'consul', Port: 8300 };
-    this.#state.request(routeTable, 'PUT', '/v1/catalog/register', { ...node, Service });
+  }
+
+  get view(): ReadView {
+    return this.#state.store;
+  }
+
+  snapshot(): ConsulSnapshot {
+    return { serverId: this.#serverId, log: [...this.#log] };
+  }
+
+  /** Restores a snapshot. As in Consul, entries get their old indexes back, later writes get higher ones, and blocking queries return. */
+  restore({ serverId, log }: ConsulSnapshot): void {
+    const { nowUs } = this.#state;
+    const index = this.index + 1;
+    const state = emptyCluster(serverId);
+    for (const each of log) {
+      state.nowUs = each.nowUs;
+      state.step(each.command);
+    }
+    state.nowUs = nowUs + 1000;
+    [this.#serverId, this.#state, this.#log] = [serverId, state, [...log]];
+    for (const [key, versions] of this.#versions) {
+      const entry = this.entry(key);
+      versions.push({ index, text: entry === undefined ? null : new TextDecoder().decode(entry.value) });
+    }
+    for (const end of this.#waiting) end();
+  }
+
+  /** From now on an empty cluster with another server responds at the same address. */
+  replace(): void {
+    this.restore({ serverId: serverIds.other, log: [] });
   }
 
   /** Carries out a request that has arrived. Answers how to give it up. */
@@ -56,7 +99,7 @@ export class SimSource {
     body: Uint8Array | undefined,
     reply: (answer: SourceReply) => void,
   ): () => void {
-    const own = ownAnswer(path);
+    const own = ownAnswer(path, this.#serverId);
     if (own !== undefined) {
       reply(own);
       return () => {};
@@ -149,6 +192,7 @@ export class SimSource {
     if (result.kind !== 'write') throw new Error(`the source cannot serve a ${result.kind}: ${path}`);
     // Lock-delays go by this clock, and so do the indexes.
     this.#state.nowUs = Math.max(this.#state.nowUs, firstIndex + Math.floor(this.#queue.nowMs) * 1000);
+    this.#log.push({ nowUs: this.#state.nowUs, command: result.command });
     const { outcome, touched } = this.#state.step(result.command);
     for (const name of touched) {
       const key = keyOfTopic(name);
@@ -182,20 +226,31 @@ export class SimSource {
     const end = (): void => {
       if (isOver) return;
       isOver = true;
+      this.#waiting.delete(end);
       waiter.cancel();
       reply(this.#read(read).reply);
     };
+    this.#waiting.add(end);
     const waiter = waitAbove(live, read, index, end);
     this.#queue.after(parsed.ok ? parsed.value / 1e6 : 300_000, end);
     return () => {
       isOver = true;
+      this.#waiting.delete(end);
       waiter.cancel();
     };
   }
 }
 
+function emptyCluster(serverId: string): StateFixture {
+  const state = new StateFixture({}, firstIndex);
+  const node = { Node: 'gateway', Address: '192.0.2.1', ID: serverId };
+  const Service = { ID: 'consul', Service: 'consul', Port: 8300 };
+  state.request(routeTable, 'PUT', '/v1/catalog/register', { ...node, Service });
+  return state;
+}
+
 /** What the routes of a gateway answer otherwise than a Consul without ACLs. */
-function ownAnswer(path: string): SourceReply | undefined {
+function ownAnswer(path: string, nodeId: string): SourceReply | undefined {
   if (path.startsWith('/v1/acl/')) return replyOf(401, 'ACL support disabled', 'text/plain');
   if (path.startsWith('/v1/status/leader')) return replyOf(200, '"192.0.2.1:8300"', 'application/json');
   if (path === '/v1/agent/members')

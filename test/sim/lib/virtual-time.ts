@@ -18,6 +18,7 @@ const real = {
   setImmediate: globalThis.setImmediate,
   now: Date.now,
   monoMs: performance.now.bind(performance),
+  utilization: performance.eventLoopUtilization.bind(performance),
 };
 
 /** A timer of the simulation, with as much of Node's as the gateway uses. */
@@ -111,6 +112,8 @@ export class VirtualTime {
       return now === undefined ? real.now() : Math.floor(now.wallUs / 1000);
     };
     performance.now = () => clock()?.monoMs ?? real.monoMs();
+    // Shadow reads slow down under load. In virtual time work takes no time, and the real load would make runs differ.
+    performance.eventLoopUtilization = () => ({ idle: 1, active: 0, utilization: 0 });
     return () => {
       const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate } = real;
       Object.assign(globalThis, { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate });
@@ -118,6 +121,7 @@ export class VirtualTime {
       lives.disable();
       Date.now = real.now;
       performance.now = real.monoMs;
+      performance.eventLoopUtilization = real.utilization;
     };
   }
 
