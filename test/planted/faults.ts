@@ -164,7 +164,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   {
     name: 'held locks: a lock is granted before the keeper has it',
     file: afterCutover,
-    change: ['return answer !== false;', 'return true;'],
+    change: ['owner === undefined', 'true'],
     caughtBy: [heldLocks, 'before the keeper'],
   },
   {
