@@ -3,9 +3,12 @@ import { readingMin } from '../kernel/stamp.ts';
 
 /** A clock that is further from the fleet's time is wrong. */
 const toleranceUs = 5_000_000;
-/** A reading that waited in a queue looks like a clock that is behind. So a clock is reported only if it stays wrong. */
+/**
+ * A clock reading that waited in a queue looks like a clock that is behind. So a clock is reported only if it stays wrong for
+ * this long.
+ */
 const wrongForMs = 3000;
-/** The members that were heard last decide the time. */
+/** The time is the median of at most this many members, those that were heard most recently. */
 const votersMax = 8;
 
 export interface WrongClock {
@@ -39,7 +42,7 @@ export class FleetClock {
   /** Of all peers, by node id. */
   readonly #zeros = new Map<string, number>();
   #voters: readonly string[] = [];
-  /** The zero of the fleet's time. At first the time goes on from the last index, which is surely not ahead. */
+  /** The zero of the fleet's time. After a start, the time continues from the last index, which cannot be in the future. */
   #zeroUs: number;
   /** The zero of the own clock when `#zeroUs` was decided. Undefined: a peer was heard since. */
   #decidedAtUs: number | undefined;
@@ -71,7 +74,8 @@ export class FleetClock {
   /** A peer's message has come with a reading of its wall clock. */
   heard(nodeId: string, wallMs: number, now: Instant): void {
     const peerUs = zeroOf(wallMs * 1000, now);
-    // An empty database gives no hint which of two clocks is right. The gateway that was there first has the data.
+    // With an empty database nothing shows which of two clocks is right. The peer's clock wins, because that gateway has the
+    // data.
     if (this.#zeros.size === 0 && this.#options.highest < readingMin) this.#zeroUs = peerUs;
     this.#zeros.set(nodeId, peerUs);
     this.#voters = [nodeId, ...this.#voters.filter((id) => id !== nodeId)].slice(0, votersMax);
@@ -90,7 +94,7 @@ export class FleetClock {
     if (this.#voters.length === 0) this.#wrong.clear();
   }
 
-  /** Of two clocks in the middle, the one that is nearer to the present time wins: the other one has jumped. */
+  /** With an even number of clocks there are two medians. The one nearer to the present time wins, since the other has jumped. */
   #decide(ownUs: number): void {
     const zeros = [ownUs, ...this.#voters.flatMap((id) => this.#zeros.get(id) ?? [])].toSorted(
       (a, b) => a - b,

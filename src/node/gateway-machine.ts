@@ -1,3 +1,16 @@
+// One gateway as a machine without I/O.
+//
+// Promise: a gateway tells no client and no other gateway anything that a crash could undo.
+//
+// Mechanism: `GatewayMachine` composes membership (../swim), replication (../replication), the state (replica/), requests between
+// gateways (requests/), groups (groups/), sessions (sessions/) and the checks after a start (startup/). The drive loop gives it
+// inputs and the time.
+//
+// Rules:
+// N1. All inputs of a batch are stepped in one transaction of the store.
+// N2. Effects are carried out only after that transaction is on disk. The only exceptions are the *early effects*, which depend
+//     on nothing in it.
+
 import { unreachable } from '../kernel/assert.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { ReplicationMessage } from '../replication/messages.ts';
@@ -38,8 +51,8 @@ import { mayLog, startingText, StartupCheck } from './startup/startup-check.ts';
 import { WanPool, wanOptions } from './wan-pool.ts';
 
 /**
- * How often the parts may react to each other in one batch. That is far more than any chain needs; the limit keeps a
- * defect from holding the loop.
+ * How often the parts may react to each other in one batch. That is far more than any chain needs. The limit keeps a defect from
+ * blocking the loop.
  */
 const roundsMax = 16;
 
@@ -152,7 +165,7 @@ export class GatewayMachine {
         const to = this.swim.memberById(nodeId)?.facts.endpoint;
         if (to === undefined) return;
         const message = { family: 'group', body } as const;
-        // An offer may name entries of this gateway's own log, and nobody may hear of those before they are on disk.
+        // An offer may name entries of this gateway's own log. No other gateway may learn of those before they are on disk.
         const effects = isEarly && replica.headSeq === this.#flushedSeq ? this.#early : this.#effects;
         effects.push({ kind: 'send', pool: 'lan', to, lane: 'stream', bulk: false, message });
       },
@@ -291,7 +304,7 @@ export class GatewayMachine {
       case 'withdraw':
         return this.groups.withdraw(input.token, input.leaves, now);
       case 'leave':
-        // No question has the token 0: a stop does not wait for the WAN, which may be cut.
+        // Token 0 belongs to no request, so a stop does not wait for the WAN, which may be cut.
         this.wan?.swim.leave(0, now.monoMs);
         return this.swim.leave(input.token, now.monoMs);
       case 'force-leave': {
@@ -311,8 +324,8 @@ export class GatewayMachine {
   }
 
   /**
-   * Takes an input that would wait for a long flush, as far as that writes nothing: heartbeats and renewals go on while the disk is
-   * slow. The results are early effects. Returns false if the input must still be given to `step`.
+   * Handles an input during a long flush, if that writes nothing. So heartbeats and renewals continue while the disk is slow. The
+   * results are early effects. Returns false if the input must still be given to `step`.
    */
   overhear(input: Input, wall: Instant): boolean {
     const now = this.#setTime(wall);
@@ -352,7 +365,7 @@ export class GatewayMachine {
     for (let round = 0; round < roundsMax; round++) {
       let busy = this.#drainSwim();
       busy = this.wan?.drain() === true || busy;
-      // Before the broadcast: if the database is a restored backup, what was logged just now needs other seqs.
+      // This comes before the broadcast. If the database is a restored backup, the entries that were just logged need other seqs.
       busy = this.#drainReplication() || busy;
       busy = this.#broadcastOwn() || busy;
       busy = this.#drainReplication() || busy;
@@ -436,7 +449,10 @@ export class GatewayMachine {
     return this.swim.members().length > 1 ? this.replication.stableStamp(this.#fleetTime(now)) : undefined;
   }
 
-  /** What need not wait for the flush: a leader's offers, so that all servers flush at the same time, and what `overhear` makes. */
+  /**
+   * The effects that need not wait for the flush: a leader's offers, so that all servers flush at the same time, and the results
+   * of `overhear`.
+   */
   takeEarlyEffects(): readonly Effect[] {
     return this.#early.length === 0 ? none : this.#early.splice(0).map(this.#logRemoval.marked);
   }
@@ -456,7 +472,9 @@ export class GatewayMachine {
     return touched;
   }
 
-  /** The age of the newest proof that everything a gateway or group wrote was here; undefined while there is none. */
+  /**
+   * The age of the newest proof that this replica had everything that a gateway or group wrote. Undefined: there is no proof yet.
+   */
   ageMs(nodeId: string, now: Instant): number | undefined {
     return nodeId === this.nodeId ? 0 : this.replication.freshness(nodeId, now)?.ageMs;
   }
@@ -499,7 +517,8 @@ export class GatewayMachine {
 
   #decide(command: Command): CommandOutcome {
     const outcome = this.#refusal(command) ?? this.replica.step(command, this.#now).outcome;
-    // No complete gateway may be left to fetch from. The operator has chosen to go on with what is here.
+    // No complete gateway may be left to fetch from. With a takeover, the operator has chosen to continue with this replica's
+    // data.
     if (command.kind === 'zone-takeover' && outcome.kind === 'zone') {
       if (!this.replication.isFetching()) this.replica.repaired();
       this.#completeness.update(!this.replication.isFetching(), this.#now);
@@ -566,7 +585,8 @@ export class GatewayMachine {
   }
 
   #send(to: Endpoint, lane: Lane, message: Message, bulk = false): void {
-    // Others would take the head of a restored backup for all that this gateway has written.
+    // No heads are sent during the startup check. Other gateways would mistake the head of a restored backup for the end of this
+    // gateway's log.
     if (message.body.kind === 'heads' && !this.#startupCheck.isOver) return;
     this.#effects.push({ kind: 'send', pool: 'lan', to, lane, bulk, message: this.#withClock(message) });
   }
@@ -613,7 +633,7 @@ export class GatewayMachine {
     this.#prioritise();
   }
 
-  /** Adds heads to a probe, or to the answer to one. */
+  /** Adds heads to a probe, or to the response to one. */
   #sendHeads(to: Endpoint, message: SwimMessage): void {
     if (message.kind !== 'ping' && message.kind !== 'ack') return;
     const peer = message.kind === 'ping' ? message.target : this.swim.memberAt(to)?.facts.id;
@@ -628,7 +648,7 @@ export class GatewayMachine {
     this.#effects.push({ kind: 'cluster', id });
   }
 
-  /** Broadcasts what this gateway has logged since the last call; answers whether there was anything. */
+  /** Broadcasts what this gateway has logged since the last call; returns whether there was anything. */
   #broadcastOwn(): boolean {
     const { replica } = this;
     if (replica.headSeq <= this.#broadcastTo) return false;
@@ -672,7 +692,7 @@ export class GatewayMachine {
     this.#prioritise();
   }
 
-  /** Most reads depend on the owners of zones, so their heads are told first. */
+  /** Most reads depend on the owners of zones, so their heads are sent first. */
   #prioritise(): void {
     this.replication.prioritise(
       new Set([...this.groups.writers(), ...this.replica.zones.map((zone) => zone.ownerId)]),

@@ -128,9 +128,9 @@ export type ConfirmScope =
   | { readonly kind: 'sessions' }
   /** All that a group has written. */
   | { readonly kind: 'group'; readonly id: string }
-  /** The same by its leader's word alone, for a default read at one of its standbys. */
+  /** Everything that a group has written, confirmed by its leader without a majority. For a default read at a standby. */
   | { readonly kind: 'leader'; readonly id: string }
-  /** No data: only that this server still leads the group, by the word of a majority. For a renewal. */
+  /** No data. A majority confirms only that this server still leads the group. For a renewal. */
   | { readonly kind: 'ballot'; readonly id: string }
   /** Whether one session exists: see `SessionSearch`. */
   | { readonly kind: 'session'; readonly id: string };

@@ -110,7 +110,7 @@ export interface GroupSettings {
   readonly multiplier: number;
   /** Whether a spare takes the seat of a failed server. */
   readonly replacesFailed: boolean;
-  /** For so long that spare must have answered the leader. */
+  /** How long that spare must have been responding to the leader. */
   readonly stableMs: number;
 }
 
@@ -144,7 +144,7 @@ export function nextSeats(view: SeatsView): readonly Seat[] | undefined {
   const claimed = seats.filter((seat) => {
     const server = member(seat.nodeId);
     if (server?.facts.tags[seatTag] === noSeat) return false;
-    // What the leader knows of a member may be older than its seat.
+    // The leader's view of a member may be older than that member's seat.
     return (
       !isSilent(seat) || (server !== undefined && server.state !== 'left' && seatIdOf(server) === seat.id)
     );

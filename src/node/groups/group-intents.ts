@@ -61,7 +61,7 @@ export class GroupIntents {
     const [lock, ...others] = locks;
     if (lock === undefined) return done(undefined, now);
     const { session, key, groupId } = lock;
-    // The session of a failed group takes no new lock. At this text clients create another session.
+    // The session of a failed group may take no new lock. This error text makes clients create another session.
     const invalid = refused(`invalid session ${JSON.stringify(session)}`);
     if (!groups.hasMajority(groupId)) return done(invalid, now);
     this.#waiting.set(--this.#lastToken, ({ kind }, at) => {

@@ -15,9 +15,9 @@ import { keyCharsMax } from '../../wire/record.ts';
 import { deletedTrees, haveManyKeys } from '../replica/large-commands.ts';
 
 /**
- * A large command of a group, done in one part for each batch: in one batch it would stop the heartbeats for longer than the
- * standbys wait. Other writes, and consistent reads of its keys, wait until the last part is chosen. Renewals do not, and other
- * reads can see the parts.
+ * A large command of a group, which is carried out in one part per batch. In a single batch it would stop the heartbeats for
+ * longer than the standbys wait. Other writes, and consistent reads of its keys, wait until the last part is chosen. Renewals do
+ * not wait, and other reads can see the parts.
  */
 export interface Job {
   /** Writes the next part. Returns whether it was the last one. */
@@ -26,7 +26,7 @@ export interface Job {
   changes(prefix: string): boolean;
   /** Of the command. It is final after the first part, except for a restore. */
   readonly outcome: CommandOutcome;
-  /** What `resumeJob` needs at a later leader, as of the latest part; null where no other server can go on. */
+  /** What a later leader needs to resume the job after the latest part (`resumeJob`). Null if no other server can resume it. */
   readonly memo: Uint8Array | null;
   /** Writes the leader's local registers, which a draft would lose, once the last part is chosen. */
   finishLocally?(scope: WriteScope): void;
@@ -51,7 +51,7 @@ export function jobOf(
   return txnJob(command, prefixes);
 }
 
-/** Goes on with a job of an earlier leader. Nobody waits for its outcome. */
+/** Resumes a job of an earlier leader. No client waits for its outcome. */
 export function resumeJob(memo: Uint8Array): Job {
   return new TreeDeletion(decode(memo) as Trees);
 }
@@ -154,7 +154,7 @@ function applyToNamedKeys(scope: WriteScope, { ops }: Txn, named: readonly strin
   return { ...outcome, errors };
 }
 
-/** Such a read would find keys that only a later part deletes. */
+/** Refuses a transaction that reads below a tree that it deletes. The read would find keys that only a later part deletes. */
 function readOfDeletedTree({ ops }: Txn): TxnOutcome | undefined {
   const opIndex = ops.findIndex((op, i) => {
     const read = treeOf(op);
@@ -190,7 +190,7 @@ function restoreJob(command: Restore, ballot: number): Job {
         return { keep: refusal === undefined, value: refusal !== undefined || step.done === true };
       });
       if (isLast && outcome.kind === 'restored') markRestore(scope, undefined);
-      // A restore that has stopped counts as one of an earlier ballot.
+      // A restore that has stopped early is marked with an earlier ballot, so that it counts as interrupted.
       else if (!isLast || hasParts) markRestore(scope, isLast ? 0 : ballot);
       hasParts = true;
       return isLast;
@@ -205,7 +205,10 @@ function markRestore(scope: WriteScope, ballot: number | undefined): void {
     putGroup(scope, ballot === undefined ? group : { ...group, restoreBallot: ballot });
 }
 
-/** A gateway without peers can have such a key. No standby could take a slot with it, so the group would stand still. */
+/**
+ * A gateway without peers can store a key that is too long to replicate. No standby would accept a slot with it, so the group
+ * would stall.
+ */
 function tooLongKey({ changes }: WriteScope): Refusal | undefined {
   const row = changes.find(
     ({ after }) => Math.max(after.key.length, after.ix?.length ?? 0) > keyCharsMax,

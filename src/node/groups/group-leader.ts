@@ -51,8 +51,8 @@ const [waitingMax, proposalsPerBatchMax] = [50_000, 512];
 export const noLeaderText = 'its group has no leader now';
 
 /**
- * What the leader of a group does in one ballot: it collects commands, drafts a batch of them, and answers them once that batch is
- * chosen and merged. That holds for refusals and failed conditions too, since they were decided on writes of the same batch.
+ * The work of a group's leader in one ballot. It collects commands, drafts a batch of them, and responds once that batch is
+ * chosen and merged. Refusals and failed conditions wait too, since they may depend on writes of the same batch.
  */
 export class Leadership {
   readonly groupId: string;
@@ -110,8 +110,8 @@ export class Leadership {
   }
 
   /**
-   * Decides a forwarded command, unless an earlier leader has (rule 11). A `not-owned` says that this ballot does not take it.
-   * If the ballot ends in doubt, `done` is not called: the sender asks the next leader.
+   * Decides a forwarded command, unless an earlier leader has decided it (rule 11). `not-owned` means that this ballot does not
+   * take it. If the ballot ends in doubt, `done` is not called, and the sender asks the next leader.
    */
   serve({ from, command, waitMs }: Forward, route: GroupRoute, done: Decided): void {
     const now = this.#options.now();
@@ -217,7 +217,7 @@ export class Leadership {
     return job.outcome;
   }
 
-  /** With the open batch or, if the proposal has begun a job, with the job's last one. */
+  /** Responds when the open batch is chosen or, if the proposal has started a job, when the job's last batch is. */
   #answerLater(proposal: Proposal, outcome: CommandOutcome): void {
     if (this.#running === undefined) this.#open.push({ proposal, outcome });
     else this.#running.proposal = proposal;

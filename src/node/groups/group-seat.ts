@@ -32,7 +32,10 @@ export interface SeatContext extends Pick<GroupPort, 'isReady' | 'mayLead' | 'lo
   readonly leadershipChanged: (leadership: Leadership, isLeader: boolean) => void;
 }
 
-/** A leader whose open slot has waited so long for a majority cannot write, and vouches for its log no more. */
+/**
+ * A leader whose open slot has waited this long for a majority cannot write. It then stops reporting the head of the group's log
+ * as current.
+ */
 export const openMsMax = 5000;
 
 /** This gateway's seat in one group: it connects the protocol (`Group`) to the database and to replication. */
@@ -47,7 +50,7 @@ export class GroupSeat {
   /** The end of the slot that was on disk at the start. */
   readonly #storedEnd: number;
 
-  /** `founding`: the slot of a seat that begins the group. It counts only where none is stored. */
+  /** `founding`: the first slot of a new group. It is used only if no slot is stored. */
   constructor(context: SeatContext, groupId: string, self: Seat, founding?: Slot) {
     const { replica, random, now, multiplier } = context;
     this.#context = context;
@@ -68,7 +71,7 @@ export class GroupSeat {
       lostSlot: context.lostSlot,
       hasBasis: (slot, leader) => this.#hasBasis(slot, leader),
       merge: (slot) => this.#merge(slot),
-      // What waits behind the dissolution is refused when the seat closes, and its sender turns to the heir.
+      // Commands that wait behind the dissolution are refused when the seat closes. Their senders then turn to the heir.
       hasWork: () => this.leadership?.hasWork === true && replica.groups.get(groupId)?.heirId === undefined,
       draft: (next, previous) => must(this.leadership).draft(next, previous),
       beganServing: (inherited) => this.#beginServing(inherited),
@@ -139,7 +142,7 @@ export class GroupSeat {
   #merge(slot: Slot): void {
     const { replica, replication, now } = this.#context;
     const { id, leader } = this.group;
-    // Standbys that answer have the slot, or get it in a moment.
+    // Standbys that respond have the slot already, or will in a moment.
     const holders = this.group.standbys().flatMap(({ seat, isSilent }) => (isSilent ? [] : seat.nodeId));
     const isLeader = leader?.id === this.self.id;
     if (slot.entries.length > 0) {

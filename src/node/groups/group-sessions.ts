@@ -19,8 +19,8 @@ export interface GroupSessionsOptions extends Pick<LockIntentsOptions, 'holdMs' 
 const expiredAtOnce = 128;
 
 /**
- * The sessions of the groups that this server leads. All that the leader knows of time belongs to its ballot, and is decided
- * in that ballot's drafts (rule 12). Otherwise a deposed leader could end a session that its successor has just renewed.
+ * The sessions of the groups that this server leads. The leader's timers belong to its ballot, and expiries are decided in that
+ * ballot's drafts (rule 12). Otherwise a deposed leader could end a session that its successor has just renewed.
  */
 export class GroupSessions {
   readonly #options: GroupSessionsOptions;

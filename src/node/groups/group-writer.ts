@@ -19,7 +19,7 @@ import type { ReplicaCore } from '../replica/replica-core.ts';
 import { rightsOf } from '../replica/write-rights.ts';
 import type { Writer } from '../replica/writer.ts';
 
-/** A batch takes no further command beyond these, since the servers get no heartbeat while they merge it. */
+/** A batch takes no further command beyond these limits, since the servers get no heartbeat while they merge it. */
 const [batchBytesMax, batchRecordsMax] = [1024 * 1024, 4 * registersPerEntryMax];
 
 /** The commands of one batch, while they are decided. Each sees the writes of those before it. */
@@ -172,7 +172,7 @@ export class GroupWriter implements Writer {
     for (const row of rows) {
       const origin = row && origins.ofRow(row);
       if (row === undefined || origin === undefined || origin === this.log) continue;
-      // A standby could wait for ever for an entry that not even the leader counts as seen.
+      // An entry that the leader itself has not seen is left out, because a standby could wait for it for ever.
       if (hasSeq(origins.seenOf(origin), row.seq))
         dots.set(`${origin.ref} ${row.seq}`, { origin: origin.id, seq: row.seq });
     }
@@ -194,7 +194,7 @@ export class GroupWriter implements Writer {
   }
 }
 
-/** The replicated rows that a scope has left. A register that it wrote twice has one stamp, so only its last value may be sent. */
+/** The replicated rows that a scope has written. Two writes of one register share a stamp, so only the last value may be sent. */
 function lastWrites({ changes }: WriteScope): Iterable<Row> {
   const rows = changes
     .map(({ after }) => after)

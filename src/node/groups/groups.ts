@@ -1,3 +1,13 @@
+// Groups as owners of zones. The agreement protocol and its numbered rules are in ../../group.
+//
+// Promise: the zones and sessions of a group survive the failure of a minority of its servers.
+//
+// Mechanism: each server has a seat (group-seat.ts). The leader decides commands in a draft that changes nothing
+// (group-writer.ts), and all servers merge the batch once it is chosen. It then reaches the other gateways as an ordinary log
+// entry.
+//
+// Invariant: no client gets a response, not even a refusal, before its batch is chosen and merged (group-leader.ts).
+
 import type { GroupMessage } from '../../group/messages.ts';
 import { foundingSlot } from '../../group/slot.ts';
 import type { Instant } from '../../kernel/instant.ts';
@@ -47,7 +57,7 @@ const [handoverMsMax, resignationMsMax] = [1500, 5000];
 const seatsEveryMs = 100;
 /** How long reads wait after a start for a merge that may have been lost. */
 const remergeMsMax = 5000;
-/** A leader's word reaches every gateway within this time, and within `perMemberMs` for each member of a large fleet. */
+/** A leader's head reaches every gateway within the first time, plus `perMemberMs` for each member of a large fleet. */
 const [unvouchedMsMax, perMemberMs] = [10_000, 150];
 
 /**
@@ -59,7 +69,7 @@ export class Groups {
   readonly #context: SeatContext;
   /** By group id. */
   readonly #seats = new Map<string, GroupSeat>();
-  /** Stored with the first seat, since it must outlast the origin from which it was taken. */
+  /** It is stored with the first seat, because it must stay the same when the gateway gets a new origin. */
   #seatId: string | undefined;
   #takesSeats: boolean;
   #mayLead = true;
@@ -134,7 +144,7 @@ export class Groups {
     return seat?.leadership !== undefined && seat.group.isUnchallenged(nowMs);
   }
 
-  /** The groups whose default reads this server serves only on a leader's word. */
+  /** The groups for which this server serves default reads only after the leader has confirmed its position. */
   followed(nowMs: number): readonly string[] {
     if (this.#seats.size === 0) return none;
     return [...this.#seats.keys()].filter(
@@ -172,7 +182,7 @@ export class Groups {
     return group !== undefined && this.#tolerates(group) >= 0;
   }
 
-  /** Node id of the group's leader, as far as this gateway knows one that lives. */
+  /** Node id of the group's leader, as far as this gateway knows one that is alive. */
   leaderOf(groupId: string): string | undefined {
     const group = this.#active(groupId);
     if (group === undefined) return undefined;
@@ -209,7 +219,7 @@ export class Groups {
     return near.find((id) => this.hasSeat(id)) ?? near[0];
   }
 
-  /** The groups that may still write. One that has lost its majority and all of its zones is given up. */
+  /** The groups that may still write. A group that has lost its majority and all of its zones is left out. */
   writers(): readonly string[] {
     const { groups, zones } = this.#options.replica;
     return [...groups.values()]
@@ -407,7 +417,7 @@ export class Groups {
     }
   }
 
-  /** Tells the members under which id this server takes seats, and that it cannot work with gateways that know no groups. */
+  /** Publishes the id under which this server takes seats, and that it requires gateways which support groups. */
   #updateFacts(now: Instant): void {
     const { swim, replica } = this.#options;
     const { facts } = swim.self;

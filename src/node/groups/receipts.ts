@@ -30,7 +30,7 @@ export const receiptsSchema = list(
  */
 export class Receipts {
   readonly #keepMs: number;
-  /** Until then this leader takes repetitions, and keeps the receipts of earlier leaders. */
+  /** Until this time the leader accepts repeated commands, and keeps the receipts of earlier leaders. */
   readonly #repeatsUntilMs: number;
   #inherited: ReadonlyMap<string, Receipt>;
   #own: { readonly receipt: Receipt; readonly untilMs: number }[] = [];
@@ -54,7 +54,7 @@ export class Receipts {
 
   /** `waitMs`: how long its sender waits. */
   add({ from, number }: CommandId, outcome: CommandOutcome, waitMs: number, nowMs: number): void {
-    // The row of a key may be large, and the answer to its client does not show it.
+    // The row of a key is not kept: it may be large, and the client's response does not include it.
     const kept = outcome.kind === 'kv' ? { kind: outcome.kind, applied: outcome.applied } : outcome;
     const encoded = toBytes(forwardedOutcome, kept);
     const receipt = { from, number, outcome: encoded.length > outcomeBytesMax ? null : encoded };

@@ -62,7 +62,7 @@ export function decide(
     case 'catalog-deregister':
     case 'coordinate-update':
     case 'member-health':
-      // A registration of several parts is undone whole when a later part is refused.
+      // If a later part of a registration is refused, its earlier parts are undone.
       return scope.attempt(() => {
         const value = applyCatalog(scope, command);
         return { keep: value.kind === 'catalog', value };

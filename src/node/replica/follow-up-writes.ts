@@ -21,9 +21,13 @@ import type { Writer } from './writer.ts';
 export type Conflict = Pick<SetAside, 'kind' | 'key' | 'term'>;
 
 /**
- * Writes that this gateway has to make because of what others wrote: it releases locks in its zones whose session ended
- * at another gateway, destroys its own sessions whose node or check is gone, sets the checks that follow a session,
- * settles conflicts in its zones, and relays again what a source decided later than the row that replaced it.
+ * The writes that this gateway must make because of other gateways' writes. It
+ *
+ * - releases locks in its zones whose session ended at another gateway;
+ * - destroys its own sessions whose node or check is gone;
+ * - updates the checks that follow a session;
+ * - settles conflicts in its zones;
+ * - relays again a value of Consul that is newer than the row that replaced it.
  */
 export class FollowUpWrites {
   readonly #writer: Writer;
@@ -74,7 +78,10 @@ export class FollowUpWrites {
     for (const id of sessions) this.#unreleased.add(id);
   }
 
-  /** A merge has replaced this row only because of its term. Not for a group: relays are in the logs of gateways. */
+  /**
+   * A merge has replaced this row only because of its term. This does not apply to a group, since relays are in the logs of
+   * gateways.
+   */
   overtaken(row: Row): void {
     this.#overtaken.push(row);
   }
@@ -104,13 +111,13 @@ export class FollowUpWrites {
   }
 
   /**
-   * Makes all replicas hold the owner's value of registers with conflicts. Some replicas merged the conflicting record
-   * before they knew that its writer had lost the zone, and the value that it replaced is gone there. So the owner
-   * writes its own value again, under its own, higher term. Where the owner itself merged such a record, that value is
-   * all that is left, and it stays.
+   * Makes all replicas converge on the owner's value of registers with conflicts. Some replicas merged the conflicting record
+   * before they knew that its writer had lost the zone, and no longer have the value that it replaced. So the owner writes its
+   * value again, under its own, higher term. If the owner itself merged such a record, that value is the only one left, and it
+   * stays.
    *
-   * The term of a conflict may be above the owner's, if the zone was split off another one while that one changed hands
-   * elsewhere. Then the owner grants its zone to itself again, under a term above both.
+   * The term of a conflict may be above the owner's, if the zone was split off another zone while that one changed hands
+   * elsewhere. The owner then grants its zone to itself again, under a term above both.
    */
   #settleConflicts(scope: WriteScope, conflicts: readonly Conflict[]): void {
     /** Zones whose term is too low, with the highest term of a conflict. */
@@ -138,15 +145,15 @@ export class FollowUpWrites {
   }
 
   /**
-   * Writes the owner's value of a register that its zone's source decides. It gets the lowest version of the zone's
-   * term, so that everything the source decides wins over it. The owner writes that version only once.
+   * Writes the owner's value of a register that Consul is authoritative for. The value gets the lowest version of the zone's
+   * term, so that every value of Consul wins over it. The owner writes that version only once.
    */
   #restateLent(scope: WriteScope, { value }: Zone, kind: Kind, key: string, held: Row | undefined): void {
     const version = { term: value.term, timeline: 0, stamp: 0 };
     scope.putVersion(kind, key, version, held?.value ?? null, held?.ix ?? null, held?.born ?? 0);
   }
 
-  /** Does what was left undone in a zone before this gateway was ready to write in it. */
+  /** Makes the follow-up writes that accumulated in a zone before this gateway was ready to write in it. */
   #takeCharge(scope: WriteScope, zone: Zone): void {
     const { store, zones } = this.#writer;
     const conflicts: Conflict[] = [];
@@ -162,7 +169,7 @@ export class FollowUpWrites {
     for (const row of [...store.indexed(Kind.kv), ...store.indexed(Kind.preparedQuery)]) {
       if (row.value === null || row.ix === null || zones.ofRegister(row.kind, row.key) !== zone) continue;
       const session = store.get(Kind.session, row.ix);
-      // A session that was never seen here may be on its way.
+      // Only a tombstone proves that the session has ended. A session that this replica has never seen may still be in transit.
       if (session?.value === null) releaseHoldings(scope, row.ix);
     }
   }
@@ -178,7 +185,7 @@ function followChange(scope: WriteScope, { before, after }: Change): void {
       const session = after.value !== null ? sessionValue(after) : before?.value && sessionValue(before);
       if (after.value === null) releaseHoldings(scope, after.key, session || undefined);
       if (session) updateSessionChecks(scope, session);
-      // It was given to this group, and its gateway may not have known of the failure.
+      // The session was handed to this group, and its gateway may not have known that its node or check had failed.
       invalidateIfFailed(scope, after);
       return;
     }

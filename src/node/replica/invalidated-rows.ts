@@ -9,7 +9,7 @@ import { externalNodes, type Zone, type Zones } from '../../state/zones/zones.ts
 import type { Origin } from './origins.ts';
 import type { ReplicaCore } from './replica-core.ts';
 
-/** A held register that is a conflict now, with its origin and the zone that it violates. */
+/** A stored register that is a conflict now, with its origin and the zone that it violates. */
 export interface InvalidatedRow {
   readonly row: Row;
   readonly origin: Origin;
@@ -17,9 +17,9 @@ export interface InvalidatedRow {
 }
 
 /**
- * After zones changed: the held registers that are conflicts by the new grants. Their writers logged them behind the
- * fence of a grant, or under a grant that lost against another one. They stay in the state until the zone's owner
- * writes its value: see `FollowUpWrites`.
+ * Finds the stored registers that have become conflicts through new grants. Their writers logged them beyond the fence of a
+ * grant, or under a grant that lost against another. They stay in the state until the zone's owner writes its value (see
+ * `FollowUpWrites`).
  */
 export function invalidatedRows(core: ReplicaCore, before: Zones): readonly InvalidatedRow[] {
   const search = new Search(core);
@@ -37,7 +37,7 @@ export function invalidatedRows(core: ReplicaCore, before: Zones): readonly Inva
   return [...search.found.values()];
 }
 
-/** Notes that rows of a term are held without its grant, as whole state may bring them. */
+/** Records that rows of a term are stored without its grant. A transfer of whole state can cause that. */
 export function noteUngranted({ store }: ReplicaCore, term: number): void {
   store.setMeta(ungranted(term), '1');
 }
@@ -62,7 +62,7 @@ class Search {
     if (verdict.kind === 'over') this.found.set(`${kind} ${key}`, { row, origin, zone: verdict.zone });
   }
 
-  /** What is left of a log from a seq on, of these terms only. */
+  /** Searches the remaining rows of a log from a seq on, of these terms only. */
   log(origin: Origin, fromSeq: number, terms: readonly number[]): void {
     for (const row of this.#core.store.byDots(origin.ref, fromSeq, Number.MAX_SAFE_INTEGER)) {
       if (terms.includes(row.term)) this.row(origin, row);
@@ -93,7 +93,7 @@ function searchBehindFences(
     const former = chain[i + 1];
     if (known.has(grant.term) || former === undefined) return;
     if (former.lent === true && grant.lent !== true) {
-      // While the zone was lent, any gateway may have relayed the source's values, under any of its terms.
+      // While the zone was lent, any gateway may have relayed Consul's values, under any of its terms.
       const earlier = chain.slice(i + 1);
       const end = earlier.findIndex(({ lent }) => lent !== true);
       const lentTerms = (end < 0 ? earlier : earlier.slice(0, end)).map(({ term }) => term);
@@ -105,7 +105,7 @@ function searchBehindFences(
   });
 }
 
-/** Whether owners of other zones may have written in this one without knowing of it, and that was not known before. */
+/** Whether new grants show that owners of other zones may have written in this zone without knowing of it. */
 function hasNewUnawareGrants(core: ReplicaCore, zone: Zone, before: Zones): boolean {
   const unaware = core.zones.unawareGrants(zone).length;
   if (unaware === 0) return false;
@@ -117,17 +117,19 @@ function hasNewUnawareGrants(core: ReplicaCore, zone: Zone, before: Zones): bool
 
 function searchUnawareGrants(search: Search, core: ReplicaCore, zone: Zone, before: Zones): void {
   const { prefix } = zone.value;
-  // Reading the whole root zone would take too long. What was written there under voided grants is found by its writer.
+  // Reading the whole root zone would take too long. Rows that were written in it under voided grants are found through their
+  // writer's log.
   if (prefix === '') return;
-  // What was written under a term that was over before has been found then, or was set aside when it came. That spares the
-  // steps of a migration a search of all keys, as long as no zone below gives its keys back to this one.
+  // Rows of a term that had ended earlier were found then, or were set aside on arrival. So a step of a migration needs no search
+  // of all keys, unless a zone below has returned its keys to this zone.
   const hasSameKeys =
     prefix !== externalNodes && before.list.every((each) => core.zones.get(each.prefix) !== undefined);
   const wasOver = ({ term, ownerId }: ZoneValue): boolean =>
     hasSameKeys &&
     before.get(prefix)?.chain.every((grant) => grant.term !== term) === true &&
     before.judge(Kind.kv, prefix, term, { origin: '' as OriginId, seq: 0, nodeId: ownerId }).kind === 'over';
-  // Entries wait for their grant. So nothing here has the term of a new one, unless it came with whole state.
+  // Log entries are deferred until their grant arrives. So no stored row has the term of a new grant, unless it came with whole
+  // state.
   const termsBefore = new Set(before.grantsOver(prefix).map(({ term }) => term));
   const isUnused = ({ term }: ZoneValue): boolean =>
     hasSameKeys && !termsBefore.has(term) && core.store.getMeta(ungranted(term)) === undefined;

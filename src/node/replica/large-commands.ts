@@ -11,7 +11,7 @@ import type { Swim } from '../../swim/swim.ts';
 
 /** Deleting a tree of so many keys takes about 10 ms. */
 const largeTreeKeys = 500;
-/** A scan needs more pages for fewer keys only where their values are large, which take long to delete, too. */
+/** A scan needs more pages for fewer keys only if their values are large. Those are slow to delete too. */
 const largeTreePages = 8;
 
 export type Decided = (outcome: CommandOutcome, now: Instant) => void;
@@ -43,7 +43,7 @@ export class LargeCommands {
     return this.#waiting.length > 0;
   }
 
-  /** Keeps the command for `decideNext` if it is large and would not be refused now. Answers whether it keeps it. */
+  /** Keeps the command for `decideNext` if it is large and would not be refused now. Returns whether it keeps it. */
   postpone(command: Command, done: Decided): boolean {
     const { replica, refusal } = this.#options;
     const trees = deletedTrees(command);
@@ -55,7 +55,7 @@ export class LargeCommands {
     return true;
   }
 
-  /** The machine must get no input until these steps have ended, and listeners have all keys that they answer. */
+  /** The machine must get no input until these steps have ended, and listeners have received all the keys that they return. */
   *decideNext(wall: Instant): Steps<ManyKeys | undefined> {
     const now = this.#options.fleetTime(wall);
     const { command, done } = must(this.#waiting.shift());
@@ -66,7 +66,10 @@ export class LargeCommands {
     return keys;
   }
 
-  /** Answers to the probes in an input that has to wait, so that no member takes this one for failed. Changes nothing. */
+  /**
+   * The acknowledgements of the probes in an input that has to wait, so that no member takes this gateway for failed. Changes
+   * nothing.
+   */
   *acksTo(input: Input): Iterable<Extract<Effect, { kind: 'send' }>> {
     if (input.kind !== 'received') return;
     const { pool, from: to } = input;

@@ -20,7 +20,7 @@ export function readEntries(
   if (origin === undefined) return [];
   const remainders = readRemainders(core, origin.ref, range, entriesMax, bytesMax);
   const entries: LogEntry[] = [];
-  // Where reading stopped early, entries below are not known to be superseded.
+  // If reading stopped early, the entries below that point are not known to be superseded.
   const floor = remainders.isComplete ? range.from : (remainders.list.at(-1)?.seq ?? range.from);
   let next = 0;
   for (const seen of core.origins.seenOf(origin).toReversed()) {
@@ -82,7 +82,7 @@ function finished(core: ReplicaCore, entries: readonly LogEntry[]): readonly Log
 }
 
 /**
- * Adds the records that were set aside here, since the receiver judges them itself, and may know more. So conflicts and
+ * Adds the records that this replica has set aside. The receiver judges them itself, and may know more grants. So conflicts and
  * quarantined records reach the tables of all gateways.
  */
 function withSetAside(core: ReplicaCore, entries: readonly LogEntry[]): readonly LogEntry[] {

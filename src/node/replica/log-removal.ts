@@ -41,7 +41,7 @@ export class LogRemoval {
   readonly #options: LogRemovalOptions;
   /** Ids of the last removal that was done here (0: none) and, once this gateway has agreed to it, of the next one. */
   #removals: readonly number[];
-  /** The removal of whose logs this replica was found to be rid. */
+  /** The id of the removal for which this replica was found to have no records left. */
   #ridOf: number | undefined;
   #waitedMs: number;
   #lastMs: number | undefined;
@@ -124,7 +124,10 @@ export class LogRemoval {
     return false;
   }
 
-  /** Leaves out what a peer tells of logs that are removed here, and not yet there. They would else come back. */
+  /**
+   * Drops what a peer reports about logs that this gateway has removed and the peer has not. Otherwise those logs would come
+   * back.
+   */
   withoutRemoved(message: ReplicationMessage): ReplicationMessage {
     if (this.#done === 0) return message;
     if (message.kind === 'heads')
@@ -135,8 +138,8 @@ export class LogRemoval {
   }
 
   /**
-   * A sender that has not agreed has a database that would be refused, so the wait begins again. It may also send deleted
-   * registers. A newcomer that cannot tell them from new ones yet takes its agreement back first.
+   * A sender that has not agreed has a database that would be refused after the removal, so the wait restarts. It may also send
+   * deleted registers. A newcomer that cannot yet tell those from new registers withdraws its agreement first.
    */
   #heardFrom(removals: readonly number[]): void {
     const next = this.#removals[1];
@@ -171,9 +174,10 @@ export class LogRemoval {
   #isDue(id: number, others: readonly Member[], passedMs: number): boolean {
     const { replica, swim, waitMs = defaultWaitMs } = this.#options;
     const lagging = others.filter((member) => !removalsOf(member).includes(id));
-    // Another gateway has waited long enough. One that has just joined through this one must still get its state.
+    // Another gateway has already waited long enough. But a gateway that has just joined through this one must first get its
+    // state.
     if (others.some((member) => removalsOf(member)[0] === id)) return !lagging.some(isLive);
-    // A forgotten owner may be cut off and take writes. It must be able to bring them.
+    // A forgotten owner may be cut off and still accept writes. Its log must stay, so that it can deliver them later.
     const owners = replica.zones.flatMap(
       ({ ownerId }) => replica.groups.get(ownerId)?.seats.map(({ nodeId }) => nodeId) ?? ownerId,
     );

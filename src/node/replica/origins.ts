@@ -13,7 +13,7 @@ export interface Origin {
   readonly nodeId: string;
   seen: SeqRanges;
   isStored: boolean;
-  /** No register here names it: later writes of other logs stand in place of all that it wrote. See `findEmpty`. */
+  /** No stored register comes from this log: later writes of other logs have replaced all of its writes. See `findEmpty`. */
   isEmpty: boolean;
   /** Changed since it was last stored. */
   isChanged: boolean;
@@ -118,7 +118,10 @@ export class Origins {
     this.#change(origin);
   }
 
-  /** To be called before a row is replaced or removed: stores the head of the own log, which the row may carry. */
+  /**
+   * To be called before a row is replaced or removed. It stores the head of the own log, which until now may follow only from
+   * that row.
+   */
   keepHead(ref: number): void {
     if (ref === this.#own.ref) this.#change(this.#own);
   }
@@ -150,7 +153,7 @@ export class Origins {
     if (!origin.isStored) this.#write(origin);
   }
 
-  /** Goes on under a new origin; answers the former one. That counts as seen up to `sinceSeq` only. */
+  /** Switches to a new origin, and returns the former one. The former log counts as seen only up to `sinceSeq`. */
   renewOwn(id: OriginId, sinceSeq: number): Origin {
     const before = this.#own;
     assert(!this.#byId.has(id), 'a new origin must be new');
@@ -171,8 +174,8 @@ export class Origins {
   }
 
   #write(origin: Origin): void {
-    // Refs are given in ascending order, and the first own origin has ref 1. It must be stored before any other one, or
-    // a restart would give its ref again.
+    // Refs are assigned in ascending order, and the first own origin has ref 1. It must be stored before any other origin, or a
+    // restart would assign its ref again.
     if (origin !== this.#own && !this.#own.isStored) this.#write(this.#own);
     this.#store.putOrigin({
       ref: origin.ref,

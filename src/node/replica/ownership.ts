@@ -25,7 +25,7 @@ interface Claim {
   readonly owner: string | undefined;
   /** False while this gateway owns it, but still lacks logs of earlier owners. */
   readonly ready: boolean;
-  /** Set where the source of a migration decides instead of the owner: the phase. */
+  /** The phase of the migration, if Consul is authoritative instead of the owner. */
   readonly lent?: Phase;
   /** What it is, for messages. */
   readonly what: string;
@@ -35,10 +35,10 @@ type NotOwned = Extract<Refusal, { kind: 'not-owned' }>;
 
 /**
  * Why this gateway must not carry out a command; undefined when it owns everything that the command writes. `not-owned`
- * names the one gateway that may carry it out. Where the command concerns several owners, it is refused for good.
+ * names the one gateway that may carry it out. Where the command concerns several owners, it is refused permanently.
  */
 export function ownershipRefusal(writer: Writer, command: Command): CommandOutcome | undefined {
-  // The most frequent command gets by with one look-up.
+  // The most frequent command needs only one look-up.
   if (command.kind === 'kv-put') {
     const zone = writer.zones.ofKey(command.key);
     if (zone !== undefined && writer.isReady(zone) && zone.value.lent !== true) return undefined;
@@ -62,7 +62,7 @@ export function ownershipRefusal(writer: Writer, command: Command): CommandOutco
   );
 }
 
-/** Refuses writes that the source of a migration decides, whichever gateway owns the zone. */
+/** Refuses writes that Consul is authoritative for, whichever gateway owns the zone. */
 function lentRefusal(claim: Claim): Refusal {
   return refused(lentText(claim));
 }
@@ -167,7 +167,7 @@ function claimsOf(writer: Writer, command: Exclude<Command, Txn>): readonly Clai
       });
       return all.length > 0 ? all : [claimOf(writer, undefined, '')];
     }
-    // Any gateway may relay what a source Consul decides, once the datacenter is founded.
+    // Any gateway may relay what Consul decides, once the datacenter is founded.
     case 'mirror-apply':
       return zones.get('') === undefined ? [claimOf(writer, undefined, '')] : [];
     // These concern the gateway's own node and its local registers, which no other gateway owns.
@@ -195,12 +195,12 @@ function claimOf(writer: Writer, zone: Zone | undefined, what: string, kind: Kin
   };
   if (value === undefined || !lends(value, kind)) return claim;
   const rule = isInExternalNodes(kind) ? writer.phases.catalog : writer.phases.ofKey(value.prefix);
-  // Where the rule of a lent zone has not arrived yet, the first phase stands in.
+  // If the rule of a lent zone has not arrived yet, the first phase that lends a zone is assumed.
   return { ...claim, lent: rule?.phase ?? 'mirror' };
 }
 
 /**
- * The same claim without `lent`: a zone's owner decides about the zone itself, its rule for example, while it is lent.
+ * The same claim without `lent`. While a zone is lent, its owner still decides about the zone itself, for example about its rule.
  */
 function owned({ zone, owner, ready, what }: Claim): Claim {
   return { zone, owner, ready, what };
@@ -244,7 +244,7 @@ function claimsOfNode(writer: Writer, node: string, to: 'write' | 'delete'): rea
     return [{ zone: `node ${node}`, owner: gateway, ready: true, what: `node ${quoted(node)}` }];
   }
   const claim = claimOf(writer, writer.zones.ofExternalNodes(), 'the catalog of external nodes', Kind.node);
-  // The source of a migration does not decide what a gateway registered for itself.
+  // Consul is never authoritative for what a gateway has registered for itself.
   return [gateway ? owned(claim) : claim];
 }
 

@@ -2,11 +2,11 @@ import type { Instant } from '../../kernel/instant.ts';
 import type { Replication } from '../../replication/replication.ts';
 import type { Replica } from './replica.ts';
 
-/** Seldom, since an old value merely makes a gateway fetch whole state where missing entries would do. */
+/** It is stored rarely. An old value only makes a gateway fetch whole state where the missing entries would have sufficed. */
 const intervalMs = 30_000;
 const name = 'safe-stamp';
 
-/** Stores now and then up to which stamp a replica had everything, for the next run on its database. */
+/** Regularly stores the stamp up to which this replica has everything, for the next process on this database. */
 export class SafeStamp {
   readonly #replica: Replica;
   #dueMs: number;

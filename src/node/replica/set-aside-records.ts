@@ -12,7 +12,7 @@ import type { ReplicaCore } from './replica-core.ts';
  * Why a record is in quarantine. Stored.
  * - `malformed`: it cannot be read;
  * - `beside-malformed`: a malformed record was in the same log entry;
- * - `forked`: it has the same version as the held register, and other bytes;
+ * - `forked`: it has the same version as the stored register, and other bytes;
  * - `stranger`: its writer never owned the register at that term.
  */
 export type QuarantineReason = 'malformed' | 'beside-malformed' | 'forked' | 'stranger';
@@ -112,8 +112,8 @@ export class SetAsideRecords {
   }
 
   /**
-   * Keeps the register that a record of a higher term replaces, where grants between the two terms are missing here.
-   * Once they are known, the replacing record may turn out to be the conflict.
+   * Keeps the register that a record of a higher term replaces, if this replica lacks grants between the two terms. Once they
+   * arrive, the replacing record may turn out to be the conflict.
    */
   keepReplaced(held: Row, record: ReplicatedRecord, by: Origin, seq: number, nowUs: number): void {
     const origin = this.#core.origins.ofRow(held);
@@ -124,7 +124,7 @@ export class SetAsideRecords {
     this.#keep(place, origin, held.seq, recordOf(held), nowUs);
   }
 
-  /** Whether the held register has a higher term than a record, but is a conflict itself by now. */
+  /** Whether the stored register has a higher term than a record, but is a conflict itself by now. */
   isInvalid(held: Row, record: ReplicatedRecord): boolean {
     const origin = held.term > record.term ? this.#core.origins.ofRow(held) : undefined;
     return origin !== undefined && this.#judge(held, origin, held.seq).kind === 'over';
@@ -140,7 +140,7 @@ export class SetAsideRecords {
       this.#keep(place, origin, seq, record, nowUs);
   }
 
-  /** After zones changed: judges all conflicts again, removes those that are none any more, and answers them. */
+  /** After zones have changed, judges all conflicts again. Removes and returns those that have become valid. */
   takeRightful(nowUs: number): readonly { readonly conflict: SetAside; readonly origin: Origin }[] {
     const { store, origins } = this.#core;
     const right: { conflict: SetAside; origin: Origin }[] = [];
@@ -174,14 +174,14 @@ export class SetAsideRecords {
     this.#core.hasMalformed = this.#malformed.length > 0;
   }
 
-  /** Whether the held register has a newer version than a record. */
+  /** Whether the stored register has a newer version than a record. */
   isOverwritten(record: ReplicatedRecord | SetAside): boolean {
     if (!isReplicated(record.kind as Kind)) return false;
     const held = this.#core.store.get(record.kind as Kind, record.key);
     return held !== undefined && compareVersions(held, record) > 0;
   }
 
-  /** Drops the malformed records that are overwritten by now; answers the entries that have no others left. */
+  /** Drops the malformed records that have been overwritten. Returns the entries that have no malformed record left. */
   takeReleased(): readonly Released[] {
     const { store, origins } = this.#core;
     const overwritten = this.#malformed.filter((record) => this.isOverwritten(record));
@@ -213,7 +213,7 @@ export class SetAsideRecords {
     );
   }
 
-  /** Stores a record in its table; answers false where it is there already. */
+  /** Stores a record in its table; returns false where it is there already. */
   #keep(place: Place, origin: Origin, seq: number, record: ReplicatedRecord, atUs: number): boolean {
     const { store } = this.#core;
     const { table, ...why } = place;
@@ -231,7 +231,7 @@ export class SetAsideRecords {
       value,
       ix,
       replayed: false,
-      // A malformed record may have anything here, and the table takes whole numbers.
+      // A malformed record may have any value in these fields, and the table accepts only integers.
       kind: whole(record.kind) as Kind,
       term: whole(record.term),
       timeline: whole(record.timeline),

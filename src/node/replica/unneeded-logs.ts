@@ -44,7 +44,7 @@ export class UnneededLogs {
     return this.#decoded.removal;
   }
 
-  /** Announces the removal of all unneeded logs but those `inUse`. Where there are none, deletes the last list. */
+  /** Announces the removal of all unneeded logs except those `inUse`. If there are none, it deletes the last list. */
   announce(after: number, inUse: ReadonlySet<OriginId>, now: Instant): void {
     const core = this.#core;
     const logs = core.origins

@@ -18,7 +18,7 @@ export function rightsOf(writer: Writer): WriteRights {
         return zones.ofRegister(kind, key)?.value.term ?? 1;
       if (deletionsWin(kind)) return held?.term ?? creatorTerm;
       if (!isCatalog(kind)) return creatorTerm;
-      // Only this term is above what a gateway wrote about its own node, also when another one removes that node.
+      // Only this term is above a gateway's writes about its own node. It is also needed when another gateway removes that node.
       if (held?.term === ownNodeTerm || writer.isOwnNode(key)) return ownNodeTerm;
       return zones.ofExternalNodes()?.value.term ?? 1;
     },
@@ -32,7 +32,7 @@ export function rightsOf(writer: Writer): WriteRights {
     sourceTermOf: (kind, key) => {
       const rule = kind === Kind.kv ? writer.phases.ofKey(key) : writer.phases.catalog;
       const term = writer.zones.lentTerm(kind, key);
-      // Before the first step nothing is lent. At a cutover the zone and the rule change together, but may arrive singly.
+      // Before the first step nothing is lent. At a cutover the zone and the rule change together, but may arrive separately.
       if (rule === undefined || rule.phase === 'passthrough') return term ?? defaultSourceTerm;
       return authorityOf(rule.phase) === 'source' ? term : undefined;
     },

@@ -32,7 +32,10 @@ export class AppliedWaiters {
     return next;
   }
 
-  /** Calls `done(true)` once the position is reached (at once, if it is), or `done(false)` at `dueMs`. `from`: who named it. */
+  /**
+   * Calls `done(true)` once the position is reached, which may be at once, or `done(false)` at `dueMs`. `from`: the gateway that
+   * named the position.
+   */
   add(position: LogPosition, from: Endpoint, dueMs: number, now: Instant, done: Waiter['done']): void {
     if (this.#reached(position)) return done(true, now);
     this.#fetch(position, from);

@@ -12,7 +12,7 @@ export interface CallsOptions {
   readonly result: (token: number, result: CallResult) => void;
 }
 
-/** How many calls may wait for an answer. Further ones are refused. */
+/** How many calls may wait for a response. Further ones are refused. */
 const openMax = 50_000;
 
 /** Calls to the process around another gateway's machine: keyring commands, user events, forwarded requests. */

@@ -308,7 +308,7 @@ export const forwardedCommand: Schema<ForwardedCommand> = union<ForwardedCommand
 
 /** Which limit of the encoding a command exceeds; undefined: none. Its owner would drop it, and a group could not store it. */
 export function sizeProblem(command: ForwardedCommand): string | undefined {
-  // The most frequent command gets by without a copy of its value.
+  // The most frequent command is checked without copying its value.
   const checked =
     command.kind === 'kv-put' && command.value.length <= valueBytesMax
       ? { ...command, value: noBytes }

@@ -53,7 +53,7 @@ interface Round {
   readonly read: Read;
   /** Terms that the owners named, by prefix. */
   readonly terms: Map<string, number>;
-  /** Owners whose log has not arrived here as far as they answered. */
+  /** The number of owners whose log this replica does not yet have up to the position that they reported. */
   open: number;
 }
 
@@ -81,7 +81,7 @@ const confirmed: Confirmation = { kind: 'confirmed' };
  * Confirms that the local replica can answer a consistent read, like Raft's ReadIndex (Ongaro, 2014, section 6.4).
  *
  * The owners of all zones that the read spans tell where their logs stand now. Once this replica has the logs up to
- * there, it has everything that was acknowledged before the read. So the answer carries this gateway's own indexes, and
+ * there, it has everything that was acknowledged before the read. So the response carries this gateway's own indexes, and
  * a prefix over several zones costs one round trip to the furthest owner.
  *
  * An owner also stands for what earlier owners had logged. So the read waits until the owner's grant is here, with the
@@ -150,7 +150,7 @@ export class ConsistentReads {
         !read.isDone &&
         !read.zones().some(({ ownerId }) => ownerId === asked.owner)
       ) {
-        // It has failed or lost its zones since it was asked, and a read that began now would not ask it.
+        // The owner has failed or lost its zones since it was asked. A read that began now would not ask it.
         this.#asked.delete(id);
         this.#retry(read, this.#unconfirmed(asked.zones[0] ?? '', asked.owner, ownerProblem(owner) ?? ''));
       } else if (asked.ballot !== undefined && asked.ballot !== owner?.ballot) this.#askAgain(id, asked);
@@ -263,8 +263,8 @@ export class ConsistentReads {
     position: LogPosition,
   ): void {
     const { send, ownProblem, termOf, nodeId } = this.#options;
-    // The locks of its sessions may be released here: it must not renew them any more (`LostSessions`).
-    // A question to a group names the session if it is for a renewal.
+    // The locks of a lost gateway's sessions may be released, so it must not renew them any more (`LostSessions`). A question to
+    // a group names the session if it is for a renewal.
     const mayRenew = groupId === undefined || session !== undefined;
     const isFailed = mayRenew && this.#options.owner(sender)?.reachable === false;
     let refused: ConfirmReply['refused'] = isFailed
@@ -279,7 +279,7 @@ export class ConsistentReads {
     send(from, { kind: 'confirm-reply', id, refused, terms, position });
   }
 
-  /** It does not matter who asks: this gateway may not have heard yet that the session has another owner. */
+  /** The check does not depend on the sender, because this gateway may not know yet that the session has another owner. */
   #sessionProblem(session: string | undefined): string | undefined {
     const isLost = session !== undefined && this.#options.isLost(session);
     return isLost ? "its owner counts the session's gateway or group as failed" : undefined;

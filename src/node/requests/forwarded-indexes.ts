@@ -6,7 +6,8 @@ import type { ReadView, Row } from '../../state/store.ts';
 import type { ForwardedCommand } from './command-schema.ts';
 import type { KeyIndex } from './rpc-messages.ts';
 
-// Indexes belong to one gateway, and stamps are equal on all. So a command is forwarded with stamps, and answered with indexes.
+// Indexes differ between gateways, while stamps are equal on all. So a command is forwarded with stamps, and its outcome is
+// translated back into indexes.
 
 /** An index that no version ever has. */
 const impossibleIndex = 2n ** 64n - 1n;
@@ -42,7 +43,7 @@ export function withStamps(
 ): ForwardedCommand {
   const stampOf = (key: string | undefined, row: Row | undefined, index: bigint): bigint => {
     if (row !== undefined && index > 0n && matchesIndex(row, index)) return BigInt(row.stamp);
-    // This version is gone here. The owner could take the index for one of its own.
+    // This replica no longer has that version. The owner could mistake the index for one of its own.
     if (!isFreshIndex(index)) return index;
     return (key === undefined ? undefined : elsewhere?.(key, index)) ?? impossibleIndex;
   };
@@ -78,7 +79,8 @@ export function withLocalRows(view: ReadView, outcome: CommandOutcome): CommandO
       if (result.kind === 'kv-empty') return result;
       const held = view.get(result.row.kind, result.row.key);
       if (held?.value && held.stamp === result.row.stamp) return { ...result, row: held };
-      // A later write has replaced that version here. Its stamp is an index that stands for it at every gateway.
+      // A later write has replaced that version in this replica. Its stamp serves as an index that identifies it at every
+      // gateway.
       const { stamp, born } = result.row;
       const createIndex = held?.born === born ? held.createIndex : born;
       return { ...result, row: { ...result.row, createIndex, modifyIndex: stamp } };

@@ -67,9 +67,9 @@ interface Attempts {
   readonly number: number;
   /** The last one that it was sent in; 0 for none. */
   ballot: number;
-  /** How many leaders have got it, and have not said that they did not take it. */
+  /** How many leaders have received the command, and have not reported that they refused it. */
   inDoubt: number;
-  /** Set where the answer is awaited beyond `Pending.dueMs`. The command is not repeated then, since its receipt may go. */
+  /** Set if the reply is awaited beyond `Pending.dueMs`. The command is then not repeated, since its receipt may have expired. */
   lateUntilMs?: number;
 }
 
@@ -82,11 +82,11 @@ interface Retry {
  * Forwards writes to the owner of their zone, and answers the client once this gateway has applied the result itself.
  * So clients read what they wrote where they wrote it.
  *
- * A command is forwarded until an owner takes it. When a gateway does not answer, it is not known whether it carried
+ * A command is forwarded until an owner takes it. When a gateway does not respond, it is not known whether it carried
  * out the command: the client is told so, and the command is not sent again. While a zone changes hands, writes wait
  * until the new owner is ready, as Consul's wait for a leader.
  *
- * A group's receipts make it safe to ask each new leader again, so a failover only delays the answer. The leader forwards the
+ * A group's receipts make it safe to ask each new leader again, so a failover only delays the response. The leader forwards the
  * commands of its own clients to itself, and they take the same way when it is deposed.
  */
 export class Forwarding {
@@ -140,7 +140,7 @@ export class Forwarding {
         const refused = refusal(command);
         if (witnesses.every((witness) => owner(witness)?.reachable === true))
           return decided(refused ?? { kind: 'not-owned', zone: '', owner: nodeId, reason: '' }, at);
-        // The session of a failed gateway takes no new lock. At this text clients create another session.
+        // The session of a failed gateway may take no new lock. This error text makes clients create another session.
         const isAcquire = command.kind === 'kv-put' && command.mode.kind === 'acquire';
         if (refused?.kind !== 'not-owned' || !isAcquire) return this.#owned.decide(command, at, decided);
         return answer(token, refusedWith(`invalid session ${JSON.stringify(sessionsOf(command)[0])}`));
@@ -184,7 +184,10 @@ export class Forwarding {
     for (const [id, sent] of [...this.#pending]) this.#reroute(id, sent, now);
   }
 
-  /** Sends a command that waits for a group to its new leader or, where the group is gone and has not taken it, to its new owner. */
+  /**
+   * Sends a command that waits for a group to the new leader. If the group is gone and has not taken the command, it goes to the
+   * new owner.
+   */
   #reroute(id: number, sent: Sent, now: Instant): void {
     const { owner, refusal, nodeId } = this.#options;
     const { attempts, pending } = sent;
@@ -234,7 +237,7 @@ export class Forwarding {
     this.check(now);
   }
 
-  /** A group deletes a large tree batch by batch. Its answer is awaited for as long as the leader that got the command leads. */
+  /** A group deletes a large tree batch by batch. Its response is awaited for as long as the leader that got the command leads. */
   #waitsLonger({ pending, to, attempts }: Sent, { monoMs }: Instant): boolean {
     if (attempts === undefined || attempts.inDoubt === 0 || deletedTrees(pending.command).length === 0)
       return false;
@@ -313,7 +316,7 @@ export class Forwarding {
     if (sent === undefined) return;
     const { pending, to, closeIntents, attempts } = sent;
     const { answer, waiters } = this.#options;
-    // The command waits for the next leader. Only one that has looked for a receipt names another owner.
+    // The command waits for the next leader. Only a leader that has checked for a receipt may name another owner.
     if (attempts !== undefined && outcome.kind === 'not-owned') {
       const isLeaderless = outcome.owner === to && outcome.reason === noLeaderText;
       const isInDoubt = attempts.inDoubt > 1 && (outcome.owner === to || outcome.owner === '');
@@ -345,8 +348,8 @@ export class Forwarding {
   }
 
   /**
-   * Goes on with the owner that a refusal named. Where that gateway has itself named another one, the grant has not
-   * reached it, and the command waits a moment.
+   * Continues with the owner that a refusal has named. If that gateway has itself named another owner, the grant has not reached
+   * it yet, and the command waits a moment.
    */
   #toNamedOwner({ asked, retries, ...pending }: Pending, refusal: NotOwned, now: Instant): void {
     const all = [...asked, pending.refusal.owner];
@@ -370,7 +373,7 @@ export class Forwarding {
     const { token, command, dueMs } = pending;
     const done = (outcome: CommandOutcome, at: Instant): void => {
       if (outcome.kind !== 'not-owned' || outcome.owner === nodeId) return answer(token, outcome);
-      // The zone was granted on meanwhile, or its grant to this gateway has not arrived.
+      // The zone was delegated again in the meantime, or its grant to this gateway has not arrived.
       return this.#toNamedOwner(pending, outcome, at);
     };
     return this.#owned.decideOrHold({ command, dueMs, done }, now);
@@ -385,7 +388,7 @@ function dueMsOf({ pending, attempts }: Sent): number {
   return attempts?.lateUntilMs ?? pending.dueMs;
 }
 
-/** An older gateway would drop the message, and the client would wait for nothing. */
+/** An older gateway would drop the message, and the client would wait until its time limit. */
 function versionProblem(owner: Owner | undefined, { kind }: ForwardedCommand): string | undefined {
   const isOlder = owner !== undefined && owner.protocolMax < protocolOf(kind);
   return isOlder

@@ -18,8 +18,8 @@ interface Question {
 }
 
 /**
- * Finds the versions behind indexes that other servers have shown. Behind a load balancer a client reads at one server of a
- * group and sends `?cas=` to another, and an odd index means something only where it was made.
+ * Finds the versions behind indexes that other servers have shown. Behind a load balancer, a client reads at one server of a
+ * group and sends `?cas=` to another. A fresh index, which is an odd number, has a meaning only at the server that assigned it.
  */
 export class IndexQuestions {
   readonly #view: ReadView;
@@ -27,7 +27,7 @@ export class IndexQuestions {
   readonly #questions = new Map<number, Question>();
   #nextId: number;
 
-  /** `firstId`: above the ids of earlier runs, whose answers may still come. */
+  /** `firstId`: above the ids of earlier runs, whose responses may still come. */
   constructor(view: ReadView, send: (to: Endpoint, message: RpcMessage) => void, firstId: number) {
     this.#view = view;
     this.#send = send;

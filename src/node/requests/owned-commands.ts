@@ -71,7 +71,7 @@ export class OwnedCommands {
     if (id === undefined) return work(now);
     return sessions.find(id, now, (result, at) => {
       if (result.kind === 'unconfirmed') return refuse({ ...result, kind: 'not-owned' }, at);
-      // If this one does not exist, the command fails whatever its other sessions are.
+      // If this session does not exist, the command fails regardless of its other sessions.
       return sessions.knows(id) ? this.withSessions(command, at, refuse, work) : work(at);
     });
   }
@@ -88,13 +88,13 @@ export class OwnedCommands {
       send(from, { kind: 'forward-reply', id, outcome, position: position() });
     const reply: Decided = (outcome, at) => {
       if (outcome.kind !== 'not-owned' || outcome.owner === ownerId) return respond(outcome);
-      // The sender goes on to the owner, and this gateway will not learn the outcome.
+      // The sender continues with the owner, so this gateway will not learn the outcome.
       intents.open(command, at)(false, at);
-      // Neither of them may have heard yet that this gateway has given the session to a group.
+      // Neither the sender nor the owner may know yet that this gateway has handed the session to a group.
       const locks = route === undefined ? groupIntents.needed(command, outcome.owner) : [];
       return groupIntents.tell(locks, at, (problem) => respond(problem ?? outcome));
     };
-    // Only a leader that has looked for its receipt may say why a repeated command is not taken.
+    // Only a leader that has checked for a receipt may refuse a repeated command.
     if (route?.isRepeat === true) {
       const leadership = groups.leadership(ownerId);
       if (leadership?.ballot !== route.ballot) return reply(noLeader(ownerId), now);
@@ -129,7 +129,7 @@ export class OwnedCommands {
     return undefined;
   }
 
-  /** Tries the held commands again. To be called after each batch. */
+  /** Retries the commands that wait for a zone. To be called after each batch. */
   check(now: Instant): void {
     for (const retry of this.#awaitingZones.splice(0)) retry(now);
     if (this.#held.length === 0) return;

@@ -3,7 +3,7 @@ import type { Swim } from '../../swim/swim.ts';
 import type { Calls } from './calls.ts';
 import type { Effect, Input } from '../machine-port.ts';
 
-/** Begins a join or a call in a pool. Answers the effect that refuses it, if there is no such pool or member. */
+/** Begins a join or a call in a pool. Returns the effect that refuses it, if there is no such pool or member. */
 export function beginInPool(
   input: Extract<Input, { kind: 'join' | 'call' }>,
   swim: Swim | undefined,

@@ -31,9 +31,7 @@ export interface Forward {
   readonly id: number;
   /** Node id of the sender. */
   readonly from: string;
-  /**
-   * How far the sender has logged. The owner waits until it has that, since the command may use a session from there.
-   */
+  /** How far the sender has logged. The owner waits until it has that much, since the command may use a session from that log. */
   readonly after: LogPosition;
   /** How long the sender waits, from now. */
   readonly waitMs: number;

@@ -1,3 +1,14 @@
+// Requests between the gateways of a datacenter.
+//
+// Promise: a client may send any request to any gateway, and then reads its own writes there.
+//
+// Mechanism: a write is forwarded to the owner of its zone (forwarding.ts, owned-commands.ts). A consistent read asks the owners
+// for the heads of their logs (consistent-reads.ts). Either waits until this replica has reached those positions
+// (applied-waiters.ts).
+//
+// Invariant: a command is carried out at most once. It is sent again only after a refusal, or to a group, whose receipts detect
+// repetitions.
+
 import { contiguousHead, noSeqs } from '../../crdt/seq-ranges.ts';
 import type { Instant } from '../../kernel/instant.ts';
 import type { Command, CommandOutcome } from '../../state/command.ts';
@@ -313,7 +324,7 @@ export class Rpc {
 function purposeOf(scope: ConfirmScope, session: string | undefined): Purpose {
   if (session !== undefined) return { session };
   const prefix = scope.kind === 'key' ? scope.key : scope.kind === 'prefix' ? scope.prefix : undefined;
-  // No replicated key is that long.
+  // A longer prefix is left out, since no replicated key is that long.
   return prefix === undefined || prefix.length > keyCharsMax ? {} : { prefix };
 }
 

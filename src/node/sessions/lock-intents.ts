@@ -1,3 +1,14 @@
+// Sessions whose locks are in zones of other gateways.
+//
+// Promise: a lock never has two holders, even if the session's gateway and the lock's owner are cut off from each other.
+//
+// Mechanism: the gateway that renews a session learns of each lock before it is granted (this file), and asks the lock's owner at
+// each renewal. An owner frees the locks of a failed gateway only after its sessions must have expired (lost-sessions.ts).
+//
+// Rules:
+// T1. A session has one owner at any time: a gateway or a group.
+// T2. A session is renewed only while the owners of its locks confirm it.
+
 import type { Instant } from '../../kernel/instant.ts';
 import type { Command } from '../../state/command.ts';
 import { Kind } from '../../state/kinds.ts';
@@ -23,7 +34,7 @@ export interface LockIntentsOptions {
   readonly ageMs: (nodeId: string, now: Instant) => number | undefined;
 }
 
-/** How long a forwarded command may be on its way, beside the times for which gateways hold it. */
+/** How long a forwarded command may be in transit, in addition to the time that it waits at gateways. */
 const transitMsMax = 30_000;
 export const sweepEveryMs = 5000;
 
@@ -71,7 +82,10 @@ export class LockIntents {
     return [...new Set(creators)].filter((id) => id !== replica.nodeId && !replica.groups.has(id));
   }
 
-  /** The command goes to another gateway. Returns a function to call at its end, with whether this replica has its outcome. */
+  /**
+   * To be called when the command goes to another gateway. Returns a function to call at its end, with whether this replica has
+   * its outcome.
+   */
   open(command: Command, now: Instant): (isKnown: boolean, now: Instant) => void {
     const { replica } = this.#options;
     const intents = locksOf(command)

@@ -16,17 +16,17 @@ import type { Writer } from '../replica/writer.ts';
  */
 export const renewalMsMax = 10_000;
 
-/** How often a zone whose handoff is in progress is looked at: its locks may be still to come. */
+/** How often a zone is checked during its handoff, since its locks may not have arrived yet. */
 const handoffPollMs = 1000;
 
 /**
- * Frees the locks of sessions whose gateway has failed, so that a lock never has two holders.
+ * Frees the locks of sessions whose gateway has failed, without ever giving a lock two holders (rule T2).
  *
- * That gateway may live, cut off from here, and renew its sessions. Once it counts as failed, no question of it is
- * confirmed here any more. So the last renewal is at most `renewalMsMax` later, and the session ends with its whole time
- * after that. Only then is the lock released, and its lock-delay begins.
+ * That gateway may be alive but cut off, and still renew its sessions. Once it counts as failed, this gateway confirms none of
+ * its renewals. So the last renewal happens at most `renewalMsMax` later, and the session expires one full TTL after that. Only
+ * then is the lock released, and its lock-delay begins.
  *
- * The same holds for the sessions of a group, which counts as failed while most of its servers do.
+ * The same applies to the sessions of a group, which counts as failed while most of its servers do.
  */
 export class LostSessions {
   readonly #replica: Replica;
@@ -73,8 +73,8 @@ export class LostSessions {
   }
 
   /**
-   * A new owner, or a group's new leader, does not know when the one before it last answered a failed gateway: in its new zones the whole time begins
-   * again. A zone that it has granted to itself is not new.
+   * A new owner, or a group's new leader, does not know when its predecessor last confirmed a renewal of a failed gateway. So in
+   * its new zones the full wait starts again. A zone that it has granted to itself is not new.
    */
   zonesChanged({ monoMs }: Instant): void {
     const before = this.#ownedMs;
@@ -108,7 +108,7 @@ export class LostSessions {
       const ownerId = scope.writerOf(row) ?? '';
       const failedMs = this.#failedMs.get(ownerId);
       const session = sessionValue(row);
-      // The client of a twin renews it at the source Consul, through any gateway.
+      // The client of a twin renews it at Consul, through any gateway.
       if (failedMs === undefined || session.paired === true) continue;
       const ownedMs = zones.map((zone) => this.#ownedMs.get(this.#tenure(zone)) ?? scope.monoMs);
       const sinceMs = this.#left.get(ownerId) === row.ix ? -Infinity : Math.max(failedMs, ...ownedMs);

@@ -14,11 +14,11 @@ const retryMs = 1000;
 const sessionTopic = topic.session('');
 
 /**
- * Gives this gateway's sessions to the group of its region: those from before the group, those that a migration has moved from
+ * Hands this gateway's sessions to the group of its region: those from before the group, those that a migration has moved from
  * Consul, and those that were created while the group had no majority. Otherwise their locks would end with this gateway.
  *
- * The gateway names the group in the session, which is the last thing that it writes of it. So the session has one owner at any
- * time, as a zone has. The leader starts its whole time when it hears of that.
+ * The gateway names the group in the session, which is its last write of that session. So a session has one owner at any time
+ * (rule T1). The leader starts the full TTL when it receives that write.
  */
 export class SessionHandover {
   readonly #replica: Replica;
@@ -61,7 +61,8 @@ export class SessionHandover {
     return replica.write(now, (scope) => {
       for (const id of this.#open) {
         const row = getSession(scope.view, id);
-        // The group would renew the session without asking the owner of a lock that only this gateway knows of.
+        // A session with an open intent stays. The group would renew it without asking the owner of a lock that only this gateway
+        // knows of.
         const hasIntent = intendedLocks(scope.view, id).some(
           (key) => zoneOfKey(replica.zones, key)?.ownerId !== groupId,
         );
@@ -69,7 +70,7 @@ export class SessionHandover {
         this.#open.delete(id);
         if (row === undefined || !scope.isOwn(row)) continue;
         const session = sessionValue(row);
-        // A twin ends with Consul's session. It comes here again when it has moved.
+        // A twin ends with Consul's session. It is considered again once it has become a session of the gateways.
         if (session.paired === true || session.ttlStoppedBy !== undefined) continue;
         scope.put(Kind.session, id, encodeValue({ ...session, groupId }), row.ix);
         if (--left === 0) break;

@@ -61,7 +61,8 @@ export function decideFounding({ expect, selfId, members }: FoundingView): Found
   const sees = digestOf(ids);
   const others = members.filter(({ id, state }) => id !== selfId && state !== 'left');
   const ask = others
-    // A founder no longer talks to gateways outside its cluster, so it looks failed to them: such ones come first.
+    // A founder stops talking to gateways outside its cluster, so it looks failed to them. Gateways that seem failed are
+    // therefore asked first.
     .toSorted((a, b) => Number(a.state === 'alive') - Number(b.state === 'alive') || (a.id < b.id ? -1 : 1))
     .slice(0, askMax)
     .map(({ id }) => id);
@@ -76,7 +77,7 @@ export function decideFounding({ expect, selfId, members }: FoundingView): Found
   return { sees, found: false, reason: `${founder?.name} founds the cluster`, ask };
 }
 
-/** 64 bits in hex. A weak hash does, since node ids are random. */
+/** 64 bits in hex. A weak hash is enough, since node ids are random. */
 function digestOf(ids: readonly string[]): string {
   const text = ids.join(' ');
   const hex = (hash: number): string => (hash >>> 0).toString(16).padStart(8, '0');

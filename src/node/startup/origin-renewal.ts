@@ -15,8 +15,8 @@ export interface OriginRenewalOptions {
 }
 
 /**
- * Lets the gateway go on under a new origin when the next seqs of its log are used up, or may be. Others then have
- * entries of it that its own database lacks: that is a restored backup.
+ * Gives the gateway a new origin if the next seqs of its log are, or may be, already used. That happens with a restored backup:
+ * other gateways then have entries of its log that its own database lacks.
  */
 export class OriginRenewal {
   readonly #options: OriginRenewalOptions;

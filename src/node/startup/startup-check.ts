@@ -1,3 +1,13 @@
+// What a gateway must establish after a start.
+//
+// Promise: an empty, damaged or restored database never makes a gateway serve wrong data as complete, or silently reuse the seqs
+// of its log.
+//
+// Mechanism: founding.ts chooses the one gateway that founds a datacenter. completeness.ts keeps a gateway from serving until it
+// has had all data. This file detects a restored backup, and origin-renewal.ts then gives the gateway a new log.
+//
+// Invariant: a gateway logs nothing until the check in this file is over.
+
 import type { Instant } from '../../kernel/instant.ts';
 import type { Command } from '../../state/command.ts';
 import { isReadOnly } from '../../state/kv/txn.ts';
@@ -94,7 +104,7 @@ export class StartupCheck {
     return result;
   }
 
-  /** The database is a restored backup. By one of the entries that it lacks, the gateway may have granted a lock or a zone. */
+  /** To be called when the database turns out to be a restored backup. An entry that it lacks may have granted a lock or a zone. */
   catchUp({ monoMs }: Instant, lost: LostEntries): void {
     this.#isOver = false;
     this.#lost = lost;

@@ -14,7 +14,7 @@ export function joinableRows(core: ReplicaCore, page: Page): readonly DottedReco
   const { origins, store } = core;
   return page.rows.filter((row) => {
     const origin = origins.get(row.origin);
-    // This database is a restored backup. The row comes once this gateway goes on under a new origin.
+    // This database is a restored backup. The row is fetched once this gateway has a new origin.
     if (origin === origins.own && row.seq > origins.headSeq) return false;
     // Grants are never deleted, so a missing one was lost.
     if (row.kind === Kind.zone || core.lostDots !== undefined) return true;
