@@ -59,7 +59,10 @@ async function withKeys(
   return json(holders, request.query.has('pretty'));
 }
 
-/** With the client's token alone: the reply is read here, so it must not be compressed. */
+/**
+ * The request for Consul's sessions, with only the client's token. It accepts no compression, because this gateway reads the
+ * reply.
+ */
 function asSessionList({ remoteAddress, token, caller }: ApiRequest): ApiRequest {
   return {
     method: 'GET',

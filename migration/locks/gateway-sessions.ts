@@ -114,7 +114,10 @@ export class GatewaySessions {
     return this.#proxy.pass(this.#withOwnToken(upstream), signal);
   }
 
-  /** Undefined: it is for another node, names checks that this gateway does not have, or is invalid, which Consul will say. */
+  /**
+   * Undefined if the session is for another node, names checks that this gateway does not have, or is invalid. Consul then
+   * handles the request unchanged.
+   */
   #onGatewayNode(request: ApiRequest): GatewaySession | undefined {
     const { gateway } = this.#context;
     const { body } = request;
@@ -126,7 +129,7 @@ export class GatewaySessions {
     const nodeName = decoded.ok ? ownNodeName(decoded.value.node, gateway) : undefined;
     if (!decoded.ok || nodeName === undefined) return undefined;
     const ownChecks = sessionCheckIds(decoded.value).filter((id) => !isMemberCheck(id));
-    // An agent of Consul may have the same name. Checks that are unknown here are its own.
+    // A Consul agent may have the same node name. A check that this gateway does not know belongs to that agent.
     if (!ownChecks.every((id) => getCheck(gateway.view, nodeName, id) !== undefined)) return undefined;
     const parsed = body.length === 0 ? undefined : decodeJsonBody(body);
     const given = Object.entries(parsed?.ok === true && isJsonObject(parsed.value) ? parsed.value : {});
@@ -139,7 +142,7 @@ export class GatewaySessions {
     const renamed = {
       ...Object.fromEntries(given.filter(([name]) => !/^(node|checks|nodechecks)$/i.test(name))),
       Node: gatewayNodePrefix + nodeName,
-      // Both have `serfHealth` by default.
+      // Consul and the gateways both add `serfHealth` to a session by default.
       Checks: ids,
       NodeChecks: ids,
     };
@@ -195,7 +198,7 @@ function isUnregistered(reply: ProxiedReply): boolean {
   return reply.status === 500 && unregistered.test(textOf(reply));
 }
 
-/** Of a short reply. A long one is a stream, and is no refusal. */
+/** The text of a short reply. A long reply is a stream, and never a refusal. */
 function textOf({ body }: ProxiedReply): string {
   return body instanceof Uint8Array ? Buffer.from(body).toString('utf8') : '{';
 }

@@ -19,7 +19,7 @@ export function locksBelow(view: ReadView, prefix: string): readonly HeldLock[] 
   return locks;
 }
 
-/** Whether Consul has a session, too: its end there is its end here. */
+/** Whether the session is the twin of a session at Consul, and so ends when Consul's session ends. */
 export function isAtSource(view: ReadView, session: string): boolean {
   const row = getSession(view, session);
   return row !== undefined && sessionValue(row).paired === true;

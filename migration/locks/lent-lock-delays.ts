@@ -5,12 +5,15 @@ import { readZones } from '../../src/state/zones/zones.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import { delayRefusal, wantedLocks } from './lock-refusal.ts';
 
-/** The delays of an older grant have ended, even where clocks disagree by minutes. They do not run again at each start. */
+/**
+ * All lock-delays of a grant that is older than this have ended, even if clocks differ by minutes. So a restart does not apply
+ * them again.
+ */
 export const grantAgeMsMax = 10 * lockDelayMsMax;
 
 /**
- * The lock-delays that ran when their keys went back to Consul. Consul does not know them, so every gateway refuses
- * these locks itself. The time counts from when the grant arrives here, or from the start of this process.
+ * The lock-delays that were running when their keys were rolled back to Consul. Consul does not know them, so every gateway
+ * refuses these locks itself. The time counts from when the grant arrives at this gateway, or from the start of this process.
  */
 export class LentLockDelays {
   readonly #gateway: GatewayPort;

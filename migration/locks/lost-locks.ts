@@ -69,7 +69,7 @@ function isImmortal(context: PartContext, id: string): boolean {
   const { ttl, nodeChecks, serviceChecks } = twin.atSource;
   if (ttl !== '' || nodeChecks.length + serviceChecks.length === 0) return false;
   const moved = movedSession(twin, movingFacts(context));
-  // While it stays a twin, Consul goes on ending it, and `migrate finish` names it.
+  // A session that stays a twin is still expired by Consul, and `migrate finish` names it.
   if (moved === undefined || moved === 'ended') return false;
   const isOwnNode = ownNodeName(moved.session.node, context.gateway) !== undefined;
   return !isOwnNode || sessionCheckIds(moved.session).length === 0;

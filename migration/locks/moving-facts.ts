@@ -2,7 +2,7 @@ import { authorityOf } from '../../src/state/migration/phases.ts';
 import type { PartContext } from '../ports/parts.ts';
 import type { MovingFacts } from './rules/moved-session.ts';
 
-/** What this gateway knows now of what decides where a session moves. */
+/** This gateway's current view of the facts that decide which gateway takes over a session. */
 export function movingFacts({ gateway, copier, phases }: PartContext): MovingFacts {
   return {
     view: gateway.view,

@@ -1,3 +1,16 @@
+// Sessions and locks during a migration.
+//
+// Promise: a lock keeps its holder through a cutover and a rollback, and never has two holders.
+//
+// Mechanism: each session of Consul gets a *twin* under the same id at the gateways (this file). After a cutover, a *keeper*
+// session holds the locks at Consul, and a rollback gives them back to their holders (source-locks.ts). Lock-delays that began on
+// one side are enforced on the other (locks-after-cutover.ts, lent-lock-delays.ts).
+//
+// Rules:
+// L1. Before a cutover, the session of every held lock has a twin.
+// L2. A twin ends only when Consul is proved to have ended its session.
+// L3. A session's TTL runs on one side only (ttl-starts.ts).
+
 import type { ProxiedRequest, ProxiedReply } from '../../compat/http/interceptor.ts';
 import type { ApiRequest } from '../../compat/wire/http.ts';
 import { batchesOf } from '../../src/kernel/batches.ts';
@@ -23,7 +36,7 @@ import { Twins } from './twins.ts';
 /** Bounds the size of a commit that stores Consul's sessions. */
 const sessionsPerCommit = 128;
 
-/** Answers requests about sessions while keys move. */
+/** Handles requests about sessions while keys are migrated. */
 export interface SessionStrategy {
   /** For `/v1/session/*`. Undefined: this gateway's own routes answer. */
   intercept(request: ApiRequest): ProxiedRequest | undefined;
@@ -79,7 +92,7 @@ class Pairs implements SessionPairs {
   #canary: string | undefined;
   /** The index of the last list of which all sessions have twins. */
   #pairedAt: number | undefined;
-  /** Until the next round says otherwise. A crash may have left some. */
+  /** Assumed until the first round has checked, because a crash may have left sessions with a stopped TTL. */
   #hasStoppedTtls = true;
   #problem: string | undefined;
   ending = 0;
@@ -151,7 +164,8 @@ class Pairs implements SessionPairs {
     const list = await this.#forStep.list(0);
     if (list.kind === 'untrusted') throw new Error(`the sessions of Consul cannot be read: ${list.why}`);
     const wanted = new Set(unpaired());
-    // A keeper holds a lock only if a rollback could not take it away. Its twin ends with it like any other.
+    // The keeper holds a lock only if a rollback could not take the lock from it. The keeper then gets a twin like any other
+    // session.
     await this.#makeTwins(
       list.sessions.filter(({ id }) => wanted.has(id)),
       askedAt,
@@ -183,7 +197,7 @@ class Pairs implements SessionPairs {
     if (row === undefined) return this.#mode === 'here';
     // Consul does not know a session that was made here.
     if (sessionValue(row).paired !== true) return true;
-    // The time of a twin runs at Consul until it has a TTL of its own. Only Consul can promise that it lives on.
+    // Until a twin has a TTL of its own, the TTL runs at Consul. So only Consul can confirm a renewal.
     return this.#mode === 'here' && action !== 'renew';
   }
 
@@ -199,7 +213,7 @@ class Pairs implements SessionPairs {
     return reply;
   }
 
-  /** Makes the twin of a session before the client hears of it, since it may take a lock here at once. */
+  /** Creates the twin of a session before the client gets the response, since the client may use the session for a lock at once. */
   async #created(reply: ProxiedReply): Promise<void> {
     if (!(reply.body instanceof Uint8Array)) return;
     const text = Buffer.from(reply.body).toString('utf8');
@@ -235,12 +249,12 @@ class Pairs implements SessionPairs {
     const list = await this.#source.list(index, woken.signal);
     if (woken.signal.aborted) return 0;
     if (list.kind === 'untrusted') return this.#troubled(list.why);
-    // Where Consul seems to decide all keys, twins stay all the same: this gateway may have missed a cutover.
+    // Twins stay even if Consul seems to own all keys, because this gateway may have missed a cutover.
     if (this.#mode === 'paired') await this.#makeTwins(list.sessions, askedAt);
     await this.#endMissing(list.sessions);
     this.#problem = undefined;
     if (this.#mode === 'paired') this.#pairedAt = list.index;
-    // A lower index does not tell what changed meanwhile.
+    // If Consul's index fell, a blocking query could miss changes. So the next list is read without waiting.
     return list.index >= index ? list.index : 0;
   }
 
@@ -287,7 +301,10 @@ class Pairs implements SessionPairs {
     return new Map(list.sessions.map((session) => [session.id, session]));
   }
 
-  /** `askedAt`: the highest index here when Consul was asked. Its answer may still have a session that has ended since. */
+  /**
+   * `askedAt`: this replica's highest index when Consul was asked. Consul's response may still list a session that has ended
+   * since.
+   */
   async #makeTwins(
     sessions: readonly SourceSession[],
     askedAt: number,
@@ -305,8 +322,8 @@ class Pairs implements SessionPairs {
   }
 
   /**
-   * Ends the twins of sessions that the list lacks. The list must have the session that this gateway keeps there for this purpose
-   * (the canary), and a read of the single session must agree.
+   * Ends the twins of sessions that are missing from Consul's list. Two proofs are required: the list contains a session that
+   * this gateway keeps at Consul for this purpose (the canary), and a read of the single session finds nothing.
    */
   async #endMissing(sessions: readonly SourceSession[]): Promise<void> {
     const listed = new Set(sessions.map(({ id }) => id));

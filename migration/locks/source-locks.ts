@@ -14,7 +14,7 @@ export interface SourceLocksOptions extends Pick<
   SourceContinuityOptions,
   'gateway' | 'rule' | 'consul' | 'store' | 'isOwn'
 > {
-  /** Resolves once no gateway reads the rule's keys at Consul any more, or those that may have had their time. */
+  /** Resolves once no gateway reads the rule's keys at Consul any more, or the time limit for slow gateways has passed. */
   readonly untilApplied: () => Promise<unknown>;
   /** Called when there is something to do. */
   readonly wake: () => void;
@@ -27,7 +27,7 @@ export interface SourceLocksOptions extends Pick<
  */
 type Goal = 'keep' | 'prepare' | 'restore';
 
-/** A contender at Consul waits for the end of the same delay. */
+/** How often the keeper retries a lock during its lock-delay. A contender at Consul waits for the end of the same delay. */
 const delayRetryMs = 250;
 const retryMs = 5000;
 /** In base64, with 60 operations beside it, a longer value fits in no transaction. */
@@ -43,7 +43,7 @@ const empty: Content = { value: new Uint8Array(), flags: 0n };
 
 /**
  * The locks of one rule at Consul, from a cutover until a rollback. It says what is to be written, and `RuleCopyBack` writes it
- * like any change of a key, so a transaction whose answer is lost is resolved in the same way.
+ * like any change of a key, so a transaction whose response is lost is resolved in the same way.
  *
  *                     gateways    Consul
  *     local-reads     H           H
@@ -61,15 +61,18 @@ export class SourceLocks {
   readonly #kept = new Set<string>();
   /** Other keys whose `LockIndex` may differ at Consul. */
   readonly #miscounted = new Set<string>();
-  /** Keys that may not be at their goal, and when to look at them (monotonic milliseconds). */
+  /** Keys whose lock may not have reached its goal, and when to check each (monotonic milliseconds). */
   readonly #due = new Map<string, number>();
   /** Why Consul refused the last write of a key that is due. */
   readonly #refusals = new Map<string, string>();
-  /** The keys of writes under way that reach the goal. */
+  /** The keys whose lock reaches its goal with a write that is under way. */
   readonly #last = new Set<string>();
-  /** In a rollback that may lose locks: those that it frees. Undefined: it must not lose any. */
+  /** The locks that a rollback frees, if the operator accepts losing locks. Undefined: no lock may be lost. */
   #lost: Set<string> | undefined;
-  /** By key that may be locked at Consul: what it may be there once the session has ended. Null: deleted. */
+  /**
+   * For each key that may be locked at Consul: the contents that it can have at Consul after the session has ended. Null:
+   * deleted.
+   */
   readonly #leftBehind = new Map<string, readonly (Content | null)[]>();
   #applied: 'unasked' | 'asked' | 'yes' = 'unasked';
 
@@ -144,7 +147,7 @@ export class SourceLocks {
     if (this.#goal === 'restore') this.#lookAgain(key);
   }
 
-  /** The write of a value, in the form that leaves the keeper's count as it is. */
+  /** Adapts the write of a value so that it does not reset the `LockIndex` that the keeper has counted up. */
   keeping(write: Write): Write {
     const { key, content } = write;
     const keeper = this.#keeper.id;
@@ -265,14 +268,14 @@ export class SourceLocks {
   assertRestored(): void {
     if (this.#goal !== 'restore') throw new Trouble('the rollback was aborted');
     for (const [key, why] of this.#refusals) {
-      // Of a lock that is free on both sides, as it is at Consul during a delay, only LockIndex is at stake.
+      // If a lock is free on both sides, a failure loses only its LockIndex. A lock is free at Consul during a lock-delay.
       const isHeld = (this.#here(key) ?? free).session !== '' || (this.#kept.has(key) && !isDelay(why));
       if (isHeld && this.#lost === undefined) throw notTaken(key, why);
       this.#options.gateway.log.warn({ key, why }, 'a lock is not the same at Consul after the rollback');
     }
   }
 
-  /** Ends `prepare`, or calls `restore` off: the locks that Consul has by now go to the keeper. */
+  /** Ends `prepare`, or aborts `restore`. The keeper takes back the locks that were already restored at Consul. */
   keep(): void {
     if (this.#goal === 'restore') for (const { key } of this.#heldHere()) this.#kept.add(key);
     const keys =
@@ -301,14 +304,14 @@ export class SourceLocks {
     return { session: holder, lockIndex: isCounted ? lockIndex : there.lockIndex + Number(isNew) };
   }
 
-  /** Undefined: they need a keeper, and there is none. */
+  /** Undefined if the operations need the keeper's session, and there is none. */
   #opsOf(key: string, there: LockState, wanted: LockState): LockOps | undefined {
     const keeper = this.#keeper.id;
     const restoring = opsToRestore(there, wanted, keeper);
     if (this.#goal === 'restore' || (this.#goal === 'prepare' && !restoring.isLast)) return restoring;
     if (this.#kept.has(key))
       return keeper === undefined ? undefined : { ops: opsToKeep(there.session, keeper), isLast: true };
-    // A free lock that is right now costs no time in the write pause.
+    // A free lock that gets its final state now needs no work during the write pause.
     const isFree = this.#goal === 'prepare' && wanted.session === '' && there.session === '';
     return isFree ? restoring : { ops: [], isLast: true };
   }

@@ -40,7 +40,7 @@ export interface SourceSession {
 
 export type SessionList =
   | { readonly kind: 'sessions'; readonly sessions: readonly SourceSession[]; readonly index: number }
-  /** The answer does not prove that other sessions are gone. */
+  /** The response does not prove that other sessions are gone. */
   | { readonly kind: 'untrusted'; readonly why: string };
 
 const waitMs = 20_000;

@@ -25,7 +25,7 @@ function stoppedTtls({ view, nodeId }: GatewayPort): readonly string[] {
     .map(({ key }) => key);
 }
 
-/** Starts those TTLs. Resolves to why some have to wait; undefined: none does. */
+/** Starts those TTLs. Resolves to the reason why some cannot start yet, or to undefined. */
 export async function startTtls(
   gateway: GatewayPort,
   source: Pick<SourceSessions, 'destroy'>,

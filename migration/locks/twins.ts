@@ -5,7 +5,7 @@ import { topic } from '../../src/state/topics.ts';
 
 const ofSession = topic.session('');
 
-/** The ids of the sessions here that are twins of Consul's. It follows every commit. */
+/** The ids of this replica's sessions that are twins of Consul's sessions. Every commit updates them. */
 export class Twins {
   readonly #view: ReadView;
   #ids: Set<string> | undefined;

@@ -4,7 +4,10 @@ import type { Requester, WireRequest } from '../consul/http/connection.ts';
 // Reads the access control lists of a Consul, and tells what of them a fleet cannot take over.
 
 export const answerBytesMax = 64 * 1024 * 1024;
-/** Older versions answer 403 for what does not exist. Where the token has lost its right instead, the next list fails. */
+/**
+ * Older versions respond with 403 for an object that does not exist. If the token has lost its permission instead, the next list
+ * fails.
+ */
 const missing = [403, 404];
 /** Auth methods that gateways have. */
 const methodTypes = ['jwt', 'kubernetes'];
@@ -132,7 +135,7 @@ export function textOf(entry: JsonObject, ...names: readonly string[]): string {
   return typeof value === 'string' ? value : '';
 }
 
-/** Undefined: the answer has one of the statuses of `passedOver`. */
+/** Undefined: the response has one of the statuses of `passedOver`. */
 async function ask(
   source: Requester,
   path: string,

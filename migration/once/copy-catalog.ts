@@ -243,7 +243,7 @@ function noteNode(run: CopyRun, name: string, items: NodeItems, reading: NodeRea
   }
 }
 
-/** The index at which entries that the answer lacks are absent. Null: the answer does not prove that. */
+/** The index at which entries that the response lacks are absent. Null: the response does not prove that. */
 function provenIndex(run: CopyRun, meta: ReadMeta): number | null {
   return hidesSilently(sourceOf(run)) ? null : absenceIndex(meta);
 }
@@ -260,7 +260,7 @@ function isServerService(name: unknown): boolean {
 function isCopied(run: CopyRun, name: string): boolean {
   const own = run.gatewayNodes.has(name.toLowerCase());
   if (!own && isNodeNameMirrored(name)) return true;
-  // A run that goes on within the catalog has counted them before.
+  // A resumed run has already counted these nodes.
   if (run.position === null) {
     run.notice(own ? 'gateway-node' : 'odd-node-name', 'skipped', 'node', name);
     run.counts.node.skipped += 1;

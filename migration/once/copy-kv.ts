@@ -20,7 +20,7 @@ import { inOrder } from '../consul/read/in-order.ts';
 import { LeafSizer, namesOfReader, type NameSource } from '../consul/read/plan-leaves.ts';
 import { walkLeaves } from '../consul/read/walk-leaves.ts';
 
-/** What a leaf should come to. Consul builds each answer whole in memory. */
+/** What a leaf should come to. Consul builds each response whole in memory. */
 const leafBytesAim = 1.5 * 1024 * 1024;
 const leafNamesMax = 8192;
 /** More names of the target are read in pieces. */
@@ -189,7 +189,7 @@ async function copyLeaf(run: CopyRun, leaf: PlannedLeaf, fetched: Fetched): Prom
   return done;
 }
 
-/** Turns every key that the answer lacks into an outcome. Reads those alone of which the answer proves nothing. */
+/** Turns every key that the response lacks into an outcome. A key whose absence the response does not prove is read singly. */
 async function proveAbsences(
   run: CopyRun,
   plan: LeafPlan,
@@ -285,7 +285,7 @@ function undone(side: NameSource, last: Leaf | null): NameSource {
   if (last === null) return side;
   const filter = (names: readonly string[] | null): readonly string[] | null =>
     names?.filter((name) => !isDone(last, name)) ?? null;
-  // A child such as `a/` stays: keys below it may be undone although `a/` itself is done.
+  // A child such as `a/` is kept, because keys below it may be left to copy although the key `a/` is done.
   return { names: async (prefix) => filter(await side.names(prefix)), children: side.children };
 }
 

@@ -1,3 +1,13 @@
+// `migrate copy`, which copies a Consul into gateways that run no migration.
+//
+// Promise: the copy can be interrupted and repeated, and the summary counts every entry of either side exactly once.
+//
+// Mechanism: the command reads both sides over HTTP, leaf by leaf, judges them by the same pure rules as live replication
+// (../replication/rules), and sends the differences in batches.
+//
+// Invariant: the target commits each batch together with the cursor and the counts, so a resumed run neither skips nor recounts
+// an entry.
+
 import type { ForkEvidence } from '../replication/rules/leaf-decision.ts';
 import { ConnectionError } from '../consul/http/connection.ts';
 import { copyCatalog, listSessions } from './copy-catalog.ts';
@@ -24,9 +34,8 @@ export type CopySummary = {
 };
 
 /**
- * Copies Consul into a target. A copy can be repeated: what is there already is not written again. After an
- * interruption it goes on from the cursor that the target committed last. Rejects with a ConnectionError when either side fails
- * for good.
+ * Copies Consul into a target. A copy can be repeated, and does not write again what the target has. After an interruption it
+ * resumes from the cursor that the target committed last. Rejects with a ConnectionError when either side fails permanently.
  */
 export async function copyFromConsul(options: CopyOptions): Promise<CopySummary> {
   const begunAtMs = options.clock.now();

@@ -3,7 +3,7 @@ import { duration } from '../../compat/cli/terminal/format.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import { gatewayKey } from '../consul/rules/gateway-keys.ts';
 
-/** A value that is on its way. */
+/** A value that was written to Consul and has not been read back yet. */
 interface Sent {
   readonly value: string;
   readonly atMs: number;
@@ -11,17 +11,17 @@ interface Sent {
   writtenAtMs: number | undefined;
 }
 
-/** After so many periods a value that Consul took should be shown. Guess: that is longer than an election. */
+/** Consul should show an acknowledged value within this many periods. Guess: that is longer than an election. */
 const unseenMax = 6;
 
-/** Writes a key at Consul now and then, and measures how long this gateway takes to hear of it. */
+/** Measures the replication lag: writes a key at Consul regularly, and times how long this gateway takes to see the value. */
 export class Canary {
   readonly #gateway: GatewayPort;
   readonly #reader: TailReader;
   readonly #signal: AbortSignal;
   readonly #everyMs: number;
   readonly #key: string;
-  /** How long the last value took. Undefined: none came yet, or the token may not write the key. */
+  /** The lag of the last value. Undefined: no value has arrived yet, or the token may not write the key. */
   lagMs: number | undefined;
   mayWrite: boolean | undefined;
   #sent: Sent | undefined;
@@ -34,12 +34,12 @@ export class Canary {
     this.#key = gatewayKey.canary(gateway.nodeName);
   }
 
-  /** Since when a value is on its way, in milliseconds. 0: none is. */
+  /** For how many milliseconds a written value has not been seen. 0: all values have been seen. */
   get openMs(): number {
     return this.#sent === undefined ? 0 : this.#gateway.monoMs() - this.#sent.atMs;
   }
 
-  /** Why Consul does not show a value that it took. Undefined: it does. */
+  /** Why Consul does not show a value that it has acknowledged. Undefined: it shows all values. */
   get uncertainty(): string | undefined {
     const since = this.#sent?.writtenAtMs;
     const ms = since === undefined ? 0 : this.#gateway.monoMs() - since;

@@ -10,9 +10,12 @@ export class Outdated extends Error {
 export interface Job {
   readonly timeline: number;
   readonly records: readonly MirrorRecord[];
-  /** Counts records of a batch. With `undo` it takes them back, because the batch failed. */
+  /** Adds the records of a batch to the counts. With `undo` it subtracts them, because the batch has failed. */
   readonly count: (records: readonly MirrorRecord[], undo: boolean) => void;
-  /** Brings the cursor up to date. Called before the batch with the last record, which has the cursor. Answers how to undo it. */
+  /**
+   * Advances the cursor. It is called before the batch with the job's last record, which also commits the cursor. Returns a
+   * function that undoes the change.
+   */
   readonly complete: () => () => void;
 }
 

@@ -31,21 +31,24 @@ export interface TailDeps {
   readonly termOf: SourceTermOf;
   /** `termOf` for the catalog. */
   readonly catalogTerm: () => number;
-  /** Changes whenever the answers of `termOf` may have changed. */
+  /** Changes whenever the responses of `termOf` may have changed. */
   readonly termsVersion: () => number;
   /** To be called when Consul contradicts what it said in `timeline`. Resolves when the next timeline is agreed on. */
   readonly fork: (timeline: number, evidence: readonly ForkEvidence[]) => Promise<void>;
-  /** Resolves when copying may go on. Undefined: it may now. */
+  /** Resolves when replication may go on. Undefined: it may now. */
   readonly paused: () => Promise<void> | undefined;
-  /** To be called when Consul does not answer. Copying pauses until Consul is known to be the same cluster. */
+  /** To be called when Consul does not respond. Replication pauses until Consul is known to be the same cluster. */
   readonly recheckSource: () => void;
   /** How many blocking queries each rule may have. */
   readonly hotMax: () => number;
   /** Bounds how many leaves are listed at once. */
   readonly listSlots: Slots;
-  /** The same for leaves in which a change was seen: they do not wait for the first copy of another rule. */
+  /**
+   * The same bound for leaves in which a change was seen. It is separate, so that they do not wait behind the initial copy of
+   * another rule.
+   */
   readonly changeSlots: Slots;
-  /** To be called with how long a change took to get here. */
+  /** To be called with the time that a change took from Consul to this replica. */
   readonly noteLag: (ms: number) => void;
   /** Whether a dual write of the key is under way here, or waits for a repair. */
   readonly isOpen: (key: string) => boolean;

@@ -13,7 +13,7 @@ export function pauseAfterFailure(
   return clock.sleep(backoffMs(tries, backoffs.background, random()), signal);
 }
 
-/** An error in words for status. Consul's address is left out, since status has it beside. */
+/** The text of an error for `migrate status`. It leaves out Consul's address, which the status shows separately. */
 export function describe(error: unknown): string {
   const text = errorText(error);
   if (/No cluster leader/i.test(text)) return 'Consul has no leader';
@@ -29,7 +29,7 @@ export function wasInterrupted(error: unknown): boolean {
   return error instanceof ConnectionError && error.kind === 'aborted';
 }
 
-/** Whether Consul did not answer. Another cluster may be at its address when it answers again. */
+/** Whether Consul did not respond. Another cluster may be at its address when it answers again. */
 export function isUnreachable(error: unknown): boolean {
   return error instanceof ConnectionError && error.kind === 'unreachable';
 }

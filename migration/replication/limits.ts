@@ -7,11 +7,11 @@ export interface TailLimits {
   readonly waitingMax: number;
 
   /**
-   * How long a blocking query waits. After that the leaf is compared in any case. Some versions of Consul cut answers after 30 s, and
-   * wait up to a sixteenth longer than they are asked to.
+   * How long a blocking query waits. After that the leaf is compared in any case. Some versions of Consul cut responses after 30
+   * s, and wait up to a sixteenth longer than they are asked to.
    */
   readonly waitMs: number;
-  /** What the values of a leaf should come to. Consul builds each answer whole in memory. */
+  /** What the values of a leaf should come to. Consul builds each response whole in memory. */
   readonly leafBytesAim: number;
   readonly leafNamesMax: number;
   /** Leaves are not joined while they have more rows here, tombstones included: a comparison looks at all of them at once. */
@@ -20,9 +20,9 @@ export interface TailLimits {
   readonly hotMinMs: number;
   /** The least time between two looks at a leaf without a blocking query. With many keys it is longer. Guess. */
   readonly coldPollMs: number;
-  /** What lists may add up to in a second while everything changes all the time. Consul builds every answer anew. Guess. */
+  /** What lists may add up to in a second while everything changes all the time. Consul builds every response anew. Guess. */
   readonly bytesPerSecondMax: number;
-  /** Leaves that are listed at once for a first copy or a step. */
+  /** Leaves that are listed at once for an initial copy or a step. */
   readonly listsAtOnce: number;
   /** Leaves without a blocking query that are compared at once after a change. Each takes a few megabytes. Guess. */
   readonly changedAtOnce: number;
@@ -32,7 +32,7 @@ export interface TailLimits {
   readonly canaryMs: number;
   /** Time between two looks whether Consul is the same cluster. */
   readonly identityMs: number;
-  /** A source that takes longer to answer is asked less often. */
+  /** A Consul that takes longer to answer is asked less often. */
   readonly sourceLatencyMsMax: number;
   /** The least time between two readings of the catalog. */
   readonly catalogMinMs: number;
@@ -59,7 +59,7 @@ export const defaultTailLimits: TailLimits = {
   tickMs: 500,
 };
 
-/** The most blocking queries. Consul allows one client address 200 connections by default. */
+/** The maximum number of blocking queries. Consul allows one client address 200 connections by default. */
 const waitingCeiling = 52;
 
 export function limitsOf({ connectionsMax }: SourceSettings): TailLimits {

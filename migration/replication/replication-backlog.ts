@@ -1,10 +1,13 @@
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { Throttles } from './throttles.ts';
 
-/** What other gateways may not have acknowledged. Replication drops what is beyond its own bounds, and repairs it later. */
+/**
+ * The bounds for what other gateways have not acknowledged yet. Beyond its own bounds, gossip drops messages and repairs the gaps
+ * later.
+ */
 const messagesMax = 2048;
 const bytesMax = 2 * 1024 * 1024;
-/** The longest wait before a batch: one slow gateway must not stop the copying for all. */
+/** The longest wait before a batch: one slow gateway must not stop replication for all. */
 const waitMsMax = 500;
 const lookMs = 10;
 const reason = 'gossip backlog: other gateways do not keep up with replication';

@@ -25,7 +25,7 @@ export interface SourceAgreementOptions {
   readonly onTimeline: () => void;
 }
 
-/** Another cluster answers at Consul's address. Nothing is copied from it until an operator accepts it. */
+/** Another cluster responds at Consul's address. Nothing is copied from it until an operator accepts it. */
 export interface OtherCluster {
   readonly expected: string;
   readonly found: string;
@@ -67,7 +67,7 @@ export class SourceAgreement {
     return this.#timeline;
   }
 
-  /** Resolves when Consul answers, and is the cluster that was agreed on. Undefined: it is so now. */
+  /** Resolves when Consul responds, and is the cluster that was agreed on. Undefined: it is so now. */
   untilReached(): Promise<void> | undefined {
     if (this.isReached) return undefined;
     return new Promise((resolve) => this.#waiting.push(resolve));
@@ -89,7 +89,7 @@ export class SourceAgreement {
     return true;
   }
 
-  /** To be called when Consul does not answer. Another cluster may be there when it answers again. */
+  /** To be called when Consul does not respond. Another cluster may be there when it answers again. */
   recheck(): void {
     if (this.#facts === undefined || this.#isInDoubt) return;
     this.#isInDoubt = true;
@@ -125,7 +125,7 @@ export class SourceAgreement {
   /** To be called when Consul contradicts what it said in a timeline. Resolves when the next one is agreed on. */
   async fork(timeline: number, evidence: readonly ForkEvidence[]): Promise<void> {
     if (timeline < this.#timeline) return;
-    // Another cluster contradicts everything, too. That is no fork.
+    // Another cluster also contradicts everything, so the identity is checked before a new timeline begins.
     await this.#look();
     if (this.other !== undefined || timeline < this.#timeline) return;
     this.#forking ??= this.#agreeOnFork(timeline + 1, evidence).finally(() => (this.#forking = undefined));
@@ -156,7 +156,7 @@ export class SourceAgreement {
     const { reader, identity, tokenGiven } = this.#options;
     const { id, self, servers, lacksServerIds, agreed, isAgreed } = await identity.identify(reader);
     if (!isAgreed && lacksServerIds) {
-      // A node may lack its id in the catalog for a moment. Then nobody can tell whose server it is.
+      // A node may lack its id in the catalog for a moment. Without the id, the server cannot be assigned to a cluster.
       if (this.isReached) return;
       throw new Error('servers of Consul are in its catalog without their ids: waiting for them');
     }
@@ -164,7 +164,7 @@ export class SourceAgreement {
       this.#isOther(agreed.id, id);
       return;
     }
-    // The first timeline is 0 whoever writes it: the fleet's founding does so at the same time.
+    // Founding may write the register at the same time. That is harmless, because both write timeline 0.
     const accepted = { id, timeline: agreed === undefined ? 0 : agreed.timeline + 1 };
     const source = isAgreed ? (agreed ?? accepted) : accepted;
     if (source !== agreed) {
@@ -196,7 +196,7 @@ export class SourceAgreement {
     evidence.mark('other-cluster', `expected ${expected}, found ${found}`);
   }
 
-  /** Has the fleet agree on Consul. Resolves to why it did not, or to undefined. */
+  /** Writes the register. Resolves to the reason for a failure, or to undefined if the register has this id and timeline. */
   async #set(source: MigrationSource): Promise<string | undefined> {
     const problem = await this.#options.identity.record(source);
     const stored = this.#options.phases.source;

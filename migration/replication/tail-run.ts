@@ -26,7 +26,7 @@ export interface TailRunOptions {
   readonly throttles: Throttles;
   readonly lag: LagMeter;
   readonly tokenGiven: boolean;
-  /** Resolves when an operator lets copying go on. Undefined: it is not paused. */
+  /** Resolves when an operator lets replication go on. Undefined: it is not paused. */
   readonly paused: () => Promise<void> | undefined;
   readonly isOpen: TailDeps['isOpen'];
   /** Called before records of keys are stored. */
@@ -35,7 +35,7 @@ export interface TailRunOptions {
 
 type RuleTail = KeyTail | CatalogTail;
 
-/** All copying from Consul, for as long as this gateway is the copier. */
+/** All replication from Consul, for as long as this gateway is the copier. */
 export class TailRun {
   readonly agreement: SourceAgreement;
   readonly canary: Canary;
@@ -89,7 +89,7 @@ export class TailRun {
       fork: (timeline, found) => this.agreement.fork(timeline, found),
       paused: () => options.paused() ?? this.agreement.untilReached(),
       recheckSource: () => this.agreement.recheck(),
-      // Some connections are left for the names, the canary and the catalog, which wait as well.
+      // Some connections are reserved for the blocking queries of the names, the canary and the catalog.
       hotMax: () =>
         Math.max(1, Math.floor((limits.waitingMax - 5 - this.#tails.size) / Math.max(1, this.#tails.size))),
       listSlots: new Slots(limits.listsAtOnce),
@@ -189,7 +189,7 @@ export class TailRun {
     }
   }
 
-  /** Whether the tail can go on as it is: the rule is in another phase that copies in the same way. */
+  /** Whether the tail can continue unchanged, because the rule's new phase replicates in the same way. */
   #goesOn(before: PhaseRule, now: PhaseRule): boolean {
     return before.step === now.step || before.of === 'kv';
   }

@@ -1,3 +1,16 @@
+// Replication from Consul to the gateways. The code that follows one rule is called its *tail*.
+//
+// Promise: before a cutover, the gateways converge on what Consul has, including writes that bypassed the gateways.
+//
+// Mechanism: one gateway, the copier, lists keys (keys/) and the catalog (catalog/) with blocking queries. Pure functions
+// (rules/) decide what each response proves, and the differences are committed together with a cursor.
+//
+// Rules:
+// R1. An entry is stored under Consul's index, and the greatest version wins. So copying twice, or by two copiers, is harmless.
+// R2. An entry is deleted only if a response proves that Consul lacks it. A shorter list alone is no proof.
+// R3. If Consul contradicts an earlier response, its history was replaced: a new timeline begins, and everything is compared.
+// R4. An unusually large deletion waits for an operator.
+
 import { bytes, count, duration } from '../../compat/cli/terminal/format.ts';
 import { RateMeter } from '../terminal/rate-meter.ts';
 import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
@@ -13,11 +26,11 @@ import { TailRun } from './tail-run.ts';
 import { Throttles } from './throttles.ts';
 import { HttpTailReader } from './reader/http-tail-reader.ts';
 
-/** Copies what Consul decides to the fleet, for as long as this gateway is the copier. */
+/** Replicates from Consul to the fleet, for as long as this gateway is the copier. */
 export interface Tail extends MigrationPart, TailControl {
   /** Keys whose lock a session of Consul holds. Only the copier knows them. */
   heldLocks(): ReadonlySet<string>;
-  /** Takes the other cluster that answers at Consul's address as the Consul to migrate. False: there is none. */
+  /** Takes the other cluster that responds at Consul's address as the Consul to migrate. False: there is none. */
   acceptOtherCluster(): boolean;
 }
 
@@ -174,7 +187,7 @@ class LiveTail implements Tail {
         const tail = run?.tail(of, prefix);
         if (progress === undefined || tail === undefined) return [];
         const details = tail instanceof CatalogTail ? catalogDetails(tail) : keyDetails(tail);
-        // The names stand with the rule, where those that a token may not read are hidden.
+        // The names of uncopied keys are shown only with the rule's status, where they are filtered by the caller's token.
         const { uncopied: _, ...counts } = progress;
         return [{ of, prefix, line: lineOf(prefix, progress), ...counts, ...details }];
       }),
@@ -343,7 +356,7 @@ function catalogDetails(tail: CatalogTail): object {
   return { counts: tail.counts };
 }
 
-/** `app/: 41,203 of 100,000, 52.1 MiB, 18,400/s, 3.2 s left`, or `app/: 100,000, 130 MiB, 12 ms behind` after the first copy. */
+/** `app/: 41,203 of 100,000, 52.1 MiB, 18,400/s, 3.2 s left`, or `app/: 100,000, 130 MiB, 12 ms behind` after the initial copy. */
 function lineOf(prefix: string, progress: TailProgress): string {
   const total = progress.itemsTotal === undefined ? '' : ` of ${count(progress.itemsTotal)}`;
   const name = prefix === '' ? 'all' : prefix;

@@ -1,4 +1,4 @@
-/** Why copying is slower than it could be. */
+/** Why replication is slower than it could be. */
 export class Throttles {
   readonly #until = new Map<string, number>();
   readonly #monoMs: () => number;

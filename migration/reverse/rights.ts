@@ -6,7 +6,7 @@ import { ConnectionError } from '../consul/http/connection.ts';
 import { gatewayKeys } from '../consul/rules/gateway-keys.ts';
 import type { Consul } from '../consul/consul.ts';
 
-/** A right as Consul's policies have it, and how Consul is asked for it. */
+/** A permission as Consul's policies have it, and how Consul is asked for it. */
 interface Right {
   readonly rule: string;
   readonly Resource: string;
@@ -31,8 +31,8 @@ function needed(of: MigrationKind, prefix: string): readonly Right[] {
 }
 
 /**
- * The rights that copying back needs at Consul after a cutover, and that the gateways' token lacks, as rules of a policy.
- * Undefined: Consul did not tell.
+ * The permissions that reverse replication needs at Consul after a cutover, and that the migration token lacks, as rules of a
+ * policy. Undefined: Consul did not tell.
  */
 export function missingRights(
   consul: Consul,
@@ -67,11 +67,11 @@ async function missing(consul: Consul, rights: readonly Right[]): Promise<readon
   try {
     const answer = await requests.authorize(questions, defaultBounds.other);
     if (answer.kind !== 'answer') return undefined;
-    // 401: it has no ACLs.
+    // Consul responds with 401 if its ACLs are disabled.
     if (answer.status === 401) return [];
-    // It does not know the token.
+    // Consul does not know the token.
     if (answer.status === 403) return rights.map(({ rule }) => rule);
-    // A Consul that is too old for the question: copying back will tell.
+    // This Consul is too old for the endpoint. Missing permissions then show only during reverse replication.
     if (answer.status === 404 || answer.status === 405) return [];
     if (answer.status !== 200) return undefined;
     const told = decodeObjects(bodyText(answer));

@@ -1,12 +1,12 @@
 import { clientRules, readerOf, type PhaseRule } from '../../../src/state/migration/phases.ts';
 
 /**
- * Where sessions live while keys move:
+ * Where sessions exist while keys are migrated:
  *
- * - `none`: no rule moves keys;
- * - `source`: at Consul alone, as all locks do;
- * - `paired`: at Consul, and here under the same id, because some locks are here or soon will be;
- * - `here`: here alone.
+ * - `none`: no rule migrates keys;
+ * - `source`: only at Consul, as do all locks;
+ * - `paired`: at Consul, and at the gateways under the same id, because the gateways own some locks or soon will;
+ * - `here`: only at the gateways.
  */
 export type SessionMode = 'none' | 'source' | 'paired' | 'here';
 

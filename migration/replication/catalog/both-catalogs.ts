@@ -44,7 +44,10 @@ export const kindNumbers = { node: Kind.node, service: Kind.service, check: Kind
 /** All entries of one kind. */
 export interface CatalogReading {
   readonly entries: readonly CatalogEntry[];
-  /** The index at which entries that are missing here are absent or hidden. Null: Consul did not show all. */
+  /**
+   * The index at which the entries that are missing from this reading are absent or hidden. Null: Consul's response was
+   * incomplete.
+   */
   readonly index: number | null;
   readonly meta: ReadMeta;
 }
@@ -112,8 +115,8 @@ export function storedCatalog(
 }
 
 /**
- * The version of a row in Consul's terms. A gateway's own node has a term above all zones'. After the gateway has left its
- * name to an agent of Consul, Consul decides the node again.
+ * The version of a row, as it is compared with Consul's entry. A gateway's own node has a term above those of all zones. If the
+ * gateway leaves and a Consul agent takes its name, Consul owns the node again.
  */
 function storedVersion(row: Row, term: number): Version {
   if (row.term !== ownNodeTerm) return row;

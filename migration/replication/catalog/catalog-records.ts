@@ -18,7 +18,7 @@ export interface CatalogPlan {
 
 export interface CatalogRecords {
   readonly records: readonly MirrorRecord[];
-  /** Those of the records whose entries are new here, or had other bytes. */
+  /** The records whose entries are new to this replica, or had another content. */
   readonly copied: ReadonlySet<MirrorRecord>;
 }
 

@@ -37,9 +37,9 @@ const filteredText =
   'nodes and services';
 
 /**
- * Copies the catalog, and then each change. It waits by four blocking queries, whatever the number of services: for the nodes,
- * for all checks, for the names of services, and for prepared queries. The status of checks, which changes most, comes whole with one of them.
- * Instances have no list of their own, so those services are read that have changed.
+ * Replicates the catalog from Consul. Four blocking queries detect all changes, whatever the number of services: for the nodes,
+ * all checks, the names of services, and prepared queries. The most frequent change, the status of a check, arrives in the
+ * response itself. Consul has no list of all instances, so the services that have changed are read one by one.
  */
 export class CatalogTail {
   readonly rule: PhaseRule;
@@ -53,7 +53,7 @@ export class CatalogTail {
   /** When the last reading that was compared began. -1: there was none. */
   comparedAtMs = -1;
   verifiedThroughIndex = 0;
-  /** Since when a change is known that is not here yet. */
+  /** Since when a known change at Consul has been waiting to be stored. */
   pendingSinceMs: number | undefined;
   /** Entries that two readings lacked, without a proof that they are gone. */
   withheld = 0;
@@ -66,7 +66,7 @@ export class CatalogTail {
   readonly #instances: Instances;
   readonly #queries: PreparedQueryCopy;
   readonly #stop = new AbortController();
-  /** The indexes to wait from. */
+  /** The indexes for the next blocking queries. */
   readonly #indexes: Record<CatalogKind, number> = { node: 0, service: 0, check: 0 };
   #running: Promise<void> | undefined;
   /** How many deletes an operator allowed, and the entries whose deletion an operator forbade. */
@@ -100,7 +100,7 @@ export class CatalogTail {
     await this.#commits.idle();
   }
 
-  /** Why the copy may differ from Consul although Consul answers. Undefined: it does not. */
+  /** Why the copy may differ from Consul although Consul responds. Undefined: it does not. */
   get uncertainty(): string | undefined {
     const uncopied = this.#uncopied;
     if (uncopied.length > 0) {
@@ -136,7 +136,7 @@ export class CatalogTail {
     return true;
   }
 
-  /** Resolves once a reading that began after this call was compared. Unless writes are held, it asks for every service. */
+  /** Resolves once a reading that began after this call was compared. Unless writes are paused, it asks for every service. */
   async compareNow(waitMs: number, isPaused: boolean): Promise<{ entries: number; changed: number }> {
     const { gateway } = this.#deps;
     const startMs = gateway.monoMs();
@@ -213,7 +213,7 @@ export class CatalogTail {
     }
   }
 
-  /** Reads the catalog, twice where entries are missing or contradict what is held, and commits what differs. */
+  /** Reads the catalog, twice where entries are missing or contradict what is stored, and commits what differs. */
   async #compare(signal: AbortSignal): Promise<void> {
     const { gateway, phases, reader, source } = this.#deps;
     const timeline = this.#deps.timeline();
@@ -221,7 +221,7 @@ export class CatalogTail {
     const gatewayNodes = ownNodes(gateway);
     const isCopied = (node: string): boolean =>
       !gatewayNodes.has(node.toLowerCase()) && isNodeNameMirrored(node);
-    // Before Consul is asked, so that its answer can be held against all of it.
+    // The replica is read before Consul, so that all of its entries are older than Consul's response and can be judged by it.
     const stored = await storedCatalog(gateway.view, term, isCopied, signal);
     const startMs = gateway.monoMs();
     const first = await readCatalog(reader, this.#instances, isCopied, signal);
@@ -249,7 +249,7 @@ export class CatalogTail {
           : byKind(() => new Set<string>());
       // A contradiction counts only if Consul says it twice.
       if (differences.service.suspects.length > 0) this.#instances.forget();
-      // Before and after the second reading: the token had the rights while it was made.
+      // Permissions are checked before and after the second reading, to show that the token had them during that reading.
       const before = await findHidden();
       const second = await readCatalog(reader, this.#instances, isCopied, signal);
       const after = await findHidden();

@@ -9,8 +9,8 @@ import type { CatalogResource, TailReader } from '../reader/tail-reader.ts';
 import { byKind, byKindInSteps, catalogKinds, kindNumbers, type ByKind } from './both-catalogs.ts';
 
 /**
- * Of entries that an answer lacks, those that the gateways' token may not read at Consul. They may be hidden, and not gone.
- * For sources that do not say what they hide.
+ * Finds the entries that a response lacks only because the migration token may not read them. This is needed for versions of
+ * Consul that hide entries without saying so.
  */
 export async function hiddenEntries(
   reader: TailReader,

@@ -15,8 +15,8 @@ const alwaysReadMax = 16;
 type Service = ReadonlyMap<string, CatalogEntry>;
 
 /**
- * The instances at Consul. Consul's API lists them only service by service, and a thousand requests take too long for each
- * change. So the services are kept, and the list of nodes for Consul's UI tells which of them have changed.
+ * The service instances at Consul. Consul's API lists them only service by service, and a thousand requests for each change would
+ * take too long. So the services are cached, and the list of nodes for Consul's UI tells which of them have changed.
  */
 export class Instances {
   readonly #reader: TailReader;
@@ -33,10 +33,11 @@ export class Instances {
     this.#kept = new Map();
   }
 
-  /** `meta.index`: an instance that is missing here is gone or hidden at this index, or newer. */
+  /** `meta.index`: an instance that is missing from the result was gone or hidden at this index, or was registered later. */
   async read(signal: AbortSignal): Promise<{ entries: readonly CatalogEntry[]; meta: ReadMeta }> {
     const before = this.#kept;
-    // The names come first. An instance of a service that is registered after them is missing here, but is newer than their index.
+    // The names are read first. A service that is registered afterwards is missing from the result, but its index is above that
+    // of the names.
     const { names, meta } = await this.#reader.serviceNames({ signal });
     // Consul accepts any name in a registration, but refuses or redirects a URL with a control character, `..` or `//`.
     this.unreadable = names.filter((name) => !isPathSafe(name));
@@ -68,7 +69,7 @@ export class Instances {
     return { entries, meta: { index: meta.index, filtered, knownLeader } };
   }
 
-  /** Those of the kept services that Consul still has as they are. None where it does not tell. */
+  /** The cached services that are unchanged at Consul. Empty if Consul does not list the versions of instances. */
   async #unchanged(
     kept: ReadonlyMap<string, Service>,
     names: ReadMeta,

@@ -20,8 +20,8 @@ import type { CatalogRecords } from './catalog-records.ts';
 const someShown = 3;
 
 /**
- * Compares Consul's prepared queries with those here. They come whole in one list. What they say of Consul's history is
- * left to the nodes, services and checks.
+ * Compares Consul's prepared queries with this replica's. One list has all of them. Only nodes, services and checks are used to
+ * detect a restore, never queries.
  */
 export class PreparedQueryCopy {
   /** Queries that Consul has. */
@@ -82,7 +82,7 @@ export class PreparedQueryCopy {
     };
   }
 
-  /** Deletions of what a second reading lacks as well, if the token may read it. */
+  /** Deletes the queries that a second reading also lacks, provided that the token may read them. */
   async #gone(
     timeline: number,
     term: number,
@@ -90,7 +90,7 @@ export class PreparedQueryCopy {
     absent: readonly string[],
     signal: AbortSignal,
   ): Promise<readonly MirrorRecord[]> {
-    // Before and after the second reading: the token had the rights while it was made.
+    // Permissions are checked before and after the second reading, to show that the token had them during that reading.
     const before = await this.#hidden(absent, signal);
     const second = await this.#read(signal);
     const after = await this.#hidden(absent, signal);

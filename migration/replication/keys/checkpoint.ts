@@ -3,8 +3,8 @@ import type { TailDeps } from '../deps.ts';
 import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
 
 /**
- * A write at Consul before a comparison. Every later change there has a higher index, for as long as the write stands. A
- * restored snapshot changes keys without raising their indexes, but it also undoes the write.
+ * A write at Consul before a comparison. As long as that write is still present, every later change at Consul has a higher index.
+ * A restored snapshot changes keys without raising their indexes, but it also undoes the write.
  */
 export interface Checkpoint {
   /** Two keys take turns, so that a checkpoint can be checked after the next one is written. */
@@ -38,7 +38,7 @@ export async function writeCheckpoint(
   return index === undefined ? undefined : { slot, key, value, index, atMs, circumstances };
 }
 
-/** Whether the indexes that Consul has answered until now show every change since the checkpoint. */
+/** Whether Consul still has the checkpoint. If so, the indexes in its responses reflect every change since. */
 export async function stillStands(deps: TailDeps, checkpoint: Checkpoint): Promise<boolean> {
   return (
     (await indexOf(deps, checkpoint.key, checkpoint.value)) === checkpoint.index &&
@@ -48,7 +48,10 @@ export async function stillStands(deps: TailDeps, checkpoint: Checkpoint): Promi
   );
 }
 
-/** What decides, beside Consul, which keys a rule copies and under which version. */
+/**
+ * The settings that determine which keys a rule replicates and under which version. A checkpoint is valid only while they are
+ * unchanged.
+ */
 function circumstancesOf({ timeline, termsVersion, phases }: TailDeps): string {
   return JSON.stringify([timeline(), termsVersion(), phases.rules.map(({ prefix }) => prefix)]);
 }

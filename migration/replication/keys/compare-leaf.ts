@@ -16,7 +16,7 @@ import type { PointRead, ReadMeta } from '../../consul/read/consul-reader.ts';
 import { decodeEntry, encodeEntry, valueBytes, type EncodedEntry } from '../../consul/read/decode-kv.ts';
 import { kvAbsence, kvRecord } from '../../consul/rules/kv-record.ts';
 
-/** What one answer about a leaf means. Nothing is written yet. */
+/** What one response about a leaf means. Nothing is written yet. */
 export type LeafComparison =
   | { readonly kind: 'outdated' }
   | { readonly kind: 'fork'; readonly evidence: readonly ForkEvidence[] }
@@ -54,13 +54,13 @@ export interface LeafComparisonInput {
   readonly askedAt: number;
   readonly meta: ReadMeta;
   readonly indexIsTable: boolean;
-  /** Only of keys that the rule decides. */
+  /** Only the entries of keys that belong to the rule. */
   readonly entries: readonly EncodedEntry[];
-  /** Only keys that the rule decides. */
+  /** Only keys that belong to the rule. */
   readonly stored: ReadonlyMap<string, Stored>;
-  /** `HeldCache.settled`, which is brought up to date. */
+  /** `StoredCache.settled`. The comparison updates it. */
   readonly settled: Map<string, EncodedEntry>;
-  /** Digest of the names, where they are those of the last answer. */
+  /** Digest of the names, where they are those of the last response. */
   readonly names: string | undefined;
   readonly termOf: SourceTermOf;
   readonly proveEveryAbsence: boolean;
@@ -68,11 +68,11 @@ export interface LeafComparisonInput {
   readonly prove: (
     keys: readonly string[],
   ) => Promise<{ readonly askedAt: number; readonly reads: readonly PointRead[] }>;
-  /** What is held after the proofs were read. */
+  /** Returns the stored entries again, after the proofs were read. */
   readonly storedNow: () => ReadonlyMap<string, Stored>;
 }
 
-/** Compares an answer with what is held, and reads the proofs that it needs. */
+/** Compares a response with what is stored, and reads the proofs that it needs. */
 export async function compareLeaf(input: LeafComparisonInput): Promise<LeafComparison> {
   const { timeline, stored, meta, settled } = input;
   const { items, open } = undecided(input);
@@ -136,8 +136,8 @@ export async function compareLeaf(input: LeafComparisonInput): Promise<LeafCompa
 }
 
 /**
- * The entries that are not settled, and what is held of their keys and of keys that the answer lacks. Each key is decided by
- * itself, so the settled ones can be left out.
+ * Returns the entries of the response that are not known to be equal, and the stored entries of all keys that are not known to be
+ * equal. Each key is judged by itself, so the equal ones can be left out.
  */
 function undecided({ entries, settled, stored }: LeafComparisonInput): {
   readonly items: ReadonlyMap<string, ListedEntry>;
@@ -218,7 +218,10 @@ class ListedEntry implements Listed {
   }
 }
 
-/** The records that bring this replica up to the answer. Keys come in the order of the list, so that no reader sees a key before those ahead of it. */
+/**
+ * The records that bring this replica up to the response. Keys come in the order of the list, so that no reader sees a key before
+ * those ahead of it.
+ */
 export async function recordsOf(
   upserts: readonly Upsert[],
   deletes: readonly { readonly key: string; readonly stamp: number }[],

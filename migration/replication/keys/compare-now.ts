@@ -10,11 +10,11 @@ import { unchangedLeaves } from './unchanged-leaves.ts';
 export interface ComparedRule extends DiscoveryHost {
   readonly counts: TailCounts;
   readonly problem: string | undefined;
-  /** How often a leaf was split. Its pieces may leave out a key that was written just then. */
+  /** How often a leaf has been split. The pieces may miss a key that was written during the split. */
   readonly splits: number;
 }
 
-/** What a pass proved: these leaves had all that Consul had below the prefix at the checkpoint. */
+/** The result of a pass: these leaves had everything that Consul had below the prefix at the checkpoint. */
 interface Proved {
   readonly prefix: string;
   readonly checkpoint: Checkpoint;
@@ -23,7 +23,7 @@ interface Proved {
 
 interface Pass {
   readonly prefix: string;
-  /** Only answers count that were asked for from then on. Monotonic milliseconds. */
+  /** Only responses to requests from this time on count. Monotonic milliseconds. */
   readonly startMs: number;
   /** Aborts when the time is over. */
   readonly signal: AbortSignal;
@@ -37,7 +37,7 @@ const pollMs = 10;
 /** Leaves that are interrupted in one turn of the event loop. */
 const askedAtOnce = 8;
 
-/** Brings the keys of a rule up to what Consul has now, for a step that moves authority. */
+/** Brings the keys of a rule up to Consul's current state, for a cutover. */
 export class Comparer {
   readonly #rule: ComparedRule;
   readonly #discovery: Discovery;
@@ -83,7 +83,7 @@ export class Comparer {
     return { entries, changed: counts.copied + counts.deleted - before };
   }
 
-  /** Reads everything, and then what changed meanwhile, until little is left for the hold. */
+  /** Reads everything, and then repeatedly what has changed meanwhile, until little is left for the write pause. */
   async #prepare(prefix: string, signal: AbortSignal): Promise<void> {
     const { monoMs } = this.#rule.deps.gateway;
     this.#proved = undefined;
@@ -126,7 +126,7 @@ export class Comparer {
   async #readChanged(pass: Pass, { checkpoint, leaves }: Proved): Promise<boolean> {
     const { prefix, signal } = pass;
     const [host, discovery] = [this.#rule, this.#discovery];
-    // A late relay changes a key here without a change at Consul.
+    // A late relay changes a key in this replica without any change at Consul.
     const isAsProved = (leaf: LeafState): boolean =>
       leaves.has(leaf) && leaf.touchedAtMs < checkpoint.atMs && leaf.isCertain;
     const below = prefix.startsWith(host.rule.prefix) ? prefix : host.rule.prefix;
@@ -173,7 +173,10 @@ export class Comparer {
     return this.#rule.problem ?? uncertaintyOf(open) ?? 'Consul is slow';
   }
 
-  /** Undefined: the work failed, or the time is over. Reading all leaves then meets the trouble again, and names it. */
+  /**
+   * Resolves to undefined if the work fails or times out. The caller then reads all leaves, which reports the failure if it
+   * persists.
+   */
   async #tried<T>(work: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
     let result: T | undefined;
     const ended = work.then(

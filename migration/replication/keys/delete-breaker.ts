@@ -2,7 +2,7 @@ import { breakerFloor, tripsBreaker } from '../rules/breaker.ts';
 import type { LeafState } from './leaf-state.ts';
 import { NetLoss } from './net-loss.ts';
 
-/** Holds deletes back that are too many to be meant, until an operator answers. */
+/** The mass-delete breaker of a rule. It delays an unusually large number of deletions until an operator allows or forbids them. */
 export class DeleteBreaker {
   readonly #leaves: () => readonly LeafState[];
   readonly #losses: NetLoss;
@@ -20,7 +20,7 @@ export class DeleteBreaker {
       const all = this.#leaves().reduce((sum, other) => sum + other.items, 0);
       if (tripsBreaker(this.#losses.with(deletes - creates), Math.max(all, live))) return false;
     }
-    // At once, since other leaves are judged before these keys are deleted.
+    // The loss is counted now, because other leaves are judged before these deletions are committed.
     if (!isAllowed) this.#losses.add(deletes - creates);
     return true;
   }

@@ -25,8 +25,8 @@ export interface DiscoveryHost {
 }
 
 /**
- * The pause between two looks at all names grows with their number: 2 s for 100,000. It does not follow the time that a look took,
- * most of which may be waiting behind other tasks. Guesses.
+ * The pause between two lists of all names grows with their number: 2 s for 100,000. It does not depend on how long a list took,
+ * because most of that time may be spent behind other tasks. Guesses.
  */
 const floorMs = 500;
 const pauseMsPerName = 0.02;
@@ -34,15 +34,13 @@ const pauseMsPerName = 0.02;
 /** Up to so many new names get a leaf each. More are split as for a plan. */
 const singlesMax = 64;
 
-/** Keys in no leaf that are remembered. The next plan finds the others. */
+/** How many keys outside of all leaves are remembered. The next plan finds the others. */
 const strayMax = 10_000;
 
 /** Leaves are joined when together they have this part of what one leaf may have. */
 const joinBelow = 1 / 4;
 
-/**
- * Finds keys that no leaf covers. For that it waits for changes of all names. It rests where one leaf covers everything.
- */
+/** Finds keys that no leaf covers, by a blocking query for all names. It is idle while a single leaf covers the whole rule. */
 export class Discovery {
   /** When the last list of all names was asked for, in monotonic milliseconds. -1: there was none. */
   askedAtMs = -1;
@@ -121,13 +119,14 @@ export class Discovery {
       this.nameless = names.filter((name) => !hasTrueName(name));
       await this.cover(names);
       const isStray = (name: string): boolean => table.find(name) === undefined && this.#host.owns(name);
-      // Leaves from a cursor may lack keys that came here since, and that Consul has deleted again.
+      // Leaves that were restored from a cursor may miss keys that this replica has received since, and that Consul has deleted
+      // again.
       if (this.askedAtMs < 0)
         await this.cover(await namesHere(gateway.view, rule.prefix, undefined, isStray));
       const index = answer.meta.index === null || answer.meta.index < after ? 0 : answer.meta.index;
       return { index, names: answer.names.length };
     }
-    // There are too many names for one answer. So they are read in pieces, without waiting for a change.
+    // There are too many names for one response. So they are read in pieces, without waiting for a change.
     let total = 0;
     const nameless: string[] = [];
     for await (const { names } of planner.pieces(rule.prefix)) {
@@ -180,7 +179,7 @@ export class Discovery {
     }
   }
 
-  /** Drops the leaves whose keys a newer rule below decides. */
+  /** Drops the leaves whose keys now belong to a rule with a longer prefix. */
   dropForeign(): void {
     const { table, rule, deps } = this.#host;
     const foreign = table.all.filter(

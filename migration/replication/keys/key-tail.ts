@@ -35,18 +35,18 @@ const comparingShare = 0.4;
 const listMsPerName = 0.0015;
 const listingShare = 0.1;
 
-/** A cursor without records is committed this often. Without it the next copier lists one leaf more. */
+/** How often the cursor is committed if there are no records. A missed commit only makes the next copier list a leaf again. */
 const cursorEveryMs = 10_000;
 
 /**
- * A cursor of more leaves goes only with every few batches, or it would outweigh their records. After a crash the leaves of the
- * last batches are then listed again, and their records are not counted.
+ * A cursor with more leaves than this is committed only with every few batches, because it would be larger than their records.
+ * After a crash, the leaves of the last batches are listed again, and their records are missing from the counts.
  */
 const leavesPerBatch = 128;
 
 /**
- * Copies the keys of one rule, and then each change. The keys are split into leaves that one answer of Consul covers.
- * Those that change most wait for changes by blocking queries, the others are looked at now and then.
+ * Replicates the keys of one rule from Consul. The keys are split into *leaves*, each small enough for one response. The leaves
+ * that change most have a blocking query, and the others are polled.
  */
 export class KeyTail implements LeafHost, DiscoveryHost {
   readonly rule: PhaseRule;
@@ -136,7 +136,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
     } else if (this.table.all.length > 0 && this.owns(key)) this.#discovery.stray(key);
   }
 
-  /** Whether this rule decides a key: no rule below it does, and the key is not the gateways' own. */
+  /** Whether a key belongs to this rule: no rule with a longer prefix covers it, and it is not one of the gateways' own keys. */
   owns(key: string): boolean {
     if (isGatewayKey(key)) return false;
     const rule = this.deps.phases.ofKey(key);
@@ -213,7 +213,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
     this.insert(parts, [leaf]);
   }
 
-  /** Plans a leaf anew whose answer was too large. The keys of a rule below may be the reason. */
+  /** Plans a leaf again after its response was too large. The cause may be keys of a rule with a longer prefix. */
   async #replanned(prefix: string): Promise<readonly Leaf[]> {
     const { hasRuleBelow } = this.table;
     return hasRuleBelow(prefix) ? this.planner.planAround(prefix, hasRuleBelow) : this.#planned(prefix);
@@ -234,7 +234,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
       items = 0;
       this.#follow(leaf, insteadOf);
     }
-    // A rule without keys of its own still asks for one, so that it can tell whether Consul answers.
+    // A rule without keys still polls one key, so that it can tell whether Consul responds.
     if (this.table.all.length === 0 && insteadOf.length > 0)
       this.insert([{ prefix: this.#absentKey, tree: false }]);
     this.assignHot();
@@ -300,7 +300,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
     return this.isBusy(leaf) || (isWritten && this.isComparing(leaf) && this.leaves.length <= keptListsMax);
   }
 
-  /** Why the copy may differ from Consul although Consul answers. Undefined: it does not. */
+  /** Why the copy may differ from Consul although Consul responds. Undefined: it does not. */
   get uncertainty(): string | undefined {
     return uncertaintyOf(this.table.all);
   }
@@ -314,7 +314,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
     ]);
   }
 
-  /** Called regularly: sets the pace, chooses who waits for changes, and moves `verifiedThroughIndex` on. */
+  /** Is called regularly. It sets the pace, chooses the leaves that get blocking queries, and advances `verifiedThroughIndex`. */
   async tick(): Promise<void> {
     this.#tellUncertainty();
     this.assignHot();
@@ -338,7 +338,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
   #setPace(): void {
     const { limits } = this.deps;
     const leaves = this.table.all;
-    // Leaves that change all the time share a part of the time. The rest is the gateway's.
+    // Leaves that change constantly share a fixed part of the event loop's time, so that the rest is left for clients.
     const busy = leaves.filter((leaf) => this.isBusy(leaf));
     const costMs = busy.reduce((sum, leaf) => sum + leaf.costMs, 0);
     const bytes = busy.reduce((sum, leaf) => sum + leaf.answerBytes, 0);
@@ -435,7 +435,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
     return cursor?.term === this.rule.term && cursor.timeline === timeline() ? cursor : undefined;
   }
 
-  /** Follows a leaf once those that it replaces have ended: what they have under way would be counted twice. */
+  /** Starts a leaf only after the leaves that it replaces have ended. Otherwise their pending records would be counted twice. */
   #follow(leaf: LeafState, replaced: readonly LeafState[]): void {
     const ends = replaced.flatMap((other) => this.#loops.get(other) ?? []);
     const loop = Promise.all(ends).then(() => runLeaf(this, leaf));

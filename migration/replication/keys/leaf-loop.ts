@@ -38,22 +38,23 @@ export interface LeafHost {
   readonly paceMs: number;
   /** Time between two looks at a leaf that has no blocking query, and did not change recently. */
   readonly coldMs: number;
-  /** How long Consul takes to answer, where that is too long; else 0. */
+  /** Consul's latency if it is above the limit; otherwise 0. */
   readonly slowMs: number;
-  /** To be called with how long Consul took for an answer that waited for nothing. */
+  /** To be called with Consul's latency for a request that was no blocking query. */
   answered(tookMs: number): void;
 }
 
 /** A leaf is split when it exceeds its size by this factor, so that it need not be split again soon. */
 const splitAbove = 1.5;
 
-/** Bytes of an answer that are decoded, or compared with the last answer, in a millisecond. Guesses. */
+/** Bytes of a response that are decoded, or compared with the last response, in a millisecond. Guesses. */
 const decodedPerMs = 100_000;
 const comparedPerMs = 400_000;
 
 /**
- * The first wait after a start or after trouble. Consul forgets tombstones, so that only a full answer shows what was deleted
- * while nobody listened. And gates of steps wait to hear that trouble is over.
+ * The limit of the first blocking query after a start or a failure. It is short for two reasons. Consul forgets tombstones, so
+ * only a full response shows what was deleted in the meantime. And gates stay red until a response shows that the failure is
+ * over.
  */
 const firstWaitMs = 1000;
 
@@ -105,7 +106,10 @@ export async function runLeaf(host: LeafHost, leaf: LeafState): Promise<void> {
   leaf.lastList = undefined;
 }
 
-/** Whether the leaf still waits. A tree that a client deletes through a gateway goes here, too, and then needs no operator. */
+/**
+ * Whether the breaker still delays the leaf's deletions. If a client deleted the tree through a gateway, this replica loses the
+ * keys anyway, and no operator is needed.
+ */
 function holdsDeletesBack({ deps }: LeafHost, leaf: LeafState): boolean {
   const key = leaf.lastHeldBack;
   if (key === undefined) return false;
@@ -119,7 +123,7 @@ function holdsDeletesBack({ deps }: LeafHost, leaf: LeafState): boolean {
   return true;
 }
 
-/** Consul takes no request for the leaf's keys: its own clients cannot use them either. They are left there. */
+/** Skips a leaf whose keys Consul refuses in every request. Consul's own clients cannot use those keys either. */
 async function leaveBehind({ deps, coldMs }: LeafHost, leaf: LeafState, signal: AbortSignal): Promise<void> {
   const { gateway } = deps;
   if (!leaf.isUnnameable) {
@@ -167,7 +171,7 @@ async function round(host: LeafHost, leaf: LeafState, signal: AbortSignal): Prom
     await compareInSlot(host, leaf, host.deps.changeSlots, signal);
 }
 
-/** All leaves may be due at once, and each has its keys in memory while it is compared. So they take turns. */
+/** All leaves may be due at once, and each keeps its keys in memory during its comparison. So only a few are compared at a time. */
 async function compareInSlot(
   host: LeafHost,
   leaf: LeafState,
@@ -177,12 +181,12 @@ async function compareInSlot(
   const { gateway } = host.deps;
   await slots.run(async () => {
     if (!leaf.isReplaced) await compare(host, leaf, undefined, signal);
-    // It keeps the slot meanwhile, so that a slow source is asked for fewer lists.
+    // The leaf keeps its slot during this pause, so that a slow Consul gets fewer requests.
     if (host.slowMs > 0) await gateway.clock.sleep(host.slowMs, signal);
   }, signal);
 }
 
-/** The pace counts from one request to the next. Some pause is left for others in any case. */
+/** The pace is measured from one request to the next. A minimal pause always remains for other work. */
 function untilNextMs({ paceMs, deps }: LeafHost, leaf: LeafState): number {
   const sinceMs = deps.gateway.monoMs() - leaf.askedAtMs;
   return Math.max(deps.limits.hotMinMs * Math.max(leaf.echoes, 1), paceMs / 4, paceMs - sinceMs);
@@ -201,7 +205,7 @@ async function mayHaveChanged(host: LeafHost, leaf: LeafState, signal: AbortSign
   return false;
 }
 
-/** Reads the leaf, compares it with what is held, and commits what differs. */
+/** Reads the leaf, compares it with what is stored, and commits what differs. */
 async function compare(
   host: LeafHost,
   leaf: LeafState,
@@ -261,12 +265,12 @@ async function compare(
     await deps.fork(timeline, found.evidence);
     throw new Outdated('forked');
   }
-  // Copying was paused meanwhile. Consul is asked again when it goes on.
+  // Replication was paused meanwhile. Consul is asked again when it goes on.
   if (deps.paused() !== undefined) return;
   const isChange = found.upserts.length > 0 || found.deletes.length > 0;
   const isEcho = (meta.index ?? 0) > (waiting?.index ?? Infinity) && areDualWrites(deps, found);
   leaf.echoes = isEcho ? Math.min(leaf.echoes + 1, echoesMax) : 0;
-  // The change is at most as old as the last answer, which did not have it.
+  // The change happened after the last response, which did not include it.
   if (isChange) leaf.pendingSinceMs ??= isPrompt && leaf.arrivedAtMs > 0 ? leaf.arrivedAtMs : arrivedMs;
   leaf.arrivedAtMs = arrivedMs;
   leaf.heardAtMs = arrivedMs;
@@ -275,9 +279,9 @@ async function compare(
   if (found.absenceIgnored === 'filtered-by-acl')
     deps.throttles.note('the token does not see everything', 10_000);
 
-  // The index fell: Consul forgot tombstones, or a snapshot was restored. The next list is not waited for.
+  // The index fell, because Consul forgot tombstones or a snapshot was restored. So the next list is read without blocking.
   const fellBack = waiting !== undefined && meta.index !== null && meta.index < waiting.index;
-  // The first copy of a leaf says nothing about how often it changes.
+  // The initial copy of a leaf says nothing about how often it changes.
   const isNews = isChange && leaf.compared;
   await host.commit(leaf, timeline, allowed, fellBack ? 0 : (meta.index ?? 0));
   const doneMs = gateway.monoMs();
@@ -289,7 +293,7 @@ async function compare(
   if (isNews) leaf.score += allowed.upserts.length + allowed.deletes.length;
   const costMs = comparedMs - arrivedMs + answer.bytes / (isDecoded ? comparedPerMs : decodedPerMs);
   leaf.answerBytes = answer.bytes;
-  // They were counted before the commit, when a new leaf had none.
+  // The rows were counted before the commit, when a new leaf had none.
   leaf.rows = Math.max(rows, allowed.items);
   leaf.costMs = leaf.costMs === 0 ? costMs : leaf.costMs * 0.8 + costMs * 0.2;
   if (isNews) leaf.changedAtMs = doneMs;
@@ -309,7 +313,7 @@ interface LeafContent {
   readonly decoded?: DecodedList;
 }
 
-/** Undefined: the leaf is too large for one answer. */
+/** Undefined: the leaf is too large for one response. */
 async function read(
   { reader }: TailDeps,
   leaf: LeafState,
@@ -331,7 +335,7 @@ async function read(
   return { meta: point.meta, indexIsTable: true, entries, bytes: point.entry?.value.length ?? 0 };
 }
 
-/** Whether keys may be below the leaf's prefix that another rule decides, or that are the gateways' own. */
+/** Whether the leaf's prefix may cover keys of another rule, or the gateways' own keys. */
 function mayHoldOthers(host: LeafHost, leaf: LeafState): boolean {
   return (
     host.deps.phases.under(leaf.prefix).length > 1 ||
@@ -340,14 +344,14 @@ function mayHoldOthers(host: LeafHost, leaf: LeafState): boolean {
   );
 }
 
-/** What of a difference may be committed. Undefined: nothing, since the breaker holds deletes back. */
+/** The part of a difference that may be committed. Undefined: nothing, because the breaker delays the deletions. */
 function weighed(host: LeafHost, leaf: LeafState, found: LeafDifference): LeafDifference | undefined {
   const deletes = found.deletes.filter(({ key }) => !leaf.denied.has(key));
   leaf.denied = new Set(found.deletes.filter(({ key }) => leaf.denied.has(key)).map(({ key }) => key));
   leaf.unproved = found.unproved;
   leaf.forbidden = found.deletes.length - deletes.length;
   leaf.absenceIgnored = found.absenceIgnored;
-  // Keys of the first comparison were not created just now.
+  // The keys that the first comparison finds are not new at Consul, so they do not offset deletions.
   const creates = leaf.compared ? found.upserts.filter(({ same }) => !same).length : 0;
   if (host.breaker.mayDelete(leaf, deletes.length, creates, found.live)) return { ...found, deletes };
   const { gateway, evidence, isOpen } = host.deps;

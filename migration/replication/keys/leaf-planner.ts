@@ -8,7 +8,7 @@ import type { TailDeps } from '../deps.ts';
 import { namesHere } from '../../ports/names-here.ts';
 import { commonPrefix } from '../../../src/kernel/utf8-order.ts';
 
-/** How many entries are read to learn how large they are. With more names than the second number they are not. */
+/** How many entries are sampled to learn their size. The second constant is the number of names above which no sample is taken. */
 const sampleSize = 32;
 const namesResizedMax = 400_000;
 
@@ -106,7 +106,7 @@ export class LeafPlanner {
     return { names: (below) => ask(below, undefined), children: (below) => ask(below, '/') };
   }
 
-  /** `owns` for a name that may stand for keys below it: those of a rehearsal are below the gateways' own. */
+  /** As `owns`, for a name that may stand for the keys below it. For example, the keys of a rehearsal are below `_gw/`. */
   #mayOwn(name: string): boolean {
     return this.#owns(name) || name === gatewayKeys;
   }

@@ -8,7 +8,7 @@ import { LeafState } from './leaf-state.ts';
 export class LeafTable {
   #leaves: LeafState[] = [];
   readonly #prefix: string;
-  /** Whether another rule decides some keys below a prefix. No leaf grows over those: they may be many. */
+  /** Whether another rule covers some keys below a prefix. A leaf is never widened over those keys, because there may be many. */
   readonly hasRuleBelow: (prefix: string) => boolean;
 
   constructor(rulePrefix: string, hasRuleBelow: (prefix: string) => boolean) {
@@ -44,7 +44,7 @@ export class LeafTable {
   }
 
   /**
-   * Replaces leaves by others that cover the same keys, and answers the new ones. Leaves that no request can name are left
+   * Replaces leaves by others that cover the same keys, and returns the new ones. Leaves that no request can name are left
    * out.
    */
   insert(places: readonly Leaf[], insteadOf: readonly LeafState[] = []): readonly LeafState[] {
@@ -74,7 +74,7 @@ export class LeafTable {
     return news;
   }
 
-  /** The shortest beginning of a prefix below which this rule decides all keys; the prefix itself where there is none. */
+  /** The shortest start of a prefix below which all keys belong to this rule. If there is none, the prefix itself. */
   #shortest(prefix: string): string {
     let { length } = this.#prefix;
     while (length < prefix.length && this.hasRuleBelow(prefix.slice(0, length))) length += 1;

@@ -3,8 +3,8 @@ const windowMs = 60_000;
 const piecesMax = 60;
 
 /**
- * How many more keys were deleted than created in the last minute, over all leaves. A source that lost everything would pass the
- * breaker leaf by leaf where leaves are small. A queue, whose keys come and go, must not trip it.
+ * How many more keys were deleted than created in the last minute, over all leaves. Without this sum, a Consul that has lost all
+ * keys would pass the breaker one small leaf at a time. A queue, whose keys come and go, does not trip it.
  */
 export class NetLoss {
   readonly #monoMs: () => number;

@@ -10,8 +10,8 @@ import type { Stored } from '../rules/stored.ts';
 import type { EncodedEntry } from '../../consul/read/decode-kv.ts';
 
 /**
- * Numbers the requests to Consul. What was stored here while a request was under way cannot contradict its answer: the
- * numbers tell it from what was there before.
+ * Numbers the requests to Consul. An entry that was stored while a request was under way cannot contradict the response. The
+ * numbers tell such an entry from an older one.
  */
 export class RequestCounter {
   #last = 0;
@@ -33,10 +33,7 @@ export class StoredCache {
   readonly #stored = new Map<string, Stored>();
   /** Keys that were written since they were read, each with the number of the last request at that time. */
   readonly #dirty = new Map<string, number>();
-  /**
-   * Entries of Consul that are equal to what is held. While Consul answers with the same bytes, nothing is to be
-   * decided about them.
-   */
+  /** Entries of Consul that are known to equal the stored ones. While Consul returns the same bytes, they need no comparison. */
   readonly settled = new Map<string, EncodedEntry>();
   #settledFor = '';
   #loaded = false;
@@ -57,7 +54,7 @@ export class StoredCache {
     this.#dirty.set(key, lastRequest);
   }
 
-  /** Reads in pieces, so that little is left for `current`, which holds the event loop. */
+  /** Reads the keys in slices, so that little is left for `current`, which blocks the event loop. */
   async load(): Promise<void> {
     if (!this.#loaded) await this.#readAll();
     await scheduler.run('replicating keys', this.#readDirty());

@@ -1,8 +1,8 @@
 import { count, plural } from '../../../compat/cli/terminal/format.ts';
 import type { LeafState } from './leaf-state.ts';
 
-// Consul may answer, and yet leave keys out. Such keys are not deleted here, and no gate of a step may take the copy for
-// complete, before an operator has looked.
+// Consul may respond and still leave out keys. Such keys are not deleted at the gateways, and no gate counts the copy as complete
+// until an operator has checked.
 
 /** Why the copy of some leaves may differ from Consul. Undefined: it does not. */
 export function uncertaintyOf(leaves: readonly LeafState[]): string | undefined {

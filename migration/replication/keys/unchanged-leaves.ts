@@ -18,8 +18,9 @@ export interface Search {
 }
 
 /**
- * The leaves below a prefix in which nothing changed at Consul after an index. One level of names has the index of all keys
- * below it, so the search follows only the branches that changed. New keys that no leaf covers get one.
+ * Finds the leaves below a prefix in which nothing has changed at Consul after an index. A list of one level of names carries the
+ * index of all keys below it, so the search follows only the branches that have changed. It creates leaves for new keys that no
+ * leaf covers.
  */
 export async function unchangedLeaves(search: Search, below: string): Promise<readonly LeafState[]> {
   const { host, discovery, index, isOfInterest, signal } = search;

@@ -4,7 +4,7 @@ import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { decodeEncodedEntries, type EncodedEntry } from '../../consul/read/decode-kv.ts';
 import { decodeInSlices } from '../../consul/read/decode-in-slices.ts';
 
-/** A list of keys with the bytes that it was decoded from. Of the next answer only what differs is decoded. */
+/** A list of keys with the bytes that it was decoded from. Of the next response only what differs is decoded. */
 export interface DecodedList {
   readonly body: Buffer;
   /** Where each entry begins in the body. One more element has the place where the next entry would begin. */
@@ -21,7 +21,7 @@ export interface ListedEntries {
   readonly decoded?: DecodedList;
 }
 
-/** What stands between two entries. It stands nowhere else, since quotes inside a string are escaped. */
+/** The bytes between two entries. They occur nowhere else, since quotes inside a string are escaped. */
 const between = Buffer.from('},{"LockIndex":');
 const [comma, bracketOpen, bracketClose, braceOpen] = [0x2c, 0x5b, 0x5d, 0x7b];
 
@@ -29,7 +29,7 @@ const [comma, bracketOpen, bracketClose, braceOpen] = [0x2c, 0x5b, 0x5d, 0x7b];
 const runMax = 64;
 
 /**
- * Decodes the body of `?recurse`. Most entries are as they were in the previous answer. They are found by comparing bytes,
+ * Decodes the body of `?recurse`. Most entries are as they were in the previous response. They are found by comparing bytes,
  * many entries at a time, and are not decoded again.
  */
 export function decodeList(
@@ -108,7 +108,7 @@ function sameRun(body: Buffer, at: number, previous: DecodedList, old: number): 
   const left = previous.entries.length - old;
   for (let run = Math.min(left, runMax); run > 0; run >>>= 1) {
     const from = previous.starts[old] as number;
-    // Without the character behind the last entry: there the list may end now, and have gone on before.
+    // The character after the last entry is not compared, because one list may end there while the other continues.
     const length = (previous.starts[old + run] as number) - 1 - from;
     const behind = body[at + length];
     if (behind !== comma && behind !== bracketClose) continue;

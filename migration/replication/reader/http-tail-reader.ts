@@ -22,7 +22,7 @@ import type {
 } from './tail-reader.ts';
 import type { Consul } from '../../consul/consul.ts';
 
-/** Consul answers so many questions about rights at once. */
+/** Consul answers so many questions about permissions at once. */
 const authorizationsMax = 64;
 
 export class HttpTailReader implements TailReader {

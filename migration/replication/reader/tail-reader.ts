@@ -9,13 +9,13 @@ import type { EncodedEntry } from '../../consul/read/decode-kv.ts';
 import type { DecodedList } from './decode-list.ts';
 
 /**
- * What a copy that goes on asks of Consul beyond a ConsulReader: lists that wait for a change and of which only what
- * changed is decoded, reads of many keys at once, and each kind of catalog entry in few answers.
+ * What continuous replication needs from Consul beyond a ConsulReader: blocking lists of which only the changes are decoded,
+ * reads of many keys at once, and each kind of catalog entry in few requests.
  */
 export interface TailReader extends Pick<ConsulReader, 'address' | 'keys' | 'get' | 'self' | 'servers'> {
   /** Whether requests about a prefix can wait for a change: a URL can name it. */
   readonly canWait: (prefix: string) => boolean;
-  /** Waits only where that is so. `previous`: what the last answer had as `decoded`. */
+  /** Blocks only if `canWait` is true for the prefix. `previous`: the `decoded` of the last response. */
   readonly list: (
     prefix: string,
     options: ReadOptions & { readonly previous?: DecodedList },
@@ -30,7 +30,7 @@ export interface TailReader extends Pick<ConsulReader, 'address' | 'keys' | 'get
   /** The versions of all instances, by one request. Undefined: Consul does not tell them. */
   readonly instanceVersions: (options: ReadOptions) => Promise<InstanceVersions | undefined>;
   readonly preparedQueries: (options: ReadOptions) => Promise<CatalogList>;
-  /** Whether the token has these rights, in their order. All false: Consul does not tell. */
+  /** Whether the token has these permissions, in their order. All false: Consul does not tell. */
   readonly mayRead: (
     resources: readonly CatalogResource[],
     options: ReadOptions,
@@ -54,7 +54,7 @@ export type KeyList =
       /** True when `meta.index` is the index of all keys, not the prefix's own. */
       readonly indexIsTable: boolean;
       readonly entries: readonly EncodedEntry[];
-      /** Size of the answer's body. */
+      /** Size of the response's body. */
       readonly bytes: number;
       /** For the next time that the prefix is listed. */
       readonly decoded?: DecodedList;

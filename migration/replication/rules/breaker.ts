@@ -1,6 +1,6 @@
 /**
- * The mass-delete breaker: more deletes than 50 and than 5 % of the keys wait until the user allows them. That is measured per
- * leaf and for the whole run: a source that lost everything would pass leaf by leaf where leaves are small.
+ * The mass-delete breaker. If more than 50 keys and more than 5 % of the keys are to be deleted, the user must allow it. This is
+ * measured for each leaf and for the whole run. Otherwise a Consul that has lost all keys would pass one small leaf at a time.
  */
 export type DeleteTally = {
   /** Keys that the target had, in the leaves that were compared so far. */

@@ -13,7 +13,7 @@ export type CatalogDifference = {
   readonly unchanged: readonly string[];
   /** Written by the target's clients. */
   readonly kept: readonly string[];
-  /** Held, not deleted, and not in the reading. */
+  /** Keys that are stored and not deleted, but are missing from the reading. */
   readonly absent: readonly string[];
   /** Contradicted: the reading has another content, under an index that is not higher. */
   readonly suspects: readonly string[];
@@ -74,8 +74,8 @@ export type SecondReading = {
 };
 
 /**
- * Decides by two consistent readings. The second says what to write. Deleted is what both lack, at the index of the second.
- * Contradictions count where both have them.
+ * Decides by two consistent readings. The second reading determines what is written. An entry that both lack is deleted, at the
+ * index of the second. A contradiction counts only if both readings have it.
  */
 export function* agreeOnCatalog(
   timeline: number,
@@ -125,7 +125,7 @@ export type CatalogSource = {
   readonly version: string;
 };
 
-/** The index at which entries that an answer lacks are absent or hidden. Null: the answer says that it does not show all. */
+/** The index at which entries that a response lacks are absent or hidden. Null: the response says that it does not show all. */
 export function absenceIndex({ index, knownLeader, filtered }: ReadMeta): number | null {
   return knownLeader && !filtered ? index : null;
 }

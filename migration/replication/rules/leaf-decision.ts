@@ -2,12 +2,12 @@ import { compareVersions } from '../../../src/crdt/version.ts';
 import type { AnswerTrust, Stored, Listed, SourceTermOf } from './stored.ts';
 
 /**
- * What an answer of Consul means for what the target holds. A key of the answer is written where its version is greater.
- * A key that the answer lacks is
+ * What a response of Consul means for the target's entries. A key in the response is written if its version is greater. A stored
+ * key that the response lacks becomes
  *
- *   a tombstone  where the index of the answer proves that it is not older than what is held;
- *   to be proved where that index is lower: Consul forgot a tombstone, or the answer is older than the key;
- *   a fork       where Consul contradicts what it said before: its history was replaced.
+ * - a tombstone, if the response's index proves that the response is not older than the stored key;
+ * - a key to read singly, if that index is lower: either Consul forgot a tombstone, or the response is older than the key;
+ * - a fork, if Consul contradicts an earlier response: its history was replaced.
  *
  * A randomised model of Consul's indexes runs these functions (test/migration/replication/rules).
  */
@@ -37,7 +37,7 @@ export type Tombstone = { readonly key: string; readonly stamp: number };
 
 export type LeafPlan = {
   readonly kind: 'plan';
-  /** Keys of the answer whose version is greater than the held one. */
+  /** Keys of the response whose version is greater than the stored one. */
   readonly upserts: readonly string[];
   readonly tombstones: readonly Tombstone[];
   /** Missing keys that must be read by themselves before anything is decided about them. */
@@ -53,21 +53,21 @@ export type AbsenceIgnored = 'no-index' | 'no-leader' | 'filtered-by-acl';
 
 export type LeafDecision =
   | LeafPlan
-  /** The answer was asked for in an earlier timeline, and says nothing about this one. */
+  /** The response was asked for in an earlier timeline, and says nothing about this one. */
   | { readonly kind: 'outdated' }
   | { readonly kind: 'fork'; readonly evidence: readonly ForkEvidence[] };
 
 export type LeafInput = {
   readonly timeline: number;
   readonly termOf: SourceTermOf;
-  /** All that is held of the leaf's keys, tombstones included. */
+  /** All that is stored of the leaf's keys, tombstones included. */
   readonly stored: readonly Stored[];
   readonly answer: LeafAnswer;
-  /** For a source with ACLs: its older versions leave keys out of lists without saying so. */
+  /** For a Consul with ACLs, whose older versions leave keys out of lists without saying so. */
   readonly proveEveryAbsence: boolean;
 };
 
-/** Why an answer says nothing about a key that it lacks. Null: the key may be judged. */
+/** Why a response says nothing about a key that it lacks. Null: the key may be judged. */
 export function absenceIgnored(trust: AnswerTrust): AbsenceIgnored | null {
   if (trust.index === null) return 'no-index';
   if (!trust.knownLeader) return 'no-leader';
@@ -140,7 +140,7 @@ export function decideLeaf(input: LeafInput): LeafDecision {
   return { kind: 'plan', upserts, tombstones, proofs, unchanged, kept, absenceIgnored: ignored };
 }
 
-/** The answer to a consistent read of one key. */
+/** The response to a consistent read of one key. */
 export type PointAnswer = AnswerTrust & {
   /** Null: there is no such key, and `index` is the index of all keys. */
   readonly item: Listed | null;
@@ -152,7 +152,7 @@ export type ProofDecision =
   | { readonly kind: 'unchanged' }
   | { readonly kind: 'kept' }
   | { readonly kind: 'outdated' }
-  /** The answer proves nothing: it has no index or leader, or what is held changed meanwhile. Ask again later. */
+  /** The response proves nothing: it has no index or leader, or what is stored changed meanwhile. Ask again later. */
   | { readonly kind: 'unproved' }
   | { readonly kind: 'fork'; readonly evidence: ForkEvidence };
 
@@ -189,8 +189,8 @@ function isNewer(stamp: number, stored: Stored, term: number, timeline: number):
 }
 
 /**
- * Consul must know at least what is held of a key, and have the same bytes under the same index. That is so only for what
- * was stored in this timeline, and before the answer was asked for.
+ * Finds a contradiction: Consul's index of a key must be at least the stored one, and the same index must mean the same bytes.
+ * This applies only to entries that were stored in this timeline, before the request was sent.
  */
 function contradictionOf(
   stored: Stored,

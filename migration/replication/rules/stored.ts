@@ -4,16 +4,16 @@ import type { Version } from '../../../src/crdt/version.ts';
 export type Stored = Version & {
   readonly key: string;
   readonly deleted: boolean;
-  /** Hex SHA-256 of the canonical value (source/rules/digest.ts). Without meaning for a tombstone. */
+  /** Hex SHA-256 of the canonical value (consul/rules/digest.ts). It has no meaning for a tombstone. */
   readonly digest: string;
   /**
-   * When this was stored, on the caller's counter of requests to Consul. Only what was stored before an answer was asked
-   * for can contradict the answer. 0 where the target is always read before Consul.
+   * When this was stored, on the caller's counter of requests to Consul. Only what was stored before a response was asked
+   * for can contradict the response. 0 where the target is always read before Consul.
    */
   readonly storedAt: number;
 };
 
-/** One entry in an answer of Consul. */
+/** One entry in a response of Consul. */
 export type Listed = {
   readonly key: string;
   /** Consul's ModifyIndex. */
@@ -21,11 +21,11 @@ export type Listed = {
   readonly digest: string;
 };
 
-/** What an answer of Consul can be judged by. */
+/** What a response of Consul can be judged by. */
 export type AnswerTrust = {
-  /** The timeline when the answer was asked for. */
+  /** The timeline when the response was asked for. */
   readonly timeline: number;
-  /** The caller's counter of requests when the answer was asked for. */
+  /** The caller's counter of requests when the response was asked for. */
   readonly askedAt: number;
   /** X-Consul-Index; null when missing. */
   readonly index: number | null;

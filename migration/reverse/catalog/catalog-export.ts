@@ -25,14 +25,14 @@ const verifyMs = 60_000;
 /** The node of a gateway that this fleet has never heard of stays at Consul for so long. Guess. */
 const unknownNodeMs = 10 * 60_000;
 const retryMs = 2000;
-/** The same while a step waits for it. */
+/** The retry interval while a step waits for the export. */
 const waitedRetryMs = 100;
 
 const exportedTopics = [topic.services, topic.checks, topic.nodes, topic.preparedQueries];
 const nodeTopic = topic.node('');
 
 export interface ExportOptions {
-  /** Whether a row of the catalog was decided here, and is not a copy of what Consul has. */
+  /** Whether a row of the catalog was written at the gateways, and is not a copy of Consul's entry. */
   readonly isDecidedHere: (row: Row) => boolean;
 }
 
@@ -44,7 +44,7 @@ export interface CatalogExportPart extends MigrationPart {
    * What Consul refuses is in `state().problem`.
    */
   drained(waitMs: number): Promise<boolean>;
-  /** Consul was told of everything that was removed here below this index. */
+  /** Consul has received every deregistration below this index. */
   readonly toldThrough: number;
 }
 
@@ -164,7 +164,7 @@ class CatalogExport implements CatalogExportPart {
     const { gateway, copier } = this.#context;
     const late = new AbortController();
     const over = gateway.clock.sleep(waitMs, late.signal).then(() => 'over' as const);
-    // A round under way may have read a part of it before this call.
+    // A round that is under way may have read the catalog before this call, so only the next round counts.
     const first = this.#rounds + 1;
     this.#entries.refusals.tryAgain();
     this.#onlyHosts = false;
@@ -193,7 +193,7 @@ class CatalogExport implements CatalogExportPart {
       this.#again = true;
       return;
     }
-    // Later changes do not put the round off.
+    // Later changes do not postpone a round that is already scheduled.
     const dueMs = this.#context.gateway.monoMs() + ms;
     if (this.#timer !== undefined && this.#dueMs <= dueMs) return;
     clearTimeout(this.#timer);
@@ -229,7 +229,8 @@ class CatalogExport implements CatalogExportPart {
       return;
     }
     if (copier.isProvisional === true) {
-      // What a gateway knows of the others just after a restart is outdated. A critical check of then would end sessions.
+      // Just after a restart, a gateway's view of the members is outdated. Exporting a critical check from that view would end
+      // sessions.
       this.#again = true;
       return;
     }
@@ -296,7 +297,7 @@ class CatalogExport implements CatalogExportPart {
       wantedNames.has(name.toLowerCase()) ||
       isAttachedNode(gateway.view, name.slice(gatewayNodePrefix.length));
     await this.#removeGone(named.filter((name) => !isWanted(name)));
-    // Nodes go first. Consul removes everything on them, so that it need not be removed by itself.
+    // Nodes are removed first. Consul removes their services and checks with them, which saves those requests.
     const removed = changed?.removed ?? [];
     for (const isNode of [true, false]) {
       const these = removed.filter(({ kind }) => (kind === Kind.node) === isNode);
@@ -321,7 +322,7 @@ class CatalogExport implements CatalogExportPart {
     }
   }
 
-  /** The nodes at Consul that gateways registered, those of gateways that are gone among them. */
+  /** The nodes at Consul that gateways have registered, including those of gateways that are gone. */
   async #gatewayNodesThere(): Promise<readonly string[]> {
     const answer = await this.#context.consul.ask({ method: 'GET', path: '/v1/catalog/nodes?consistent' });
     if (answer.kind !== 'answer' || answer.status !== 200) throw new Error(describeAnswer(answer));

@@ -10,13 +10,13 @@ import type { SourceEntries } from './source-entries.ts';
 import { takeOverQueries } from './take-over-queries.ts';
 import type { ConsulContext } from '../../ports/parts.ts';
 
-/** Tells the source of the prepared queries that were made, changed or deleted here after the catalog's cutover. */
+/** Replicates to Consul the prepared queries that were created, changed or deleted at the gateways after the catalog's cutover. */
 export class QueryExport {
   readonly #context: ConsulContext;
   readonly #entries: Pick<SourceEntries, 'tell'>;
   /** The index of the table when Consul had all of it. */
   #told = -1;
-  /** Consul chooses ids itself. Those that differ, by the ids here. */
+  /** Consul chooses the ids of queries itself. This maps the gateways' id to Consul's, where they differ. */
   readonly #idsThere = new Map<string, string>();
 
   constructor(context: ConsulContext, entries: Pick<SourceEntries, 'tell'>) {
@@ -29,7 +29,7 @@ export class QueryExport {
     this.#told = -1;
   }
 
-  /** `isHere`: whether a row was decided here. */
+  /** `isHere`: whether a row was written at the gateways. */
   async round(isHere: (row: Row) => boolean): Promise<void> {
     const { view } = this.#context.gateway;
     await takeOverQueries(this.#context.gateway, this.#context.consul);
@@ -47,7 +47,7 @@ export class QueryExport {
     this.#told = index;
   }
 
-  /** Answers whether Consul has the query as it is here. */
+  /** Returns whether Consul has the query as it is here. */
   async #tell(row: Row, there: SourceQueries): Promise<boolean> {
     const query = row.value === null ? undefined : preparedQueryValue(row);
     const id = this.#idThere(row.key, query, there);
@@ -77,7 +77,7 @@ export class QueryExport {
     const isThere = (id: string): boolean => left.has(id) || queries.some((each) => each.key === id);
     const known = [key, this.#idsThere.get(key)].find((id) => id !== undefined && isThere(id));
     if (known !== undefined || query === undefined || query.name === '') return known;
-    // Another copier may have made it there.
+    // An earlier copier may have created the query at Consul.
     const name = query.name.toLowerCase();
     const named = queries.find(({ value }) => value.name.toLowerCase() === name)?.key;
     const { view } = this.#context.gateway;

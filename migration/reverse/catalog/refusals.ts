@@ -33,7 +33,7 @@ export class Refusals {
     return refusal !== undefined && refusal.text === text && this.#monoMs() < refusal.againMs;
   }
 
-  /** Answers whether the reason is new. */
+  /** Returns whether the reason is new. */
   add(name: string, refused: Omit<Refusal, 'attempts' | 'againMs'>): boolean {
     const { text, why } = refused;
     const before = this.#all.get(name);
@@ -46,7 +46,7 @@ export class Refusals {
     return before?.why !== why;
   }
 
-  /** Consul took the entry, or is not to have it any more. Answers whether it had refused it. */
+  /** To be called when Consul has accepted the entry, or the entry is no longer wanted. Returns whether Consul had refused it. */
   delete(name: string): boolean {
     return this.#all.delete(name);
   }

@@ -9,7 +9,7 @@ export async function someAtOnce<T>(all: readonly T[], work: (each: T) => Promis
   const worker = async (): Promise<void> => {
     try {
       for (let next = left.shift(); next !== undefined; next = left.shift()) {
-        // Work that finds nothing to send does not let the event loop turn.
+        // Work that sends no request would never yield to the event loop.
         await work(next).then(() => scheduler.pause());
       }
     } finally {

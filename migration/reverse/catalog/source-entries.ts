@@ -10,8 +10,8 @@ import type { Consul } from '../../consul/consul.ts';
 import type { SourceAnswer, NoAnswer } from '../../consul/proxy/source-proxy.ts';
 
 /**
- * The entries of Consul's catalog that come from here. Each is told to Consul once, and again when it changes. All methods
- * reject when Consul can decide nothing at the moment.
+ * The entries that the gateways register in Consul's catalog. Each is sent once, and again when it changes. All methods reject
+ * when Consul cannot process writes at the moment.
  */
 export class SourceEntries {
   readonly #gateway: GatewayPort;
@@ -37,7 +37,7 @@ export class SourceEntries {
     return this.#sent;
   }
 
-  /** Lets `tellAll` tell Consul of everything. What it passes over need not be there any more. */
+  /** Runs one round, in which `tellAll` sends every wanted entry. Entries that it does not mention are forgotten. */
   async round(tellAll: () => Promise<void>): Promise<void> {
     this.#visited = new Set();
     await tellAll();
@@ -171,8 +171,8 @@ export class SourceEntries {
   }
 
   /**
-   * Tells Consul of one entry. Answers whether it took it: what it refuses keeps no other entry back.
-   * @throws Error when Consul can decide nothing at the moment
+   * Sends one entry, and returns whether Consul has accepted it. A refused entry does not delay the others.
+   * @throws Error when Consul cannot process writes at the moment
    */
   async tell(
     { name, what, text, isRemoval = false }: Entry & { readonly text: string; readonly isRemoval?: boolean },
@@ -183,7 +183,7 @@ export class SourceEntries {
     const answer = await ask();
     if (answer.kind === 'answer' && answer.status === 200) {
       this.#sent += 1;
-      // Others may have been refused for want of this one.
+      // Other entries may have been refused because this one was missing.
       if (this.refusals.delete(name)) this.refusals.tryAgain();
       return true;
     }

@@ -4,8 +4,8 @@ import type { ContestedKey } from './copy-back-store.ts';
 import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
 import { Consul } from '../../consul/consul.ts';
 
-// A gateway keeps its contested keys in local registers. The leader of a group also marks them at Consul. Otherwise its
-// successor would take what Consul has for its predecessor's copies, and overwrite it.
+// A gateway keeps its contested keys in local registers. The leader of a group also marks them at Consul. Otherwise the next
+// leader would mistake Consul's values for its predecessor's writes, and overwrite them.
 
 const marks = gatewayKey.contested('');
 

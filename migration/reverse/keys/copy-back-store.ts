@@ -9,7 +9,7 @@ import type { ContestReason } from '../rules/verdict.ts';
 /** Bounds the size of a commit that forgets keys. */
 const keysPerCommit = 128;
 
-/** A key that somebody wrote at Consul, past the gateways. It is not copied back until an operator decides. */
+/** A key that a client wrote directly at Consul after the cutover. It is not replicated to Consul until an operator decides. */
 export interface ContestedKey {
   readonly key: string;
   readonly why: ContestReason;
@@ -26,23 +26,23 @@ export interface Batch {
   readonly keys: readonly string[];
 }
 
-/** The state of Consul when the authority moved, or when copying back began anew. */
+/** The state of Consul at the cutover, or when reverse replication last restarted. */
 export interface Baseline {
   readonly term: number;
   readonly index: number;
-  /** Another gateway was the owner since: what is known here of single keys is out of date. */
+  /** Another gateway has owned the zone since, so this gateway's records of single keys are outdated. */
   readonly over: boolean;
-  /** Consul was restored or replaced, and lacks keys for that reason. Nobody deleted them. */
+  /** Consul was restored or replaced. Keys that it lacks were not deleted by a client. */
   readonly behind: boolean;
   /** See `ballotOf`. In any other ballot, another server may have been the leader meanwhile. */
   readonly ballot: number;
 }
 
-/** What Consul was known by when it was last written. */
+/** What identified Consul when this gateway last wrote to it. */
 export interface KnownSource {
   /** The index of the rule's term key. */
   readonly termKeyIndex: number;
-  /** As the fleet had agreed on. */
+  /** The cluster id that the fleet had agreed on. */
   readonly sourceId: string;
   /** Ids of its servers. */
   readonly servers: readonly string[];
@@ -65,7 +65,10 @@ export interface Change {
 
 const kind = Kind.copiedBack;
 
-/** What copying back has to know after a crash: registers of this gateway alone, below one letter for each sort. */
+/**
+ * What reverse replication must know after a crash. It is kept in local registers, whose keys start with one letter for each kind
+ * of record.
+ */
 export class CopyBackStore {
   readonly #gateway: Pick<GatewayPort, 'view' | 'propose'>;
   readonly #share: (mark: Mark) => Promise<void>;
@@ -142,7 +145,7 @@ export class CopyBackStore {
     if (outcome.kind !== 'local') throw new Error('the state of reverse replication could not be stored');
   }
 
-  /** Forgets everything about a prefix, and about those keys below it that `isMeant` names. Contested keys stay. */
+  /** Forgets everything about a prefix, and about the keys below it for which `isMeant` is true. Contested keys stay. */
   async forget(prefix: string, isMeant: (key: string) => boolean): Promise<void> {
     let from = `k/${prefix}`;
     for (;;) {

@@ -6,10 +6,10 @@ import type { Consul } from '../../consul/consul.ts';
 import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
 
 /**
- * Makes Consul refuse what earlier owners of this gateway's zones below a prefix have sent and it has not got yet. Such a
- * transaction would look like a write past the gateways. Each checks the index of its sender's progress key, so this raises it.
- * Any server of a group may have been its leader.
- * @throws Error when Consul cannot be asked
+ * Makes Consul refuse transactions that earlier owners of this gateway's zones have sent and that have not arrived yet. Such a
+ * transaction would look like a write that bypassed the gateways. Each one checks the index of its sender's progress key, so this
+ * function raises that index. For a group it does so for every server, since any of them may have been the leader.
+ * @throws Error when Consul does not respond
  */
 export async function stopEarlierOwners(gateway: GatewayPort, consul: Consul, prefix: string): Promise<void> {
   const { view, nodeName } = gateway;

@@ -1,3 +1,18 @@
+// Reverse replication of keys, from the gateways to Consul. The catalog has its own, in ../catalog.
+//
+// Promise: from a cutover until `final`, Consul receives every write of the gateways, so that a rollback loses nothing.
+//
+// Mechanism: each owner queues the keys that its commits touch, and writes them in transactions (rule-copy-back.ts). After a
+// start or an overflow, a sweep compares both sides instead.
+//
+// Rules:
+// B1. Every write is conditional on the index that the key was known to have at Consul. A key that another client has changed
+//     there is *contested*, and is not overwritten until an operator decides.
+// B2. Every transaction checks the term key, so Consul refuses a gateway that has missed a rollback.
+// B3. Every transaction writes a progress key. It tells whether a transaction without a response was applied, and whether Consul
+//     was restored.
+// B4. A key is deleted at Consul only if a tombstone proves that a client has deleted it.
+
 import { copyingOf, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import { keyOfTopic, topic } from '../../../src/state/topics.ts';
 import type { Leadership } from '../../ports/gateway-port.ts';
@@ -15,11 +30,11 @@ import type { Consul } from '../../consul/consul.ts';
 import { until } from '../../ports/task.ts';
 
 /**
- * From a cutover until `final`: copies to Consul what is written here, so that there is a way back. Each gateway does so for
- * the keys that it owns, or whose group it leads.
+ * Replicates keys to Consul from a cutover until `final`, so that a rollback is possible. Each gateway does this for the zones
+ * that it owns, or whose group it leads.
  */
 export interface KeyCopyBack extends MigrationPart {
-  /** Undefined: this gateway copies nothing of this prefix back. */
+  /** Undefined: this gateway runs no reverse replication for the prefix. */
   state(prefix: string): KeyCopyBackState | undefined;
   /** Resolves once everything was compared and copied; to false where that takes longer than `waitMs`. */
   drained(prefix: string, waitMs: number): Promise<boolean>;
@@ -62,7 +77,7 @@ export function openKeyCopyBack(
     if (isOfGroup && hasConsul(context)) await writeMark(context.consul, key, contested);
   });
   const running = new Map<string, RuleCopyBack>();
-  /** What `ownZones` said when each of them began. */
+  /** The result of `ownZones` when each reverse replication started. */
   const zonesOf = new WeakMap<RuleCopyBack, string | undefined>();
   /** By prefix: the ballot in which this gateway last saw the rule before its cutover. */
   const ballotsBefore = new Map<string, number>();
@@ -156,12 +171,13 @@ export function openKeyCopyBack(
       if (isSame && !isOpen) continue;
       running.delete(prefix);
       await one.stop();
-      // Nobody copies back until no gateway is open: what is known here of single keys tells then who wrote them meanwhile.
+      // Reverse replication waits until all gateways enforce ACLs. The records of single keys stay, because they later show who
+      // wrote a key in the meantime.
       if (isSame) continue;
       const held = store.baseline(prefix);
       if (held === undefined) continue;
       const phase = phases.rules.find((each) => each.of === 'kv' && each.prefix === prefix)?.phase;
-      // Another gateway copies keys back now, or did until now: what is known here of single keys gets out of date.
+      // Ownership has changed, so this gateway's records of single keys become outdated.
       if (phase === 'cutover') await store.write(keepBaseline(prefix, { ...held, over: true }));
       else await store.forget(prefix, (key) => (phases.ofKey(key)?.prefix ?? prefix) === prefix);
     }

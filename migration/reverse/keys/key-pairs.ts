@@ -12,11 +12,11 @@ export interface KeyPair {
   readonly key: string;
   /** Undefined: Consul has no such key. */
   readonly there: KvEntry | undefined;
-  /** The index of Consul's answer. */
+  /** The index of Consul's response. */
   readonly index: number;
 }
 
-/** What an answer should come to. Guesses. */
+/** What a response should come to. Guesses. */
 const bytesAim = 1024 * 1024;
 const namesCeiling = 4096;
 /** Callers look up several registers for each pair. Large values make that slower. */
@@ -24,7 +24,7 @@ const pairsAtOnce = 48;
 
 /**
  * All keys below a prefix that either side has, as Consul has them, some in each turn of the event loop.
- * @throws Error when an answer does not show everything, or was given without a leader
+ * @throws Error when a response does not show everything, or was given without a leader
  */
 export async function* keyPairs(
   reader: ConsulReader,

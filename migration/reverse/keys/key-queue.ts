@@ -5,11 +5,11 @@ export interface TakenKeys {
   readonly bytes: number;
   /** To be called when they are copied, or need not be. */
   done(): void;
-  /** Puts them back before all others, as old as they were. */
+  /** Puts the keys back at the front of the queue, with their original age. */
   failed(): void;
 }
 
-/** Keys that may have to be copied back, the oldest first. */
+/** Keys that may have to be replicated to Consul, the oldest first. */
 export class KeyQueue {
   readonly #monoMs: () => number;
   readonly #keysMax: number;

@@ -26,12 +26,12 @@ export interface KeyVerdictsOptions extends Pick<
   /** See `SourceLocks.explains`. */
   readonly isByLock: (key: string, there: Content | null) => boolean;
   readonly zones: Zones;
-  /** Aborted when this gateway stops copying the rule back. */
+  /** Is aborted when this gateway stops the rule's reverse replication. */
   readonly signal: AbortSignal;
   readonly onContested: (why: ContestReason) => void;
 }
 
-/** What is to be done at Consul with single keys of a rule. */
+/** Decides for single keys of a rule what has to be done at Consul. */
 export class KeyVerdicts {
   readonly #options: KeyVerdictsOptions;
 
@@ -47,7 +47,7 @@ export class KeyVerdicts {
   ): ReverseAction {
     const { gateway, rule, store, zones, isByLock } = this.#options;
     const row = gateway.view.get(Kind.kv, key);
-    // The rule has the highest term of its zones, so a lower one alone does not say that a row is from before the cutover.
+    // A rule has the highest term of its zones. So a lower term alone does not prove that a row is from before the cutover.
     const isCopy = row !== undefined && row.term < rule.term && sourceIndexOf(zones, row) !== undefined;
     const unknown = row === undefined;
     const uncopied = (isCopy || unknown) && uncopiedKey(key, there?.value.length ?? 0) !== undefined;
@@ -62,8 +62,7 @@ export class KeyVerdicts {
   }
 
   /**
-   * Looks by itself at a key that seems contested. Resolves to what is to be remembered of it, or to undefined where the key is
-   * to be copied.
+   * Reads a key that seems contested once more. Resolves to the change to store, or to undefined if the key is to be replicated.
    */
   async recheck(key: string): Promise<Change | undefined> {
     const { store, continuity, isByLock } = this.#options;

@@ -3,10 +3,10 @@ import type { Consul } from '../../consul/consul.ts';
 import { must } from '../../../src/kernel/assert.ts';
 
 /**
- * Finds out whether a transaction was done whose answer was lost, or that this gateway crashed in, and answers what to remember
- * of its keys. The transaction wrote its id to the progress key. Where another value is there, the transaction was not done. Then
- * this writes the progress key, whose index the transaction checks, so that it cannot be done later.
- * @throws Error when Consul cannot be asked, or went back to an earlier state
+ * Finds out whether Consul applied a transaction whose response was lost, or during which this gateway crashed. Returns the
+ * changes to store for its keys. An applied transaction has written its id to the progress key. If that key has another value,
+ * this function overwrites it, so that the transaction's index check fails should it still arrive.
+ * @throws Error when Consul does not respond, or was restored
  */
 export async function resolveInDoubt(
   consul: Consul,
@@ -20,7 +20,7 @@ export async function resolveInDoubt(
     for (const [at, reading] of (await consul.readKeys(keys)).entries()) {
       if (reading.kind === 'trouble') throw new Error(reading.why);
       const now = reading.kind === 'entry' ? reading.entry.modifyIndex : 0;
-      // A higher index is somebody else's write. It is judged later.
+      // A higher index comes from another client's write, which is judged later.
       changes.push(keepWritten(must(keys[at]), Math.min(now, index)));
     }
     return changes;

@@ -34,29 +34,29 @@ import {
 import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
 import { must } from '../../../src/kernel/assert.ts';
 
-/** About one transaction. */
+/** A batch fits into about one transaction. */
 const keysPerBatch = 60;
 const backoff = { firstMs: 200, ceilingMs: 5000 };
-/** How often Consul is searched for writes past the gateways. Guess. */
+/** How often Consul is searched for writes that bypass the gateways. Guess. */
 const sweepEveryMs = 30_000;
 
 export interface RuleCopyBackOptions
   extends SourceContinuityOptions, Pick<SourceLocksOptions, 'untilApplied'> {
-  /** Copying back begins anew whenever those of the rule change. */
+  /** Reverse replication restarts whenever the zones of the rule change. */
   readonly zones: Zones;
   readonly keysMax: number;
   readonly onContested: (why: ContestReason) => void;
   readonly count: (what: 'written' | 'removed' | 'batches', by: number) => void;
 }
 
-/** How far copying back is. */
+/** How far reverse replication is. */
 export interface KeyCopyBackState {
   readonly pending: number;
   /** Infinity: not known. */
   readonly lagMs: number;
   /** How many keys are contested. */
   readonly quarantined: number;
-  /** Too many keys waited: there is no way back until everything was compared. */
+  /** Too many keys waited: there is no rollback until everything was compared. */
   readonly lost: boolean;
   readonly problem: string | undefined;
   /** Keys that only Consul has, as the last sweep found them. */
@@ -64,8 +64,8 @@ export interface KeyCopyBackState {
 }
 
 /**
- * Copies the keys of one rule back to Consul. Commits tell which keys were written here. After a start, or after too many
- * such keys, a sweep compares all keys of both sides instead.
+ * Replicates the keys of one rule to Consul. Commits tell which keys have changed. After a start, or if the queue of changed keys
+ * overflows, a sweep compares all keys of both sides instead.
  */
 export class RuleCopyBack {
   readonly #options: RuleCopyBackOptions;
@@ -81,7 +81,7 @@ export class RuleCopyBack {
   /** Consul's index of the prefix at the last look, and after our last write. */
   #seenIndex = -1;
   #ownIndex = -1;
-  /** The queue was full: there is no way back to Consul until a sweep has found what did not fit. */
+  /** The queue has overflowed. A rollback is impossible until a sweep has found the keys that did not fit. */
   #lost = false;
   #overflowed = false;
   #problem: string | undefined;
@@ -280,7 +280,7 @@ export class RuleCopyBack {
         this.locks.leaveOut(key);
         continue;
       }
-      // The write makes what Consul has count as replicated, so a write that bypassed the gateways is noted first.
+      // After this write, Consul's value counts as replicated. So a write that bypassed the gateways must be recorded first.
       if (verdict.kind === 'contested' && !store.isContested(key)) {
         await this.#continuity.assertUnbroken();
         await store.write(this.#verdicts.contested(key, verdict.why, there));
@@ -291,7 +291,7 @@ export class RuleCopyBack {
     await this.#writeAll(termCheck, writes);
   }
 
-  /** A transaction that was under way when this gateway stopped, or whose answer was lost. */
+  /** A transaction that was under way when this gateway stopped, or whose response was lost. */
   async #resolveBatch(): Promise<void> {
     const { store, rule, consul, gateway } = this.#options;
     const { prefix } = rule;
@@ -303,7 +303,10 @@ export class RuleCopyBack {
     for (const key of batch.keys) this.touched(key);
   }
 
-  /** Whether anybody else wrote below the prefix since the last look. Its index tells, which costs less than a sweep. */
+  /**
+   * Whether another client has written below the prefix since the last check. The prefix's index shows that, and costs less than
+   * a sweep.
+   */
   async #othersWrote(): Promise<boolean> {
     const { consul, rule, gateway } = this.#options;
     const answer = await consul.reader.keys(rule.prefix, '/');
@@ -443,7 +446,7 @@ export class RuleCopyBack {
   async #finish(writes: readonly Write[], outcome: WriteOutcome): Promise<boolean> {
     const { store, rule, termKeys } = this.#options;
     const { prefix } = rule;
-    // Whether it was written is found out before the next batch.
+    // Before the next batch, `resolveInDoubt` finds out whether the transaction was applied.
     if (outcome.kind === 'unknown') throw new Trouble(outcome.why);
     if (outcome.kind === 'done') {
       await store.write(
@@ -476,7 +479,7 @@ export class RuleCopyBack {
         await this.#continuity.assertUnbroken();
         throw new Trouble('checking the last write to Consul again');
       case 'unnameable':
-        // A URL never could name them, and now no transaction may.
+        // No URL can name these keys, and Consul has now refused them in a transaction too.
         for (const { key } of writes) if (writes.length === 1 || !isPathSafe(key)) this.#leaveOut(key);
         throw new Trouble('Consul refuses the name of one of the keys: the others are sent without it');
       case 'too-large':

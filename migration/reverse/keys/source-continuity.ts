@@ -27,9 +27,9 @@ export interface SourceContinuityOptions {
   readonly consul: Consul;
   readonly termKeys: TermKeys;
   readonly store: CopyBackStore;
-  /** Whether this rule decides a key, and this gateway owns it. */
+  /** Whether a key belongs to this rule, and this gateway owns its zone. */
   readonly isOwn: (key: string) => boolean;
-  /** Of the groups whose zones it copies back. */
+  /** This gateway's leaderships of the groups that own the rule's zones. */
   readonly leaderships: readonly Leadership[];
   /** Whether the cutover was made here, by this gateway or in these ballots. */
   readonly isMadeHere: boolean;
@@ -66,7 +66,7 @@ export class SourceContinuity {
     return ballotOf(this.#options.leaderships);
   }
 
-  /** @throws Trouble before copying back has begun */
+  /** @throws Trouble before reverse replication has begun */
   get baseline(): Baseline {
     const { store, rule } = this.#options;
     const baseline = store.baseline(rule.prefix);
@@ -76,7 +76,7 @@ export class SourceContinuity {
   }
 
   /**
-   * What each write has to check at Consul. Begins copying back, or begins it anew, where the term key is not the one that
+   * What each write has to check at Consul. Begins reverse replication, or begins it anew, where the term key is not the one that
    * was known.
    * @throws Trouble where the term key cannot be had, or another cluster answers
    */
@@ -108,7 +108,7 @@ export class SourceContinuity {
     return check;
   }
 
-  /** `why`: Consul was restored or replaced. Undefined: this gateway did not copy back in this term yet. */
+  /** `why`: the reason if Consul was restored or replaced. Undefined: this gateway starts reverse replication in this term. */
   async #begin(
     termKeyIndex: number,
     now: Parameters<typeof keepSource>[1],
@@ -116,7 +116,8 @@ export class SourceContinuity {
   ): Promise<void> {
     const { gateway, rule, store, isOwn, isMadeHere, onRestored, consul } = this.#options;
     const { prefix, term } = rule;
-    // The gateway that made the step has copied back from its start. Others take what is at Consul now for what it left.
+    // The gateway that made the cutover starts from the term key's index. Any other gateway must assume that Consul's current
+    // state is what the previous owner wrote.
     const isFirst = isMadeHere && store.baseline(prefix)?.term !== term;
     await stopEarlierOwners(gateway, consul, prefix);
     const index = isFirst ? termKeyIndex : await this.#currentIndex();
@@ -146,14 +147,14 @@ export class SourceContinuity {
   async assertUnbroken(): Promise<void> {
     const { store, rule } = this.#options;
     const { prefix } = rule;
-    // Read before Consul is asked, which may be ahead of this and must not be behind it.
+    // The stored indexes are read before Consul's. Consul's indexes may then be higher, but are lower only after a restore.
     const known = store.source(prefix);
     const progress = store.progress(prefix);
     if (known === undefined) return;
     const termKeyIndex = await this.#indexOf(gatewayKey.term(prefix));
     const now = await this.#progress();
     if (termKeyIndex < known.termKeyIndex || now < progress) this.#break();
-    // It was a transaction whose answer was not kept, or the next owner of a zone (`stopEarlierOwners`).
+    // A higher index comes from a transaction whose response was lost, or from the next owner of a zone (`stopEarlierOwners`).
     if (store.progress(prefix) >= now) return;
     await this.#assertLeads();
     await store.write(keepProgress(prefix, now));
@@ -173,7 +174,7 @@ export class SourceContinuity {
     );
   }
 
-  /** A deposed leader must not take up the index with which its successor has stopped it. */
+  /** A deposed leader must not adopt the progress index that its successor has raised to stop it. */
   async #assertLeads(): Promise<void> {
     if (!(await allSettle(this.#options.leaderships)))
       throw new Trouble('another server leads the group now');
@@ -194,7 +195,7 @@ export class SourceContinuity {
     throw new Trouble(restored);
   }
 
-  /** To be called when a restored source has everything again. From then on, somebody deletes what is missing there. */
+  /** To be called when a restored Consul has all keys again. From then on, a key that Consul lacks was deleted by a client. */
   async caughtUp(): Promise<void> {
     const { store, rule } = this.#options;
     const { baseline } = this;

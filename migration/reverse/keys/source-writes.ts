@@ -147,7 +147,7 @@ function unanswered({ kind, why }: NoAnswer): Failure {
   return { kind: kind === 'unsent' ? 'trouble' : 'unknown', why };
 }
 
-/** A server that answers 500 may have passed the write on before, when its leader went. */
+/** A server that responds with 500 may already have forwarded the write to a leader that then failed. */
 function refused(answer: SourceAnswer): Failure {
   return { kind: answer.status >= 500 ? 'unknown' : 'trouble', why: shown(answer) };
 }

@@ -49,7 +49,7 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
       if (store.isContested(key)) continue;
       compared += 1;
       const written = store.written(key);
-      // Where the second is true, we wrote the key after Consul gave this answer.
+      // The second condition means that this gateway wrote the key after Consul's response.
       if (isQueued(key) || (written !== undefined && written > index)) continue;
       const verdict = verdicts.of(key, there ?? null, baseline);
       if (verdict.kind === 'same') {

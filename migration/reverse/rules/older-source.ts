@@ -1,7 +1,7 @@
 import { GoFields, isJsonObject, type JsonObject, type JsonValue } from '../../../compat/wire/go-json.ts';
 import { decodePorts, defaultOf } from '../../../compat/wire/service-ports.ts';
 
-/** The field that a source of an older version refused, by what it answered. */
+/** The field that a Consul of an older version refused, by what it answered. */
 export function unknownField(status: number, text: string): string | undefined {
   return status === 400 ? /json: unknown field "([^"]+)"/.exec(text)?.[1] : undefined;
 }
@@ -11,7 +11,7 @@ export function withoutField(value: JsonObject, field: string): JsonObject {
   const kept: Record<string, JsonValue> = {};
   for (const [name, item] of Object.entries(value)) {
     if (name === field) continue;
-    // What is further in may have a field of that name, too, which Consul knows.
+    // A nested object may have a field of the same name that Consul does know.
     const without = (each: JsonValue): JsonValue =>
       isJsonObject(each) && !(field in value) ? withoutField(each, field) : each;
     kept[name] = Array.isArray(item) ? item.map(without) : without(item);

@@ -1,8 +1,8 @@
 const troubles = /leader|rate limit|i\/o timeout|deadline|\bEOF\b|connection re(fused|set)/i;
 
 /**
- * Whether an answer says that Consul can decide nothing at the moment. Other errors are about the request: Consul answers
- * what it refuses with 500, too.
+ * Whether a response means that Consul cannot process writes at the moment. Other errors are about the request itself, although
+ * Consul responds to those with 500 too.
  */
 export function isPassingTrouble(status: number, text: string): boolean {
   if (status === 429 || (status > 500 && status < 600)) return true;

@@ -11,11 +11,11 @@ export interface SourceContent extends Content {
 
 /** What is known of a key at Consul from before. */
 export interface Known {
-  /** What Consul had up to this index was there when the authority moved. */
+  /** Entries of Consul up to this index are from before the cutover. */
   readonly baseline: number;
   /** The index that our last write of the key got, 0 if it removed the key. Undefined: we did not write it since. */
   readonly written: number | undefined;
-  /** The key was not written here since the authority moved, so Consul had it then. */
+  /** No client has written the key at the gateways since the cutover, so Consul had it at the cutover. */
   readonly untouched: boolean;
   /** This replica has neither the key nor a tombstone of it, so nothing shows that a client deleted it. */
   readonly unknown: boolean;
@@ -23,14 +23,14 @@ export interface Known {
   readonly uncopied: boolean;
 }
 
-/** What somebody did with a contested key at Consul, past the gateways. */
+/** What somebody did with a contested key directly at Consul. */
 export type ContestReason = 'changed' | 'created' | 'deleted';
 
 /**
- * - `same`: nothing is to be written. Consul has the key at this index, or has none (0);
- * - `write`, `delete`: if the key still has this index there (0: is missing);
+ * - `same`: nothing is to be written. Consul has the key at this index, or lacks it (0);
+ * - `write`, `delete`: conditional on the key still having this index at Consul (0: it is missing);
  * - `contested`: the key must not be overwritten;
- * - `uncopied`: nor must this one, which never got here.
+ * - `uncopied`: the key could not be copied to the gateways, and must not be overwritten either.
  */
 export type ReverseAction =
   | { readonly kind: 'same' | 'write' | 'delete'; readonly index: number }

@@ -58,7 +58,8 @@ export function gatewayNode(
     Node: name,
     CheckID: gatewayHealthCheck,
     Name: `Gateway ${nodeName} answers`,
-    // Its serfHealth follows a moment later, and would end the first sessions of a gateway that has just come back.
+    // The gateway's serfHealth is updated a moment after its membership. Using it would end the first sessions of a gateway that
+    // has just come back.
     Status: alive ? 'passing' : 'critical',
     Output: alive ? 'Agent alive and reachable' : 'Agent not live or unreachable',
   });
@@ -82,8 +83,8 @@ export function lightAgentNode(view: ReadView, nodeName: string): WantedNode | u
 }
 
 /**
- * The nodes that were registered, changed or removed here after the catalog's cutover. Consul is told of them, so that there
- * is a way back. `isHere`: whether a row was decided here.
+ * The nodes that were registered, changed or removed at the gateways after the catalog's cutover. Consul needs them for a
+ * rollback. `isHere`: whether a row was written at the gateways.
  */
 export function* changedHere(
   view: ReadView,
